@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Abandon: an operator ends a transaction of another node that is gone for good. Read the table from
- * top to bottom.
+ * Abandon: an operator ends a transaction of another node that is gone for good.
  *
- * One change of the store does it all (store_abandon): it proves that nobody holds the owner's lock,
- * raises the owner's epoch, so that one that only slept changes nothing when it wakes, and replaces
- * the record. So a crash leaves it done or not, and the same request again tells which.
+ * It takes one atomic change (store_abandon). The change proves that nobody holds the owner's lock,
+ * raises the owner's epoch to fence a process that was only suspended, and replaces the record.
+ * After a crash it is either done or not, and repeating the request shows which.
  *
- * What was not decided for commit is Aborted. A decided commit is never undone: it becomes Committed
- * with the mark `hazard`, all its parts discarded: which of them the owner attached before it was
- * lost cannot be known from here. If the owner comes back, it obeys (recover.c, commit_blocked.c): what it
- * still holds is set aside, and nothing of it attached any more.
+ * A transaction without a commit decision becomes Aborted. A decided commit is never undone. It
+ * becomes Committed with the outcome `hazard` and all parts listed as discarded, because this node
+ * cannot know which ones the owner attached. If the owner returns, it obeys (recover.c,
+ * commit_blocked.c): it attaches nothing more, and sets its remaining parts aside.
  */
 #include "op/txn.h"
 
@@ -31,8 +30,8 @@ struct abandon {
     void *arg;
     char *reason;
     struct access_caller *caller;
-    struct chxa_record record; /* as read; .xid NULL: it was not */
-    struct chxa_record next;   /* as it is to be */
+    struct chxa_record record; /* as read; .xid is NULL until then */
+    struct chxa_record next;   /* the record to store */
     unsigned conflicts;
     bool replay;
 };
@@ -40,8 +39,8 @@ struct abandon {
 static op_step_run abandon_read, abandon_record;
 
 static const struct op_step abandon_steps[] = {
-    {"read", abandon_read},     /* the record as it is: may it be abandoned? */
-    {"record", abandon_record}, /* one change: the owner is gone, is fenced, and this is the end */
+    {"read", abandon_read},     /* read the record, check that it may be abandoned */
+    {"record", abandon_record}, /* atomically fence the absent owner and end the transaction */
 };
 
 OP_KIND(abandon);
@@ -126,7 +125,7 @@ static void was_recorded(void *arg, const struct store_result *result)
         metrics_transition(abandon->next.state);
         op_next(op);
     } else if (result->code == CHXA_E_STORE_CONFLICT && ++abandon->conflicts < CONFLICTS_MAX) {
-        op_goto(op, abandon_read); /* another operator, or the owner before it was lost */
+        op_goto(op, abandon_read); /* changed by another operator, or by the owner */
     } else if (result->code == CHXA_E_OWNER_ALIVE) {
         op_fail(op, result->code,
                 "node %s (%s) is still running: end transaction %s there. To abandon it, stop that "
@@ -146,11 +145,11 @@ static void abandon_record(struct op *op)
     chxa_record_clear(next);
     chxa_record_copy(record, next);
     next->version = record->version;
-    /* A decided commit is never undone: it ends as Committed, with all that may be missing of it said. */
+    /* A decided commit is never undone. It ends as Committed and lists what may be missing. */
     next->state = record->state == CHXA_COMMITTING ? CHXA_COMMITTED : CHXA_ABORTED;
     txn_stamp(next);
     next->blocked = next->discarding = false;
-    /* Of an Initialized one they are with its owner, and lost. */
+    /* The writes of an Initialized transaction were lost with its owner. */
     next->has_writes = record->n_writes > 0;
     mem_replace(&next->reason, NULL);
     mem_replace(&next->given_reason, abandon->reason);

@@ -16,7 +16,7 @@
 
 struct batch {
     TAILQ_ENTRY(batch) link;   /* in txn->batches */
-    TAILQ_ENTRY(batch) by_use; /* in coord->batches, until it ends; used longest ago first */
+    TAILQ_ENTRY(batch) by_use; /* in coord->batches (LRU order) until it ends */
     struct txn *txn;
     uint64_t number; /* in the transaction, from 1 */
     char *query, *client_database;
@@ -24,16 +24,16 @@ struct batch {
     struct ch_param *settings;
     size_t n_settings;
     struct chxa_target target;
-    struct coord_write *insert; /* NULL: it waits for the one before it on the same table */
+    struct coord_write *insert; /* NULL: waiting for the table's previous batch */
     bool wants;                 /* the INSERT takes bytes now */
-    bool ending;                /* nothing more is added; the INSERT ends when it has what waits */
-    bool ended;                 /* its body is whole */
+    bool ending;                /* closed to new writes; the INSERT ends when the queue is empty */
+    bool ended;                 /* the INSERT's body is complete */
     size_t n_taken;
     uint64_t opened_ms, used_ms;
     TAILQ_HEAD(batch_items, batch_item) queue;
 };
 
-/* ---- what was lost ---- */
+/* ---- lost writes ---- */
 
 int batch_check(const struct txn *txn, struct error *error)
 {
@@ -108,7 +108,7 @@ static void batch_free(struct batch *batch)
     free(batch);
 }
 
-/* Gives the INSERT what waits for it, as long as it takes it, and its end. */
+/* Feeds queued bodies to the INSERT while it accepts them. Ends it once a closed batch is empty. */
 static void feed(struct batch *batch)
 {
     struct batch_item *item;
@@ -135,7 +135,7 @@ static void insert_flow(void *arg, bool want)
 
 static void insert_done(void *arg, const struct coord_reply *reply);
 
-/* On a transaction that is lost it fails, and says so. */
+/* If the transaction is rollback-only, the INSERT fails with that error. */
 static void start_insert(struct batch *batch)
 {
     struct coord_write_params params = {
@@ -160,8 +160,8 @@ static void fail_queue(struct batch *batch, int code, const struct error *error)
     }
 }
 
-/* Its INSERT failed. If writes in it were answered, the transaction is lost; else it was a failure of those that
- * wait, and of nothing else. */
+/* If the failed INSERT had acknowledged writes, the transaction becomes rollback-only. Otherwise
+ * only the queued writes fail. */
 static void insert_failed(struct batch *batch, const struct coord_reply *reply)
 {
     struct txn *txn = batch->txn;
@@ -171,7 +171,7 @@ static void insert_failed(struct batch *batch, const struct coord_reply *reply)
                                "answered: roll back and write the rows again. %s",
                                batch->target.database, batch->target.table, batch->n_taken,
                                error_message(reply->error));
-        if (txn->op == NULL || prepare_runs(txn)) /* no rollback, which wants it so */
+        if (txn->op == NULL || prepare_runs(txn)) /* a rollback cancels it on purpose */
             log_warn("the INSERT of batched writes failed", "xid=%s writes=%zu code=%s",
                      txn_xid(txn), batch->n_taken, chxa_error_name(reply->code));
     }
@@ -210,7 +210,7 @@ static void insert_done(void *arg, const struct coord_reply *reply)
         start_insert(next);
 }
 
-/* ---- which one ---- */
+/* ---- choosing a batch ---- */
 
 static void end_batch(struct batch *batch)
 {
@@ -249,7 +249,7 @@ void batch_sweep(struct coord *coord)
     }
 }
 
-/* INSERTs that stay open must leave connections and scratch tables to those that come and go. */
+/* Open batches must leave connections and scratch tables for ordinary writes. */
 static size_t batches_max(const struct config *config)
 {
     size_t connections = config->clickhouse_connections_max * 3 / 8;
@@ -327,7 +327,7 @@ bool batch_end_before(struct txn *txn, const struct chxa_target *target, uint64_
     return any;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 void batch_end_all(struct coord *coord)
 {

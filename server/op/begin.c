@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Begin: Unknown → Initialized. One step: create the record. A crash before it leaves nothing,
- * after it an Initialized transaction without writes, which its time-out ends.
+ * Begin: Unknown → Initialized. The only step creates the record. A crash before it leaves nothing.
+ * A crash after it leaves an empty Initialized transaction, which times out.
  */
 #include "op/batch.h"
 #include "op/txn.h"
@@ -16,7 +16,7 @@
 
 struct begin {
     struct op op;
-    struct chxa_record record; /* as it will be */
+    struct chxa_record record; /* the record to create */
 };
 
 static op_step_run begin_record;
@@ -62,7 +62,7 @@ static void begin_recorded(void *arg, const struct store_result *result)
         metrics_transition(CHXA_INITIALIZED);
         op_next(op);
     } else if (result->code == CHXA_E_STORE_CONFLICT && result->record != NULL) {
-        /* The id exists: put the request to the state table again, with what exists. */
+        /* The xid exists: apply the state table again, to the existing record. */
         txn_take_record(txn, result->record);
         struct waiter *waiter;
         TAILQ_FOREACH (waiter, &txn->waiters, link)
@@ -72,12 +72,12 @@ static void begin_recorded(void *arg, const struct store_result *result)
         txn->loaded = false;
         txn_refuse_sink(op, NULL, begin->record.sink);
     } else {
-        txn->loaded = false; /* what the store has, nobody has read */
+        txn->loaded = false; /* the record was never read */
         op_fail(op, result->code, "cannot record the transaction in the store: %s",
                 coord_error_text(op->coord, result->code));
         if (result->code != CHXA_E_STORE_UNKNOWN)
             return;
-        /* If the store has it after all, it needs its time-out: the sweep reads it. */
+        /* The store may have the record, which then needs its timeout. The sweep rereads it. */
         txn_take_record(txn, &begin->record);
         txn->stale = true;
         txn->read_epoch = 0;

@@ -1,29 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Commit: Prepared (or Initialized, checked by prepare.c) → Committing → Committed. Read the table of
- * steps from top to bottom: it is the commit, and the recovery plan too. Tables are done one after the
- * other.
+ * Commit: Prepared (or Initialized, checked by prepare.c) → Committing → Committed.
+ *
+ * The commit makes two passes over its tables. The first pass only checks them, and ends with the
+ * decision: the store records Committing. The second pass attaches the parts, one table at a time
+ * and one chunk (the parts of one ALTER) at a time. Recovery runs the same steps.
  *
  * Invariants
- *   - Nothing is decided before every table was looked at. Nothing is visible before it is decided.
- *   - Committing goes only forward. Nothing here has an edge to Aborting.
- *   - A table that cannot go on does not keep the others from being finished.
- *   - A part is attached at most once: before each ATTACH we know that no ALTER of ours runs, and
- *     where every part is (part_todo). The directory's inode is the part's identity.
- *   - Committed is recorded only when every part was seen in its table, or left it by a merge after
- *     the journal said that ClickHouse was asked to attach it.
+ *   - Every table is checked before the decision. No row is visible before the decision.
+ *   - Committing only moves forward. No step leads to Aborting.
+ *   - After the decision, a blocked table does not hold up the other tables.
+ *   - A part is attached at most once. Before each ATTACH we know that none of our ALTERs is
+ *     running, and where every part is (part_todo). A part is identified by its directory's inode.
+ *   - Committed is recorded only when every part is accounted for: seen in its table, merged away
+ *     after the journal recorded its ATTACH, or given up by an operator.
  *
- * What recovery sees after a crash, by the step that was under way:
- *   check … decide  the transaction as it was, or Committing with all parts staged
- *   clone, move     Committing; parts staged, or in detached/: move what is left, attach
- *   send            … and the journal says that the ALTER goes out: a part that is gone from then on
- *                   may have been attached and merged
- *   attach          … and parts in the table, or in detached/ as attaching_N or ignored_N: rename
- *                   those back, attach
- *   sync, record    Committing, every part in its table or merged away: record
- *   resolve         Committing, with or without `discarding`: without, the operator asks again
- *   discard         Committing with `discarding`: what cannot be attached is found out again
- *   clear           Committed, with a staging folder: recover.c removes it, or sets it aside
+ * After a crash in  recovery finds
+ *   check … decide  the old state, or Committing with all parts staged.
+ *   clone, move     Committing, with parts staged or in detached/. It moves the rest and attaches.
+ *   send            the same, and the ALTER in the journal. From now on, a missing part may have
+ *                   been attached and merged.
+ *   attach          the same, and parts in the table or in detached/ as attaching_N or ignored_N.
+ *                   It renames the latter back and attaches them.
+ *   sync, record    Committing, with every part attached or merged away. It records Committed.
+ *   resolve         Committing. If `discarding` was not stored, the operator must ask again.
+ *   discard         Committing with `discarding`. It finds the unattachable parts again.
+ *   clear           Committed, with a staging folder. recover.c removes it or sets it aside.
  */
 #include "op/commit_private.h"
 
@@ -39,34 +41,34 @@
 
 static op_step_run commit_decide, commit_attach, commit_verify, commit_sync, commit_record;
 
-/* Those marked with a - are left out as a rule: commit_replica.c, commit_blocked.c. */
+/* A normal commit skips the steps marked "-". See commit_replica.c and commit_blocked.c. */
 static const struct op_step commit_steps[] = {
-    {"quiet", commit_quiet},     /* - after a crash, a lost answer: until no ALTER of ours runs */
-    {"check", commit_check},     /* the table is there, and its structure suits the parts */
-    {"replica", commit_replica}, /* - replicated: it can be written */
-    {"look", commit_look},       /* where each part is, hence what to do; unless that is known */
-    {"decide", commit_decide},   /* behind the last table: record Committing; then all again: */
+    {"quiet", commit_quiet},     /* - after a crash or lost answer: wait for our ALTERs to end */
+    {"check", commit_check},     /* check that the table exists and its schema fits the parts */
+    {"replica", commit_replica}, /* - replicated: check that the replica is writable */
+    {"look", commit_look},       /* locate the parts, unless known, and plan the work */
+    {"decide", commit_decide},   /* after the last table: record Committing; start pass two */
     {"mend", commit_mend},       /* - after a crash: rename attaching_N and ignored_N back to N */
-    {"clone", commit_clone},     /* - replicated: make clones, which ClickHouse gets */
+    {"clone", commit_clone},     /* - replicated: clone the parts; ClickHouse gets the clones */
     {"move", commit_move},       /* rename parts from the staging area into the table's detached/ */
-    {"send", commit_send},       /* say in the journal that the ALTER goes out, durably */
+    {"send", commit_send},       /* record the coming ALTER in the journal, durably */
     {"attach", commit_attach},   /* ALTER TABLE … ATTACH PART …, ATTACH PART … */
-    {"verify", commit_verify},   /* see each in the table; then the next ALTER, or table */
-    {"confirm", commit_confirm}, /* - replicated: ask ZooKeeper about clones nobody is sure of */
-    {"settle", commit_settle},   /* - replicated: let go of what is attached, clone the others */
-    {"retreat", commit_retreat}, /* - what is not attached goes back into the staging area */
-    {"block", commit_block},     /* - record the reason, tell those who wait, try again later */
-    {"resolve", commit_resolve}, /* - record that what cannot be attached is given up */
-    {"discard", commit_discard}, /* - give up what was found to be that; go on with the rest */
-    {"sync", commit_sync},       /* behind the last table: fsync the tables' directories */
-    {"follow", commit_follow}, /* - converted: commit the transaction that stands for those parts */
-    {"record", commit_record}, /* record Committed */
-    {"clear", commit_clear},   /* remove the staging folder; given up parts: set it aside */
+    {"verify", commit_verify},   /* find each part in the table; then the next chunk or table */
+    {"confirm", commit_confirm}, /* - replicated: ask ZooKeeper about clones that are in doubt */
+    {"settle", commit_settle},   /* - replicated: unstage attached parts, retry the others */
+    {"retreat", commit_retreat}, /* - move unattached parts back to the staging area */
+    {"block", commit_block},     /* - record the reason, answer the waiters, retry later */
+    {"resolve", commit_resolve}, /* - record the operator's request to discard */
+    {"discard", commit_discard}, /* - give up the unattachable parts; continue with the rest */
+    {"sync", commit_sync},       /* after the last table: fsync the tables' directories */
+    {"follow", commit_follow},   /* - after a conversion: commit <xid>:converted */
+    {"record", commit_record},   /* record Committed */
+    {"clear", commit_clear},     /* remove the staging folder; given-up parts go to lost/ */
 };
 
 OP_KIND(commit);
 
-#define ALTER_BYTES_MAX 100000u /* of one ALTER's text, well below max_query_size */
+#define ALTER_BYTES_MAX 100000u /* length of one ALTER, well below max_query_size */
 #define CLEAR_TRIES     3u
 #define CLEAR_RETRY_MS  20u
 
@@ -80,13 +82,12 @@ void commit_start(struct txn *txn, bool recovering)
     op_start(&commit->op, &commit_kind, txn->coord, txn, recovering ? commit_quiet : commit_check);
 }
 
-/* ---- tables, one after the other ---- */
+/* ---- iterating over the tables ---- */
 
 void commit_forget_tables(struct commit *commit)
 {
     for (size_t i = 0; i < commit->n_tables; i++) {
-        struct commit_table *table =
-            &commit->tables[i]; /* its target may be gone with the transaction */
+        struct commit_table *table = &commit->tables[i]; /* its target may be freed already */
         for (size_t j = 0; j < table->n_parts; j++)
             part_place_clear(&table->parts[j].place);
         mem_free_texts(table->paths, table->n_paths);
@@ -113,7 +114,7 @@ static void read_tables(struct commit *commit)
     for (size_t i = 0; i < n_targets; i++) {
         struct commit_table *table = &commit->tables[commit->n_tables];
         struct chxa_part *parts = record_parts(&txn->record, targets[i], &table->n_parts);
-        if (table->n_parts == 0) { /* whatever has become of that table */
+        if (table->n_parts == 0) { /* nothing to attach: the table need not even exist */
             free(parts);
             continue;
         }
@@ -138,7 +139,7 @@ static bool any_trouble(const struct commit *commit)
     return false;
 }
 
-/* The first table from `at` on that is not done; behind the last, what comes then. */
+/* Continues with the first unfinished table from `at` on, or ends the pass. */
 static void take_turn(struct commit *commit)
 {
     struct op *op = &commit->op;
@@ -162,7 +163,7 @@ void commit_next_table(struct commit *commit)
 
 /* ---- check ---- */
 
-/* The root of a disk that holds parts but none of the table any more; NULL: there is none. */
+/* Returns the root of a disk that has staged parts but that the table no longer uses, or NULL. */
 static const char *lost_disk(const struct commit_table *table)
 {
     for (size_t i = 0; i < table->n_parts; i++)
@@ -171,7 +172,7 @@ static const char *lost_disk(const struct commit_table *table)
     return NULL;
 }
 
-/* The table is gone, or is none that these parts could be in. */
+/* The table is gone, or can no longer hold these parts. */
 static void table_lost(struct commit *commit, struct error *error)
 {
     struct commit_table *table = commit_table(commit);
@@ -211,7 +212,8 @@ static void commit_checked(void *arg, int code, struct error *error, struct ch_t
         commit_trouble(commit, error);
         return;
     }
-    /* A replica's structure is read after its number. They belong together when two looks in a row agree. */
+    /* A replica's schema is read after its metadata version, so an ALTER can come between the two.
+     * They are consistent once two checks in a row see the same version. */
     bool is_new = table->refused || table->now.metadata_version != found->metadata_version;
     table_found(commit, found);
     const char *lost = lost_disk(table);
@@ -267,7 +269,7 @@ static bool is_stolen(const struct commit *commit, uint64_t number)
 static void plan_part(const struct commit *commit, struct commit_part *part)
 {
     if (part->fate == FATE_AGAIN || part->fate == FATE_ANEW)
-        part->fate = FATE_OPEN; /* that try ended early */
+        part->fate = FATE_OPEN; /* the previous attempt did not finish "settle" */
     if (part->fate == FATE_SURE || part->fate == FATE_GIVEN_UP)
         part->todo = PART_DONE;
     else if (is_stolen(commit, part->part.number))
@@ -276,8 +278,8 @@ static void plan_part(const struct commit *commit, struct commit_part *part)
         part->todo = part_todo(&part->place);
 }
 
-/* Reads the places of these parts (indexes), or of all. On a worker thread: the record's writes do
- * not change any more, and this operation waits. */
+/* Locates the given parts (indexes NULL: all). This is safe on a worker thread: the record's writes
+ * no longer change, and the operation is waiting. */
 static void read_places(struct op *op, const size_t *indexes, size_t n)
 {
     struct commit *commit = (struct commit *)op;
@@ -307,8 +309,9 @@ void commit_look_work(struct op *op)
         commit_note_seen(commit);
 }
 
-/* Attached for sure, or given up. A part that was sent and is nowhere is merged by now, but in a table that got the name
- * since its absence proves nothing. A clone's staged part is let go only when it is attached. */
+/* True if the part is certainly attached, or given up. A sent part that is missing has been merged,
+ * unless another table has taken the name since: then its absence proves nothing. A cloned part is
+ * exempt, because its staged original is removed only after the clone is attached. */
 static bool is_settled(const struct commit_part *part, bool same_table)
 {
     return part->place.active || part->fate == FATE_SURE || part->fate == FATE_GIVEN_UP ||
@@ -334,7 +337,8 @@ static void commit_looked(struct op *op)
         return;
     const char *staged = table->target->schema, *now = table->now.schema;
     bool same_table = !table->refused || table_schema_same_table(staged, now);
-    /* Of a replica the disk must say what is attached before the rest is given up, or converted. */
+    /* For a replica, record on disk which parts are attached before the rest is given up or
+     * converted. */
     size_t first;
     bool doubted = count_todo(table, PART_DOUBTED, &first) != 0;
     if (table->refused && same_table && !commit->obey && (doubted || commit_is_unsettled(table))) {
@@ -363,9 +367,9 @@ void commit_look(struct op *op)
         op_blocking(op, commit_look_work, commit_looked);
 }
 
-/* ---- what is left to do ---- */
+/* ---- planning ---- */
 
-/* The next parts to attach, in write order, as many as one ALTER takes. */
+/* Picks the next parts to attach, in write order, as many as fit in one ALTER. */
 static void choose_chunk(struct commit *commit)
 {
     const struct commit_table *table = commit_table(commit);
@@ -437,8 +441,8 @@ bool commit_chunk_has(const struct commit *commit, enum part_todo todo)
     return false;
 }
 
-/* Shallow copies of the chunk's parts on that disk, of that todo only unless it is PART_DONE. For
- * the caller to free. */
+/* Returns shallow copies of the chunk's parts that are on `disk` and have `todo` (PART_DONE matches
+ * any). The caller frees the array. */
 static struct chxa_part *commit_chunk_parts(const struct commit *commit, size_t disk,
                                             enum part_todo todo, size_t *ret_n)
 {
@@ -459,7 +463,7 @@ static void commit_decided(struct op *op, int code)
     struct commit *commit = (struct commit *)op;
     if (code == 0) {
         if (op->txn->decide_anyway)
-            op->txn->discard_asked = false; /* it is in the record */
+            op->txn->discard_asked = false; /* stored with the decision */
         op->txn->commit_waits = op->txn->decide_anyway = false;
         commit_forget_troubles(commit);
         commit->at = 0;
@@ -487,7 +491,8 @@ static void commit_decide(struct op *op)
 
 /* ---- clone, move, send ---- */
 
-/* Parts of a replica say which ALTERs they have seen. Others must suit the table to the last moment. */
+/* Detects an ALTER since "check". Parts with a metadata version (replicas) say which ALTERs they
+ * have seen. All other parts must fit the table up to the last moment. */
 static void look_at_definition(struct commit_table *table)
 {
     const struct ch_table *now = &table->now;
@@ -497,7 +502,7 @@ static void look_at_definition(struct commit_table *table)
                          !table_stamp_equal(&stamp, &now->stamp);
 }
 
-/* Clones the chunk's parts that are to be moved, or moves them (or their clones) to the table's detached/. */
+/* Clones the chunk's PART_MOVE parts, or moves them (or their clones) to detached/. */
 static void hand_out(struct op *op, bool clones)
 {
     const struct commit *commit = (const struct commit *)op;
@@ -582,9 +587,9 @@ void commit_send(struct op *op)
 
 /* ---- attach ---- */
 
-/* ClickHouse's own ZooKeeper was away: NO_ZOOKEEPER, TABLE_IS_READ_ONLY,
- * UNEXPECTED_ZOOKEEPER_ERROR, UNKNOWN_STATUS_OF_INSERT, KEEPER_EXCEPTION. Nothing is known to be
- * wrong with the parts. */
+/* True for transient errors, where ClickHouse lost its own ZooKeeper: NO_ZOOKEEPER,
+ * TABLE_IS_READ_ONLY, UNEXPECTED_ZOOKEEPER_ERROR, UNKNOWN_STATUS_OF_INSERT, KEEPER_EXCEPTION. They
+ * say nothing about the parts. */
 static bool is_passing(int ch_code)
 {
     return ch_code == 225 || ch_code == 242 || ch_code == 244 || ch_code == 319 || ch_code == 999;
@@ -630,10 +635,10 @@ static void commit_attach(struct op *op)
 /* ---- verify ---- */
 
 /*
- * ClickHouse attaches in the order of the ALTER and ends it at the first part that it cannot
- * attach: that one it names, or it is the one behind the last attached. All of the chunk were in
- * detached/ before it, so what is nowhere from there on was taken away there, and is not attached,
- * though the journal would say so.
+ * Finds the part that ClickHouse refused. ClickHouse attaches in the ALTER's order and stops at the
+ * first failure: the part that the error names, or else the one after the last attached part. The
+ * whole chunk was in detached/ before the ALTER. So a part that is missing from that point on was
+ * removed by someone else ("stolen"). It is not attached, although the journal suggests so.
  */
 static void find_refused(struct commit *commit)
 {
@@ -665,15 +670,15 @@ static void find_refused(struct commit *commit)
     }
 }
 
-/* ClickHouse says that it attached all of the chunk. How many lie in detached/ all the same, though
- * nobody remembers them. */
+/* ClickHouse reported success: marks the chunk's parts as attached. Returns how many evidently are
+ * not, leaving out the clones that ZooKeeper must confirm. */
 static size_t trust_answer(struct commit *commit)
 {
     struct commit_table *table = commit_table(commit);
     size_t left = 0;
     for (size_t i = 0; i < commit->n_chunk; i++) {
         struct commit_part *part = &table->parts[commit->chunk[i]];
-        /* A clone that ClickHouse took for a repeat may have been taken away since: ZooKeeper tells. */
+        /* ClickHouse may have dropped the clone as a duplicate. Only ZooKeeper knows. */
         bool unseen = part->place.kept && part->place.note.hash[0] && part->place.active == NULL;
         if (!part->place.waits && !unseen && part->todo != PART_VANISHED &&
             part->todo != PART_MOVE) {
@@ -717,14 +722,14 @@ static void commit_verified(struct op *op)
         choose_chunk(commit);
         commit->overtaken = commit_table(commit)->altered;
         if (commit->n_chunk || commit->overtaken)
-            op_goto(op, commit_check); /* right before the next ALTER */
+            op_goto(op, commit_check); /* recheck right before each ALTER */
         else
             commit_plan(commit);
     }
 }
 
-/* The parts that were asked for. The others stand where the look found them: nobody but this
- * operation and its ALTER moves them, and the next chunk is moved only from where it is expected. */
+/* Locates only the chunk's parts. The others are where "look" found them: only this operation and
+ * its ALTER move parts, and the next move fails if a part is not where it is expected. */
 static void verify_work(struct op *op)
 {
     const struct commit *commit = (const struct commit *)op;
@@ -732,7 +737,7 @@ static void verify_work(struct op *op)
     look_at_definition(commit_table(commit));
 }
 
-/* After a refusal all is looked at anew; and so is all of a replica, which may have moved more. */
+/* Locates all parts again after a refusal, and for a replica, which may have moved others too. */
 static void commit_verify(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
@@ -742,7 +747,7 @@ static void commit_verify(struct op *op)
 
 /* ---- sync ---- */
 
-/* A folder that is gone was dropped with its table, after the parts were seen in it. */
+/* A missing folder is fine: the table was dropped after the parts were seen in it. */
 static int sync_if_there(const char *path, struct error *error)
 {
     struct stat status;
@@ -768,7 +773,7 @@ static void sync_work(struct op *op)
     }
 }
 
-/* Behind the last table there is none to go back to: only the sync is tried again. */
+/* All tables are done, so a failure retries only the sync. */
 static void commit_synced(struct op *op)
 {
     if (op->work_code == 0) {
@@ -823,7 +828,7 @@ static void clear_work(struct op *op)
                         : staged_remove(op->xid, commit->roots, commit->n_roots, &op->work_error);
 }
 
-/* Without hurry: what stays is removed when the node starts again. */
+/* A few tries are enough: the next start removes any leftovers. */
 static void commit_cleared(struct op *op)
 {
     if (op->work_code && op->tries < CLEAR_TRIES) {

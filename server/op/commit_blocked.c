@@ -1,24 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A commit that cannot go on: what it waits for, how it retreats and tells, and what an operator can
- * do about it. Steps of the commit (commit.c).
+ * The commit steps that wait, report a blocked commit, and carry out an operator's decision. The
+ * step table is in commit.c.
  *
- * A table that cannot be finished keeps its reason (commit_trouble), and the others are seen to. Then
- * the reasons are recorded, those who wait are answered, and all of it is tried again later.
- *   undecided  The transaction stays Prepared, and nothing of it is visible. It goes on by itself once
- *              its tables are sound, also after a restart. A rollback ends it.
- *   decided    It stays Committing.
+ * When a table cannot be finished, commit_trouble saves the reason and the commit moves on to the
+ * next table. After the last table it records the reasons, answers the waiters, and retries later.
+ *   undecided  The transaction stays Prepared, and no row is visible. The commit resumes by itself
+ *              once the tables are fixed, even after a restart. A rollback ends it.
+ *   decided    The transaction stays Committing.
  *
- * An operator ends it in one of three ways.
- *   discard  Committing goes only forward, so it ends as Committed. The record says which parts are
- *            not in their table (discarded), and what that makes of the whole (heuristic). The wish is
- *            recorded (discarding) before anything is given up. Which parts they are is found out by
- *            trying, so a crash in between changes nothing. Their rows move to <root>/chxa/lost.
+ * An operator can end a blocked commit in three ways.
+ *   discard  Ends as Committed, because Committing only moves forward. The record lists the missing
+ *            parts (`discarded`) and the overall outcome (`heuristic`). The request is stored
+ *            (`discarding`) before any part is given up. The parts are found by trying to attach
+ *            them, so a crash in between changes nothing. They move to <root>/chxa/lost.
  *   convert  See convert.c.
- *   abandon  At another node, while this one is away: see abandon.c. This one then obeys.
+ *   abandon  Done on another node while this one is down (abandon.c). This node then obeys.
  *
- * Nothing is moved or attached while the store's lock is not held, with a record that was read before
- * the lock was taken again, or when this process was asleep for longer than a moment.
+ * Parts are handed to ClickHouse only while this node holds its lock in the store. If the lock was
+ * retaken or the process was suspended, the record is read again first (commit_may_act).
  */
 #include "op/commit_private.h"
 
@@ -34,10 +34,10 @@
 #define QUIET_POLL_MS   50u
 #define RETRY_MAX_MS    60000u
 #define FOLLOW_WAIT_MS  10000u
-#define ASLEEP_MS       1000u /* without a turn of the loop; well below any session's time-out */
-#define REASONS_MAX     3u    /* tables that are named in one */
+#define ASLEEP_MS       1000u /* a stall of the loop; well below any session timeout */
+#define REASONS_MAX     3u    /* tables named in one reason */
 
-/* ---- telling ---- */
+/* ---- reporting ---- */
 
 void commit_tell_vanished(struct commit *commit, size_t n, size_t first)
 {
@@ -59,7 +59,7 @@ void commit_tell_overtaken(struct commit *commit)
              commit->remark);
 }
 
-/* ---- whether to go on ---- */
+/* ---- whether to continue ---- */
 
 void commit_restart(struct commit *commit)
 {
@@ -93,7 +93,7 @@ static void record_read(void *arg, const struct store_result *result)
     }
 }
 
-/* Of this table nothing is believed any more. */
+/* Invalidates what we know about the current table. */
 static void look_again(struct commit *commit)
 {
     if (commit->at >= commit->n_tables)
@@ -121,7 +121,7 @@ bool commit_may_act(struct commit *commit)
 
 /* ---- waiting ---- */
 
-/* Who wakes it early does not make the pause longer. */
+/* An early wake-up does not increase the backoff. */
 void commit_wait(struct commit *commit, op_step_run *step)
 {
     struct op *op = &commit->op;
@@ -132,7 +132,7 @@ void commit_wait(struct commit *commit, op_step_run *step)
     uint64_t pause_ms = commit->next_ms > now ? commit->next_ms - now : 1;
     op->txn->record.tries = commit->blocks;
     op->txn->record.next_try_ms = clock_wall_ms() + (int64_t)pause_ms;
-    txn_pump(op->txn); /* a rollback need not wait for an undecided one */
+    txn_pump(op->txn); /* a rollback may overtake an undecided commit */
     op_retry(op, step, pause_ms);
 }
 
@@ -263,8 +263,7 @@ bool commit_work_failed(struct op *op)
     struct commit *commit = (struct commit *)op;
     struct commit_table *table = commit_table(commit);
     for (size_t i = 0; i < table->n_parts; i++)
-        table->parts[i].hopeless =
-            false; /* a disk that cannot be read now is no reason to give up rows */
+        table->parts[i].hopeless = false; /* a disk error is no reason to give up rows */
     error_clear(&commit->rejection);
     commit_trouble(commit, &op->work_error);
     return true;
@@ -272,7 +271,7 @@ bool commit_work_failed(struct op *op)
 
 /* ---- retreat ---- */
 
-/* Taken away from detached/: the journal must not say any more that ClickHouse was asked for them. */
+/* If the part was stolen from detached/, cancels its "sent" entry in the journal. */
 static int forget_stolen(struct commit *commit, const struct commit_part *part, struct error *error)
 {
     const struct chxa_target *target = commit_table(commit)->target;
@@ -292,7 +291,8 @@ static int move_back(const struct commit *commit, const struct commit_part *part
                      struct error *error)
 {
     const struct commit_table *table = commit_table(commit);
-    /* What was attached before, and is in detached/ again, somebody has put there. It may be the only copy. */
+    /* An attached part that is back in detached/ was detached by someone else. Leave it there: it
+     * may be the only copy. */
     bool was_attached = part->todo == PART_DONE || (part->place.note.inode && !part->place.kept);
     if (part->place.waits == NULL || was_attached || (part->todo == PART_DOUBTED && !commit->obey))
         return 0;
@@ -300,8 +300,8 @@ static int move_back(const struct commit *commit, const struct commit_part *part
                             table->paths[part->part.disk], part->place.waits, error);
 }
 
-/* As many as can be; the first failure counts. What cannot be moved back stays in detached/, where
- * the next look finds it. */
+/* Moves back as many parts as possible, and reports the first failure. The other parts stay in
+ * detached/, where the next "look" finds them. */
 static void retreat_work(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
@@ -343,7 +343,7 @@ void commit_retreat(struct op *op)
 
 /* ---- block ---- */
 
-/* The reasons of all tables that have one. */
+/* Joins the reasons of the blocked tables. */
 static char *whole_reason(const struct commit *commit)
 {
     struct buf text = {0};
@@ -361,7 +361,7 @@ static char *whole_reason(const struct commit *commit)
 
 void commit_forget_troubles(struct commit *commit)
 {
-    txn_note(commit->op.txn, NULL); /* whatever it waited for before */
+    txn_note(commit->op.txn, NULL);
     for (size_t i = 0; i < commit->n_tables; i++) {
         error_clear(&commit->tables[i].trouble);
         for (size_t j = 0; j < commit->tables[i].n_parts; j++)
@@ -385,18 +385,18 @@ static void blocked_told(struct commit *commit)
     txn_answer_error(txn, TXN_COMMIT, &blocked);
     error_clear(&blocked);
     txn->commit_waits = !decided;
-    txn_pump(txn); /* who came meanwhile */
+    txn_pump(txn); /* serve requests that arrived meanwhile */
     bool now = decided ? txn->discard_asked : txn->give_way || txn->decide_anyway;
     commit_forget_troubles(commit);
     for (size_t i = 0; i < commit->n_tables; i++)
-        commit->tables[i].looked = false; /* until then somebody may tidy up */
+        commit->tables[i].looked = false; /* someone may move files before the retry */
     if (now)
         op_retry(op, commit_quiet, 0);
     else
         commit_wait(commit, commit_quiet);
 }
 
-/* A reason that could not be stored is told, and stored at the next try. */
+/* The reason is reported even if storing it failed. The next attempt stores it. */
 static void block_stored(struct op *op, int code)
 {
     struct commit *commit = (struct commit *)op;
@@ -410,7 +410,7 @@ static void block_stored(struct op *op, int code)
     blocked_told(commit);
 }
 
-/* In one phase nothing was promised: the client is told, and the transaction stays open. */
+/* A one-phase commit has promised nothing: report the error and leave the transaction open. */
 static void refuse_one_phase(struct commit *commit)
 {
     struct op *op = &commit->op;
@@ -452,7 +452,7 @@ void commit_block(struct op *op)
         txn_store_state(op, record->state, commit->block, true, block_stored);
 }
 
-/* ---- resolve: the wish becomes part of the record ---- */
+/* ---- resolve: record the request to discard ---- */
 
 void commit_amend_discarding(struct op *op, struct chxa_record *record)
 {
@@ -512,7 +512,8 @@ void commit_take_converted(struct commit *commit, struct commit_table *table)
     table->done = n == table->n_parts;
 }
 
-/* The other one was prepared before the record named it: only an operator can have ended it. */
+/* <xid>:converted was prepared before our record named it, so only an operator can have rolled it
+ * back. */
 static void followed(void *arg, const struct coord_reply *reply)
 {
     struct commit *commit = arg;
@@ -532,7 +533,8 @@ static void followed(void *arg, const struct coord_reply *reply)
     commit_wait(commit, NULL);
 }
 
-/* From here on the old rows are in the table twice if somebody restores them, also when the store is lost. */
+/* From now on, restoring the old rows would duplicate them. Record the conversion beside them, in
+ * case the store is lost. */
 static void follow_work(struct op *op)
 {
     op->work_code = restore_note(op->txn, NULL, &op->work_error);
@@ -577,7 +579,7 @@ void commit_discard(struct op *op)
                  txn_xid(op->txn), table->target->database, table->target->table, n,
                  error_message(&table->trouble));
     else
-        commit->one_by_one = true; /* then the next refusal tells which it is */
+        commit->one_by_one = true; /* so that the next refusal identifies the part */
     error_clear(&commit->rejection);
     error_clear(&table->trouble);
     table->done = n_left == 0;
@@ -589,8 +591,8 @@ void commit_discard(struct op *op)
 
 /* ---- the end ---- */
 
-/* A list that is too long for the record ends with one range for all the rest. Of a transaction that has ended only people read
- * it: the reason tells them. */
+/* If the list is too long for the record, merges its tail into one range and says so in the reason.
+ * That is safe: only people read the list of a finished transaction. */
 static void shorten_discarded(struct chxa_record *record)
 {
     if (record->n_discarded <= CHXA_DISCARDED_MAX)
@@ -624,7 +626,7 @@ void commit_outcome(struct op *op, struct chxa_record *record)
 
 int commit_set_aside(struct commit *commit, struct error *error)
 {
-    /* That they were given up must be known when the record is forgotten. */
+    /* The folder must show that the parts were given up, even after the record has expired. */
     int code = restore_note(commit->op.txn, NULL, error);
     for (size_t i = 0; code == 0 && i < commit->n_roots; i++) {
         bool kept;

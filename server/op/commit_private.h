@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The commit operation's state, shared by commit.c (the commit), commit_replica.c (what replicated
- * tables need besides) and commit_blocked.c (a commit that cannot go on, and what an operator does
- * about it). Internal to them.
+ * The state of a commit. Private to commit.c (the main path), commit_replica.c (replicated tables)
+ * and commit_blocked.c (waiting, blocked commits, operator actions).
  */
 #ifndef CHXA_OP_COMMIT_PRIVATE_H
 #define CHXA_OP_COMMIT_PRIVATE_H
@@ -11,12 +10,12 @@
 
 #include "ch/replica.h"
 
-/* What is known of a part besides its place. */
+/* What we know about a part besides its location. */
 enum part_fate {
     FATE_OPEN,
-    FATE_SURE,     /* attached: an answer to ATTACH says so, or ZooKeeper */
-    FATE_AGAIN,    /* a replica does not have it: it gets another clone */
-    FATE_ANEW,     /* likewise, and would take an equal clone for a repeat */
+    FATE_SURE,     /* attached, as confirmed by the ATTACH's answer or by ZooKeeper */
+    FATE_AGAIN,    /* the replica does not have it: send another clone */
+    FATE_ANEW,     /* the same, but an identical clone would be dropped as a duplicate */
     FATE_GIVEN_UP, /* by an operator */
 };
 
@@ -25,54 +24,54 @@ struct commit_part {
     struct part_place place;
     enum part_todo todo;
     enum part_fate fate;
-    struct replica_trace trace; /* until the lists are read, which must be the younger answer */
-    bool hopeless;              /* this try has shown that it cannot be attached */
+    struct replica_trace trace; /* kept until the lists are read, which must happen after it */
+    bool hopeless;              /* this attempt showed that the part cannot be attached */
 };
 
 struct commit_table {
     const struct chxa_target *target;
     struct commit_part *parts; /* in write order */
     size_t n_parts;
-    char **paths; /* of the table's folder, by root */
+    char **paths; /* the table's folder on each root */
     size_t n_paths;
     struct ch_table now;          /* as of the last check */
-    bool altered;                 /* … after which it was changed */
-    struct replica *replica;      /* NULL: not asked for yet */
-    struct replica_counts counts; /* of its ZooKeeper, before the ALTERs of this try */
-    bool unsure;          /* an ALTER of ours may still run there: look before anything else */
-    bool looked;          /* the parts' places are known, and nothing happened since */
-    bool refused;         /* the table does not suit the parts */
-    bool done;            /* each part is attached, or given up */
-    struct error trouble; /* why it cannot go on now; code 0: nothing is known against it */
+    bool altered;                 /* the table was altered after that check */
+    struct replica *replica;      /* NULL: not loaded yet */
+    struct replica_counts counts; /* ZooKeeper's list lengths before this attempt's ALTERs */
+    bool unsure;                  /* one of our ALTERs may still be running: start at "quiet" */
+    bool looked;                  /* the parts' locations are up to date */
+    bool refused;                 /* the table's schema does not fit the parts */
+    bool done;                    /* every part is attached or given up */
+    struct error trouble;         /* why the table is blocked; code 0: it is not */
 };
 
 struct commit {
     struct op op;
-    bool obey;      /* an operator ended it while this node was away: attach nothing, set aside */
-    uint64_t epoch; /* the store's when the record was read: another one, and it may have changed */
+    bool obey;      /* abandoned while this node was down: attach nothing, set the parts aside */
+    uint64_t epoch; /* the node's epoch when the record was read; reread it if that changes */
     struct commit_table *tables;
     size_t n_tables, at;
-    size_t *chunk; /* indexes into the table's parts: of the ALTER under way */
+    size_t *chunk; /* the parts of the current ALTER, as indexes into the table's parts */
     size_t n_chunk;
-    struct error rejection; /* what ClickHouse said when it refused it */
-    struct error doubt;     /* what keeps clones in doubt that ZooKeeper was asked about */
-    bool passing; /* … for want of its ZooKeeper: nothing is known to be wrong with the parts */
-    bool one_by_one;  /* discarding, and a refusal did not say which part it is */
-    uint64_t *stolen; /* parts taken from detached/, of which the journal does not say so yet */
+    struct error rejection; /* ClickHouse's error for that ALTER */
+    struct error doubt;     /* why clones are still in doubt after "confirm" */
+    bool passing;           /* the rejection is transient: ClickHouse lost its ZooKeeper */
+    bool one_by_one;        /* attach parts singly, to find out which one to discard */
+    uint64_t *stolen;       /* parts that someone removed from detached/; not in the journal yet */
     size_t n_stolen;
     bool overtaken;   /* the table was altered between the last check and the end of the ATTACH */
-    char *remark;     /* … and it does not suit the parts any more: recorded with the outcome */
-    unsigned blocks;  /* in a row */
-    uint64_t next_ms; /* when it tries again by itself */
-    char *block;      /* what blocks it, as last told */
-    bool unfollowed;  /* what they were converted to was rolled back: they are lost after all */
-    uint64_t *lost;   /* numbers of the parts given up, of all tables */
+    char *remark;     /* stored with the outcome if that ALTER does not fit the parts */
+    unsigned blocks;  /* failed attempts in a row */
+    uint64_t next_ms; /* monotonic: time of the next retry */
+    char *block;      /* the reason that was last reported */
+    bool unfollowed;  /* <xid>:converted was rolled back, so the converted rows are lost */
+    uint64_t *lost;   /* numbers of the given-up parts, across all tables */
     size_t n_lost;
-    char **roots; /* disks that staged parts */
+    char **roots; /* disks with staged parts */
     size_t n_roots;
 };
 
-/* Before the decision everything is only looked at. */
+/* Before the decision, the commit changes neither disks nor tables. */
 static inline bool commit_is_decided(const struct commit *commit)
 {
     enum chxa_state state = commit->op.txn->record.state;
@@ -84,62 +83,62 @@ static inline struct commit_table *commit_table(const struct commit *commit)
     return &commit->tables[commit->at];
 }
 
-/* ---- commit.c: steps, and what they share ---- */
+/* ---- commit.c ---- */
 
 op_step_run commit_check, commit_clear, commit_clone, commit_look, commit_move, commit_send;
 
-/* Goes on with the next table that is not done; behind the last, with what comes then. */
+/* Continues with the next unfinished table, or ends the pass. */
 void commit_next_table(struct commit *commit);
-/* The parts' places are known: on with what is left to do for this table. */
+/* Chooses the next step for the current table. The parts' locations must be up to date. */
 void commit_plan(struct commit *commit);
-/* On a worker thread, like every *_work: reads the places of all of the table's parts. */
+/* Locates all parts of the current table. Runs on a worker thread, like every *_work. */
 void commit_look_work(struct op *op);
-/* The record was read again: pointers into it are void. */
+/* Frees the tables, which point into the record. Call it whenever the record is reread. */
 void commit_forget_tables(struct commit *commit);
 bool commit_chunk_has(const struct commit *commit, enum part_todo todo);
 
-/* ---- commit_replica.c: steps, and what leads to them ---- */
+/* ---- commit_replica.c ---- */
 
 op_step_run commit_replica, commit_confirm, commit_settle;
-/* The step "settle" has something to do. */
+/* True if the step "settle" has work to do. */
 bool commit_is_unsettled(const struct commit_table *table);
-/* On a worker thread. Under which names clones stand in the table: ZooKeeper can then be asked for
- * them also when they are gone. Best effort. */
+/* Writes the clones' names in the table to the journal, so that we can ask ZooKeeper about them
+ * after they are gone. Best effort. Worker thread. */
 void commit_note_seen(const struct commit *commit);
 
-/* ---- commit_blocked.c: likewise ---- */
+/* ---- commit_blocked.c ---- */
 
 op_step_run commit_quiet, commit_mend, commit_retreat, commit_block, commit_resolve, commit_discard,
     commit_follow;
 
-/* False, and the step has ended: the store's lock is not held, or this process may have been
- * replaced since the record was read. Before whatever changes a disk or a table. */
+/* Call before handing parts to ClickHouse. Returns false, and takes over ending the step, if the
+ * node lock is not held or the record may be outdated (another process may have replaced us). */
 bool commit_may_act(struct commit *commit);
-/* With the record as it was read again: all from the beginning. */
+/* Starts over after the record was reread. */
 void commit_restart(struct commit *commit);
-/* Runs the step later; the pause grows from try to try. */
+/* Runs the step (NULL: the current one) later, with backoff. */
 void commit_wait(struct commit *commit, op_step_run *step);
-/* ClickHouse does not answer: nothing is known to be wrong with the transaction. */
+/* Retries from "quiet" because ClickHouse is unavailable. Does not mark the commit as blocked. */
 void commit_wait_for_clickhouse(struct commit *commit, const struct error *error);
-/* This table cannot go on now. The others are seen to, then it is tried again. Takes what is in
- * error. */
+/* Blocks the current table until the next attempt and moves on, or goes to "discard" if an operator
+ * asked for that. Takes ownership of the error's text. */
 void commit_trouble(struct commit *commit, struct error *error);
-/* Sets op's error: n parts of the table are nowhere, the first has that index. */
+/* Sets op->error: n parts of the table are missing. `first` is the index of the first one. */
 void commit_tell_vanished(struct commit *commit, size_t n, size_t first);
-/* The table was altered within the ATTACH, as op's error says. Nothing can be taken back any more: who
- * reads the outcome must know. */
+/* Adds op->error to the outcome as a warning: the table was altered during the ATTACH, which cannot
+ * be undone. */
 void commit_tell_overtaken(struct commit *commit);
-/* For another try: from the first table that is not done, with fresh eyes. */
+/* Clears the tables' errors and rewinds to the first unfinished table, for another attempt. */
 void commit_forget_troubles(struct commit *commit);
-/* Work on a thread has failed: that is the table's trouble. */
+/* If the worker thread failed, passes its error to commit_trouble and returns true. */
 bool commit_work_failed(struct op *op);
-/* In the record: an operator gives up what cannot be attached. */
+/* Adds the operator's discard request to the record. */
 txn_amend commit_amend_discarding;
-/* Parts of which an operator said that they are lost: of the table, those that were converted. */
+/* Marks the table's converted parts as given up, so that they are never attached. */
 void commit_take_converted(struct commit *commit, struct commit_table *table);
-/* What has ended, where not all of it went as decided. */
+/* Adds the given-up parts and the heuristic outcome, if any, to the record. */
 txn_amend commit_outcome;
-/* On a worker thread. */
+/* Moves the given-up parts to lost/. Worker thread. */
 int commit_set_aside(struct commit *commit, struct error *error);
 
 #endif

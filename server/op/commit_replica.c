@@ -1,20 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Commit into a replicated table: steps that plain tables do not need. See commit.c for the others.
+ * The commit steps that only replicated tables need. The step table is in commit.c.
  *
- * A replica that loses ZooKeeper within an ATTACH may have done any of these, and its answer does not
- * tell which:
- *   published    ZooKeeper has the part. Only the answer was lost, or the session behind it.
- *   both         Published, and its files are back in detached/ (newer servers, error 319).
- *   stray        The part is on this replica, and queries see it, but ZooKeeper does not have it.
- *                ClickHouse sets it aside (ignored_…) some minutes later.
- *   rolled back  It is in detached/ again. 18.16 deletes it within half a minute (error 244).
- * So a replica is only ever given a clone. The staged part is let go when the clone is attached for sure.
+ * If a replica loses ZooKeeper during an ATTACH, its answer does not show which of these happened:
+ *   published    ZooKeeper has the part. Only the answer was lost, or the session after it.
+ *   both         Published, but the files are back in detached/ (newer servers, error 319).
+ *   stray        The part is on this replica and queries see it, but ZooKeeper does not have it.
+ *                ClickHouse detaches it (ignored_…) some minutes later.
+ *   rolled back  The part is back in detached/. 18.16 deletes it within 30 seconds (error 244).
+ * So a replica only gets clones. The staged part is kept until its clone is certainly attached.
  *
- * Newer servers: each staged part has a mark, so its hash is no other part's (ch/part_mark.h), and
- * ZooKeeper's lists tell whether it was ever published. The journal says how long they were when the
- * part was sent, which tells whether they still are whole. 18.16 has no such hash: there ZooKeeper is
- * asked for the name under which the clone was seen in the table.
+ * On newer servers, a mark gives each staged part a unique hash (ch/part_mark.h), and ZooKeeper's
+ * lists (ch/replica.h) show whether that hash was ever published. The journal records their length
+ * when the part is sent, so we can tell whether they are still complete. 18.16 has no such hash.
+ * There we ask ZooKeeper for the name that the clone had in the table.
  */
 #include "op/commit_private.h"
 
@@ -25,13 +24,13 @@
 #include <string.h>
 
 #define READONLY_POLL_MS 200u
-#define READONLY_TRIES                                                                             \
-    25u /* a server that has just started, or lost its session, needs some seconds */
-#define HASHES_MAX 1000u /* in one question */
+/* A replica is read-only for a few seconds after a server start or a lost session. */
+#define READONLY_TRIES 25u
+#define HASHES_MAX     1000u /* per query */
 
 /* ---- replica ---- */
 
-/* A clone in the table that may be the reason why ClickHouse does not load it, or NULL. */
+/* Returns a clone in the table's folder that may keep the table from loading, or NULL. */
 static const struct commit_part *find_stray(const struct commit_table *table)
 {
     for (size_t i = 0; i < table->n_parts; i++)
@@ -40,7 +39,7 @@ static const struct commit_part *find_stray(const struct commit_table *table)
     return NULL;
 }
 
-/* A published part must stay where it is: only what ZooKeeper certainly does not have may be moved. */
+/* A published part must stay in place: advise a move only if ZooKeeper certainly lacks the part. */
 static void stray_known(void *arg, int code, struct error *error, const struct replica_parts *known)
 {
     struct commit *commit = arg;
@@ -80,7 +79,7 @@ static void readonly_looked(struct op *op)
 static void lists_known(void *arg, int code, struct error *error, const struct replica_lists *lists)
 {
     struct commit *commit = arg;
-    if (code == CHXA_E_CLICKHOUSE_REJECTED) { /* no right to read system.zookeeper, or it is away */
+    if (code == CHXA_E_CLICKHOUSE_REJECTED) { /* no access to system.zookeeper, or it is down */
         commit_trouble(commit, error);
         return;
     }
@@ -115,8 +114,8 @@ static void replica_known(void *arg, int code, struct error *error, struct repli
     } else if (replica->readonly) {
         op_blocking(op, commit_look_work, readonly_looked);
     } else if (table->now.metadata_version == TABLE_VERSION_UNREAD) {
-        op_goto(op, commit_check);                  /* ClickHouse has read it since */
-    } else if (!op->coord->caps.may_drop_repeats) { /* no marks either */
+        op_goto(op, commit_check);                  /* ClickHouse has loaded the version since */
+    } else if (!op->coord->caps.may_drop_repeats) { /* old server: parts have no marks */
         txn_note(op->txn, NULL);
         op_goto(op, commit_look);
     } else {
@@ -131,7 +130,8 @@ void commit_replica(struct op *op)
     struct commit *commit = (struct commit *)op;
     const struct commit_table *table = commit_table(commit);
     bool counted = table->counts.log || !op->coord->caps.may_drop_repeats;
-    /* ClickHouse may have restarted since the last look: without the table's number of ALTERs nothing is attached. */
+    /* ClickHouse may have restarted since the last check. Never attach without the table's metadata
+     * version. */
     bool is_read = table->now.metadata_version != TABLE_VERSION_UNREAD;
     if (table->replica && !table->replica->readonly && counted && is_read && !table->unsure)
         op_goto(op, commit_look);
@@ -165,15 +165,15 @@ static bool is_in_doubt(const struct commit_part *part)
 
 enum verdict {
     VERDICT_ATTACHED,
-    VERDICT_AGAIN, /* not published, and it will not be */
-    VERDICT_ANEW,  /* published, and ClickHouse has put an empty part in its place since */
+    VERDICT_AGAIN, /* not published, and never will be */
+    VERDICT_ANEW,  /* published, but ClickHouse has since replaced it with an empty part */
     VERDICT_BOTH,
     VERDICT_STRAY,
     VERDICT_UNKNOWN,
     VERDICT_COUNT
 };
 
-/* ZooKeeper forgets a part some time after it was published: absence is a proof before that. */
+/* ZooKeeper forgets a published part after kept_ms. Its absence is proof only well before that. */
 static bool is_early(const struct part_place *place, uint64_t kept_ms)
 {
     return place->note.age_ms >= 0 && (uint64_t)place->note.age_ms < kept_ms / 2;
@@ -186,7 +186,8 @@ static enum verdict judge_by_hash(const struct part_place *place, const struct r
         return VERDICT_ATTACHED;
     if (trace->emptied)
         return VERDICT_ANEW;
-    /* Merged. What is still registered has its files, or was "both" and somebody took them out of detached/. */
+    /* Published, and possibly merged. A part that is still registered must have its files in the
+     * table. Otherwise it was "both", and someone removed the files from detached/. */
     if (trace->listed && !place->waits && (place->active || !trace->registered))
         return VERDICT_ATTACHED;
     if (trace->registered)
@@ -215,7 +216,7 @@ static enum verdict judge_by_name(const struct part_place *place, const struct r
     return VERDICT_UNKNOWN;
 }
 
-/* How many parts there is a verdict for, and the first of them. */
+/* The number of parts with one verdict, and the first of them. */
 struct tally {
     size_t n;
     const struct commit_part *first;
@@ -250,7 +251,7 @@ static void tell_unknown(struct commit *commit, const struct tally *tally)
               (unsigned long long)part->number);
 }
 
-/* What no verdict settles waits for ClickHouse, or for a person. */
+/* Sets commit->doubt if parts must wait for ClickHouse or for an operator. */
 static void tell_doubts(struct commit *commit, const struct tally *tallies)
 {
     const struct chxa_target *target = commit_table(commit)->target;
@@ -298,7 +299,7 @@ static void parts_known(void *arg, int code, struct error *error, const struct r
 
 /* ---- confirm, by hash ---- */
 
-/* Those that are asked about in one question. */
+/* Returns the in-doubt parts that have a hash, as many as fit in one query. */
 static struct commit_part **doubted_parts(const struct commit_table *table, size_t *ret_n)
 {
     struct commit_part **parts = mem_array(HASHES_MAX, sizeof *parts);
@@ -377,8 +378,8 @@ static bool goes_again(const struct commit_part *part)
     return part->fate == FATE_AGAIN || part->fate == FATE_ANEW;
 }
 
-/* What was nowhere may have been set aside by ClickHouse since it was looked for: then it is not
- * lost, and the next look finds it. */
+/* ClickHouse may have detached a missing clone since we searched for it. Cancels the retry of such
+ * a part: it is not lost, and the next "look" finds it. */
 static int keep_what_came_back(struct commit *commit, struct error *error)
 {
     struct commit_table *table = commit_table(commit);
@@ -431,7 +432,7 @@ static void settle_work(struct op *op)
         if (goes_again(part)) {
             op->work_code = take_back(commit, part, &op->work_error);
         } else if (part->fate == FATE_SURE && part->place.kept) {
-            /* Another copy is in the table: fetched from a replica that had got it in time. */
+            /* The table has another copy, fetched from a replica that received the part in time. */
             if (part->place.waits)
                 op->work_code = detached_remove(table->paths[part->part.disk], part->place.waits,
                                                 part->place.inode, &op->work_error);
@@ -448,7 +449,7 @@ static void settled(struct op *op)
     struct commit_table *table = commit_table(commit);
     bool again = false, doubt = commit->doubt.code != 0;
     if (commit_work_failed(op)) {
-        error_clear(&commit->doubt); /* it is this table's: the next one has none of it */
+        error_clear(&commit->doubt); /* must not carry over to the next table */
         return;
     }
     for (size_t i = 0; i < table->n_parts; i++) {
@@ -456,7 +457,7 @@ static void settled(struct op *op)
         if (part->fate == FATE_SURE)
             part->place.kept = false;
         else if (part->fate != FATE_GIVEN_UP && part->todo != PART_DONE)
-            again = true; /* what is done was let go in an earlier try */
+            again = true; /* a PART_DONE part was unstaged by an earlier attempt */
         if (goes_again(part))
             part->fate = FATE_OPEN;
     }

@@ -1,23 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Convert: a decided commit is blocked because its table was altered after the rows were staged. Its
- * rows are read through a table of the old structure and written, by an INSERT like any other, into
- * a transaction of their own, <xid>:converted; that one is prepared; then one change of the blocked
- * transaction's record says that it stands for those parts. Read the table from top to bottom.
+ * Convert: unblocks a commit whose table was altered after the rows were staged.
  *
- * What recovery sees after a crash
- *   until "record"   the transaction blocked as before, and perhaps the other one: Initialized, which
- *                    a time-out ends, or Prepared, which the next convert rolls back. Tables of the
- *                    old structure are scratch tables: dropped at start
- *   after "record"   the commit goes on: parts that were converted are attached no more, whatever
- *                    the table is altered to; before Committed is recorded the other transaction is
- *                    committed (commit_blocked.c: commit_follow)
+ * The staged parts are attached to a temporary table with the old schema. An ordinary INSERT copies
+ * them into a second transaction, <xid>:converted, which is then prepared. Finally, one change to
+ * the blocked transaction's record says that the second transaction replaces those parts. The
+ * commit waits in "quiet" while txn->convert is set, so it attaches none of them meanwhile.
  *
- * The commit itself waits in "quiet" while txn->convert is set, so that nothing is attached of what
- * is being converted.
+ * After a crash      recovery finds
+ *   before "record"  the commit still blocked. <xid>:converted may be Initialized, and times out;
+ *                    or Prepared, and the next convert rolls it back. The temporary tables are
+ *                    scratch tables, which are dropped at startup.
+ *   after "record"   a commit that can continue. It never attaches the converted parts, even if the
+ *                    table is altered back. It commits <xid>:converted before it records Committed
+ *                    (commit_follow in commit_blocked.c).
  *
- * A dry run goes the same way up to the last "drop", and from there to "undo": it prepares and records nothing. Killed within
- * it, chxad leaves what stands above for "until record".
+ * A dry run jumps from the last "drop" to "undo". It prepares and records nothing, so a crash is
+ * the same as one before "record".
  */
 #include "op/txn.h"
 
@@ -35,23 +34,23 @@
 
 struct convert {
     struct op op;
-    char *other; /* the transaction that its rows go to */
+    char *other; /* <xid>:converted */
     char *reason;
     const struct chxa_target **targets;
     size_t n_targets, at;
-    struct ch_table now;     /* the target at `at`, as it is */
-    struct chxa_part *parts; /* of it, shallow; in the end those that are not attached */
+    struct ch_table now;     /* current definition of the target at `at` */
+    struct chxa_part *parts; /* its parts, shallow; after "look", only the unattached ones */
     size_t n_parts, next_part;
     uint64_t rows;
     char **table_paths; /* by root: the target's, then the old table's */
     size_t n_paths;
-    char *name; /* of the table of the old structure, or NULL */
+    char *name; /* the temporary table with the old schema, or NULL */
     char *columns;
     struct coord_write *write;
-    uint64_t *numbers; /* of all parts that were converted */
+    uint64_t *numbers; /* numbers of all converted parts */
     size_t n_numbers;
-    struct error failure; /* code: undo, and tell */
-    bool tries;           /* somebody only wants to know whether it fails: undo what was written */
+    struct error failure; /* if set: undo, then report it */
+    bool tries;           /* dry run: always undo */
 };
 
 static op_step_run convert_hold, convert_clean, convert_forget, convert_begin, convert_target,
@@ -59,22 +58,22 @@ static op_step_run convert_hold, convert_clean, convert_forget, convert_begin, c
     convert_write, convert_drop, convert_prepare, convert_record, convert_undo;
 
 static const struct op_step convert_steps[] = {
-    {"hold", convert_hold},       /* until the commit sleeps, with its parts in the staging area */
-    {"clean", convert_clean},     /* roll back what an earlier try has left */
-    {"forget", convert_forget},   /* … and its record */
-    {"begin", convert_begin},     /* the transaction that the rows go to */
-    {"target", convert_target},   /* the next table that does not suit its parts; none: "prepare" */
-    {"look", convert_look},       /* which of its parts are staged */
-    {"create", convert_create},   /* a table of the old structure */
-    {"path", convert_path},       /* where that is */
+    {"hold", convert_hold},       /* wait until the commit sleeps, with its parts staged */
+    {"clean", convert_clean},     /* roll back <xid>:converted from an earlier attempt */
+    {"forget", convert_forget},   /* remove its record */
+    {"begin", convert_begin},     /* begin <xid>:converted */
+    {"target", convert_target},   /* find the next table that its parts do not fit, or "prepare" */
+    {"look", convert_look},       /* find its staged parts */
+    {"create", convert_create},   /* create a temporary table with the old schema */
+    {"path", convert_path},       /* look up that table's folders */
     {"fill", convert_fill},       /* link the parts into its detached/ */
     {"attach", convert_attach},   /* ALTER TABLE … ATTACH PART … */
-    {"count", convert_count},     /* it has all rows */
+    {"count", convert_count},     /* check that it has all rows */
     {"write", convert_write},     /* INSERT INTO the target SELECT … FROM it */
     {"drop", convert_drop},       /* drop it; back to "target" */
-    {"prepare", convert_prepare}, /* the other transaction: a promise */
-    {"record", convert_record},   /* it stands for these parts: the decision */
-    {"undo", convert_undo},       /* failed, or only tried: roll the other one back */
+    {"prepare", convert_prepare}, /* prepare <xid>:converted */
+    {"record", convert_record},   /* decide: record that it replaces these parts */
+    {"undo", convert_undo},       /* after a failure or a dry run: roll it back */
 };
 
 OP_KIND(convert);
@@ -89,7 +88,7 @@ void convert_start(struct txn *txn, const char *reason, bool tries)
     op_start(&convert->op, &convert_kind, txn->coord, txn, NULL);
 }
 
-/* The first failure counts; what was made is undone. */
+/* Keeps the first failure, and starts to undo the conversion. */
 static void convert_failed(struct convert *convert, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 static void convert_failed(struct convert *convert, const char *format, ...)
@@ -104,7 +103,7 @@ static void convert_failed(struct convert *convert, const char *format, ...)
     op_goto(&convert->op, convert_drop);
 }
 
-/* A rollback that was asked for before the decision goes first. True: failed. */
+/* A rollback requested before the decision wins. Returns true if that failed the conversion. */
 static bool gives_way(struct convert *convert)
 {
     const struct txn *txn = convert->op.txn;
@@ -114,7 +113,7 @@ static bool gives_way(struct convert *convert)
     return true;
 }
 
-/* What needs the pool, or begins something anew. True: failed. */
+/* Call before using the pool or starting new work. Returns true if it failed the conversion. */
 static bool is_stopping(struct convert *convert)
 {
     if (gives_way(convert))
@@ -127,7 +126,7 @@ static bool is_stopping(struct convert *convert)
 
 /* ---- hold ---- */
 
-/* It is blocked, and does nothing while it finds this operation there (commit_quiet). */
+/* True if the blocked commit is in commit_quiet, where it stays while txn->convert is set. */
 static bool commit_sleeps(const struct txn *txn)
 {
     const struct op *commit = txn->op;
@@ -140,9 +139,9 @@ static void convert_hold(struct op *op)
     struct convert *convert = (struct convert *)op;
     struct txn *txn = op->txn;
     if (txn->op == NULL)
-        op_end(op, 0); /* it went through meanwhile */
+        op_end(op, 0); /* the commit ended meanwhile */
     else if (txn->record.converted_to)
-        op_end(op, 0); /* done before */
+        op_end(op, 0); /* already converted */
     else if (strlen(convert->other) > CHXA_XID_BYTES_MAX)
         convert_failed(convert, "the transaction id is too long: the converted rows need one that "
                                 "is longer by \"" CHXA_TAIL_CONVERTED "\"");
@@ -265,7 +264,7 @@ static void convert_target(struct op *op)
     if (convert->at < convert->n_targets) {
         const struct chxa_target *target = convert->targets[convert->at];
         convert->parts = record_parts(&op->txn->record, target, &convert->n_parts);
-        if (convert->n_parts == 0) { /* whatever has become of that table */
+        if (convert->n_parts == 0) { /* nothing to convert: the table need not even exist */
             convert->at++;
             op_goto(op, convert_target);
             return;
@@ -280,7 +279,7 @@ static void convert_target(struct op *op)
     }
 }
 
-/* Keeps those that are not attached, and all of these must be staged. */
+/* Keeps the unattached parts, which must all be staged. */
 static void look_work(struct op *op)
 {
     struct convert *convert = (struct convert *)op;
@@ -336,8 +335,8 @@ static void convert_look(struct op *op)
 
 /* ---- create, path ---- */
 
-/* The structure under which this target's rows were staged; false: they were staged under more than
- * one, or under none that is recorded. */
+/* Returns the schema under which the target's rows were staged, or NULL unless exactly one is
+ * recorded. */
 static const char *staged_schema(const struct txn *txn, const struct chxa_target *target)
 {
     const char *schema = NULL;
@@ -352,7 +351,6 @@ static const char *staged_schema(const struct txn *txn, const struct chxa_target
     return schema;
 }
 
-/* What the server says of a statement of ours. */
 static void ran(void *arg, const struct ch_answer *answer)
 {
     struct convert *convert = arg;
@@ -516,7 +514,7 @@ static void written(void *arg, const struct coord_reply *reply)
     op_next(&convert->op);
 }
 
-/* There is no body: it is whole as soon as it is wanted. */
+/* The INSERT has no body, so end it as soon as one is requested. */
 static void flow(void *arg, bool want)
 {
     struct convert *convert = arg;
@@ -565,7 +563,7 @@ static void convert_drop(struct op *op)
 {
     struct convert *convert = (struct convert *)op;
     if (convert->name == NULL) {
-        op_goto(op, convert_undo); /* failed before there was one */
+        op_goto(op, convert_undo); /* failed before the table was created */
         return;
     }
     struct buf sql = {0};
@@ -608,10 +606,10 @@ static void recorded(struct op *op, int code)
     if (code == 0) {
         log_warn("staged rows converted", "xid=%s to=%s parts=%zu reason=\"%s\"", op->xid,
                  convert->other, convert->n_numbers, convert->reason ? convert->reason : "");
-        op->txn->stale = true; /* the commit begins again, with the record as it is now */
+        op->txn->stale = true; /* makes the commit reread the record and start over */
         op_end(op, 0);
     } else if (code == CHXA_E_STORE_UNKNOWN) {
-        /* It may stand for them already: nothing is undone, and the commit reads the record again. */
+        /* The change may be stored, so undo nothing. The commit rereads the record. */
         error_set(&convert->failure, code, "cannot record the conversion in the store: %s",
                   chxa_error_text(code));
         op_end(op, 0);
@@ -633,7 +631,7 @@ static void convert_record(struct op *op)
 static void undone(void *arg, const struct coord_reply *reply)
 {
     struct convert *convert = arg;
-    (void)reply; /* what is left is rolled back by the next try, or by its time-out */
+    (void)reply; /* on failure, the next attempt or the timeout rolls it back */
     op_next(&convert->op);
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The coordinator's life: made, told of the store, recovered, serving, stopped. And what all
- * operations need of it: operation ids, part numbers, storing a state.
+ * The coordinator's lifecycle: creation, store events, timers, shutdown. Also the helpers that all
+ * operations share: operation ids, part numbers, storing a state.
  */
 #include "op/coord.h"
 
@@ -42,9 +42,9 @@ struct store *coord_store(struct coord *coord)
     return coord->store;
 }
 
-/* ---- is ClickHouse there? ---- */
+/* ---- ClickHouse health check ---- */
 
-/* What waits, with ever longer pauses, looks now. */
+/* Makes every operation that is backing off retry now. */
 static void wake_all(struct coord *coord)
 {
     struct txn *txn;
@@ -53,8 +53,8 @@ static void wake_all(struct coord *coord)
             op_wake(txn->op);
 }
 
-/* What was learned of ClickHouse when this process started holds for that version alone. An answer without a row (its account
- * may have limits that cut results short) tells none. */
+/* The capabilities probed at startup are valid for that ClickHouse version only. An empty answer is
+ * ignored: the account may have limits that truncate results. */
 static void check_version(struct coord *coord, const char *now)
 {
     const char *before = coord->caps.version;
@@ -98,7 +98,8 @@ static void clickhouse_answered(void *arg, const struct ch_answer *answer)
                    (unsigned long long)(away_ms / 1000), error_message(answer->error));
 }
 
-/* One question at a time, a while after the last answer; without an answer, again at once. An exception is one, too. */
+/* Sends one check at a time: after a pause if the last one was answered, else at once. An exception
+ * counts as an answer. */
 static void ask_clickhouse(struct coord *coord, uint64_t now_ms)
 {
     uint64_t down_ms = coord->config->clickhouse_down_ms;
@@ -134,8 +135,8 @@ static void sweep(uv_timer_t *timer)
     if (coord->stopping)
         return;
     ask_clickhouse(coord, now_ms);
-    /* While the store is away nothing can be recorded and no client be heard; recovery begins the
-     * idle times anew. */
+    /* While the store is down, nothing can be recorded and no client is served. Recovery resets the
+     * idle times. */
     if (!coord->recovered || !coord->store_ready)
         return;
     retention_start(coord);
@@ -187,7 +188,7 @@ static void collect_metrics(void *arg)
     metrics_count_to(METRIC_scratch_changes_total, stats.scratch.dropped, "dropped");
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct coord *coord_new(uv_loop_t *loop, const struct config *config, const char *url,
                         struct budget *memory, struct ch_client *client)
@@ -297,8 +298,8 @@ void coord_store_event(void *arg, enum store_event event, const char *detail)
     case STORE_REFUSED:
         coord_set_not_ready(coord, "another process holds this node's lock");
         log_warn("node lock refused", "detail=\"%s\"", detail);
-        /* We were this node once, lost our session (asleep, cut off), and another process has taken its place: it waits
-         * for the staging areas, which we have locked. */
+        /* We lost our session (suspended or cut off), and another process took over as this node.
+         * It is waiting for the staging areas, which we have locked. */
         if (coord->n_locks) {
             log_error("another process now runs as this node: exiting", "%s", "");
             coord->on_outdated(coord->on_ready_arg);
@@ -314,7 +315,7 @@ static void pool_closed(void *arg)
     coord->on_stopped(coord->on_stopped_arg);
 }
 
-/* Or it is not kept: then records stay a little longer. */
+/* A failure is harmless: records are kept a little longer. */
 static void age_kept(void *arg, const struct store_result *result)
 {
     struct coord *coord = arg;
@@ -342,7 +343,7 @@ static void stop_check(uv_timer_t *timer)
     struct txn *txn;
     TAILQ_FOREACH (txn, &coord->txns, link)
         write_cancel_all(txn);
-    /* A node that restarts more often than its retention looks forgets its records all the same. */
+    /* Save the age, so that records expire even if the node restarts between retention rounds. */
     if (store_is_ready(coord->store))
         store_age_keep(coord->store, age_kept, coord);
     else
@@ -438,7 +439,7 @@ static void state_stored(void *arg, const struct store_result *result)
         if (now->state != state) {
             txn_set_state(txn, state);
             mem_replace(&txn->encoded, NULL);
-            txn_pump(txn); /* who waited for the decision may now be answered */
+            txn_pump(txn); /* serve the waiters for this decision */
         }
     } else {
         error_set(&op->error, code, "cannot record %s in the store: %s",
@@ -511,7 +512,7 @@ void txn_store_amended(struct op *op, enum chxa_state state, const char *reason,
         record->has_writes = txn->encoded != NULL;
         chxa_record_sum(record, &txn->record);
     }
-    /* What was prepared is its client's promise, and is kept whoever the writer is now. */
+    /* A prepared transaction is a promise, so a newer writer does not fence it. */
     bool is_fenced = txn->record.state == CHXA_INITIALIZED && state != CHXA_ABORTING;
     if (ends_writes && is_fenced && txn->new_meta)
         mem_replace(&record->meta, txn->new_meta);
@@ -597,8 +598,7 @@ bool record_names_part(const struct chxa_record *record, uint64_t number, uint64
     return false;
 }
 
-/* Every schema that the transaction's writes to this target were staged under must suit the table
- * as it is now. */
+/* Checks that every schema under which rows were staged for this target fits the current table. */
 int txn_check_schema(const struct txn *txn, const struct chxa_target *target,
                      const struct ch_table *now, struct error *error)
 {
@@ -622,8 +622,8 @@ int txn_check_schema(const struct txn *txn, const struct chxa_target *target,
     return 0;
 }
 
-/* The table's paths in the order of the target's roots (parts count their disks by it); NULL where
- * a disk is gone. */
+/* Returns the table's paths in the order of the target's roots, which part->disk indexes. An entry
+ * is NULL if the table no longer uses that disk. */
 char **table_paths_by_root(const struct ch_table *table, const struct chxa_target *target)
 {
     char **paths = mem_array(target->n_roots, sizeof *paths);

@@ -1,18 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The coordinator: what the HTTP layer calls. It keeps the node's open transactions in memory, asks
- * the state table, and starts the operations (begin.c, write.c, prepare.c, commit.c, rollback.c,
- * recover.c).
+ * The coordinator: the interface that the HTTP layer calls. It keeps the node's open transactions
+ * in memory, consults the state table, and starts the operations (begin.c, write.c, commit.c, …).
  *
  * Invariants
- *   - The store is the truth; memory is a copy that only this process changes while it holds the
- *     node's lock.
- *   - One exclusive operation (begin, prepare, commit, rollback) per transaction at a time; requests
- *     that come meanwhile wait in order and are then put to the state table again, which makes them
- *     replays, joins or refusals.
- *   - A client that goes away stops nothing that was decided.
+ *   - The store is the source of truth, and memory is a copy. While this process holds the node's
+ *     lock, nobody else changes its open transactions.
+ *   - A transaction runs one exclusive operation (begin, prepare, commit, rollback) at a time.
+ *     Other requests queue in order. The state table then runs, replays, joins or refuses them.
+ *   - A decided operation continues even if its client disconnects.
  *
- * Threads: the loop's only. Every callback comes exactly once, on a later turn.
+ * Threads: the loop's only. Every callback runs exactly once, on a later turn.
  */
 #ifndef CHXA_OP_COORD_H
 #define CHXA_OP_COORD_H
@@ -31,49 +29,48 @@ struct budget;
 struct config;
 struct coord;
 
-/* All that is given stays the caller's and must outlive the coordinator, as the store must. url: advertised. memory: of
- * request bodies under way; or NULL. There is no way to free it: it stays until the process ends, because worker threads may
- * still look at it then. */
+/* The arguments and the store are borrowed and must outlive the coordinator. url: the advertised
+ * URL. memory: the budget for request bodies, or NULL. The coordinator is never freed, because
+ * worker threads may use it until the process exits. */
 struct coord *coord_new(uv_loop_t *loop, const struct config *config, const char *url,
                         struct budget *memory, struct ch_client *client);
-/* Between coord_new and anything else (the store wants coord_store_event as its callback). */
+/* Call right after coord_new. It is separate because store_open needs the coordinator. */
 void coord_set_store(struct coord *coord, struct store *store);
-/* Give this to store_open, with the coord as its arg: READY starts recovery, LOST stops all change.
- */
+/* Pass this to store_open, with the coord as arg. READY starts recovery; LOST stops all changes. */
 void coord_store_event(void *coord, enum store_event event, const char *detail);
-/* Refuses new requests; running operations finish or stay resumable; after the deadline the rest is
- * dropped. The store's age is kept. */
+/* Refuses new requests and gives running operations deadline_ms to finish. Any that remain are
+ * dropped and can be resumed. Saves the store's age. */
 void coord_stop(struct coord *coord, uint64_t deadline_ms, void (*on_stopped)(void *arg),
                 void *arg);
-/* After on_stopped, right before the store is closed: nothing new is started any more, so that
- * neither the store nor the client is asked after its end. */
+/* Call after on_stopped, right before closing the store. Nothing starts afterwards, so nothing uses
+ * the store or the ClickHouse client once they are closed. */
 void coord_halt(struct coord *coord);
 
-/* NULL when requests are served; else a sentence on what is missing (store, ClickHouse, recovery).
- */
+/* Returns NULL if requests are served, else what is missing (store, ClickHouse, recovery). */
 const char *coord_not_ready(const struct coord *coord);
-/* The same for people, who want to know also while nobody writes: or why changes of the store fail, or since when ClickHouse does
- * not answer, and with what. Requests meet that themselves. Valid until the next turn. */
+/* Like coord_not_ready, but also reports a store that rejects changes and a ClickHouse outage.
+ * Requests run into those anyway; this shows them on an idle node. Valid until the next turn. */
 const char *coord_trouble(const struct coord *coord);
-/* ready: called once, when the first recovery is done. outdated: this process should end at once, for
- * a new one to begin: ClickHouse was upgraded; or another live process has taken the node's lock in the
- * store while this one holds the staging areas, and each would wait for the other for ever. */
+/* ready: called once, after the first recovery. outdated: the process should exit at once and be
+ * restarted. Either ClickHouse was upgraded, or another process took the node's lock in the store
+ * while this one holds the staging areas, which is a deadlock. */
 void coord_on_ready(struct coord *coord, void (*ready)(void *arg), void (*outdated)(void *arg),
                     void *arg);
 
 /*
- * caller, in the functions below: who sends the request. NULL: the node itself, which may do everything. ACCESS_DENIED with
- * caller->wants_operator: the transaction or the sink belongs to another user. Call access_operate, and try again if it says yes.
+ * In the functions below, `caller` is the sender of the request. NULL is the node itself, which may
+ * do everything. ACCESS_DENIED with caller->wants_operator means that the transaction or sink
+ * belongs to another user: call access_operate, and retry if it grants access.
  */
 struct coord_reply {
     int code;                         /* 0 or an error */
     const struct error *error;        /* when code is set */
-    const struct chxa_record *record; /* what is known of the transaction, or NULL */
-    const struct chxa_write *write;   /* of a write that succeeded; NULL when it was batched */
-    const char *batched; /* or its write_id; it is staged by the prepare at the latest */
-    uint64_t body_bytes; /* of that */
-    bool replay;         /* done before, answered again */
-    bool pending;        /* wait_ms is over and the end is not reached: ask again */
+    const struct chxa_record *record; /* the transaction, if known; or NULL */
+    const struct chxa_write *write;   /* a successful write; NULL if it was batched */
+    const char *batched; /* write_id of a batched write, which the prepare stages at the latest */
+    uint64_t body_bytes; /* size of that batched write */
+    bool replay;         /* an earlier request already did the work */
+    bool pending;        /* still running after wait_ms: ask again */
 };
 /* The reply and what it points to are valid during the call. */
 typedef void coord_cb(void *arg, const struct coord_reply *reply);
@@ -85,36 +82,38 @@ struct coord_begin {
     const char *meta; /* JSON text or NULL */
     bool batch;       /* small writes are joined, see batch.h */
     struct access_caller *caller;
-    const char *user; /* without a caller: whose it is, or NULL */
+    const char *user; /* the transaction's user if there is no caller; or NULL */
 };
 void coord_begin(struct coord *coord, const char *xid, const struct coord_begin *params,
                  coord_cb *done, void *arg);
-/* event: TXN_PREPARE, TXN_COMMIT or TXN_ROLLBACK. reason: kept in the record when this request is
- * what decides a commit or a rollback; or NULL. meta: JSON text that takes the place of the record's in the change to Prepared, or
- * in the decision of a commit in one phase; or NULL. A replay, and the commit of what was prepared, keep what was recorded.
- * NOT_OWNER: reply->record names the owner. */
+/* event: TXN_PREPARE, TXN_COMMIT or TXN_ROLLBACK.
+ * reason: stored if this request decides the commit or rollback; or NULL.
+ * meta: JSON that replaces the record's meta in a prepare or a one-phase commit; or NULL. A replay,
+ * or the commit of a prepared transaction, keeps the stored meta.
+ * On NOT_OWNER, reply->record names the owner. */
 void coord_finish(struct coord *coord, struct access_caller *caller, const char *xid,
                   enum txn_event event, const char *reason, const char *meta, uint64_t wait_ms,
                   coord_cb *done, void *arg);
-/* What an operator wants of a commit that is decided and blocked. */
+/* An operator's action on a blocked commit. */
 enum coord_resolve {
     COORD_RESOLVE_NONE,
-    COORD_RESOLVE_RETRY,   /* look again now */
+    COORD_RESOLVE_RETRY,   /* retry now */
     COORD_RESOLVE_DISCARD, /* give up the parts that cannot be attached; the outcome is heuristic */
-    COORD_RESOLVE_CONVERT, /* write the rows that an ALTER keeps out anew, as the table is now */
-    COORD_RESOLVE_TRY      /* likewise, but without effect: whether it can be done */
+    COORD_RESOLVE_CONVERT, /* rewrite the rows to fit the altered table */
+    COORD_RESOLVE_TRY      /* dry run of CONVERT */
 };
-/* Waits for Committed, like a commit. WRONG_STATE: not Committing, or not blocked, for other than retry. */
+/* Waits for Committed, like a commit. WRONG_STATE: no commit is decided or blocked, or the action
+ * needs a blocked commit (all but RETRY do). */
 void coord_resolve(struct coord *coord, struct access_caller *caller, const char *xid,
                    enum coord_resolve action, const char *reason, uint64_t wait_ms, coord_cb *done,
                    void *arg);
-/* Ends a transaction of another node that is gone: OWNER_ALIVE when it is not, or is this one. */
+/* Ends a transaction whose owner is gone. OWNER_ALIVE: the owner is running, or is this node. */
 void coord_abandon(struct coord *coord, struct access_caller *caller, const char *xid,
                    const char *reason, coord_cb *done, void *arg);
-/* From any node. */
+/* Works on any node, not just the owner. */
 void coord_get(struct coord *coord, const char *xid, coord_cb *done, void *arg);
-/* Puts into a record that the store has listed why it is in its state, where this node knows more than the store: what its
- * commit waits for, say. So a list tells what coord_get tells. */
+/* Adds this node's live status to a listed record, such as what its commit waits for. Lists then
+ * agree with coord_get. */
 void coord_tell_reason(struct coord *coord, struct chxa_record *record);
 /* Removes a finished record; WRONG_STATE for others. */
 void coord_forget(struct coord *coord, struct access_caller *caller, const char *xid,
@@ -129,20 +128,19 @@ struct coord_fsck_reply {
     int code;
     const struct error *error;
     json_t *findings;                           /* as openapi.yaml describes them */
-    bool truncated;                             /* not all was looked at, or told */
-    size_t n_transactions, n_folders, n_tables; /* looked at */
+    bool truncated;                             /* a limit cut the check or the findings short */
+    size_t n_transactions, n_folders, n_tables; /* how many were checked */
 };
 /* Valid during the call. */
 typedef void coord_fsck_cb(void *arg, const struct coord_fsck_reply *reply);
 /* Compares this node's disks with the store; changes nothing. One at a time (BUSY). */
 void coord_fsck(struct coord *coord, size_t findings_max, coord_fsck_cb *done, void *arg);
-/* Makes the rows of a set-aside folder, lost/<name>, a prepared transaction again: the reply has its
- * record. ROUTE_NOT_FOUND: nothing of that name is set aside. WRONG_STATE: they are in their tables, or
- * were never promised. FENCED: its sink has started anew since, and has sent them again.
- * The same again after it was done finds the transaction. */
+/* Turns the rows in lost/<name> back into a prepared transaction, and replies with its record.
+ * Idempotent. ROUTE_NOT_FOUND: no such folder. WRONG_STATE: the rows are in their tables, or were
+ * never prepared. FENCED: the sink has restarted since, and has resent the rows. */
 void coord_restore(struct coord *coord, const char *name, coord_cb *done, void *arg);
-/* Removes a set-aside folder, lost/<name>, of every disk; one at a time with restores (BUSY). n: how many there were.
- * ROUTE_NOT_FOUND: none. */
+/* Removes lost/<name> from every disk. n: folders removed. ROUTE_NOT_FOUND: there was none. BUSY:
+ * another clear or a restore is running. */
 typedef void coord_clear_lost_cb(void *arg, int code, const struct error *error, size_t n);
 void coord_clear_lost(struct coord *coord, const char *name, coord_clear_lost_cb *done, void *arg);
 
@@ -150,11 +148,11 @@ void coord_clear_lost(struct coord *coord, const char *name, coord_clear_lost_cb
 
 struct coord_disk {
     char *path;
-    bool has_store; /* the SQLite file is there; else staged rows are */
+    bool has_store; /* true: holds the SQLite file; false: holds staged rows */
     uint64_t bytes, free_bytes;
-    char *trouble; /* why it cannot be looked at, or NULL */
+    char *trouble; /* why statvfs failed, or NULL */
 };
-/* Free space on the disks that the node writes to: ClickHouse's, as far as they are known, and the store's. Valid during the call. */
+/* Reports the free space on ClickHouse's known disks and the store's. Valid during the call. */
 typedef void coord_disks_cb(void *arg, const struct coord_disk *disks, size_t n_disks);
 void coord_disks(struct coord *coord, coord_disks_cb *done, void *arg);
 
@@ -163,35 +161,35 @@ void coord_disks(struct coord *coord, coord_disks_cb *done, void *arg);
 struct coord_sink_recover {
     const char *sink;
     uint64_t epoch;
-    const char *const *commit; /* ids, each once in both lists */
+    const char *const *commit; /* xids; no xid appears twice across the two lists */
     size_t n_commit;
-    const char *const *rollback; /* likewise */
+    const char *const *rollback; /* xids */
     size_t n_rollback;
-    bool others_stay; /* only what is in `rollback` is rolled back */
+    bool others_stay; /* roll back only the xids in `rollback` */
     struct access_caller *caller;
     uint64_t wait_ms;
 };
 struct coord_sink_txn {
-    struct sink_recover *recover; /* the coordinator's own */
+    struct sink_recover *recover; /* private to the coordinator */
     char *xid;
     enum txn_event event;  /* TXN_COMMIT, TXN_ROLLBACK, or TXN_EVENT_COUNT: left alone */
     enum chxa_state state; /* UNKNOWN: there is no record */
     char *owner, *owner_url;
-    struct error error; /* code: why it is not ended. NOT_OWNER: its owner can */
-    bool pending;       /* under way, and not ended within wait_ms */
+    struct error error; /* why it was not ended. NOT_OWNER: ask its owner */
+    bool pending;       /* still running after wait_ms */
 };
 struct coord_sink_reply {
-    int code; /* of the whole: FENCED, the store's */
+    int code; /* the whole request failed: FENCED, ACCESS_DENIED or a store error */
     const struct error *error;
     const struct store_sink *sink;
-    const struct coord_sink_txn *txns; /* those given, in that order; then the other open ones */
+    const struct coord_sink_txn *txns; /* the listed ones in order, then other open ones */
     size_t n_txns;
-    bool complete; /* each has ended as it should */
+    bool complete; /* none failed and none is pending */
 };
 /* The reply and what it points to are valid during the call. */
 typedef void coord_sink_cb(void *arg, const struct coord_sink_reply *reply);
-/* Raises the sink's epoch; commits those, rolls back what else is open of an older epoch (or only what
- * is listed); waits. */
+/* Raises the sink's epoch, commits and rolls back the listed transactions, and waits. Also rolls
+ * back the other undecided transactions of older epochs, unless others_stay is set. */
 void coord_sink_recover(struct coord *coord, const struct coord_sink_recover *params,
                         coord_sink_cb *done, void *arg);
 
@@ -207,37 +205,37 @@ struct coord_writer {
 struct coord_write_params {
     const char *xid;
     const char *query;    /* the INSERT */
-    const char *write_id; /* or NULL: made here */
+    const char *write_id; /* NULL: generate one */
     const char *database; /* the client's default database, or NULL */
-    /* Who writes: FENCED when the sink has a newer epoch, whatever else is wrong; WRONG_STATE when the transaction is of
-     * another one. Its sink may be NULL: the transaction's. NULL: nobody says */
+    /* The writer, or NULL if not given. A NULL sink means the transaction's. FENCED, before any
+     * other error: the sink has a newer epoch. WRONG_STATE: another writer began the
+     * transaction. */
     const struct coord_writer *writer;
     bool skip_views;                 /* views=skip */
-    uint64_t body_bytes;             /* as the client said, or 0: it did not */
-    const struct ch_param *settings; /* of the client; checked here */
+    uint64_t body_bytes;             /* as declared by the client; 0: unknown */
+    const struct ch_param *settings; /* the client's settings */
     size_t n_settings;
-    struct access_caller *caller; /* held until the end */
-    bool batches; /* set by batch.c only: this is the INSERT that others are put into */
-    /* true: give me the body (or more of it); false: hold it back. */
+    struct access_caller *caller; /* referenced until the write ends */
+    bool batches;                 /* set by batch.c only: this is the INSERT of a batch */
+    /* Flow control. true: send (more of) the body; false: pause. */
     void (*flow)(void *arg, bool want);
 };
-/* Never NULL. Without a flow(true) before done the body is of no interest. */
+/* Never returns NULL. If done comes before any flow(true), the body is not needed. */
 struct coord_write *coord_write_start(struct coord *coord, const struct coord_write_params *params,
                                       coord_cb *done, void *arg);
-/* From the first flow on: do its rows come in a body, so that an empty one is suspicious? */
+/* True if the statement expects its rows in the body. Valid from the first flow call. */
 bool coord_write_needs_body(const struct coord_write *write);
 void coord_write_data(struct coord_write *write, const void *data, size_t len);
-/* The body arrived whole. */
+/* The body is complete. */
 void coord_write_end(struct coord_write *write);
-/* It will not (BODY_TRUNCATED, REQUEST_TIMEOUT, BODY_TOO_LARGE, …): the write fails with that code.
- */
+/* The body cannot be completed (BODY_TRUNCATED, REQUEST_TIMEOUT, …): fails the write. */
 void coord_write_fail(struct coord_write *write, int code, const char *message);
 
 struct coord_stats {
-    size_t by_state[CHXA_STATE_COUNT]; /* of the transactions in memory */
+    size_t by_state[CHXA_STATE_COUNT]; /* counts our transactions in memory */
     size_t blocked;
-    int64_t oldest_ms[CHXA_STATE_COUNT]; /* time in its state of the oldest; 0: none */
-    uint64_t staged_parts, staged_bytes; /* of open transactions */
+    int64_t oldest_ms[CHXA_STATE_COUNT]; /* longest time spent in each state; 0: none */
+    uint64_t staged_parts, staged_bytes; /* totals over open transactions */
     size_t writes_in_flight;
     struct scratch_stats scratch;
 };

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How much room there is on the disks that the node writes to (coord.h). A disk that hangs holds a worker thread, not the loop.
+ * Free space on the disks that the node writes to (coord.h). A hung disk blocks a worker thread,
+ * not the loop.
  */
 #include "op/txn.h"
 

@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * fsck: compares what the store says of this node with what is on its disks, and changes nothing.
- * Read the table from top to bottom.
+ * fsck: compares this node's records in the store with its disks. It changes nothing, and only one
+ * fsck runs at a time.
  *
- * Transactions go on meanwhile, so what was read is old when it is compared: a finding about a
- * transaction is told only if its record has not changed when all is done, and nothing is said of
- * commits and rollbacks that are under way. ClickHouse away is a finding itself; the rest is
- * compared all the same. One at a time.
+ * Transactions keep running, so the records may be outdated when they are compared. A finding about
+ * a transaction is reported only if its record is unchanged at the end. Running commits and
+ * rollbacks are ignored. If ClickHouse is down, that is a finding, and the other checks still run.
  */
 #include "op/txn.h"
 
@@ -31,7 +30,7 @@ struct fsck_table {
     char *path; /* absolute, no trailing slash; one entry per disk */
 };
 
-/* A part's name of ours in a table's detached/. */
+/* A part in a table's detached/ that has one of our part numbers. */
 struct fsck_detached {
     size_t table; /* index */
     char *name;
@@ -44,9 +43,9 @@ struct fsck_number_of {
 };
 
 struct fsck_finding {
-    json_t *shown; /* as GET /v1/fsck tells it; NULL: it did not hold */
-    char *folder;  /* holds only if that is still there; or NULL */
-    /* Holds only if the record's version is still this one when all is read. */
+    json_t *shown; /* as GET /v1/fsck reports it; NULL: withdrawn */
+    char *folder;  /* report only if this folder still exists; or NULL */
+    /* Report only if the record still has this version at the end. */
     bool recheck;
     int64_t version;
 };
@@ -56,16 +55,16 @@ struct fsck {
     coord_fsck_cb *done;
     void *arg;
     size_t findings_max;
-    uint64_t numbers_from; /* of parts staged since the store was asked first */
+    uint64_t numbers_from; /* parts from this number on were staged after fsck started */
 
-    char **xids; /* of this node's unfinished transactions */
+    char **xids; /* this node's unfinished transactions */
     size_t n_xids, next_xid;
     struct chxa_record *records; /* by xid, once all are loaded */
     size_t n_records;
     struct fsck_number_of *numbers_of; /* sorted */
     size_t n_numbers;
 
-    struct fsck_table *tables; /* of the MergeTree family */
+    struct fsck_table *tables; /* all tables of the MergeTree family */
     size_t n_tables;
     char **scratch; /* tables in the coordinator's database */
     size_t n_scratch;
@@ -85,12 +84,12 @@ struct fsck {
 static op_step_run fsck_load, fsck_tables, fsck_look, fsck_judge, fsck_revisit, fsck_recheck;
 
 static const struct op_step fsck_steps[] = {
-    {"load", fsck_load},       /* the records of this node's unfinished transactions */
-    {"tables", fsck_tables},   /* where ClickHouse's tables are; scratch tables */
-    {"look", fsck_look},       /* staging areas, detached/: compare */
-    {"judge", fsck_judge},     /* what the store says of folders that no open transaction has */
-    {"revisit", fsck_revisit}, /* drop folders that were removed meanwhile, */
-    {"recheck", fsck_recheck}, /* and transactions that have changed */
+    {"load", fsck_load},       /* load this node's unfinished transactions */
+    {"tables", fsck_tables},   /* list ClickHouse's table paths and the scratch tables */
+    {"look", fsck_look},       /* compare the staging areas and detached/ with the records */
+    {"judge", fsck_judge},     /* look up the folders that have no open transaction */
+    {"revisit", fsck_revisit}, /* drop findings about folders that were removed meanwhile */
+    {"recheck", fsck_recheck}, /* drop findings about transactions that have changed */
 };
 
 OP_KIND(fsck);
@@ -108,12 +107,12 @@ void coord_fsck(struct coord *coord, size_t findings_max, coord_fsck_cb *done, v
 
 /* ---- findings ---- */
 
-/* What loses rows is not printed ready to paste: the chapter of chxa.1 says what to know before; a step's number follows. */
+/* Commands that lose rows are not printed ready to paste. Point to a step in chxa.1 instead. */
 #define READ_ON   "man chxa, \"A stuck checkpoint\", step "
 #define RESTART   "restart chxad on this node: its recovery removes the folder"
 #define SET_ASIDE "restart chxad on this node: promised rows move to lost/, and the rest is removed"
 
-/* Takes the text, which may have bytes that are no UTF-8 (a path); NULL: nothing to put. */
+/* Adds the text, unless it is NULL, and frees it. Repairs invalid UTF-8, as in paths. */
 static void put_text(json_t *shown, const char *key, char *text)
 {
     char *good = text ? chxa_text_repair(text, SIZE_MAX) : NULL;
@@ -123,7 +122,7 @@ static void put_text(json_t *shown, const char *key, char *text)
     free(text);
 }
 
-/* A new finding; takes the texts after meaning. Over the limit NULL. */
+/* Adds a finding, or returns NULL at the limit. Frees xid, path, message and mend. */
 static struct fsck_finding *tell(struct fsck *fsck, const char *kind, const char *meaning,
                                  char *xid, char *path, char *message, char *mend)
 {
@@ -142,7 +141,7 @@ static struct fsck_finding *tell(struct fsck *fsck, const char *kind, const char
     return &fsck->findings[fsck->n_findings++];
 }
 
-/* One about an open transaction: told if its record stays as it is. part: its name, or NULL. */
+/* Adds a finding that is reported only if the record does not change. part: a name, or NULL. */
 static void tell_about(struct fsck *fsck, const struct chxa_record *record, const char *kind,
                        const char *meaning, const char *part, char *path, char *message, char *mend)
 {
@@ -169,7 +168,7 @@ static const char *finding_xid(const struct fsck_finding *finding)
 /* A record of this node that cannot be decoded. */
 static void tell_unreadable(struct fsck *fsck, const char *xid)
 {
-    for (size_t i = 0; i < fsck->n_findings; i++) { /* memory's and its folder's are one */
+    for (size_t i = 0; i < fsck->n_findings; i++) { /* "load" and "judge" may both find it */
         const char *told = finding_xid(&fsck->findings[i]);
         if (told && strcmp(told, xid) == 0)
             return;
@@ -211,7 +210,7 @@ static int by_number(const void *left, const void *right)
     return (a > b) - (a < b);
 }
 
-/* Whose is a folder, whose is a number: looked up often. */
+/* Sorts the records by xid and the parts by number, for frequent lookups. */
 static void make_indexes(struct fsck *fsck)
 {
     size_t n_parts = 0;
@@ -327,7 +326,7 @@ static void compare_write(struct fsck *fsck, const struct chxa_record *record,
     for (size_t i = 0; i < write->n_parts; i++)
         all = all && paths[write->parts[i].disk] != NULL;
     struct part_place *places = mem_array(write->n_parts, sizeof *places);
-    struct error ignored = {0}; /* the commit itself tells it */
+    struct error ignored = {0}; /* the commit reports this error itself */
     if (all && part_places_read(record->xid, write->parts, write->n_parts, paths, target->roots,
                                 target->n_roots, places, &ignored) == 0)
         for (size_t i = 0; i < write->n_parts; i++) {
@@ -340,7 +339,7 @@ static void compare_write(struct fsck *fsck, const struct chxa_record *record,
     free(paths);
 }
 
-/* Its commit was asked for, and it says that it cannot go on. */
+/* Reports a blocked commit and, if it is decided, its missing parts. */
 static void compare_blocked(struct fsck *fsck, const struct chxa_record *record)
 {
     bool decided = record->state == CHXA_COMMITTING;
@@ -364,10 +363,10 @@ static void compare_detached(struct fsck *fsck, const struct fsck_detached *part
     const struct fsck_table *table = &fsck->tables[part->table];
     const struct chxa_record *record = record_of_number(fsck, part->number);
     if (record && record->state == CHXA_COMMITTING && !record->blocked)
-        return; /* on its way */
+        return; /* being attached */
     if (record == NULL && part->number >= fsck->numbers_from &&
         part->number < atomic_load(&fsck->op.coord->next_number))
-        return; /* likewise, of a transaction that had not begun when the store was asked */
+        return; /* staged after fsck started, so probably being attached too */
     char *path = mem_printf("%s/detached/%s", table->path, part->name);
     char *message =
         mem_printf("%s in detached/ of %s.%s", part->name, table->database, table->table);
@@ -393,7 +392,7 @@ static void compare_detached(struct fsck *fsck, const struct fsck_detached *part
 
 /* ---- the staging area ---- */
 
-/* A part that no write names, when no write can be under way any more. */
+/* Reports parts that no write lists, once the transaction accepts no more writes. */
 static void compare_folder(struct fsck *fsck, const struct staging_folder *folder)
 {
     const struct chxa_record *record = record_of_folder(fsck, folder);
@@ -448,7 +447,7 @@ static struct fsck_finding *tell_finished(struct fsck *fsck, const struct stagin
         mem_strdup(parts ? SET_ASIDE : RESTART));
 }
 
-/* A folder of no open transaction; result: of reading its record. */
+/* Judges a folder without an open transaction. result: the store's answer for its xid. */
 static void judge_folder(struct fsck *fsck, const struct staging_folder *folder,
                          const struct store_result *result)
 {
@@ -461,7 +460,7 @@ static void judge_folder(struct fsck *fsck, const struct staging_folder *folder,
         return;
     }
     if (txn && txn->op)
-        return; /* its end is under way */
+        return; /* the transaction is ending */
     if (record && chxa_state_kind(record->state) == CHXA_KIND_FINAL)
         finding = tell_finished(fsck, folder, record);
     else if (record && strcmp(record->owner, fsck->op.coord->config->node) == 0)
@@ -545,7 +544,7 @@ static void one_loaded(void *arg, const struct store_result *result)
     op_goto(op, fsck_load);
 }
 
-/* Memory has each since the recovery. */
+/* Since recovery, all our open transactions are in memory. */
 static void list_open(struct fsck *fsck)
 {
     const struct txn *txn;
@@ -576,7 +575,7 @@ static void fsck_load(struct op *op)
 
 /* ---- tables ---- */
 
-/* The next field of a line, unescaped in place; *at moves behind it. */
+/* Returns the next field of a line, unescaped in place, and moves *at past it. */
 static char *field(char **at, char end)
 {
     char *text = *at, *stop = strchr(text, end);
@@ -627,7 +626,8 @@ static void tables_known(void *arg, const struct ch_answer *answer)
 static void fsck_tables(struct op *op)
 {
     struct fsck *fsck = (struct fsck *)op;
-    /* Names stand behind: users choose them, and an answer that begins like an exception counts as one. */
+    /* The path comes first. Users choose the names, and an answer that starts like an exception is
+     * treated as one. */
     char *sql = mem_printf("SELECT %s, database, name FROM system.tables WHERE engine LIKE "
                            "'%%MergeTree' AND database != 'system' FORMAT TabSeparated",
                            op->coord->caps.has_data_paths ? "arrayJoin(data_paths)" : "data_path");
@@ -656,7 +656,7 @@ static void found_detached(void *arg, const char *name, uint64_t number)
         (struct fsck_detached){in->table, mem_strdup(name), number};
 }
 
-/* Touches nothing that the loop does: the operation waits, and has its own copies. */
+/* Shares no changing data with the loop: the operation waits, and has its own copies. */
 static void look_work(struct op *op)
 {
     struct fsck *fsck = (struct fsck *)op;
@@ -730,7 +730,7 @@ static void drop(struct fsck_finding *finding)
     finding->shown = NULL;
 }
 
-/* A commit is recorded first and removes its folder then. */
+/* A commit removes its folder after recording Committed, so check again. */
 static void revisit_work(struct op *op)
 {
     struct fsck *fsck = (struct fsck *)op;
@@ -754,7 +754,7 @@ static void rechecked(void *arg, const struct store_result *result)
     struct fsck_finding *finding = &fsck->findings[fsck->next_recheck++];
     if (result->code == CHXA_E_TXN_NOT_FOUND ||
         (result->code == 0 && result->version != finding->version))
-        drop(finding); /* it was on its way: nothing to tell */
+        drop(finding); /* the transaction has moved on */
     op_goto(&fsck->op, fsck_recheck);
 }
 

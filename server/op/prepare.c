@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Prepare: Initialized → Prepared; and the same checks for a one-phase commit. Read the tables from
- * top to bottom.
+ * Prepare: Initialized → Prepared. A one-phase commit runs the same checks.
  *
- * With Prepared (or the decision of a one-phase commit) the store gets all writes, in the same change: until then only this
- * node knows them.
+ * The store receives the list of writes in the same change as Prepared (or as the one-phase
+ * decision). Until then only this node has it. Once the prepare is acknowledged, the rows survive
+ * any process crash and a power cut.
  *
- * What recovery sees after a crash: before "record" was stored the transaction is Initialized as it
- * was (making files durable twice is harmless; one that batches can only be rolled back then, see batch.h), after it Prepared. After the answer the rows
- * survive a crash of any process and a power cut. Where the disk refused to keep parts they are thrown
- * away (throw_away), and the next prepare finds them gone. A crash within "sync" has the same end: nobody
- * knows what the disk would have said (staged_sync), so the client rolls back and replays.
+ * After a crash      recovery finds
+ *   before "record"  Initialized, unchanged. Syncing twice is harmless. A transaction with `batch`
+ *                    is now rollback-only (batch.h).
+ *   during "sync"    Initialized, but the fsync result is unknown (staged_sync). As after a failed
+ *                    fsync, the parts are deleted (throw_away). The client rolls back and replays.
+ *   after "record"   Prepared.
  */
 #include "op/batch.h"
 #include "op/txn.h"
@@ -28,30 +29,30 @@ struct prepare {
     uint64_t drain_until_ms;
     const struct chxa_target **targets;
     size_t n_targets, at;
-    struct chxa_part *parts; /* of the target at `at`; shallow */
+    struct chxa_part *parts; /* the current target's parts; shallow copies */
     size_t n_parts;
     char **table_paths; /* by root */
     size_t n_paths;
-    bool noted; /* all writes are beside the staged rows */
+    bool noted; /* the record and its writes are saved beside the staged rows */
 };
 
 static op_step_run prepare_drain, prepare_limits, prepare_check, prepare_sync, prepare_record;
 
 static const struct op_step prepare_steps[] = {
-    {"drain", prepare_drain}, /* refuse new writes, end what batches, wait (bounded) for the rest */
-    {"limits", prepare_limits}, /* number of parts in all and per partition */
-    {"check", prepare_check},   /* per target: its structure and its views suit the staged rows */
-    {"sync", prepare_sync}, /* per target: every staged part is there, and durable; back to check */
+    {"drain", prepare_drain},   /* refuse new writes, end batches, wait (bounded) for the rest */
+    {"limits", prepare_limits}, /* check the number of parts per partition */
+    {"check", prepare_check},   /* per target: check that schema and views fit the staged rows */
+    {"sync", prepare_sync},     /* per target: find and fsync every staged part; back to check */
     {"record", prepare_record}, /* record Prepared (a one-phase commit decides next instead) */
 };
 
 OP_KIND(prepare);
 
-/* The last write wakes it. */
+/* A fallback: the last write to end wakes the operation. */
 #define DRAIN_POLL_MS 50u
 #define RETRY_MAX_MS  10000u
 
-/* The answer, unless there was one already, which said that it goes on. op->error is set. */
+/* Fails with op->error, or retries if a client already got 202. */
 static void prepare_failed(struct op *op, int code)
 {
     if (!txn_insists(op, code)) {
@@ -72,7 +73,7 @@ void prepare_start(struct txn *txn, bool one_phase)
     prepare->one_phase = one_phase;
     prepare->drain_until_ms = clock_monotonic_ms() + txn->coord->config->drain_timeout_ms;
     if (txn->noted && txn->new_meta == NULL)
-        txn->new_meta = restore_meta(txn->noted); /* of the prepare that the store has lost */
+        txn->new_meta = restore_meta(txn->noted); /* from the prepare that the store lost */
     txn->op = &prepare->op;
     op_start(&prepare->op, &prepare_kind, txn->coord, txn, NULL);
 }
@@ -124,7 +125,7 @@ static void prepare_limits(struct op *op)
 {
     struct prepare *prepare = (struct prepare *)op;
     const struct config *config = op->coord->config;
-    mem_replace(&op->txn->encoded, NULL); /* of a prepare that failed: writes may have come since */
+    mem_replace(&op->txn->encoded, NULL); /* left by a failed prepare; may be outdated */
     prepare->targets = txn_targets(op->txn, &prepare->n_targets);
     for (size_t i = 0; i < prepare->n_targets; i++) {
         size_t n_parts;
@@ -156,8 +157,8 @@ static void target_done(struct prepare *prepare)
     prepare->parts = NULL;
 }
 
-/* A view that was made, dropped or altered since the rows were staged did not get them as it would get them now: true when
- * that matters to no write. views: the stamp of today's; NULL: is there any to whom it may matter? */
+/* True if every write that fed views was staged under the stamp `views`: no view was created,
+ * dropped or altered since. With NULL, true if no write depends on views at all. */
 static bool views_hold(const struct prepare *prepare, const char *views)
 {
     const struct chxa_record *record = &prepare->op.txn->record;
@@ -209,8 +210,8 @@ static void views_loaded(void *arg, int code, struct error *error, struct view_g
         table_good(prepare);
 }
 
-/* All its parts are looked for by the roots of its first write. And what ClickHouse put on a disk that the table got while rows
- * were being staged, nobody has seen. */
+/* The table's disks must not have changed. All parts are located by the roots of the first write,
+ * and we would have missed parts that ClickHouse put on a disk added during staging. */
 static int check_disks(const struct prepare *prepare, const struct ch_table *table,
                        struct error *error)
 {
@@ -250,7 +251,7 @@ static void prepare_checked(void *arg, int code, struct error *error, struct ch_
     }
     prepare->table_paths = table_paths_by_root(table, target);
     prepare->n_paths = target->n_roots;
-    /* The table suits the rows. Do its views, too? */
+    /* The table fits the rows. Now check its views. */
     struct coord *coord = op->coord;
     const struct txn_target *seen = txn_find_target(op->txn, prepare->targets[prepare->at]);
     if (views_hold(prepare, NULL) || (table->n_views == 0 && views_hold(prepare, VIEW_STAMP_NONE)))
@@ -265,7 +266,7 @@ static void prepare_check(struct op *op)
 {
     struct prepare *prepare = (struct prepare *)op;
     const struct chxa_target *target = prepare->targets[prepare->at];
-    target_done(prepare); /* of a try that failed */
+    target_done(prepare); /* clean up after a failed attempt */
     prepare->parts = record_parts(&op->txn->record, target, &prepare->n_parts);
     table_cache_load(op->coord->tables, &op->coord->caps,
                      views_hold(prepare, NULL) ? TABLE_KNOWN : TABLE_VIEWS, target->database,
@@ -273,8 +274,9 @@ static void prepare_check(struct op *op)
                      prepare_checked, prepare);
 }
 
-/* What a disk refused to keep is thrown away: the next prepare, after a restart too, must find it gone
- * rather than believe a second fsync. The transaction is Initialized: nothing was promised. */
+/* Deletes the parts after a failed fsync. The next prepare, even after a restart, must find them
+ * missing rather than trust a second fsync. The transaction is Initialized: nothing was
+ * promised. */
 static void throw_away(struct prepare *prepare, const struct chxa_target *target)
 {
     struct error error = {0};
@@ -284,7 +286,7 @@ static void throw_away(struct prepare *prepare, const struct chxa_target *target
     error_clear(&error);
 }
 
-/* On a worker thread: the record's writes are still, for further writes are refused. */
+/* Worker thread. The record's writes do not change, because new writes are refused. */
 static void sync_work(struct op *op)
 {
     struct prepare *prepare = (struct prepare *)op;
@@ -345,7 +347,7 @@ static void prepare_sync(struct op *op)
     op_sent(op);
 }
 
-/* Whatever has ended its time as Initialized: the state table answers. */
+/* Once the state is no longer Initialized, for any reason, the state table answers the waiters. */
 static void prepare_recorded(struct op *op, int code)
 {
     if (op->txn->record.state != CHXA_INITIALIZED)

@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Recovery: on start, and again whenever the store comes back. Read the table from top to bottom.
+ * Recovery: runs at startup, and again whenever the store comes back.
  *
- * It finds out what ClickHouse is and where its disks are, takes the staging areas, empties the
- * scratch pool, reads the node's unfinished transactions, and clears the staging areas: of folders that
- * no unfinished transaction has, those with promised rows go to lost/ (see restore.c), the rest is removed.
- * Then the ordinary operations finish what was decided (requests.c: resume_decided). A crash during
- * recovery is an ordinary crash: every step only looks, or removes what has no value, and what the
- * owner file tells of the time before is told again until all is seen to.
+ * It probes ClickHouse, locks the staging areas, empties the scratch pool, and loads the node's
+ * unfinished transactions. Then it cleans up all other staging folders: those with prepared rows
+ * move to lost/ (restore.c), and the rest are removed. Finally the ordinary operations finish the
+ * decided transactions (resume_decided in requests.c).
  *
- * ClickHouse or the store away: the step waits and tries again for ever; requests meanwhile get
- * NOT_READY with the reason.
+ * A crash during recovery is an ordinary crash. No step destroys anything of value, and the owner
+ * file keeps describing the previous run until recovery is complete.
+ *
+ * If ClickHouse or the store is down, the step retries forever. Meanwhile requests get NOT_READY
+ * with the reason.
  */
 #include "op/txn.h"
 
@@ -33,16 +34,16 @@
 #define RETRY_MAX_MS 2000u
 #define VIEWS_TRIES  3u
 
-struct folder { /* in a staging area, of no open transaction */
+struct folder { /* a staging folder without an open transaction, or one in lost/ */
     char *root, *name;
-    char *xid; /* NULL: it does not say */
+    char *xid; /* NULL: unknown */
     bool in_lost;
     char *promises[2]; /* in lost/: open transactions that may need it (restore_text), or NULL */
     enum { FOLDER_NEEDED, FOLDER_ORPHAN, FOLDER_ENDED } fate;
-    struct chxa_record ended; /* FOLDER_ENDED: what the store says */
+    struct chxa_record ended; /* FOLDER_ENDED: the store's record */
 };
 
-struct unread { /* a journal: first xid and created_ms, then what staged_writes_read said */
+struct unread { /* a journal to read; staged_writes_read fills it in by xid and created_ms */
     struct chxa_record record;
     const char *home;
     char *noted; /* the record that a prepare left beside it (restore_text), or NULL */
@@ -56,14 +57,14 @@ struct recover {
     char *after; /* page token */
     char **xids; /* unfinished transactions to read */
     size_t n_xids, next_xid, gets;
-    size_t n_listed; /* of them; behind them those that only memory takes for unfinished */
+    size_t n_listed; /* xids listed by the store; the rest are unfinished only in memory */
     bool memory_added;
     int gets_code;
     struct unread *unread;
     size_t n_unread;
     struct folder *folders;
     size_t n_folders, next_folder;
-    char *databases; /* of mirrors, that ClickHouse has; a line each */
+    char *databases; /* the mirror databases in ClickHouse, one per line */
 };
 
 static void folder_clear(struct folder *folder)
@@ -81,20 +82,20 @@ static op_step_run recover_probe, recover_lock, recover_views, recover_pool, rec
     recover_gap, recover_clean, recover_resume;
 
 static const struct op_step recover_steps[] = {
-    {"probe", recover_probe},       /* what this ClickHouse can do, where its disks are */
-    {"lock", recover_lock},         /* the staging areas are ours */
-    {"views", recover_views},       /* how this ClickHouse runs materialized views */
-    {"pool", recover_pool},         /* drop left-over scratch tables, and mirrors */
+    {"probe", recover_probe},       /* find ClickHouse's capabilities and disks */
+    {"lock", recover_lock},         /* lock the staging areas */
+    {"views", recover_views},       /* probe how ClickHouse runs materialized views */
+    {"pool", recover_pool},         /* drop leftover scratch tables and mirrors */
     {"sweep", recover_sweep},       /* (old servers) remove folders that a dropped mirror left */
-    {"history", recover_history},   /* a new store's begins now; how old the store is */
-    {"list", recover_list},         /* ids of our unfinished transactions */
-    {"load", recover_load},         /* their records */
-    {"journals", recover_journals}, /* the writes of those that are Initialized */
-    {"folders", recover_folders},   /* staging folders that belong to none of them */
-    {"judge", recover_judge},       /* what the store says of each */
-    {"gap", recover_gap},           /* records are missing: from now on a 404 says so */
-    {"clean", recover_clean},       /* set aside what was promised, remove the rest */
-    {"resume", recover_resume}, /* abort what a power cut has damaged; finish what was decided */
+    {"history", recover_history},   /* start a new store's history; read the store's age */
+    {"list", recover_list},         /* list our unfinished transactions */
+    {"load", recover_load},         /* load their records */
+    {"journals", recover_journals}, /* read the writes of the Initialized ones */
+    {"folders", recover_folders},   /* find staging folders that belong to none of them */
+    {"judge", recover_judge},       /* look up each folder's transaction in the store */
+    {"gap", recover_gap},           /* if records were lost, restart the history, as 404s report */
+    {"clean", recover_clean},       /* move prepared rows to lost/, remove the rest */
+    {"resume", recover_resume},     /* after a reboot, abort unprepared writes; resume the rest */
 };
 
 OP_KIND(recover);
@@ -110,12 +111,12 @@ void recover_again(struct coord *coord)
     coord->recovery = &recover->op;
     coord->recovered = false;
     coord_set_not_ready(coord, "recovering");
-    /* What we learned of ClickHouse and its disks holds; only the store was away. */
+    /* If only the store was down, the facts about ClickHouse and its disks are still valid. */
     op_start(&recover->op, &recover_kind, coord, NULL,
              coord->n_roots ? recover_history : recover_probe);
 }
 
-/* True: the step cannot go on yet, and runs again later; the reason is told to those who ask. */
+/* On an error, reports it as the not-ready reason, schedules a retry, and returns true. */
 static bool waits(struct op *op, int code, const struct error *error)
 {
     if (code == 0)
@@ -175,8 +176,8 @@ static struct staging_owner owner_of(const struct recover *recover)
                                   coord->config->store};
 }
 
-/* Sets the coordinator's locks and history: recovery alone uses them, and waits for this. A disk without an owner is one that
- * ClickHouse got since; but where none has one, somebody removed the files, and nothing is known. */
+/* Sets coord->locks and coord->history, which only recovery uses. A disk without an owner file was
+ * added since the last run. If no disk has one, someone removed the files: assume the worst. */
 static void lock_work(struct op *op)
 {
     const struct staging_owner owner = owner_of((struct recover *)op);
@@ -285,10 +286,10 @@ static void databases_known(void *arg, const struct ch_answer *answer)
     op_blocking(op, sweep_work, swept);
 }
 
-/* ClickHouse 18.16 may drop a database and leave its folder, when it was killed while it made a table there. */
+/* If ClickHouse 18.16 was killed while creating a table, DROP DATABASE may leave the folder. */
 static void recover_sweep(struct op *op)
 {
-    if (op->coord->caps.has_drop_sync) { /* newer ones see to that themselves */
+    if (op->coord->caps.has_drop_sync) { /* newer servers clean up themselves */
         op_next(op);
         return;
     }
@@ -312,7 +313,7 @@ static void history_known(void *arg, const struct store_result *result)
         op_next(op);
 }
 
-/* Then how old the store is, by which records are forgotten. */
+/* Next, read the store's age, which retention uses. */
 static void history_kept(void *arg, const struct store_result *result)
 {
     struct op *op = arg;
@@ -322,7 +323,7 @@ static void history_kept(void *arg, const struct store_result *result)
     store_age_keep(op->coord->store, history_known, op);
 }
 
-/* Before anything is served: of what happened before this store was made, a 404 tells nothing. */
+/* Starts a new store's history before serving: a 404 proves nothing about earlier transactions. */
 static void history_read(void *arg, const struct store_result *result)
 {
     struct op *op = arg;
@@ -375,7 +376,7 @@ static void one_loaded(void *arg, struct txn *txn, int code)
 {
     struct recover *recover = arg;
     recover->gets--;
-    txn->ended_elsewhere = false; /* the folders are looked at after this */
+    txn->ended_elsewhere = false; /* this recovery checks the folders next */
     if (code == 0)
         txn->touched_ms = clock_monotonic_ms();
     else if (code == CHXA_E_INVALID_RECORD)
@@ -385,7 +386,8 @@ static void one_loaded(void *arg, struct txn *txn, int code)
     load_more(recover);
 }
 
-/* What was ended elsewhere while this node was away is in no list of unfinished ones. */
+/* Adds the transactions that are open in memory. Another node may have ended them meanwhile, so
+ * that the store no longer lists them. */
 static void add_those_in_memory(struct recover *recover)
 {
     struct coord *coord = recover->op.coord;
@@ -464,7 +466,8 @@ static void journals_work(struct op *op)
     }
 }
 
-/* The store tells of no write. If it was set back to a backup from before the first one, the journal still does. */
+/* True if the store shows no writes. The journal may still have some, if the store was restored
+ * from an older backup. */
 static bool has_none_yet(const struct txn *txn)
 {
     return txn->loaded && txn_is_ours(txn) && txn->record.state == CHXA_INITIALIZED &&
@@ -565,8 +568,8 @@ static bool is_of_open_transaction(struct coord *coord, const struct folder *fol
     return false;
 }
 
-/* Of a folder in lost/: its transaction is open after all, for the right store is back; or a restore was cut short, which had
- * promised its rows to <xid>:restored. */
+/* True if an open transaction may need this folder from lost/. Either the right store is back, or a
+ * restore was interrupted after it prepared <xid>:restored. */
 static bool is_to_put_back(struct coord *coord, struct folder *folder)
 {
     static const char *const tails[] = {"", CHXA_TAIL_RESTORED};
@@ -591,8 +594,7 @@ static void folders_listed(struct op *op)
         struct folder folder = recover->folders[i];
         struct txn *txn = folder.xid ? txn_find(op->coord, folder.xid) : NULL;
         if (txn && txn->home == NULL && !folder.in_lost)
-            txn->home =
-                mem_strdup(folder.root); /* so that its end removes it, also without writes */
+            txn->home = mem_strdup(folder.root); /* so that it is removed, even without writes */
         if (folder.in_lost ? is_to_put_back(op->coord, &folder)
                            : !is_of_open_transaction(op->coord, &folder)) {
             recover->folders[kept++] = folder;
@@ -615,17 +617,17 @@ static void recover_folders(struct op *op)
     op_blocking(op, folders_work, folders_listed);
 }
 
-/* Ended through another node while this one was lost: a commit may have left parts in detached/,
- * which the transaction's own operation looks for (commit_blocked.c) before it sets the folder aside. */
+/* Handles a commit that was abandoned while this node was down. It may have left parts in
+ * detached/, so the commit operation collects them (commit_blocked.c) and sets the folder aside. */
 static bool must_obey(struct recover *recover, struct chxa_record *record)
 {
     if (record->abandoned_by == NULL || record->state != CHXA_COMMITTED || record->n_writes == 0)
         return false;
     struct txn *txn = txn_ensure(recover->op.coord, record->xid);
     if (txn->op || txn->loading)
-        return true; /* it finds out itself */
+        return true; /* the running operation or read will notice */
     txn_take_record(txn, record);
-    txn->obey = true; /* begins at `resume` */
+    txn->obey = true; /* takes effect at "resume" */
     return true;
 }
 
@@ -679,7 +681,8 @@ static void gap_told(void *arg, const struct store_result *result)
     op_next(op);
 }
 
-/* The store was set back to an old copy. Of what happened since, also to transactions without a folder, a 404 tells nothing. */
+/* If the store was restored from an old copy, a 404 proves nothing about any transaction up to now,
+ * with or without a folder. */
 static void recover_gap(struct op *op)
 {
     op->coord->set_back = op->coord->set_back || op->coord->history.records_lost;
@@ -750,7 +753,7 @@ static void clean_work(struct op *op)
 static void cleaned(struct op *op)
 {
     if (op->work_code)
-        op_retry(op, recover_folders, RETRY_MIN_MS); /* what is still there */
+        op_retry(op, recover_folders, RETRY_MIN_MS); /* list the remaining folders */
     else
         op_next(op);
 }
@@ -774,8 +777,9 @@ static void note_work(struct op *op)
         op->work_code = staging_lock_note(coord->locks[i], &owner, &op->work_error);
 }
 
-/* The store was set back, and this one may have been prepared since: then no time-out may remove its rows, and no newer epoch of
- * its sink keep them back. If it was not, its client or an operator ends it. */
+/* The store was restored from a backup and may have lost this transaction's prepare. Prepare it
+ * again, so that neither a timeout nor a newer sink epoch can cost its rows. If it never was
+ * prepared, its client or an operator must end it. */
 static void prepare_again(struct txn *txn)
 {
     log_warn("prepared again, for the store has lost records and perhaps this one's prepare",
@@ -809,9 +813,9 @@ static void noted(struct op *op)
     resume(op);
 }
 
-/* Written, not prepared, and the machine has restarted since: neither rows nor journal were made durable, and may be
- * damaged without a trace. How many there are; each is being rolled back. (That there are writes, the store says, or the
- * folder if the store is an old one: a journal without any proves nothing.) */
+/* After a reboot, rolls back every unprepared transaction with writes, and returns how many remain.
+ * Their rows and journals were never synced, and may be silently damaged. So an empty journal
+ * proves nothing: we rely on has_writes, or on the folder if the store is outdated. */
 static size_t abort_damaged(struct coord *coord)
 {
     size_t n = 0;
@@ -830,12 +834,12 @@ static size_t abort_damaged(struct coord *coord)
     return n;
 }
 
-/* The rollbacks are recorded before the restart counts as seen to. */
+/* The rollbacks must be stored before the owner file marks the reboot as handled. */
 static void recover_resume(struct op *op)
 {
     struct coord *coord = op->coord;
     uint64_t epoch = ((struct recover *)op)->epoch;
-    if (store_epoch(coord->store) != epoch) { /* what was read is old */
+    if (store_epoch(coord->store) != epoch) { /* the loaded records are outdated */
         coord->recover_again = true;
         op_next(op);
     } else if (coord->noted_epoch == epoch)
@@ -858,7 +862,7 @@ static void recover_finished(struct op *op, int code)
     log_info("recovered", "unfinished=%zu ms=%llu", recover->n_listed,
              (unsigned long long)((clock_monotonic_us() - op->started_us) / 1000));
     if (!coord->store_ready) {
-        coord->recovered = false; /* lost again meanwhile: its return starts over */
+        coord->recovered = false; /* the store is down again: its return restarts recovery */
         return;
     }
     if (coord->recover_again) {

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Requests: the one place where they meet the state table.
+ * Requests: queues them per transaction and applies the state table to them.
  *
- * A request becomes a waiter on its transaction. txn_pump puts the transaction on the coordinator's
- * list; on the next turn its waiters are looked at in order (answer_waiter): answered, made to
- * start an operation, or left to wait. So no callback runs inside the call that started it, and
- * order of arrival is kept, except for those who only look.
+ * A request becomes a waiter on its transaction, and txn_pump schedules that transaction. On the
+ * next turn, answer_waiter takes each waiter in order: it answers, starts an operation, or leaves
+ * the waiter queued. So no callback runs inside the call that started it. Requests keep their order
+ * of arrival, except for reads and for a rollback that overtakes an undecided operation.
  */
 #include "op/batch.h"
 #include "op/txn.h"
@@ -60,7 +60,7 @@ static void waiter_answer_error(struct waiter *waiter, int code, const char *for
     error_clear(&error);
 }
 
-/* Another request for the same has its place in line. */
+/* True if an identical request got 202 and is still queued. */
 static bool is_repeated(const struct waiter *waiter)
 {
     const struct waiter *other;
@@ -75,13 +75,13 @@ static void overtake(struct waiter *waiter);
 static void waiter_answer_record(struct waiter *waiter, bool replay, bool pending)
 {
     struct txn *txn = waiter->txn;
-    struct chxa_record shown = txn->record; /* a worker thread may be reading that one */
+    struct chxa_record shown = txn->record; /* a copy: a worker may be reading the original */
     struct coord_reply reply = {.record = &shown, .replay = replay, .pending = pending};
     bool in_line = pending && !waiter->started && !waiter->joined;
     shown.reason = txn_reason(txn);
     txn->promised = txn->promised || (pending && !in_line && txn->op);
     if (in_line && !is_repeated(waiter)) {
-        /* It waits behind another operation, and what it asked for was promised: it stays in line. */
+        /* It is queued behind another operation. A 202 is a promise, so it stays queued. */
         waiter->done(waiter->arg, &reply);
         waiter->told = true;
         overtake(waiter); /* now: the next turn may be too late */
@@ -91,7 +91,7 @@ static void waiter_answer_record(struct waiter *waiter, bool replay, bool pendin
     free(shown.reason);
 }
 
-/* Or wants to know whether it can be done. */
+/* Includes dry runs. */
 static bool wants_convert(const struct waiter *waiter)
 {
     return waiter->resolve == COORD_RESOLVE_CONVERT || waiter->resolve == COORD_RESOLVE_TRY;
@@ -105,7 +105,7 @@ static void answer_error_to(struct txn *txn, enum txn_event event, bool converts
         next = TAILQ_NEXT(waiter, link);
         bool of_convert = txn->convert && wants_convert(waiter);
         bool comes_later = txn->discard_asked && waiter->resolve == COORD_RESOLVE_DISCARD;
-        bool is_heard = waiter->started || waiter->joined; /* the others have yet to be looked at */
+        bool is_heard = waiter->started || waiter->joined; /* the others have not had their turn */
         if (waiter->event == event && !waiter->read_only && of_convert == converts &&
             !comes_later && is_heard)
             waiter_answer_error(waiter, error->code, "%s", error_message(error));
@@ -143,7 +143,7 @@ static void refuse(struct waiter *waiter, struct txn_cell cell)
                             chxa_state_name(txn->record.state));
 }
 
-/* Known before anything is begun, so a request that does not wait hears of it too. */
+/* Checks for lost writes up front, so that even a request that does not wait gets the error. */
 static bool refuse_lost(struct waiter *waiter)
 {
     struct txn *txn = waiter->txn;
@@ -160,7 +160,7 @@ static void start_operation(struct waiter *waiter)
 {
     struct txn *txn = waiter->txn;
     waiter->started = true;
-    txn->promised = waiter->told; /* 202, while it stood in line */
+    txn->promised = waiter->told; /* it got 202 while queued */
     mem_replace(&txn->given_reason, waiter->given_reason);
     txn_set_ender(txn, waiter->caller);
     if (waiter->event != TXN_BEGIN)
@@ -171,7 +171,7 @@ static void start_operation(struct waiter *waiter)
             waiter_answer_error(waiter, CHXA_E_BUSY,
                                 "the node has %zu open transactions (transactions_max)",
                                 txn->coord->n_txns - 1);
-            txn->loaded = false; /* a begin does not ask the store; who waits behind it must */
+            txn->loaded = false; /* a begin skips the read; the next waiter needs it */
             txn_pump(txn);
         } else {
             begin_start(txn, waiter);
@@ -194,7 +194,8 @@ static void start_operation(struct waiter *waiter)
     }
 }
 
-/* Another node's transaction: finished ones are answered here, for they do not change any more. */
+/* Refuses requests for another node's open transaction. Finished ones never change, so any node can
+ * answer for them. */
 static bool answer_foreign(struct waiter *waiter)
 {
     struct txn *txn = waiter->txn;
@@ -235,7 +236,7 @@ static void answer_forget(struct waiter *waiter)
                         waiter);
 }
 
-/* The store has its removal: `forgotten`, and nobody else, will answer it. */
+/* The removal was sent to the store. Only `forgotten` may answer this waiter. */
 static bool is_being_forgotten(const struct waiter *waiter)
 {
     return waiter->forget && waiter->started;
@@ -255,7 +256,7 @@ static void answer_read(struct waiter *waiter)
         waiter_answer_record(waiter, false, false);
 }
 
-/* A begin of what another writer has begun is no replay. */
+/* A repeated begin is a replay only if it comes from the same writer. */
 static bool refuse_other_writer(struct waiter *waiter)
 {
     const struct txn *txn = waiter->txn;
@@ -276,7 +277,7 @@ static bool refuse_other_writer(struct waiter *waiter)
     return true;
 }
 
-/* A commit that is under way, or was asked for and is blocked, and what an operator wants of it. */
+/* Applies an operator's action to a decided or blocked commit. */
 static void answer_resolve(struct waiter *waiter)
 {
     struct txn *txn = waiter->txn;
@@ -323,7 +324,7 @@ static void answer_resolve(struct waiter *waiter)
     }
 }
 
-/* While a commit is blocked before its decision. True: it was seen to. */
+/* Serves a waiter while an undecided commit is blocked. Returns true if it was handled. */
 static bool answer_beside_blocked(struct waiter *waiter)
 {
     struct txn *txn = waiter->txn;
@@ -338,8 +339,8 @@ static bool answer_beside_blocked(struct waiter *waiter)
     return true;
 }
 
-/* What is not decided, and waits for something, lets a rollback go first; and whatever is not decided, once the rollback was
- * answered 202: who was told that must not find the rows in their tables later. */
+/* A rollback overtakes an undecided operation that is waiting. Once the rollback got 202, it
+ * overtakes any undecided operation: its client must never find the rows in the tables. */
 static void overtake(struct waiter *waiter)
 {
     struct txn *txn = waiter->txn;
@@ -368,7 +369,7 @@ static bool refuse_other_user(struct waiter *waiter)
     return true;
 }
 
-/* True when the waiters behind it may be looked at. */
+/* Returns true if the following waiters may be served. */
 static bool answer_waiter(struct waiter *waiter)
 {
     struct txn *txn = waiter->txn;
@@ -395,7 +396,7 @@ static bool answer_waiter(struct waiter *waiter)
         answer_resolve(waiter);
         return true;
     }
-    /* The commit has ended meanwhile. None begins for who only asks. */
+    /* The commit ended meanwhile. A dry run must not start another. */
     if (waiter->resolve == COORD_RESOLVE_TRY) {
         waiter_answer_record(waiter, false, false);
         return true;
@@ -425,7 +426,7 @@ static bool answer_waiter(struct waiter *waiter)
     abort();
 }
 
-/* Behind one that must wait, only those who look are answered, and those who may not ask. */
+/* Once a waiter has to wait, only reads and unauthorized requests behind it are answered. */
 static void answer_waiters(struct txn *txn)
 {
     struct waiter *waiter, *next;
@@ -440,7 +441,7 @@ static void answer_waiters(struct txn *txn)
     }
 }
 
-/* Not those that were told 202: the sweep has the record read again, and they keep their turn. */
+/* Waiters that got 202 keep their turn: the sweep retries the read. */
 static void fail_waiters(struct txn *txn)
 {
     struct waiter *waiter, *next;
@@ -461,8 +462,8 @@ static bool is_wanted_aborted(const struct txn *txn)
     return false;
 }
 
-/* A decision whose record was in doubt, or that recovery found, is carried out whoever asks. So is
- * a commit that was asked for and is blocked. Until recovery is through, its rows may be in lost/. */
+/* Resumes a decided transaction (after a lost answer or a restart) or a blocked commit, whatever
+ * the request. Waits for recovery to finish, because the rows may still be in lost/. */
 static void resume_decided(struct txn *txn)
 {
     if (txn->op || !txn_is_ours(txn) || txn->coord->stopping || !txn->coord->recovered)
@@ -477,7 +478,7 @@ static void resume_decided(struct txn *txn)
         rollback_start(txn, NULL);
 }
 
-/* Open transactions of ours stay in memory; all others go when nobody needs them. */
+/* Our open transactions stay in memory. All others are freed when idle. */
 static void txn_drop_if_idle(struct txn *txn)
 {
     if (txn->op || txn->convert || txn->loading || txn->writes_in_flight || txn->obey ||
@@ -544,9 +545,9 @@ void txn_pump(struct txn *txn)
 
 #define OVERDUE_POLL_MS 10u
 
-/* wait_ms is over. It is the operation that is not waited for: reading the record has a deadline of
- * its own, and without the record there is nothing true to say. Nor to one that was not looked at yet, nor to a
- * rollback while the decision to commit is being recorded. */
+/* wait_ms has passed. It only limits the wait for the operation. There is no true answer yet while
+ * the record is being read (that has its own deadline), before the waiter was examined, or for a
+ * rollback while a commit decision is being stored. */
 static void waiter_timed_out(uv_timer_t *timer)
 {
     struct waiter *waiter = timer->data;
@@ -586,7 +587,7 @@ void coord_begin(struct coord *coord, const char *xid, const struct coord_begin 
 {
     const struct access_caller *caller = params->caller;
     struct waiter *waiter = waiter_add(coord, params->caller, xid, TXN_BEGIN, done, arg);
-    waiter->txn->touched_ms = clock_monotonic_ms(); /* looking (coord_get) does not keep it alive */
+    waiter->txn->touched_ms = clock_monotonic_ms(); /* coord_get does not reset the idle time */
     waiter->begin = (struct chxa_record){
         .user = mem_strdup(caller ? caller->signature : params->user),
         .address = mem_strdup(caller && *caller->address ? caller->address : NULL),
@@ -596,7 +597,7 @@ void coord_begin(struct coord *coord, const char *xid, const struct coord_begin 
         .meta = mem_strdup(params->meta),
         .batch = params->batch,
     };
-    /* A begin does not ask the store first: create answers with what exists. */
+    /* A begin skips the read: if the xid exists, the create returns its record. */
     struct txn *txn = waiter->txn;
     if (!txn->loaded && !txn->loading && TAILQ_FIRST(&txn->waiters) == waiter)
         txn->loaded = true;

@@ -1,25 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Restore: rows that were set aside (lost/) become a prepared transaction again, which its client or an
- * operator commits or rolls back; or an operator removes them. Read the table from top to bottom.
+ * Restore: turns rows in lost/ back into a prepared transaction, which its client or an operator
+ * then commits or rolls back. An operator can also delete the rows ("clear").
  *
- * The transaction comes back under its own id, with its sink and meta, if the store does not know that id:
- * its client's recovery finds it. If parts of it had been given to ClickHouse, its commit had been decided,
- * and it comes back as Committing. Where the id is taken, because an operator gave up these rows or because
- * another transaction has got it since, they come back as <xid>:restored.
+ * If the xid is free, the transaction gets it back, with its sink and meta, so that its client's
+ * recovery finds it. If ClickHouse already received some parts, the commit was decided, and the
+ * transaction returns as Committing. If the xid is taken (an operator gave up the rows, or the xid
+ * was reused), the rows return as <xid>:restored.
  *
- * Which folders get into lost/
- *   A folder has the file "record" from the prepare on, and loses it before anything else when it is removed.
- *   So recovery need not know why a transaction is not open: restore_put_away keeps what was promised and is in
- *   no table, whether the store was lost, went back to an old backup, or says that an operator gave it up. Only
- *   what was rolled back is no promise any more, also if a power cut brings the folder back.
+ * How folders get into lost/
+ *   The prepare adds the file "record" to a folder, and removal deletes that file first. So
+ *   recovery need not know why a transaction is not open: a lost store, an old backup, or an
+ *   operator. restore_put_away keeps all prepared rows that are in no table. The exception is a
+ *   rolled-back transaction, even if a power cut brings its folder back.
  *
- * What is left by a crash, by the step that was under way. The same request completes each of them:
- *   read, judge  everything as it was
- *   create       the same, or a record that is Initialized and has no writes. Nobody can commit it: it says
- *                that it has some. When its time is over it is rolled back, and made anew
- *   promise      the same, or Prepared or Committing, with the folder in lost/: recovery puts it back, too
- *   move         the same, with the folders of some disks back in their place
+ * State after a crash, by step. Repeating the request completes the restore.
+ *   read, judge  Unchanged.
+ *   create       Possibly an Initialized record with has_writes but no writes, so nobody can commit
+ *                it. If it times out, the next restore replaces it.
+ *   promise      Possibly Prepared or Committing, with the folder in lost/. Recovery moves it back.
+ *   move         The same, with the folder already back on some disks.
  */
 #include "op/txn.h"
 
@@ -33,25 +33,25 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The given reason of a record that is not complete, and of one that is. */
+/* The record's given_reason during and after a restore. */
 #define RESTORING "being restored from lost/"
 #define RESTORED  "restored from lost/"
-/* Behind the id of a transaction whose record stands. */
+/* The suffix for an xid that is taken. */
 #define AGAIN CHXA_TAIL_RESTORED
 
 struct restore {
     struct op op;
     coord_cb *done;
-    coord_clear_lost_cb *cleared; /* in place of done: "clear" is all that was asked for */
+    coord_clear_lost_cb *cleared; /* replaces done if the request is "clear" */
     void *arg;
     size_t n_removed;
-    char *name;                /* of the folder in lost/ */
-    char *xid;                 /* of the transaction that its rows may come back as */
+    char *name;                /* the folder's name in lost/ */
+    char *xid;                 /* candidate xid for the restored transaction */
     struct chxa_record record; /* with its writes */
-    bool *staged;              /* of each part: it is in lost/ */
+    bool *staged;              /* per part: it is in lost/ */
     size_t n_staged;
-    bool left;     /* some of them went to ClickHouse: the commit was decided */
-    bool given_up; /* by an operator, who decides anew what becomes of those that are here */
+    bool left;     /* ClickHouse received some parts, so the commit was decided */
+    bool given_up; /* an operator gave the parts up, and now decides about them again */
     bool gone;     /* there is no such folder: it may be back already */
 };
 
@@ -59,12 +59,12 @@ static op_step_run restore_clear, restore_read, restore_judge, restore_create, r
     restore_move;
 
 static const struct op_step restore_steps[] = {
-    {"clear", restore_clear},   /* (in place of all that follows: remove the folder) */
-    {"read", restore_read},     /* what was promised, from the folder */
-    {"judge", restore_judge},   /* what the store says of the transaction; then of <xid>:restored */
-    {"create", restore_create}, /* the record, Initialized */
-    {"promise", restore_promise}, /* Prepared, or Committing, with its writes */
-    {"move", restore_move},       /* the folder, back into the staging area */
+    {"clear", restore_clear},     /* (instead of all other steps: remove the folder) */
+    {"read", restore_read},       /* read the record saved in the folder */
+    {"judge", restore_judge},     /* look up <xid> in the store; if it is taken, <xid>:restored */
+    {"create", restore_create},   /* create the record as Initialized */
+    {"promise", restore_promise}, /* record Prepared or Committing, with the writes */
+    {"move", restore_move},       /* move the folder back into the staging area */
 };
 
 OP_KIND(restore);
@@ -90,7 +90,7 @@ void coord_clear_lost(struct coord *coord, const char *name, coord_clear_lost_cb
     start(coord, name, NULL, done, arg);
 }
 
-/* One at a time: two of the same folder would be in each other's way. */
+/* One at a time: two operations on the same folder would conflict. */
 static void begin_work(struct op *op, void (*work)(struct op *op), void (*worked)(struct op *op))
 {
     if (op->coord->restore && op->coord->restore != op) {
@@ -125,7 +125,7 @@ int restore_note(const struct txn *txn, const char *writes, struct error *error)
     char **roots = txn_roots(txn, false, &n_roots);
     char *text = restore_text(&record, writes);
     bool durable =
-        writes == NULL && txn->coord->config->fsync; /* the prepare sees to that itself */
+        writes == NULL && txn->coord->config->fsync; /* a prepare syncs the file itself */
     int code = text ? staged_note_record(txn_xid(txn), roots, n_roots, text, durable, error) : 0;
     free(text);
     mem_free_texts(roots, n_roots);
@@ -166,7 +166,7 @@ static bool was_given_up(const struct chxa_record *record)
     return record->abandoned_by || record->n_discarded;
 }
 
-/* That they were given up must be known when the store has forgotten it. */
+/* The folder must show that the parts were given up, even after the record has expired. */
 static int note_given_up(char *const *roots, const struct chxa_record *ended, struct error *error)
 {
     char *text = restore_text(ended, NULL);
@@ -185,11 +185,12 @@ int restore_put_away(const char *root, const char *xid, const struct chxa_record
     staging_dir_name(xid, name);
     int code = staged_record(root, false, name, &text, &is_there, error);
     bool keep = text != NULL;
-    /* What is left of a finished one is as a rule the folder alone, which a crash kept from being removed. */
+    /* Usually a finished transaction has no parts left: a crash just kept the folder from being
+     * removed. */
     if (keep && ended && parse(text, &record) == 0) {
         size_t n = chxa_record_totals(&record).parts;
         bool *staged = mem_array(n, sizeof *staged);
-        bool is_same = record.created_ms == ended->created_ms; /* else another one has the id */
+        bool is_same = record.created_ms == ended->created_ms; /* false: the xid was reused */
         code = staged_look(root, false, name, &record, staged, &left, error);
         keep = n && memchr(staged, true, n);
         free(staged);
@@ -207,8 +208,9 @@ int restore_put_away(const char *root, const char *xid, const struct chxa_record
     return code;
 }
 
-/* Whose rows are in lost/<name> of this disk? The folder's own record tells: by its name it may be another transaction's on
- * each disk. Those that an operator gave up come back without the parts that are elsewhere, so one part has to do. */
+/* Checks whether lost/<name> on this disk belongs to the record. The name can mean a different
+ * transaction on each disk, so the folder's own record decides. One matching part must be enough,
+ * because given-up rows are restored without the parts that are elsewhere. */
 static int is_folder_of(const char *root, const char *name, const struct chxa_record *record,
                         bool *ret_is, struct error *error)
 {
@@ -233,7 +235,7 @@ int restore_put_back(const char *root, const char *name, const char *text, bool 
     int code = parse(text, &record);
     if (code)
         return error_set(error, code, "%s", chxa_error_text(code));
-    /* Also without any part in it: the commit may have moved them out, and needs the journal. */
+    /* Even a folder without parts: the commit may have moved them out, and needs the journal. */
     code = is_folder_of(root, name, &record, ret_done, error);
     if (*ret_done)
         code = staged_put_back(root, name, record.xid, text, error);
@@ -275,7 +277,7 @@ static void restore_clear(struct op *op)
 
 /* ---- read ---- */
 
-/* *ret_text: NULL, or what stands in the first folder of that name that has a record. */
+/* Returns whether the folder exists on any disk. *ret_text: the first record found, or NULL. */
 static bool read_folder(struct restore *restore, char **ret_text)
 {
     struct op *op = &restore->op;
@@ -317,7 +319,7 @@ static void read_work(struct op *op)
     restore->gone = !read_folder(restore, &text);
     if (op->work_code)
         return;
-    if (restore->gone && restore->xid) { /* perhaps it was restored: last under another id */
+    if (restore->gone && restore->xid) { /* perhaps restored already; try that xid first */
         char *other = mem_printf("%s" AGAIN, restore->xid);
         free(restore->xid);
         restore->xid = other;
@@ -368,7 +370,7 @@ static void forgotten(void *arg, const struct store_result *result)
         op_goto(&restore->op, restore_judge);
 }
 
-/* The id is taken, and its record stands. */
+/* The xid is taken: try it with the suffix. */
 static void judge_next(struct restore *restore)
 {
     struct op *op = &restore->op;
@@ -393,7 +395,7 @@ static bool is_another(const char *xid)
     return len > tail && strcmp(xid + len - tail, AGAIN) == 0;
 }
 
-/* Is it in the store, as <xid>:restored or as <xid>? */
+/* The folder is gone. Succeeds if it was already restored, as <xid>:restored or as <xid>. */
 static void judge_gone(struct restore *restore, const struct chxa_record *record)
 {
     if (record && record->given_reason && strcmp(record->given_reason, RESTORED) == 0) {
@@ -406,7 +408,8 @@ static void judge_gone(struct restore *restore, const struct chxa_record *record
     }
 }
 
-/* Does it name a part that is here (or where none is, any of ours)? If not, it is another transaction that has the id. */
+/* True if the record lists a part in the folder (if the folder is empty: a part of the saved
+ * record). Otherwise another transaction has the xid. */
 static bool is_of_these_rows(const struct restore *restore, const struct chxa_record *record)
 {
     size_t n, at = 0;
@@ -418,7 +421,7 @@ static bool is_of_these_rows(const struct restore *restore, const struct chxa_re
     return names;
 }
 
-/* The record as it is to be created. */
+/* Turns the saved record into the one to create. */
 static void begin_anew(struct restore *restore)
 {
     const struct coord *coord = restore->op.coord;
@@ -438,7 +441,7 @@ static void begin_anew(struct restore *restore)
     record->has_writes = true; /* the store gets them next; until then nobody can commit it */
     record->node_epoch = store_epoch(coord->store);
     record->created_ms = record->changed_ms = clock_wall_ms();
-    if (restore->given_up) { /* what its sink committed last is behind it, and stays so */
+    if (restore->given_up) { /* must not replace the sink's later checkpoint */
         mem_replace(&record->sink, NULL);
         record->sink_epoch = record->sink_number = 0;
     }
@@ -461,14 +464,14 @@ static void judge_record(struct restore *restore, struct chxa_record *record, in
     } else if (!is_of_these_rows(restore, record)) {
         judge_next(restore);
     } else if (is_final && (was_given_up(record) || record->state == CHXA_COMMITTED)) {
-        /* Committed, and here all the same: whoever compared the tables knows whether they need them. */
+        /* Parts remain although it ended. The operator knows whether the tables need them. */
         restore->given_up = true;
         judge_next(restore);
     } else if (!is_final && !is_ours) {
         op_fail(op, CHXA_E_WRONG_STATE, "transaction %s is open at node %s", restore->xid,
                 record->owner);
     } else if (record->state == CHXA_PREPARED || record->state == CHXA_COMMITTING) {
-        chxa_record_clear(&restore->record); /* the store's lists what is to be put back */
+        chxa_record_clear(&restore->record); /* the store's record lists the parts to restore */
         restore->record = *record;
         *record = (struct chxa_record){0};
         op_goto(op, restore_move);
@@ -538,8 +541,8 @@ static void restore_create(struct op *op)
     op_sent(op);
 }
 
-/* The others of its record are in their table, or gone. A write without any stays: the first of a table has its structure,
- * by which the commit sees that the table was altered. */
+/* Keeps only the parts that are in lost/; the others are attached or gone. Empty writes stay: a
+ * table's first write has the schema, which the commit needs to detect an ALTER. */
 static void keep_staged(struct restore *restore)
 {
     const bool *staged = restore->staged;

@@ -1,20 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Retention: forgets finished transactions when their time is over, in the background and in pages:
- * this node's, and those of nodes that do not run. Until then a late retry gets the true answer.
- * Read the table from top to bottom.
+ * Retention: removes the records of finished transactions after retention_ms, in the background.
+ * Until then, a late retry still gets the true answer.
  *
- * A round may end anywhere: the next one finds what is left. The records of a page go all at once,
- * each by the version that was listed, so one that changed stays. Then, after a pause as long as that
- * took, comes the next page: ZooKeeper looks at every record for it, and a round must not take it
- * from those who wait.
+ * A round may stop at any point; the next round finds the rest. The records of a page are removed
+ * in parallel, each by its listed version, so a changed record stays. After each page the round
+ * pauses for as long as the page took. With ZooKeeper, listing reads every record, and must not
+ * starve client requests.
  *
- * A node that does not run cannot forget its own, so the others do, by their retention. What it may
- * still hold parts of, which it has to set aside when it comes back, stays: the records that say so
- * (ended for it by another node; parts given up; converted).
+ * A node also removes the records of stopped nodes, using its own retention_ms. It keeps those that
+ * were abandoned, converted or partly discarded: the owner may still have their parts, and needs
+ * the records to set them aside when it returns.
  *
- * What is old is told by the store's age (store.h), which counts the time that nodes ran: however a wall
- * clock is set, and whenever, nothing is forgotten early. A time without any node does not count.
+ * Time is measured by the store's age (store.h), which only grows while a node is running. So no
+ * change to a wall clock can expire a record early.
  */
 #include "op/txn.h"
 
@@ -32,27 +31,27 @@
 
 struct retention {
     struct op op;
-    char **running; /* the nodes that run */
+    char **running; /* names of the running nodes */
     size_t n_running;
     uint64_t page_ms;        /* monotonic: when the page was asked for */
-    struct chxa_record *old; /* of this page: to be removed */
+    struct chxa_record *old; /* this page's records to remove */
     size_t n_old;
-    char *next;       /* page behind this one, of records and then of sinks; or NULL */
+    char *next;       /* next page token, for records and later for sinks; or NULL */
     size_t in_flight; /* removals */
     size_t n_removed; /* in this round */
-    bool failed;      /* the store did: no further page of records */
+    bool failed;      /* a store request failed: list no more records */
 };
 
 static op_step_run retention_age, retention_nodes, retention_list, retention_history,
     retention_remove, retention_sinks;
 
 static const struct op_step retention_steps[] = {
-    {"age", retention_age},         /* keep the store's */
-    {"nodes", retention_nodes},     /* which ones run */
-    {"list", retention_list},       /* a page of old finished records */
-    {"history", retention_history}, /* now begins behind the youngest of those that will go */
-    {"remove", retention_remove},   /* them; then the next page */
-    {"sinks", retention_sinks},     /* entries of sinks that were forgotten as long ago, by pages */
+    {"age", retention_age},         /* save the store's age */
+    {"nodes", retention_nodes},     /* find the running nodes */
+    {"list", retention_list},       /* list a page of expired records */
+    {"history", retention_history}, /* move the start of history past the newest of them */
+    {"remove", retention_remove},   /* remove them; back to list */
+    {"sinks", retention_sinks},     /* remove the expired entries of forgotten sinks */
 };
 
 OP_KIND(retention);
@@ -216,7 +215,7 @@ static void removed(void *arg, const struct store_result *result)
         page_removed(retention);
 }
 
-/* A removal whose answer is lost is not followed up: the next round finds the record or does not. */
+/* A lost answer needs no follow-up: if the record is still there, the next round finds it. */
 static void retention_remove(struct op *op)
 {
     struct retention *retention = (struct retention *)op;
@@ -241,7 +240,7 @@ static void sinks_done(struct retention *retention)
 static void sink_removed(void *arg, const struct store_result *result)
 {
     struct retention *retention = arg;
-    (void)result; /* or it is used again; or the next round sees to it */
+    (void)result; /* on failure, the sink is in use again or the next round retries */
     if (--retention->in_flight == 0)
         sinks_done(retention);
 }

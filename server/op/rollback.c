@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Rollback: Initialized or Prepared → Aborting → Aborted. Read the table from top to bottom.
+ * Rollback: Initialized or Prepared → Aborting → Aborted.
  *
- * What recovery sees after a crash
- *   before "decide" was stored: the transaction is as it was;
- *   after it: Aborting, and the same table is run from "clear", which removes what is still there.
+ * After a crash      recovery finds
+ *   before "decide"  the transaction unchanged.
+ *   after "decide"   Aborting. It resumes at "clear", which removes any remaining parts.
  */
 #include "op/batch.h"
 #include "op/txn.h"
@@ -16,7 +16,7 @@
 struct rollback {
     struct op op;
     char *reason;
-    char **roots; /* of every disk where the transaction may hold parts */
+    char **roots; /* every disk that may have staged parts */
     size_t n_roots;
 };
 
@@ -24,15 +24,15 @@ static op_step_run rollback_drain, rollback_decide, rollback_clear, rollback_rec
 
 static const struct op_step rollback_steps[] = {
     {"drain", rollback_drain},   /* cancel the writes in flight, wait until they have ended */
-    {"decide", rollback_decide}, /* record Aborting: from here on it goes only to Aborted */
+    {"decide", rollback_decide}, /* record Aborting; only Aborted can follow */
     {"clear", rollback_clear},   /* remove the staging folder */
     {"record", rollback_record}, /* record Aborted */
 };
 
 OP_KIND(rollback);
 
-/* The reason, and what has made the transaction rollback-only; malloc'd, or NULL. To be asked before the drain, which ends
- * what batches, and is not why. */
+/* Joins the reason and why the transaction is rollback-only; malloc'd, or NULL. Call it before the
+ * drain: the batches that the drain cancels are not the cause. */
 static char *whole_reason(const struct txn *txn, const char *reason)
 {
     struct error lost = {0};
@@ -53,7 +53,7 @@ void rollback_start(struct txn *txn, const char *reason)
              txn->record.state == CHXA_ABORTING ? rollback_clear : rollback_drain);
 }
 
-/* The last write wakes it. */
+/* A fallback: the last write to end wakes the operation. */
 #define DRAIN_POLL_MS 50u
 
 static void rollback_drain(struct op *op)
@@ -91,7 +91,7 @@ static void rollback_decided(struct op *op, int code)
 static void encode_work(struct op *op)
 {
     const struct chxa_record *record = &op->txn->record;
-    /* For all to see what was rolled back. What cannot be listed is rolled back without a list. */
+    /* The list only shows what was rolled back. If encoding fails, roll back without it. */
     (void)chxa_writes_encode(record->writes, record->n_writes, &op->txn->encoded);
 }
 

@@ -1,18 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Recovery of a sink, for a writer that comes back: fence the one before it, commit what it had
- * prepared and knows to be decided, roll back what is left of it. Read the table from top to
- * bottom.
+ * Sink recovery, for a restarted writer: fence the previous writer, commit the transactions that
+ * the new one lists as decided, and roll back the rest.
  *
- * Nothing of this is recorded: "raise" is one change of the sink's entry, and every end is an
- * ordinary commit or rollback. So a crash leaves some of them done, and the same request again does
- * the rest.
+ * The operation has no record of its own. "raise" is one change to the sink's entry, and the rest
+ * are ordinary commits and rollbacks. After a crash, repeating the request finishes the job.
  *
- * Of what is not listed only what began under an older epoch is rolled back: a request that is sent
- * again, or arrives late, must not touch what the same writer has begun since. A writer that does not
- * know of all that the sink has promised (a job that was rescaled) lists what is to be rolled back,
- * too; then the rest stays. Another node's transactions are left
- * to it: they are answered NOT_OWNER, with where their owner is now.
+ * An unlisted transaction is rolled back only if an older epoch began it. A repeated or late
+ * request must not touch transactions that the same writer has begun since. A writer that does not
+ * know all of the sink's prepared transactions (a rescaled job) also lists the ones to roll back,
+ * and the rest stay. Another node's transactions get NOT_OWNER, with the owner's current URL.
  */
 #include "op/txn.h"
 
@@ -31,12 +28,12 @@ struct sink_recover {
     coord_sink_cb *done;
     void *arg;
     char *sink;
-    struct access_caller *caller; /* held */
+    struct access_caller *caller; /* a counted reference */
     uint64_t epoch, deadline_ms;
     bool others_stay;
     struct coord_sink_txn *txns; /* those listed in the order given, then the others */
     size_t n_txns, n_listed;
-    const char **sorted; /* listed ids, to look others up in */
+    const char **sorted; /* the listed xids, sorted for lookup */
     size_t in_flight;
     char *after; /* page token */
     struct store_sink state;
@@ -46,11 +43,11 @@ static op_step_run sink_recover_raise, sink_recover_list, sink_recover_end, sink
     sink_recover_read;
 
 static const struct op_step sink_recover_steps[] = {
-    {"raise", sink_recover_raise},   /* fence: from here on no older writer begins or promises */
-    {"list", sink_recover_list},     /* the sink's unfinished transactions, in the whole cluster */
+    {"raise", sink_recover_raise},   /* fence: older writers can no longer begin or prepare */
+    {"list", sink_recover_list},     /* list the sink's unfinished transactions on all nodes */
     {"end", sink_recover_end},       /* commit or roll back each of ours, wait for all */
-    {"owners", sink_recover_owners}, /* where the owners of the others are now */
-    {"read", sink_recover_read},     /* the last committed checkpoint, as it is then */
+    {"owners", sink_recover_owners}, /* look up the current URLs of the other owners */
+    {"read", sink_recover_read},     /* read the last committed checkpoint */
 };
 
 OP_KIND(sink_recover);
@@ -119,14 +116,14 @@ static void sink_recover_raise(struct op *op)
 
 /* ---- list ---- */
 
-/* What an unfinished transaction that is not listed comes to. */
+/* Chooses the action for an unfinished transaction that is not listed. */
 static enum txn_event other_event(const struct sink_recover *recover,
                                   const struct chxa_record *record)
 {
     if (record->sink_epoch >= recover->epoch)
         return TXN_EVENT_COUNT; /* this writer's own */
     if (record->state == CHXA_COMMITTING)
-        return TXN_COMMIT; /* was decided: goes only forward */
+        return TXN_COMMIT; /* already decided */
     return recover->others_stay ? TXN_EVENT_COUNT : TXN_ROLLBACK;
 }
 
@@ -204,7 +201,7 @@ static void finish_one(struct coord_sink_txn *txn)
                  recover->deadline_ms > now_ms ? recover->deadline_ms - now_ms : 0, ended, txn);
 }
 
-/* A listed one: is it this sink's? What nobody knows needs no rollback. */
+/* Checks that a listed transaction belongs to this sink. An unknown xid needs no rollback. */
 static void looked(void *arg, const struct coord_reply *reply)
 {
     struct coord_sink_txn *txn = arg;
@@ -255,7 +252,7 @@ static void owners_known(void *arg, const struct store_result *result)
                 mem_replace(&txn->owner_url, node->url);
         }
     }
-    op_next(&recover->op); /* without an answer: as the records say */
+    op_next(&recover->op); /* on failure, keep the URLs from the records */
 }
 
 static void sink_recover_owners(struct op *op)

@@ -19,7 +19,7 @@
 static void run_steps(struct op *op);
 static void step_done(struct op *op, op_step_run *next);
 
-/* A wait is over: of op_retry, or one that a fault put before the step or behind it. */
+/* Ends the delay of op_start, op_retry or an injected fault. */
 static void timer_fired(uv_timer_t *timer)
 {
     struct op *op = timer->data;
@@ -70,8 +70,8 @@ static uint64_t visit(const struct op *op, enum fault_place place)
     return fault_visit(op->kind->name, op->kind->steps[op->at].name, place);
 }
 
-/* Visits the place before a step or behind it, once; true: a fault holds the operation there, and
- * the timer goes on with it. */
+/* Visits the fault point before or after a step, once. Returns true if a fault delays the
+ * operation; the timer then resumes it. */
 static bool held_at(struct op *op, enum op_held held)
 {
     if (op->held == held) {
@@ -103,7 +103,7 @@ static void end_now(struct op *op, int code)
     uv_close((uv_handle_t *)&op->timer, timer_closed);
 }
 
-/* Runs steps for as long as they end at once. */
+/* Runs steps as long as they finish synchronously. */
 static void run_steps(struct op *op)
 {
     assert(!op->in_run && !op->over);
@@ -133,7 +133,7 @@ static void move_to(struct op *op, size_t step)
         run_steps(op);
 }
 
-/* next: NULL for the one behind this. */
+/* next: NULL for the following step. */
 static void step_done(struct op *op, op_step_run *next)
 {
     if (held_at(op, OP_HELD_BEHIND)) {

@@ -1,18 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The driver of multi-step operations: an operation is a table of named steps, and this runs them.
+ * The driver of multi-step operations. An operation is a table of named steps.
  *
- * Rules for a step:
- *   - one external effect; it looks before it acts, so that running it again is harmless;
- *   - it ends by calling exactly one of op_next, op_goto, op_retry or op_end, in the call or in a
- *     later callback;
- *   - what blocks goes through op_blocking to a worker thread.
- * The driver counts tries, times each step, traces it and visits its fault points (base/fault.h):
- * "<operation>.<step>" × before (nothing done yet), sent (the step called op_sent: the effect is
- * under way), after (op_next, op_goto).
+ * A step
+ *   - has one external effect, and checks before it acts, so that running it again is harmless;
+ *   - ends with exactly one of op_next, op_goto, op_retry or op_end, directly or from a callback;
+ *   - hands blocking work to a worker thread with op_blocking.
+ * The driver counts tries, and times and traces each step. It also visits three fault points
+ * (base/fault.h) per "<operation>.<step>": before (nothing done yet), sent (op_sent), and after
+ * (op_next, op_goto).
  *
- * Threads: the loop's, but for the `work` of op_blocking. The operation ends (kind->finished) on a
- * later turn than op_start, exactly once; op_start itself runs nothing.
+ * Threads: the loop's, except for the `work` of op_blocking. op_start itself runs no step.
+ * kind->finished is called exactly once, on a later turn.
  */
 #ifndef CHXA_OP_STEP_H
 #define CHXA_OP_STEP_H
@@ -27,7 +26,7 @@
 
 struct op;
 
-/* A step's function also names it where one step leads to another. */
+/* Runs a step. The function also identifies the step in op_goto and op_retry. */
 typedef void op_step_run(struct op *op);
 
 struct op_step {
@@ -39,14 +38,14 @@ struct op_kind {
     const char *name;
     const struct op_step *steps;
     size_t n_steps;
-    /* The operation is over: code 0, or an error (op->error). The op is still whole; release is
-     * called after it, on a later turn. */
+    /* Called when the operation ends, with 0 or an error (op->error). The op stays valid until
+     * release, which is called on a later turn. */
     void (*finished)(struct op *op, int code);
     /* Frees the object that embeds the op. */
     void (*release)(struct op *op);
 };
 
-/* NAME_kind, of NAME_steps, which stands above it, and of NAME_finished and NAME_release, which come below. */
+/* Defines NAME_kind from NAME_steps (above the macro), NAME_finished and NAME_release (below). */
 #define OP_KIND(name)                                                                              \
     static void name##_finished(struct op *op, int code);                                          \
     static op_step_run name##_release;                                                             \
@@ -60,19 +59,19 @@ struct op {
     const struct op_kind *kind;
     struct coord *coord;
     struct txn *txn;         /* or NULL */
-    char *xid;               /* what it is about, also when the transaction is gone; or NULL */
+    char *xid;               /* a copy that outlives txn; or NULL */
     size_t at;               /* index of the current step */
-    unsigned tries;          /* of the current step, 1 at first */
-    uint64_t started_us;     /* of the operation */
+    unsigned tries;          /* runs of the current step, from 1 */
+    uint64_t started_us;     /* start of the operation */
     uint64_t step_us;        /* start of the current step */
-    struct error error;      /* of the last failure; kept over retries */
-    struct error work_error; /* what `work` left */
+    struct error error;      /* the last failure; kept across retries */
+    struct error work_error; /* set by `work` */
     int work_code;
     /* private to step.c */
     bool in_run, moved, over;
-    enum op_held held;      /* by a fault */
-    op_step_run *held_next; /* held behind a step: see step_done */
-    enum fault_end end;     /* of `work` */
+    enum op_held held;      /* delayed by an injected fault */
+    op_step_run *held_next; /* where to continue after OP_HELD_BEHIND; see step_done */
+    enum fault_end end;     /* the fault injected into `work` */
     uint64_t slow_ms;
     uv_timer_t timer;
     uv_work_t request;
@@ -80,14 +79,14 @@ struct op {
     void (*worked)(struct op *op);
 };
 
-/* Begins at the step `first` (NULL: the table's first) on a later turn. txn: or NULL. The op must be zeroed; without a txn its xid
- * may be set. */
+/* Starts at step `first` (NULL: the first in the table) on a later turn. The op must be zeroed. txn
+ * may be NULL; the caller may then set op->xid. */
 void op_start(struct op *op, const struct op_kind *kind, struct coord *coord, struct txn *txn,
               op_step_run *first);
 
-/* This step is done: the next one, or the end (code 0) behind the last. */
+/* Continues with the next step. After the last step, ends the operation with code 0. */
 void op_next(struct op *op);
-/* … that step. */
+/* Continues with the given step. */
 void op_goto(struct op *op, op_step_run *step);
 /* Runs that step after a delay (NULL: this one again). */
 void op_retry(struct op *op, op_step_run *step, uint64_t delay_ms);
@@ -97,7 +96,7 @@ void op_end(struct op *op, int code);
 void op_fail(struct op *op, int code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* The step's effect is on its way (a fault point). */
+/* Fault point: the step's effect is under way. */
 void op_sent(struct op *op);
 /* True between op_retry and the step's next run. */
 bool op_sleeps(const struct op *op);
@@ -105,9 +104,9 @@ bool op_sleeps(const struct op *op);
 void op_wake(struct op *op);
 
 /*
- * Runs work(op) on a worker thread, then worked(op) on the loop. work may read what the step's
- * author knows to be still, and writes op->work_code, op->work_error and the operation's own fields
- * only.
+ * Runs work(op) on a worker thread, then worked(op) on the loop. work may only read data that
+ * cannot change meanwhile. It may only write op->work_code, op->work_error and the operation's own
+ * fields.
  */
 void op_blocking(struct op *op, void (*work)(struct op *op), void (*worked)(struct op *op));
 

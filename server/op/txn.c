@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of transactions in memory, and what one of them knows: its record, its reason. What is
- * asked of it: requests.c.
+ * The table of transactions in memory, with each one's record and reason. Requests are handled in
+ * requests.c.
  */
 #include "op/txn.h"
 #include "op/batch.h"
@@ -130,12 +130,11 @@ void txn_set_state(struct txn *txn, enum chxa_state state)
 void txn_take_record(struct txn *txn, struct chxa_record *record)
 {
     assert(strcmp(record->xid, txn->record.xid) == 0);
-    /* Recovery leaves alone what memory takes for open, so it may have passed over this one's
-     * parts. */
+    /* Recovery skips transactions that are open in memory, so it may have missed these parts. */
     if (txn->read_epoch && txn_is_open(txn) && txn_is_ours(txn) &&
         (record->state == CHXA_UNKNOWN || record->abandoned_by))
         txn->ended_elsewhere = true;
-    /* The store does not know the writes yet: memory does, or the journal. */
+    /* The store does not have the writes yet. They are in memory or in the journal. */
     bool is_same = txn->record.state == CHXA_INITIALIZED && record->state == CHXA_INITIALIZED &&
                    txn->record.created_ms == record->created_ms;
     if (is_same) {
@@ -144,7 +143,7 @@ void txn_take_record(struct txn *txn, struct chxa_record *record)
         txn->record.writes = NULL;
         txn->record.n_writes = 0;
     }
-    if (txn->record.created_ms != record->created_ms) { /* another transaction of that id */
+    if (txn->record.created_ms != record->created_ms) { /* the xid was reused */
         txn->expires_ms = 0;
         txn->fenced = false;
         mem_replace(&txn->noted, NULL);
@@ -165,7 +164,7 @@ void txn_take_record(struct txn *txn, struct chxa_record *record)
     txn->unread = now->state == CHXA_INITIALIZED && now->has_writes && txn_is_ours(txn) &&
                   (txn->unread || !is_same);
     if (txn->expires_ms == 0 && now->state != CHXA_UNKNOWN) {
-        /* The wall clock is asked this once: it may be set while the transaction runs. */
+        /* Read the wall clock only once: it may jump while the transaction runs. */
         uint64_t total_ms =
             txn_time_total_ms(now->timeout_ms, txn->coord->config->transaction_timeout_ms);
         txn->expires_ms =
@@ -269,7 +268,7 @@ bool txn_refresh(struct txn *txn, txn_refreshed_cb *done, void *arg)
 
 void txn_give_way(struct op *op)
 {
-    if (op->txn->stale) /* the store may have its decision */
+    if (op->txn->stale) /* the store may have recorded the decision */
         op_fail(op, CHXA_E_STORE_UNKNOWN, "%s", chxa_error_text(CHXA_E_STORE_UNKNOWN));
     else
         op_fail(op, CHXA_E_WRONG_STATE, "transaction %s is not committed: a rollback was asked for",
@@ -288,7 +287,7 @@ void txn_op_finished(struct txn *txn, struct op *op, enum txn_event event, int c
     assert(txn->op == op);
     txn->op = NULL;
     txn->touched_ms = clock_monotonic_ms();
-    /* Who was answered before that finds out by looking. */
+    /* Clients that got 202 see the failure when they poll. */
     mem_replace(&txn->note, code && txn->promised ? error_message(&op->error) : NULL);
     mem_replace(&txn->new_meta, NULL);
     mem_replace(&txn->given_reason, NULL);

@@ -1,26 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Write: one INSERT inside an Initialized transaction, all of it or nothing. Read the table from
- * top to bottom.
+ * Write: one all-or-nothing INSERT in an Initialized transaction.
  *
- * What recovery sees after a crash
- *   until "link"    rows in a scratch table only, which is dropped at start
- *   link to record  a staged part that nothing names: removed with the transaction's folder
- *   after record    the write, whole, in the transaction's journal; after a power cut the transaction is rolled back
+ * After a crash      recovery finds
+ *   before "link"    rows in a scratch table only, which is dropped at startup.
+ *   before "record"  staged parts that no write lists. They are removed with the folder.
+ *   after "record"   the whole write in the journal. After a power cut, it rolls back.
  *
- * The store hears of a transaction's first write before anything of it is staged, and of no other: the record then says
- * that there are writes. So when the journal is missing (a disk is gone, somebody tidied up), they are known to be lost,
- * and the transaction is not taken for an empty one.
+ * Only the first write changes the store: it sets has_writes before anything is staged. If the
+ * journal later goes missing (a lost disk, a manual cleanup), we know that writes were lost, and do
+ * not mistake the transaction for an empty one.
  *
- * Where the table has materialized views, the INSERT goes into a mirror (ch/mirror.h) of it and of all that they write to. What
- * appears in each of those tables is staged for its own, and recorded in the same line.
+ * If the table has materialized views, the INSERT goes into a mirror (ch/mirror.h) of the table and
+ * the views' targets. Each table's parts are staged separately, and recorded in one journal line.
  *
- * In a transaction with `batch` a small body is collected, and joined with others (batch.h); what is too long
- * for that, or cannot be joined, goes its own way from "scratch" on, behind what was batched for the same table.
+ * With `batch`, a small body is buffered and joined with others (batch.h). A body that is too large
+ * or cannot be joined waits for the table's batches, then runs as its own INSERT.
  *
- * The client's body flows through: coord_write_data hands it to the upload, and `flow` holds the
- * client back while the upload's buffer is full. Whether the body was whole is for us to know:
- * ClickHouse answers 200 to a truncated one.
+ * The body is streamed: coord_write_data passes it to the upload, and `flow` pauses the client
+ * while the upload's buffer is full. We must detect a truncated body ourselves, because ClickHouse
+ * answers 200 to it.
  */
 #include "op/batch.h"
 #include "op/txn.h"
@@ -49,35 +48,35 @@ struct coord_write {
     void (*flow)(void *arg, bool want);
     /* what the client asked for */
     char *query, *write_id, *client_database;
-    bool names_epoch; /* the next two are given */
+    bool names_epoch; /* the client gave an epoch: the next two fields apply */
     char *sink;       /* or NULL: the transaction's */
     uint64_t epoch;
-    uint64_t body_bytes_told; /* 0: not */
+    uint64_t body_bytes_told; /* declared by the client; 0: unknown */
     bool skip_views;
     struct ch_param *settings;
     size_t n_settings;
     struct insert_head head;
-    struct access_caller *caller; /* held; NULL: the node itself */
+    struct access_caller *caller; /* a counted reference; NULL: the node itself */
     /* progress */
     bool batches;     /* it is the INSERT of a batch */
     bool collects;    /* its body is kept in `kept`, to be batched */
-    bool batched;     /* it was */
-    struct buf kept;  /* what came of the body before it was known where to */
-    size_t kept_held; /* of the memory budget */
+    bool batched;     /* a batch has taken the body */
+    struct buf kept;  /* body bytes buffered until their destination is known */
+    size_t kept_held; /* bytes charged to the memory budget */
     uint64_t behind;  /* it waits for its table's batches up to this one; 0: not yet known */
     struct batch_item item;
     struct error abort; /* code: the body will not come, or the transaction is being rolled back */
     struct txn_target *target;
-    struct view_graph *graph; /* held: the target, and the tables that its views fill */
-    struct scratch *scratch;  /* a copy of each */
-    bool retire;              /* it is not known what the INSERT left there */
+    struct view_graph *graph; /* a counted reference: the target and its views' targets */
+    struct scratch *scratch;  /* a scratch table for each of them */
+    bool retire;              /* the scratch tables' contents are unknown: do not reuse them */
     char *query_id;           /* of the INSERT */
     struct ch_request *upload;
     bool body_ended, held_back;
-    bool is_over; /* it fails; whether its writer is fenced is being asked */
+    bool is_over; /* already failed; now checking whether the writer is fenced */
     struct hash *hash;
     struct chxa_write write;  /* what will be recorded */
-    struct chxa_write *views; /* … and what the views wrote: of graph->tables from the second on */
+    struct chxa_write *views; /* the same for the views' targets: graph->tables[1…] */
     bool replaying;           /* the write_id is known: only compare */
     bool rows_told;           /* ClickHouse said how many rows it wrote */
     uint64_t rows_written;
@@ -88,19 +87,19 @@ static op_step_run write_fence, write_admit, write_compare, write_access, write_
     write_record;
 
 static const struct op_step write_steps[] = {
-    {"fence", write_fence},     /* (its writer's epoch was given: is it still the sink's newest?) */
-    {"admit", write_admit},     /* the transaction is ours and open, the write_id is new */
-    {"compare", write_compare}, /* (a known write_id: read the body, is it the same?) */
-    {"access", write_access},   /* may the caller insert into that table? */
-    {"target", write_target},   /* what the target is, once per transaction and table */
-    {"views", write_views},     /* (it has materialized views: which, and what they write to) */
-    {"batch", write_batch},     /* (a small one, if the transaction batches: join it with others) */
-    {"journal", write_journal}, /* (the transaction's first: make its journal, */
-    {"announce", write_announce}, /* and tell the store that there are writes) */
-    {"scratch", write_scratch}, /* borrow an empty copy of it; with views, of all that they feed */
-    {"insert", write_insert},   /* stream the body into it */
-    {"link", write_link},       /* hard-link the new parts into the staging area */
-    {"record", write_record},   /* a line in the journal: from here on the write exists */
+    {"fence", write_fence},       /* (with an epoch: check that it is still the sink's newest) */
+    {"admit", write_admit},       /* check that the transaction is ours and accepts writes */
+    {"compare", write_compare},   /* (known write_id: check that statement and body are the same) */
+    {"access", write_access},     /* check that the caller may insert into the table */
+    {"target", write_target},     /* load the table's definition, once per transaction */
+    {"views", write_views},       /* (load its materialized views and their targets) */
+    {"batch", write_batch},       /* (with `batch`: join a small write with others) */
+    {"journal", write_journal},   /* (first write: create the transaction's journal) */
+    {"announce", write_announce}, /* (first write: set has_writes in the store) */
+    {"scratch", write_scratch},   /* borrow empty copies of the table and its views' targets */
+    {"insert", write_insert},     /* stream the body into the copy */
+    {"link", write_link},         /* hard-link the new parts into the staging area */
+    {"record", write_record},     /* append a line to the journal: now the write exists */
 };
 
 OP_KIND(write);
@@ -142,7 +141,7 @@ static void hold_back(struct coord_write *write, bool hold)
     write->flow(write->arg, !hold);
 }
 
-/* The step that waits for the body goes on, on a later turn. */
+/* Resumes the step that waits for the body, on a later turn. */
 static void go_on(struct coord_write *write)
 {
     op_retry(&write->op, NULL, 0);
@@ -161,15 +160,15 @@ static void drop_kept(struct coord_write *write)
     budget_hold(write->op.coord->memory, &write->kept_held, 0);
 }
 
-/* Takes a piece of the body into `kept`. False: it has grown too long to be batched, or there is no memory for it. */
+/* Appends to `kept`. Returns false if the body is now too large to batch, or memory is short. */
 static bool keep(struct coord_write *write, const void *data, size_t len)
 {
     const struct coord *coord = write->op.coord;
-    /* What waits for an INSERT must leave it the memory that it begins with. */
+    /* Buffered bodies must leave enough memory for their INSERT to start. */
     size_t left = coord->memory ? coord->memory->bytes_max / 2 : 0;
     bool fits = write->kept.len + len <= coord->config->batch_body_bytes_max &&
                 budget_take_leaving(coord->memory, len, left);
-    if (!fits) /* it is there, and goes to the upload soon */
+    if (!fits) /* the data is already here, and will be uploaded soon */
         budget_take_anyway(coord->memory, len);
     write->kept_held += len;
     buf_append(&write->kept, data, len);
@@ -233,11 +232,11 @@ void write_fence_all(struct txn *txn)
 {
     struct coord_write *write;
     TAILQ_FOREACH (write, &txn->writes, link)
-        if (!write->batches) /* what it has answered can only be rolled back, as the prepare says */
+        if (!write->batches) /* a batch is acknowledged already: the prepare reports the fence */
             coord_write_fail(write, CHXA_E_FENCED, "its sink has a newer epoch now");
 }
 
-/* True (and the operation is over) when the body will not come. */
+/* Returns true, and ends the step, if the write was aborted. */
 static bool write_gave_up(struct coord_write *write)
 {
     if (write->abort.code == 0)
@@ -296,7 +295,7 @@ static void write_fence(struct op *op)
         coord_get(op->coord, op->xid, fence_found, write);
 }
 
-/* Is the transaction this writer's? */
+/* True if this writer began the transaction, or gave no epoch. */
 static bool is_writers(const struct coord_write *write, const struct chxa_record *record)
 {
     return !write->names_epoch || (record->sink && strcmp(record->sink, write->sink) == 0 &&
@@ -305,7 +304,7 @@ static bool is_writers(const struct coord_write *write, const struct chxa_record
 
 /* ---- admit ---- */
 
-/* The INSERT's own entry, not those of its views. Mostly the last is asked for. */
+/* Finds the INSERT's own entry, not its views'. Searches backwards: it is usually the last. */
 static const struct chxa_write *find_write(const struct txn *txn, const char *write_id)
 {
     for (size_t i = txn->record.n_writes; i > 0; i--) {
@@ -340,8 +339,8 @@ static bool write_id_in_flight(const struct txn *txn, const char *write_id)
     return false;
 }
 
-/* A write that is in a transaction past writing is answered as it was the first time; only one that was rolled back is not
- * in it any more. */
+/* True for a retry of a write after the prepare. It gets its original answer, unless the
+ * transaction was rolled back. */
 static bool repeats_kept(const struct txn *txn, const char *write_id)
 {
     enum chxa_state state = txn->record.state;
@@ -396,7 +395,7 @@ static void admit(struct coord_write *write, struct txn *txn)
     } else if (batch_check(txn, &op->error)) {
         op_end(op, op->error.code);
     } else if (txn->stale) {
-        /* A change of ours has an unknown outcome: perhaps no more writes are taken. */
+        /* Our last change has an unknown outcome, and may have ended Initialized. */
         op_fail(op, CHXA_E_STORE_UNAVAILABLE,
                 "the store has not confirmed the last change of transaction %s yet: try again",
                 op->xid);
@@ -409,7 +408,7 @@ static void admit(struct coord_write *write, struct txn *txn)
                 txn->n_known);
     } else {
         join(write, txn);
-        /* Here, so that a statement that cannot be read is answered with the transaction too. */
+        /* Parse after joining, so that a syntax error's reply includes the transaction. */
         if (insert_head_parse(write->query, strlen(write->query), &write->head, &op->error) != 0)
             op_end(op, op->error.code);
         else
@@ -452,7 +451,7 @@ static void compare_body(struct coord_write *write)
     hash_final(write->hash, body_hash);
     write->hash = NULL;
     struct known known = find_known(op->txn, write->write_id);
-    if (known.body_hash == NULL) /* its record was forgotten while the body came */
+    if (known.body_hash == NULL) /* the record was removed while the body arrived */
         op_fail(op, CHXA_E_TXN_NOT_FOUND, "%s", chxa_error_text(CHXA_E_TXN_NOT_FOUND));
     else if (strcmp(known.body_hash, body_hash) != 0)
         op_fail(op, CHXA_E_WRITE_ID_REUSED, "write_id %s was used with another body",
@@ -470,7 +469,7 @@ static void name_target(struct coord_write *write)
     write->write.target.table = mem_strdup(write->head.table);
 }
 
-/* The default database is a part of what a statement says. */
+/* The default database is part of a statement's meaning. */
 static void hash_statement(struct coord_write *write)
 {
     struct hash *hash = hash_new();
@@ -616,7 +615,7 @@ static void write_target(struct op *op)
     const char *database = write->write.target.database;
     if (strcmp(database, op->coord->config->database) == 0 ||
         mirror_owns(op->coord->config->database, database)) {
-        /* Parts that appear in a scratch table are taken for those of the write that has it. */
+        /* Parts in a scratch table would be credited to the write that has borrowed it. */
         op_fail(op, CHXA_E_TARGET_UNSUPPORTED,
                 "%s is a database that chxad stages rows in: choose another table", database);
         return;
@@ -635,7 +634,7 @@ static void write_target(struct op *op)
 
 #define VIEW_NAMES_BYTES 200u
 
-/* The names of the views that write to the table: what its rows are recorded under. Of many, the first. */
+/* Returns the names of the views that write to the table, for the record. Shortens a long list. */
 static char *views_into(const struct view_graph *graph, size_t table)
 {
     struct buf names = {0};
@@ -728,7 +727,7 @@ static bool settings_join(const struct coord_write *write)
     return batch_statement_joins(write->query);
 }
 
-/* Nothing that ClickHouse takes for rows: a line behind the first is. */
+/* True if ClickHouse finds no rows in the text. A newline would start a row. */
 static bool blank(const char *text)
 {
     return text[strspn(text, " \t")] == '\0';
@@ -740,7 +739,7 @@ static bool is_values(const struct insert_head *head)
            (head->source == INSERT_FORMAT && strcmp(head->format, "Values") == 0);
 }
 
-/* Whether a body of this statement may be joined with others; what it is comes later. */
+/* True if the statement allows batching. body_joins checks the body later. */
 static bool may_batch(const struct coord_write *write)
 {
     const struct insert_head *head = &write->head;
@@ -757,7 +756,7 @@ static bool is_column(void *arg, const char *name, size_t len)
     return table_schema_may_name(write->graph->tables[0].schema, name, len);
 }
 
-/* Each value is told by its column's type. */
+/* Checks each value against its column's type. */
 static bool rows_join(const struct coord_write *write)
 {
     const struct insert_head *head = &write->head;
@@ -792,7 +791,7 @@ static bool body_joins(struct coord_write *write)
            !batch_body_has_header(format, kept->data, kept->len, is_column, write);
 }
 
-/* Goes its own way, behind what was batched for its table. */
+/* Continues as a separate INSERT, after the table's batches have ended. */
 static void batch_not(struct coord_write *write)
 {
     struct op *op = &write->op;
@@ -871,7 +870,7 @@ static void write_journal(struct op *op)
     }
 }
 
-/* Nothing is staged: whatever the store has heard, nothing has happened for the client. */
+/* Nothing is staged yet, so even an unknown outcome is a plain failure for the client. */
 static void announced(struct op *op, int code)
 {
     op->txn->announcing = false;
@@ -927,7 +926,7 @@ static void upload_drained(void *arg)
     hold_back(arg, false);
 }
 
-/* What a refused INSERT has left must not be taken for the next one's. */
+/* Skips the parts that a rejected INSERT left, so that the next write does not stage them. */
 static void look_work(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
@@ -955,7 +954,7 @@ static void inserted(void *arg, const struct ch_answer *answer)
     write->rows_told = at != NULL;
     write->rows_written = at ? strtoull(at + sizeof key - 1, NULL, 10) : 0;
     bool missing = scratch_is_missing(write->scratch, answer);
-    /* Until that is known: what it left, or may still leave. */
+    /* Retire the scratch table unless we learn what the INSERT left, or may still leave, in it. */
     write->retire = answer->code != CHXA_E_CLICKHOUSE_UNAVAILABLE;
     if (write_gave_up(write))
         return;
@@ -970,7 +969,7 @@ static void inserted(void *arg, const struct ch_answer *answer)
          * happened. */
         op_fail(op, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s", error_message(answer->error));
     } else if (answer->code == 0 && !write->body_ended) {
-        /* ClickHouse is content before the client has finished: the rest of the body would be lost. */
+        /* ClickHouse reported success early. The rest of the body would be lost. */
         op_fail(op, CHXA_E_CLICKHOUSE_REJECTED, "ClickHouse answered before all rows were sent");
     } else if (answer->code == CHXA_E_CLICKHOUSE_REJECTED) {
         error_move(&op->error, answer->error);
@@ -1026,7 +1025,7 @@ static void write_insert(struct op *op)
 
 /* ---- link ---- */
 
-/* A table that the INSERT wrote to, and what will be recorded of it: 0 is the target, the others its views'. */
+/* A table that the INSERT wrote to, and its entry. Index 0 is the target; views' targets follow. */
 struct filled {
     struct scratch *scratch;
     const struct ch_table *table;
@@ -1052,14 +1051,15 @@ static void unlink_parts(struct coord_write *write)
     error_clear(&ignored);
 }
 
-/* What ClickHouse's own replication must not find in another part; NULL: it does not look (part_mark.h). */
+/* Returns a unique mark that keeps replication from deduplicating the part (part_mark.h), or NULL
+ * if none is needed. */
 static char *mark_text(const struct coord_write *write, const struct filled *filled,
                        uint64_t number)
 {
     const struct coord *coord = write->op.coord;
     if (!filled->table->replicated || !coord->caps.may_drop_repeats)
         return NULL;
-    /* The process too: nodes with stores of their own may use the same id and number. */
+    /* Include the process: nodes with separate stores may use the same xid and number. */
     return mem_printf("chxa %s %llu %s-%016llx\n", write->op.xid, (unsigned long long)number,
                       coord->config->node, (unsigned long long)coord->random_id);
 }
@@ -1096,7 +1096,7 @@ static int link_parts(struct coord_write *write, const struct filled *filled,
     return 0;
 }
 
-/* Links what the INSERT put into one table: the whole of it, for its parts are all still there afterwards. */
+/* Links the new parts of one table. */
 static int link_table(struct coord_write *write, const struct filled *filled, struct error *error)
 {
     struct scratch *scratch = filled->scratch;
@@ -1104,7 +1104,7 @@ static int link_table(struct coord_write *write, const struct filled *filled, st
     int code = scratch_list(scratch, &fresh, error);
     if (code == 0)
         code = link_parts(write, filled, &fresh, error);
-    /* Else its files may have gone while they were linked. */
+    /* A part that has moved may have lost files while they were being linked. */
     for (size_t i = 0; i < fresh.n_entries && code == 0; i++)
         if (!part_stands(&fresh.entries[i], scratch->paths))
             code = scratch_tampered(scratch, "moved or removed parts of", error);
@@ -1112,8 +1112,8 @@ static int link_table(struct coord_write *write, const struct filled *filled, st
     return code;
 }
 
-/* ClickHouse counts the rows of all tables that an INSERT writes to, but the other engines may make fewer of those that came,
- * or keep none. */
+/* Compares our row count with ClickHouse's, which covers all tables of the INSERT. This only works
+ * for plain MergeTree: other engines may collapse or drop rows. */
 static int check_rows(struct coord_write *write, struct error *error)
 {
     uint64_t rows = 0;
@@ -1143,7 +1143,7 @@ static void link_work(struct op *op)
 
 static void write_linked(struct op *op)
 {
-    ((struct coord_write *)op)->retire = op->work_code != 0; /* it may be somebody's doing */
+    ((struct coord_write *)op)->retire = op->work_code != 0; /* possibly tampered with */
     op_worked(op);
 }
 
@@ -1165,7 +1165,7 @@ static void unlinked(struct op *op)
     op_end(op, op->error.code);
 }
 
-/* On a worker thread. The home stays the same as long as there are writes. */
+/* Worker thread. txn->home does not change while there are writes. */
 static void record_work(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
@@ -1190,8 +1190,9 @@ static void write_recorded(struct op *op)
     }
 }
 
-/* An earlier write to that table was staged under that structure; of_views: for those views. Another one is possible after a restart.
- * What views and what clients wrote to a table is told apart: the first of either may stand for the table (txn_targets). */
+/* True if an earlier write to the table recorded this schema (of_views: this view stamp). It can
+ * differ after a restart. Entries from views and from clients count separately, because the first
+ * of either kind may represent the table (txn_targets). */
 static bool is_described(const struct txn *txn, const struct chxa_write *entry, bool of_views,
                          const char *text)
 {
@@ -1225,7 +1226,7 @@ static void write_record(struct op *op)
         op_blocking(op, unlink_work, unlinked);
         return;
     }
-    /* What the views wrote is recorded as the INSERT's own. */
+    /* The views' entries share the INSERT's write_id and hashes. */
     struct chxa_write *own = &write->write;
     hash_final(write->hash, own->body_hash);
     write->hash = NULL;
@@ -1266,7 +1267,7 @@ static void log_failure(const struct coord_write *write, int code)
 {
     const struct op *op = &write->op;
     if (write->batches && write->abort.code)
-        return; /* a rollback ends what batches: no client's write failed */
+        return; /* a rollback cancelled the batch: no client's write failed */
     log_warn("write failed", "xid=%s write_id=%s step=%s code=%s error=\"%s\"", op->xid,
              write->write_id, op->kind->steps[op->at].name, chxa_error_name(code),
              error_message(&op->error));
@@ -1314,7 +1315,7 @@ static void write_finished(struct op *op, int code)
     }
     write->done(write->arg, &reply);
     if (txn && txn->op && txn->writes_in_flight == 0)
-        op_wake(txn->op); /* it waited for this */
+        op_wake(txn->op); /* it is draining the writes */
     if (txn)
         txn_pump(txn);
     op->txn = NULL;
