@@ -35,8 +35,8 @@ bool batch_format_joins(const char *format)
     return find_shape(format) != NULL;
 }
 
-/* Parts of the names of settings that act on an INSERT as a whole, or on its first or last lines, or change where a CSV
- * field ends. */
+/* Substrings of settings that act on a whole INSERT, act on its first or last lines, or change
+ * where a CSV field ends. */
 static const char *const settings_apart[] = {
     "allow_errors", "skip_first_lines", "skip_trailing", "detect_header", "_csv_",
     "_tsv_crlf",    "max_execution",    "max_rows",      "max_bytes",
@@ -76,7 +76,8 @@ static size_t first_line(const char *data, size_t len)
 
 /* ---- the lines of TSV, TSKV and CSV ---- */
 
-/* The last line's end is a row's end; and a CR before it is refused in the first line of an INSERT only. */
+/* The last newline must not be escaped. The first line must not end in CR, which ClickHouse refuses
+ * only at the start of an INSERT. */
 static bool tabs_join(const char *data, size_t len)
 {
     size_t first = first_line(data, len), n = 0;
@@ -88,7 +89,7 @@ static bool tabs_join(const char *data, size_t len)
     return n % 2 == 0;
 }
 
-/* Whether every quote is closed, where a double one, and this one, opens a field. */
+/* True if every quote is closed, assuming that both '"' and `other` can open a field. */
 static bool quotes_closed(const char *data, size_t len, char other)
 {
     bool at_field = true;
@@ -106,8 +107,8 @@ static bool quotes_closed(const char *data, size_t len, char other)
             open = c;
             at_field = false;
         } else if (c == '"') {
-            /* Newer servers that cut a long INSERT for several readers take it for one that opens a field; and
-             * elsewhere it does, where the server's profile has another delimiter. */
+            /* Newer servers that split a long INSERT among readers treat this as an opening quote.
+             * It may also be one if the server's profile sets another delimiter. */
             return false;
         } else if (c != ' ' && c != '\t') {
             at_field = false;
@@ -116,7 +117,8 @@ static bool quotes_closed(const char *data, size_t len, char other)
     return open == '\0';
 }
 
-/* Old servers take an open quote at the end for a closed one. Whether a single one opens a field is up to the server. */
+/* Old servers accept an unclosed quote at the end. The server decides whether a single quote opens
+ * a field, so check both ways. */
 static bool fields_join(const char *data, size_t len)
 {
     bool has_single = memchr(data, '\'', len) != NULL, has_double = memchr(data, '"', len) != NULL;
@@ -126,7 +128,7 @@ static bool fields_join(const char *data, size_t len)
 
 /* ---- JSONEachRow ---- */
 
-/* Nothing but whole objects: an array, or a semicolon behind one, ends the reading. */
+/* Only whole objects: an array, or a semicolon after an object, ends the input. */
 static bool objects_join(const char *data, size_t len)
 {
     size_t depth = 0, begin = 0;
@@ -207,7 +209,7 @@ bool batch_body_joins(const char *format, const char *data, size_t len)
         return true;
     if (is_blank(data, len) || has_mark(data, len))
         return false;
-    /* Without its last newline a row may have been cut short: ClickHouse tells, at the end of an INSERT only. */
+    /* A row without its newline may be truncated. ClickHouse notices only at an INSERT's end. */
     bool ended = data[len - 1] == '\n';
     switch (*shape) {
     case SHAPE_TABS:

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The state table. Read a row as: "in this state, these events …".
+ * The state table: one row per state, one column per event.
  */
 #include "core/txn_state.h"
 

@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The transaction state machine: one pure table, state × event → what to do (design: "State
- * machine").
+ * The transaction state machine: one pure table, state × event → action.
  *
- * No I/O, no clock, no allocation; any thread. Live requests, timers and recovery all ask the same
- * table.
+ * No I/O, no clock, no allocation; any thread. Requests, timers and recovery all use this table.
  */
 #ifndef CHXA_CORE_TXN_STATE_H
 #define CHXA_CORE_TXN_STATE_H
@@ -19,15 +17,15 @@ enum txn_event {
     TXN_PREPARE,
     TXN_COMMIT,
     TXN_ROLLBACK,
-    TXN_EXPIRE, /* a timer of the owner: idle or total time-out */
+    TXN_EXPIRE, /* the idle or total timeout has passed on the owner */
     TXN_FINISH, /* the steps of a decided transaction are done */
     TXN_EVENT_COUNT
 };
 
 enum txn_verdict {
     TXN_GO,     /* do it; the transaction moves to `next` (or stays, for a write) */
-    TXN_REPLAY, /* it was done before: the same answer again */
-    TXN_JOIN,   /* it is being done: wait for its end */
+    TXN_REPLAY, /* already done: repeat the answer */
+    TXN_JOIN,   /* in progress: wait for it to end */
     TXN_REFUSE, /* `error` says why */
 };
 
