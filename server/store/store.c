@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The store's front: checks and encodes each request, dispatches it to the implementation, and
- * delivers results on the loop's thread (the mailbox). See store_impl.h for a request's life.
+ * The common layer of both stores: checks and encodes each request, passes it to the
+ * implementation, and delivers the result on the loop's thread. See store_impl.h.
  */
 #include "store/store_impl.h"
 
@@ -239,7 +239,7 @@ void store_op_finish(struct store_op *op, int code)
     store_post(op->store, &op->mail);
 }
 
-/* code: what the checks said; a request that failed them is delivered like any other. */
+/* code: the result of validation. An error is delivered through the callback like any other. */
 static void op_start(struct store_op *op, int code)
 {
     struct store *store = op->store;
@@ -400,7 +400,7 @@ void store_sink_forget(struct store *store, const char *sink, const struct store
     op_start(op, chxa_xid_valid(sink) ? 0 : CHXA_E_INVALID_REQUEST);
 }
 
-/* ---- history, age: the epochs of sinks whose names no sink can have, see chxa_xid_valid ---- */
+/* ---- history, age: stored as epochs of sinks with reserved names (see chxa_xid_valid) ---- */
 
 #define HISTORY_SINK "~history"
 #define AGE_SINK     "~age"
@@ -440,7 +440,7 @@ struct age_keep {
     void *arg;
 };
 
-/* The store's was higher: another node's, or what was kept before this process. */
+/* Adopts the stored age if it is higher: another node or an earlier process saved it. */
 static void age_read(void *arg, const struct store_result *result)
 {
     struct age_keep keep = *(struct age_keep *)arg;
@@ -497,7 +497,7 @@ void store_nodes(struct store *store, store_result_cb *done, void *arg)
 
 /* ---- for the implementations ---- */
 
-/* pattern: a name, or the beginning of one and a star, which no name has. */
+/* pattern: a name, or a prefix followed by "*", which no name contains. */
 static bool sink_matches(const char *pattern, const char *name)
 {
     size_t len = strlen(pattern);

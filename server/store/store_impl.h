@@ -1,17 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a store is made of: the table of functions that each kind fills in, one request on its way
- * (struct store_op), and the mailbox through which other threads hand results to the loop.
- * Included by the files of this folder only.
+ * The internals that both stores share: the function table, a request (struct store_op), and the
+ * mailbox that passes results from other threads to the loop. Private to server/store.
  *
- * Life of a request: store.c checks and encodes it, counts it, and gives it to impl->start. The
- * implementation ends it with store_op_finish, from any thread, exactly once. The op then travels
- * through the mailbox and its callback runs on the loop's thread in a later turn.
+ * A request: store.c checks, encodes and counts it, then passes it to impl->start. The
+ * implementation calls store_op_finish exactly once, from any thread. The op travels through the
+ * mailbox, and its callback runs on a later turn of the loop.
  *
- * Closing: store_close calls impl->close, which ends every op it still has and then calls
- * store_impl_closed. The store is freed when that has happened, no op and no settling change
- * (store_settle.c) is left, and the mailbox's handle is closed. Requests that callbacks start while
- * closing are answered UNAVAILABLE.
+ * Closing: store_close calls impl->close, which ends all its ops and then calls store_impl_closed.
+ * After that, the store is freed once no op and no settling change (store_settle.c) remains and the
+ * mailbox's handle is closed. Requests started during closing get UNAVAILABLE.
  */
 #ifndef CHXA_STORE_STORE_IMPL_H
 #define CHXA_STORE_STORE_IMPL_H
@@ -23,10 +21,10 @@
 #include <string.h>
 
 #define STORE_ID_BYTES_MAX 40u
-/* A page of a list looks at no more records than this, so that it cannot hold up the others. */
+/* A list page scans at most this many records, so that it cannot hold up other requests. */
 #define STORE_LIST_SCAN_MAX 5000u
 
-/* Something to be done on the loop's thread. Embedded; belongs to the store until run. */
+/* A task for the loop's thread. Embed it; it belongs to the store until it has run. */
 struct store_mail {
     struct store_mail *next;
     void (*run)(struct store_mail *mail);
@@ -38,7 +36,7 @@ enum store_op_kind {
     STORE_OP_NODES,
     STORE_OP_SINK_GET,
     STORE_OP_SINKS,
-    STORE_OP_CREATE, /* from here on they change something */
+    STORE_OP_CREATE, /* this and the following kinds are changes */
     STORE_OP_CAS,
     STORE_OP_REMOVE,
     STORE_OP_SINK_RAISE,
@@ -58,32 +56,32 @@ struct store_op {
     int64_t version;
     char *text; /* the encoded record */
     size_t text_bytes;
-    char *writes; /* cas: those that come with it, or NULL */
+    char *writes; /* cas: the encoded writes, or NULL */
     size_t writes_bytes;
-    char *plain_text; /* create: the text without the sink's number, once it has got one */
+    char *plain_text; /* create: the text before the sink_number was inserted */
     uint64_t sink_number;
-    bool numbered; /* the record had its number before */
+    bool numbered; /* the caller supplied the sink_number */
     /* The record's fields that are indexed (create, cas). */
     enum chxa_state state;
     char *owner;
-    char *sink;      /* list: the filter's; sink_*: which; changes: see store_sink.h */
-    char *sink_user; /* create, sink_raise: who asks; NULL: may do so with everybody's */
+    char *sink;      /* list: the filter; sink_*: the sink's name; changes: see store_sink.h */
+    char *sink_user; /* create, sink_raise: the caller; NULL: may use any sink */
     uint64_t sink_epoch;
     bool sink_fence;
-    struct store_sink seen; /* sink_forget: what the caller has seen, its numbers alone */
-    uint64_t forget_age_ms; /* … and the store's age */
+    struct store_sink seen; /* sink_forget: the sink as the caller read it; numbers only */
+    uint64_t forget_age_ms; /* sink_forget: the store's age */
     bool ours;              /* get: see store_get_ours */
-    bool is_counter;        /* sink_get, sink_raise: of the history or the age */
-    struct store_checkpoint checkpoint; /* xid: the change makes it the sink's last, if it is */
-    struct store_filter filter; /* list, sinks; its strings are these and the fields above */
+    bool is_counter;        /* sink_get, sink_raise: the entry is the history or the age */
+    struct store_checkpoint checkpoint; /* if .xid is set: the sink's new checkpoint, if newer */
+    struct store_filter filter;         /* list, sinks; points to owner, sink, after and prefix */
     char *after, *prefix;
 
-    /* What was found. Its record, if any, is ret_record; its sink is ret_sink. */
+    /* The result. ret.record and ret.sink, if set, point to the next two fields. */
     struct store_result ret;
     struct chxa_record ret_record;
     struct store_sink ret_sink;
 
-    bool commits; /* it stands for the commit that it shared with others */
+    bool commits; /* this op counts its group commit in the metrics */
     enum fault_end end;
     store_result_cb *done;
     void *arg;
@@ -95,7 +93,7 @@ static inline bool store_op_changes(const struct store_op *op)
 }
 
 struct store_impl {
-    /* Only while ready; ends the op by store_op_finish. */
+    /* Called only while the store is ready. Must end the op with store_op_finish. */
     void (*start)(struct store *store, struct store_op *op);
     /* Ends every op, then calls store_impl_closed. */
     void (*close)(struct store *store);
@@ -111,14 +109,14 @@ struct store {
     void *event_arg;
     const struct config *config;
     const char *url;
-    char id[STORE_ID_BYTES_MAX + 1]; /* the implementation's, before the first READY */
+    char id[STORE_ID_BYTES_MAX + 1]; /* set by the implementation before the first READY */
 
     /* Loop's thread only. */
     bool ready;
     bool closing;
     bool impl_closed;
     bool wake_closing;
-    unsigned said; /* the last event, counted from 1; 0: none yet */
+    unsigned said; /* the last event + 1; 0: none yet */
     uint64_t epoch;
     uint64_t age_ms; /* at age_since_ms, which is monotonic */
     uint64_t age_since_ms;
@@ -143,10 +141,10 @@ void store_base_clear(struct store *store);
 /* Any thread. */
 void store_post(struct store *store, struct store_mail *mail);
 void store_op_finish(struct store_op *op, int code);
-/* Forgets what was found for it, so that it can be run again. */
+/* Clears the op's results, so that it can run again. */
 void store_op_clear_results(struct store_op *op);
 
-/* Loop's thread. The setter of `ready`. An event is told once, until another one is. */
+/* Sets `ready` and reports the event, unless it repeats the previous one. Loop's thread. */
 void store_emit(struct store *store, enum store_event event, uint64_t epoch, const char *detail);
 void store_impl_closed(struct store *store);
 /* Frees the store if it is closing and nothing is left. Call it last. */
@@ -155,12 +153,12 @@ void store_check_closed(struct store *store);
 /* Helpers shared by the implementations; any thread. */
 bool store_filter_matches(const struct store_filter *filter, const struct chxa_record *record);
 void store_op_add_record(struct store_op *op, struct chxa_record *record);
-/* True: the name begins with the prefix, or there is none. */
+/* A NULL prefix matches every name. */
 static inline bool store_has_prefix(const char *name, const char *prefix)
 {
     return prefix == NULL || strncmp(name, prefix, strlen(prefix)) == 0;
 }
-/* Where a page begins whose order is the names': none that is wanted is before it. What equals `after` was told. */
+/* Returns the lower bound of a page in name order. The caller skips a name equal to `after`. */
 static inline const char *store_page_begin(const struct store_filter *filter)
 {
     const char *after = filter->after ? filter->after : "";
@@ -170,7 +168,7 @@ static inline bool store_state_unfinished(enum chxa_state state)
 {
     return chxa_state_kind(state) != CHXA_KIND_FINAL;
 }
-/* Its writes are in the store. */
+/* True if the record's writes are in the store. */
 static inline bool store_has_writes(const struct chxa_record *record)
 {
     return record->has_writes && record->state != CHXA_INITIALIZED;

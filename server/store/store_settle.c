@@ -7,14 +7,13 @@
  *      │ └── known: our change is not there ──┐
  *      └──UNKNOWN or CONFLICT──> read back ───┴── recognised, or somebody else's ──> deliver
  *
- * `sent` says whether a change of ours may be in the store without our knowing: it decides between
- * UNAVAILABLE and UNKNOWN at the deadline. Every wait is one timer; a settling change counts as one
- * of the store's (n_settles), so the store outlives it.
+ * `sent` means that our change may be in the store. It decides between UNAVAILABLE and UNKNOWN at
+ * the deadline. All waits use one timer. n_settles keeps the store alive until the change ends.
  *
- * A read back that does not find our change allows the next attempt: the read follows the change in
- * the order of one session, and after a session was lost the epoch fences it off. It proves no more
- * than that. When SQLite's COMMIT fails at its fsync, the change is not seen, but stands in the log:
- * the next start finds it, unless another change went through first. So `sent` stays true.
+ * If the read does not find our change, a retry is safe: a session orders the read after the
+ * change, and the epoch fences a change from a lost session. But the change may still appear. If
+ * SQLite's COMMIT fails at its fsync, the change is invisible but remains in the log. The next
+ * start finds it, unless another change succeeded first. So `sent` stays true.
  */
 #include "store/store_settle.h"
 #include "store/store_impl.h"
@@ -161,7 +160,7 @@ static void compare(struct store_settle *settle, const struct store_result *resu
             break;
         return;
     }
-    wait_then(settle, attempt); /* not there, and nobody else was: again */
+    wait_then(settle, attempt); /* the record is unchanged: retry */
 }
 
 static void read_back_done(void *arg, const struct store_result *result)
@@ -219,7 +218,7 @@ static void raise_done(void *arg, const struct store_result *result)
     }
 }
 
-/* A test's fault has it otherwise than the store would. */
+/* Applies an injected fault. Returns true if the fault replaces this attempt. */
 static bool faulty(struct store_settle *settle)
 {
     enum fault_end end = settle->end;

@@ -63,7 +63,7 @@ void store_sink_number(struct store_op *op, const struct store_sink *sink)
     op->text_bytes = strlen(op->text);
 }
 
-/* Two without a number, from before they were counted: the one that is committed later. */
+/* Between two old checkpoints without numbers, the later commit wins. */
 static bool is_newer(const struct store_checkpoint *checkpoint, const struct store_checkpoint *last)
 {
     if (last->xid == NULL)
@@ -81,7 +81,7 @@ int store_sink_check(const struct store_op *op, const struct store_sink *sink)
     if (op->sink_user && sink->user && strcmp(op->sink_user, sink->user) != 0)
         return CHXA_E_ACCESS_DENIED;
     if (op->sink_fence && sink->epoch > op->sink_epoch &&
-        !op->is_counter) /* that keeps the higher */
+        !op->is_counter) /* a counter just keeps the higher value */
         return CHXA_E_FENCED;
     if (op->kind == STORE_OP_SINK_FORGET &&
         (sink->epoch != seen->epoch || sink->begun != seen->begun ||
@@ -102,7 +102,7 @@ static enum store_sink_change forget(const struct store_op *op, struct store_sin
     return SINK_CHANGED;
 }
 
-/* The first named user gets the sink. An operator's recover with a newer epoch gives it up, for the next user. */
+/* The first named user gets the sink. An operator's recover with a newer epoch releases it. */
 static bool changes_user(const struct store_op *op, const struct store_sink *sink)
 {
     if (op->sink_user)
@@ -174,7 +174,7 @@ int store_sink_decode(const char *text, size_t text_bytes, struct store_sink *re
                     "epoch", &epoch, "begun", &begun, "forgotten_age_ms", &forgotten_age_ms, "user",
                     &user, "xid", &xid, "checkpoint_epoch", &last_epoch, "number", &number,
                     "created_ms", &created_ms, "committed_ms", &committed_ms) == 0;
-    /* Of numbers whose bits are put together, none is negative, or the whole is. */
+    /* The OR of several numbers is negative if any of them is. */
     good = good && format == FORMAT && (epoch | begun | forgotten_age_ms | number) >= 0;
     if (good && xid)
         good = chxa_xid_valid(xid) && (last_epoch | created_ms | committed_ms) >= 0;

@@ -1,25 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The embedded store: one SQLite file in WAL mode, synchronous=FULL.
+ * The embedded store: one SQLite file in WAL mode, with synchronous=FULL unless fsync is off.
  *
- * Threads: the loop's thread only queues; one writer thread owns the connection, takes what waits
- * (up to GROUP_MAX requests and GROUP_BYTES_MAX of text), runs it inside one transaction (group
- * commit: one fsync for all of it), and posts the results after COMMIT. Reads run in the same order on the same thread, so a request sees what
- * was answered before it; only lists, which may take long, have a thread of their own
- * (store_sqlite_list.c).
+ * Threads: the loop only queues requests. One writer thread owns the connection. It runs up to
+ * GROUP_MAX requests and GROUP_BYTES_MAX of text in one transaction (group commit: one fsync), and
+ * posts the results after COMMIT. Reads use the same queue, so they see every acknowledged change.
+ * Only lists, which can be slow, have their own thread (store_sqlite_list.c).
  *
- * Outcomes: a change is known to be done or not, except when COMMIT itself fails (UNKNOWN: the
- * log's last frame may or may not have reached the disk). A request that waited past its deadline
- * is answered UNAVAILABLE and not run. Where SQLite fails at one request, nothing of its group is
- * done, and each is run again in a transaction of its own.
+ * Outcomes: a change is UNKNOWN only if COMMIT itself fails, because the log's last frame may have
+ * reached the disk. A request that is still queued at its deadline gets UNAVAILABLE and does not
+ * run. If SQLite fails on one request, the group is rolled back and each request is rerun alone.
  *
- * A disk that is full, or refuses: said once, with the reason (STORE_STUCK). Then a change of no
- * consequence is tried now and then, until one goes through.
+ * A full or failing disk is reported once, with the reason (STORE_STUCK). The thread then retries a
+ * dummy change periodically until one succeeds.
  *
- * Lock: an open-file-description lock on `<file>.<node>.lock`; the kernel releases it with the
- * process. Unlike flock(2) it can be queried without being taken (store_nodes). The epoch in the
- * table `nodes` is bumped with every lock taken and checked inside every transaction, so that a
- * writer whose lock file was deleted and taken by another cannot change anything.
+ * Lock: an open-file-description lock on `<file>.<node>.lock`, which the kernel releases when the
+ * process exits. Unlike flock(2), it can be queried without being taken (store_nodes). Taking it
+ * bumps the epoch in the table `nodes`, and every transaction checks that epoch. This fences a
+ * writer whose lock file was deleted and then locked by another process.
  */
 #include "store/store_sqlite.h"
 
@@ -345,7 +343,7 @@ static int apply_nodes(struct sqlite_store *store, struct store_op *op)
     return rc == SQLITE_DONE ? 0 : SQL_FAILED;
 }
 
-/* An owner that starts meanwhile takes its epoch behind this transaction, and reads what it left. */
+/* An owner that starts meanwhile takes its epoch after this transaction, and sees its result. */
 static int apply_abandon(struct sqlite_store *store, struct store_op *op)
 {
     if (node_is_live(store, op->owner))

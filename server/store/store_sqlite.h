@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files of the SQLite store share. Only store_sqlite*.c include this, and only they know
- * SQLite.
+ * Shared by store_sqlite*.c, the only files that use SQLite.
  *
- *   store_sqlite.c         the store: requests, the writer thread, lock and epoch
- *   store_sqlite_list.c    lists, on a thread and a connection of their own
- *   store_sqlite_schema.c  the tables, and what an older file needs to have them
+ *   store_sqlite.c         requests, the writer thread, lock and epoch
+ *   store_sqlite_list.c    lists, on their own thread and connection
+ *   store_sqlite_schema.c  creating and checking the tables
  */
 #ifndef CHXA_STORE_STORE_SQLITE_H
 #define CHXA_STORE_STORE_SQLITE_H
@@ -17,48 +16,50 @@
 #include <stdint.h>
 #include <uv.h>
 
-/* How old the store was when a record was finished, as the index of finished ones has it: NULL where the
- * record cannot be read. The index serves a query that says the same in the same words. */
+/* The store's age when a record finished, or NULL if the record is unreadable. SQLite uses the
+ * index of finished records only if a query has exactly this expression. */
 #define SQLITE_FINISHED_AGE                                                                        \
     "(CASE WHEN json_valid(record) THEN coalesce(json_extract(record, '$.finished_age_ms'), 0) "   \
     "END)"
 
-/* Makes the tables in a new file, brings an older one up to date, and checks that the file is ours
- * and the cluster's. path: for the messages. CHXA_E_STORE_UNAVAILABLE. */
+/* Creates the tables in a new file, or checks that the file is a chxa store of this version and
+ * cluster. path is for messages. Fails with CHXA_E_STORE_UNAVAILABLE. */
 int sqlite_schema_prepare(sqlite3 *db, const char *path, const char *cluster, struct error *error);
-/* Why SQLite failed last, in words that say what to do; for the caller to free. */
+/* Describes SQLite's last error and what to do about it. The caller frees the text. */
 char *sqlite_why_failed(sqlite3 *db, const char *path);
-/* Right behind a read that failed: logs why, once for each reason. *said: the last one, 0 at first. */
+/* Call right after a failed read. Logs the error unless it repeats *said, which starts as 0. */
 void sqlite_read_failed(sqlite3 *db, const char *path, int *said);
-/* The same as an error that ends the opening. */
+/* Puts SQLite's last error into *error, for a failed open. */
 int sqlite_fail(sqlite3 *db, const char *path, struct error *error);
-/* What the file says of itself under that name, for the caller to free; NULL: SQLite failed. */
+/* Returns a value from the file's metadata, or NULL if SQLite failed. The caller frees it. */
 char *sqlite_meta(sqlite3 *db, const char *name);
 
-/* The text stays the caller's until the statement is reset. */
+/* Does not copy the text: keep it valid until the statement is reset. */
 void sqlite_bind(sqlite3_stmt *stmt, int index, const char *text);
 
 struct store_op;
 struct sqlite_lister;
 
-/* Requests on their way to a thread. */
+/* Requests waiting for a thread. */
 struct sqlite_queue {
     uv_mutex_t mutex;
     uv_cond_t cond;
     struct store_op *head, **end; /* under mutex */
-    bool stop;                    /* likewise */
+    bool stop;                    /* under mutex */
 };
 void sqlite_queue_init(struct sqlite_queue *queue);
 void sqlite_queue_push(struct sqlite_queue *queue, struct store_op *op);
 void sqlite_queue_stop(struct sqlite_queue *queue);
 void sqlite_queue_destroy(struct sqlite_queue *queue);
 
-/* Opens the file, which is there, a second time; path must outlive it. CHXA_E_STORE_UNAVAILABLE. */
+/* Opens a second connection to the existing file. path must outlive the lister. Fails with
+ * CHXA_E_STORE_UNAVAILABLE. */
 int sqlite_lister_open(const char *path, int busy_ms, struct sqlite_lister **ret_lister,
                        struct error *error);
-/* Takes a list; ends it with store_op_finish. */
+/* Queues a list request. The lister ends it with store_op_finish. */
 void sqlite_lister_start(struct sqlite_lister *lister, struct store_op *op);
-/* Ends what waits (UNAVAILABLE) and the thread; blocks for a page at the most. NULL is fine. */
+/* Fails queued requests (UNAVAILABLE) and stops the thread. Blocks for at most one page. Accepts
+ * NULL. */
 void sqlite_lister_stop(struct sqlite_lister *lister);
 
 #endif

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Lists of the SQLite store: a thread and a connection of their own, so that a page that looks at
- * thousands of records holds up no change (in WAL mode a reader sees the last commit, and neither
- * waits for the writer nor makes it wait). A request sees what was answered before it: that was
- * committed before.
+ * Lists for the SQLite store. They have their own thread and connection, so scanning thousands of
+ * records delays no change. In WAL mode, readers and the writer do not block each other. A reader
+ * sees the last commit, and so every acknowledged change.
  *
- * A page's token is the xid that was looked at last; of a list by age (finished_before_age_ms), the
- * time behind which its index goes on, a colon, and the xid.
+ * The page token is the last xid scanned. In a list by age (finished_before_age_ms) it is
+ * "<age>:<xid>".
  *
- * Threads: sqlite_lister_open on the loop's; _start and _stop from any; the rest is the thread's.
+ * Threads: sqlite_lister_open runs on the loop, _start and _stop on any thread, and the rest on the
+ * lister's thread.
  */
 #include "store/store_sink.h"
 #include "store/store_sqlite.h"

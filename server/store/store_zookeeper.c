@@ -1,23 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The ZooKeeper store's session, its node lock and epoch, and its end. See store_zookeeper.h for
- * the layout and the other files.
+ * The ZooKeeper store's session, node lock, epoch and shutdown. See store_zookeeper.h for the
+ * layout and the other files.
  *
  *   open a handle (thread) ─> connected ─> make folders ─> read epoch ─> lock and bump ─> READY
  *        ^                      │ ^                            ^             │ held by another:
  *        │ expired, fenced,     │ │ same session: READY again  └─── retry ───┘ wait or REFUSED
- *        └ or too long without ─┴─┘ (LOST in between)
+ *        └ or offline too long ─┴─┘ (LOST in between)
  *
- * The lock and the new epoch are one multi: an ephemeral znode is created and the epoch's znode is
- * set. Every change checks the epoch (store_zookeeper_change.c). When the answer to that multi was
- * lost, the lock is recognised as ours by its session.
+ * One multi takes the lock and the new epoch: it creates an ephemeral znode and sets the epoch's
+ * znode. If the answer is lost, we recognise our lock by its session. Every change checks the epoch
+ * (store_zookeeper_change.c).
  *
- * A lock of another session may be what a process that just died left behind: it is waited for as
- * long as that session can still live, and only then called REFUSED.
+ * Another session's lock may belong to a process that has just died. We report REFUSED only after
+ * that session would have expired.
  *
- * Threads: names are resolved and handles are opened and closed by short-lived threads, because
- * both can block; one at a time opens, and none closes what another uses: a handle leaves
- * zk->handle before its closing thread starts.
+ * Threads: short-lived threads resolve names and open and close handles, because these calls can
+ * block. Only one opens at a time. A handle leaves zk->handle before its closing thread starts, so
+ * no handle is closed while in use.
  */
 #include "store/store_zookeeper.h"
 
@@ -172,8 +172,8 @@ static void open_body(void *arg)
             job->problem = mem_printf("cannot connect to %s", hosts);
         else
             zoo_set_servers_resolution_delay(job->zh, -1);
-        /* Nobody uses the handle yet. The library sends it first on every connection; but it does not take it right after
-         * one was refused, and the handle would stay without. */
+        /* Nobody uses the handle yet. The library sends the credentials first on every connection.
+         * But right after a refused connection it rejects them, and the handle would have none. */
         const char *auth = job->zk->base.config->zookeeper_auth;
         if (job->zh && *auth &&
             zoo_add_auth(job->zh, "digest", auth, (int)strlen(auth), NULL, NULL) != ZOK) {
@@ -189,7 +189,7 @@ static void open_body(void *arg)
 static void close_body(void *arg)
 {
     struct zk_job *job = arg;
-    /* What is still out is mostly answered at once; zookeeper_close would forget it, and leak. */
+    /* Pending calls usually complete at once. zookeeper_close would drop and leak them. */
     for (unsigned ms = 0; ms < CLOSE_WAIT_MS && atomic_load(&job->handle->n_out); ms += 5)
         usleep(5000);
     zookeeper_close(job->zh); /* completes every call that is left; may take seconds */
@@ -219,7 +219,7 @@ static void session_connected(struct zk_store *zk)
         ready(zk); /* the same session: the lock is still ours */
         return;
     }
-    zk->base.said = 0; /* that it did not answer is over: what is in the way now is news */
+    zk->base.said = 0; /* connected again: report the next obstacle even if it repeats */
     lock_begin(zk);
 }
 
@@ -495,7 +495,7 @@ static void tree_made(struct zk_call *call)
         step_failed(call, "make the folders");
 }
 
-/* The cluster's folder was made once: that is which store it is. */
+/* The creation of the cluster's znode identifies the store. */
 static void base_looked(struct zk_call *call)
 {
     struct zk_store *zk = call->zk;
@@ -544,7 +544,7 @@ static void lock_begin(struct zk_store *zk)
     folder_make(zk, mem_strdup(zk->base_path));
 }
 
-/* ---- the store's front ---- */
+/* ---- struct store_impl ---- */
 
 static void zk_start(struct store *base, struct store_op *op)
 {

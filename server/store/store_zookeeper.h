@@ -1,26 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files of the ZooKeeper store share. Only store_zookeeper*.c include this, and only they
- * know ZooKeeper.
+ * Shared by store_zookeeper*.c, the only files that use ZooKeeper.
  *
  *   store_zookeeper.c         session, node lock and epoch, close
- *   store_zookeeper_call.c    one asynchronous call of the library, and runs (a request of ours)
- *   store_zookeeper_multi.c   multis, and changes of several runs that share one
- *   store_zookeeper_change.c  create, cas, abandon, remove
+ *   store_zookeeper_call.c    calls (one async library call) and runs (one store request)
+ *   store_zookeeper_multi.c   multis, and bundles (several changes in one multi)
+ *   store_zookeeper_change.c  create, cas, abandon, remove, sink_raise, sink_forget
  *   store_zookeeper_read.c    get, list, nodes
- *   store_zookeeper_sink.c    a change's sink, sink_get, sinks
+ *   store_zookeeper_sink.c    the sink cache, sink_get, sinks
  *
  * Layout, below <chroot>/<cluster> (zk->base_path):
  *   nodes/<node>             ephemeral: "<epoch> <url>"
  *   epochs/<node>            persistent: the URL last published; its data version is the epoch
  *   txns/<00..ff>/<xid>      the record; bucket: first two hex digits of SHA-256 of the xid
  *   txns/…/<xid>/writes      all its writes, or "pieces:<bytes>"
- *   txns/…/<xid>/p-<i>       a piece of them; means nothing while "writes" does not say so
+ *   txns/…/<xid>/p-<i>       a piece of the writes; ignored unless "writes" says "pieces:"
  *   open/<owner>/<xid>       index of unfinished records; empty
  *   sinks/<sink>             epoch and last committed checkpoint (store_sink.h)
  *
  * Threads: everything runs on the loop's thread, except the library's completions and watcher
- * (store_zookeeper_call.c, handle_watch): they copy what they were given and post it.
+ * (store_zookeeper_call.c, handle_watch). They copy their arguments and post them to the loop.
  */
 #ifndef CHXA_STORE_STORE_ZOOKEEPER_H
 #define CHXA_STORE_STORE_ZOOKEEPER_H
@@ -31,22 +30,22 @@
 #include <sys/queue.h>
 #include <zookeeper/zookeeper.h>
 
-#define ZK_PIECE_BYTES                                                                             \
-    (512u << 10) /* of a record with its writes, or of these; a request has 1 MiB */
-#define ZK_CHILDREN_MAX (CHXA_WRITES_TEXT_MAX / ZK_PIECE_BYTES + 1) /* of a record */
+/* Limit for a record with its writes, or for one piece. A request may have 1 MiB. */
+#define ZK_PIECE_BYTES  (512u << 10)
+#define ZK_CHILDREN_MAX (CHXA_WRITES_TEXT_MAX / ZK_PIECE_BYTES + 1) /* per record */
 #define ZK_MULTI_MAX    ((int)ZK_CHILDREN_MAX + 8)                  /* operations in one multi */
-#define ZK_MULTIS_OUT   4u       /* of changes; more wait, and share the next ones */
-#define ZK_TRIES_MAX    6u       /* of a request whose premises keep moving */
-#define ZK_WINDOW       32u      /* reads of one request in flight */
-#define ZK_LIST_SCAN    2000u    /* records that one page looks at */
-#define ZK_WRITES       "writes" /* the child of a record that has them, or names their pieces */
+#define ZK_MULTIS_OUT   4u       /* multis in flight; further changes wait and are bundled */
+#define ZK_TRIES_MAX    6u       /* tries of a request that keeps losing races */
+#define ZK_WINDOW       32u      /* reads in flight per request */
+#define ZK_LIST_SCAN    2000u    /* records scanned per page */
+#define ZK_WRITES       "writes" /* the record's child znode for its writes */
 
 struct zk_store;
 struct zk_run;
 struct zk_sink;
 struct zk_bundle;
 
-/* One connection to the ensemble: a handle of the library and what its watcher last said. */
+/* One connection to the ensemble: the library's handle and its last reported state. */
 struct zk_handle {
     struct zk_store *zk;
     zhandle_t *zh; /* NULL until opened */
@@ -55,7 +54,7 @@ struct zk_handle {
     bool dead; /* expired or refused: to be closed */
     int64_t session_id;
     atomic_uint n_out; /* calls that the library has not completed; its thread counts down */
-    unsigned n_multis; /* of changes, sent and not answered */
+    unsigned n_multis; /* multis with changes, sent but not answered */
 };
 
 struct zk_store {
@@ -66,13 +65,13 @@ struct zk_store {
     struct zk_handle *handle; /* the current one, or NULL */
     uint64_t generation;
     unsigned n_jobs;      /* threads that open or close a handle */
-    uint64_t attempt;     /* numbers the tries to lock; older steps are ignored */
+    uint64_t attempt;     /* numbers the lock attempts; answers to older ones are ignored */
     int64_t lock_session; /* the session that holds the lock; 0: none */
     uint64_t lock_epoch;
-    int64_t wait_session; /* whose lock we wait for, and since when */
+    int64_t wait_session; /* the session whose lock we wait for */
     uint64_t wait_since_ms;
     uint64_t lost_since_ms;
-    unsigned n_steps; /* of the lock's pipelined creates */
+    unsigned n_steps; /* folder creates in flight while taking the lock */
 
     uv_timer_t retry_timer; /* open or lock again */
     uv_timer_t run_timer;   /* the first run's deadline */
@@ -83,47 +82,47 @@ struct zk_store {
     TAILQ_HEAD(, zk_sink) sinks;
     size_t n_sinks;
 
-    TAILQ_HEAD(zk_changes, zk_call) changes; /* wait to be sent */
-    bool collecting;                         /* they are sent when the answer is dealt with */
-    uint64_t n_groups;                       /* of those that are sent again */
+    TAILQ_HEAD(zk_changes, zk_call) changes; /* waiting to be sent */
+    bool collecting;                         /* delay sending until the current answer is handled */
+    uint64_t n_groups;                       /* counter for zk_call.group */
 };
 
 /* ---- store_zookeeper_call.c ---- */
 
 enum zk_want { ZK_WANT_TEXT, ZK_WANT_RECORD, ZK_WANT_WRITES };
 
-/* One call of the library. Results are valid in done; what done moves out is its own. */
+/* One library call. The results are valid during done, which may take ownership of them. */
 struct zk_call {
     struct store_mail mail;
     LIST_ENTRY(zk_call) link; /* in zk->calls */
     struct zk_store *zk;
-    struct zk_handle *handle; /* it was made on; NULL: not made */
-    struct zk_run *run;       /* NULL: the session's own */
+    struct zk_handle *handle; /* the handle used; NULL: not sent */
+    struct zk_run *run;       /* NULL: a call for the session or a bundle */
     uint64_t attempt;
     void (*done)(struct zk_call *call);
     enum zk_want want;
-    size_t index;         /* the caller's */
-    struct zk_sink *sink; /* it reads that sink, or its multi has an operation on it */
+    size_t index;         /* for the caller's use */
+    struct zk_sink *sink; /* the sink that this call reads, checks or changes */
     bool sets_sink;
-    /* A change: its operations, until it is answered. It travels in another call's bundle. */
+    /* Set if this is a change: its operations. Another call sends them in a bundle. */
     struct zk_multi *multi;
-    bool decides;   /* its run is `sent` with it */
-    uint64_t group; /* was refused for the sake of another one: shares multis with these only */
+    bool decides;   /* sending it sets run->sent */
+    uint64_t group; /* after another change failed its multi: bundle only within this group */
     TAILQ_ENTRY(zk_call) change_link; /* in zk->changes */
-    struct zk_bundle *bundle;         /* whose changes this call carries */
+    struct zk_bundle *bundle;         /* the changes that this call carries */
 
     int rc;
     bool unsent; /* rc was known before anything was sent */
-    char *data;  /* NUL-terminated; NULL after a wanted decoding that worked */
+    char *data;  /* NUL-terminated; NULL once decoded */
     size_t data_bytes;
     int32_t version;
     int64_t ephemeral_owner;
-    int64_t made_zxid, made_ms; /* get: when the znode was made */
+    int64_t made_zxid, made_ms; /* get: when the znode was created */
     char **names;
     size_t n_names;
-    int decoded;               /* want: 0 or the codec's error */
-    struct chxa_record record; /* … or the writes alone */
-    int failed; /* multi: the operation that rc belongs to; a change: of its own ones */
+    int decoded;               /* result of decoding for `want`: 0 or an error */
+    struct chxa_record record; /* the decoded record, or only its writes */
+    int failed; /* index of the failed operation in the multi, or within the change; or -1 */
     int n_results;
     zoo_op_result_t *results;
 };
@@ -135,40 +134,40 @@ struct zk_multi {
     char **paths;
     int n_ops;
     int cap;
-    size_t bytes;    /* of the request, about */
+    size_t bytes;    /* approximate request size */
     char *sink_text; /* or NULL */
 };
 
 struct zk_call *zk_call_new(struct zk_store *zk, struct zk_run *run,
                             void (*done)(struct zk_call *call));
-/* path is taken over. */
+/* These take ownership of path. */
 void zk_call_get(struct zk_call *call, char *path);
 void zk_call_children(struct zk_call *call, char *path);
 void zk_call_create(struct zk_call *call, char *path, const char *data);
-/* These operations, of which the caller keeps all but the results. */
+/* Sends a multi. The caller keeps ops; the call owns the results. */
 void zk_call_ops(struct zk_call *call, zoo_op_t *ops, int n_ops);
-/* It could not be made: done comes, on a later turn, with unsent set. */
+/* Fails the call without sending it. done runs on a later turn, with `unsent` set. */
 void zk_call_unsent(struct zk_call *call);
-/* Its answer is there: runs done and frees it. */
+/* Delivers the answer: runs done, then frees the call. */
 void zk_call_arrived(struct zk_call *call);
-/* Delivers what the library left behind when that handle was closed. */
+/* Fails the calls that the library never completed before the handle was closed. */
 void zk_calls_abandoned(struct zk_store *zk, const struct zk_handle *handle);
 
 /* ---- store_zookeeper_multi.c ---- */
 
 struct zk_multi *zk_multi_new(void);
 void zk_multi_free(struct zk_multi *multi);
-/* The session's own. Frees multi. */
+/* Sends a multi for the session itself, unbundled. Frees multi. */
 void zk_call_multi(struct zk_call *call, struct zk_multi *multi);
 /*
- * A change of a run. It is sent at once, or with others in one multi when ZK_MULTIS_OUT are out.
- * Takes multi; what its operations point to must live as long as the run has its op.
+ * Sends a run's change at once, or later in a bundle if ZK_MULTIS_OUT are in flight. Takes
+ * ownership of multi. The data of its operations must live as long as the run has its op.
  */
 void zk_change_send(struct zk_call *call, struct zk_multi *multi, bool decides);
-/* Sends those that wait, as far as they may be; without a connection they all come back unsent. */
+/* Sends waiting changes, up to ZK_MULTIS_OUT multis. Without a connection, all fail as unsent. */
 void zk_changes_flush(struct zk_store *zk);
 
-/* path is taken over; data must live until the multi is sent. */
+/* These take ownership of path. data must live until the multi is sent. */
 void zk_multi_create(struct zk_multi *multi, char *path, const char *data, size_t data_bytes,
                      int flags);
 void zk_multi_set(struct zk_multi *multi, char *path, const char *data, size_t data_bytes,
@@ -176,7 +175,7 @@ void zk_multi_set(struct zk_multi *multi, char *path, const char *data, size_t d
 void zk_multi_delete(struct zk_multi *multi, char *path, int32_t version);
 void zk_multi_check(struct zk_multi *multi, char *path, int32_t version);
 
-/* False for the codes that tell that the request was answered. */
+/* True if rc leaves the request's outcome unknown. */
 bool zk_rc_unknown(int rc);
 
 char *zk_path(const struct zk_store *zk, const char *folder, const char *name);
@@ -191,22 +190,22 @@ struct zk_get;
 struct zk_list;
 
 struct zk_run {
-    TAILQ_ENTRY(zk_run) link; /* in zk->runs, until it was answered */
+    TAILQ_ENTRY(zk_run) link; /* in zk->runs until answered */
     struct zk_store *zk;
-    uint64_t generation; /* of the handle it began on; it does not outlive that */
-    struct store_op *op; /* NULL once it was answered (deadline, close); calls may be left */
+    uint64_t generation; /* the handle it started on; a run never moves to another */
+    struct store_op *op; /* NULL once answered; calls may remain (deadline, close) */
     size_t n_calls;
-    bool sent; /* the change that decides is out */
+    bool sent; /* the deciding change is in flight */
     unsigned n_tries;
-    bool indexed; /* its entry in the index is as it is to be: the multi leaves it alone */
-    int index_op; /* the one that removes it; 0: none */
+    bool indexed; /* the index entry is already correct: the multi skips it */
+    int index_op; /* the operation that removes the index entry; 0: none */
 
-    size_t piece;    /* of writes that are too long for one request: the next one */
-    bool sets_piece; /* it is there */
-    char pieces[32]; /* what "writes" says when all are */
+    size_t piece;    /* the next piece of large writes; nodes, sinks: answers received */
+    bool sets_piece; /* the piece exists: overwrite it */
+    char pieces[32]; /* "pieces:<bytes>", once all pieces are stored */
 
-    char *owner_url;     /* abandon: what stands in the owner's epoch entry, and its version */
-    int32_t owner_epoch; /* … -1: there is none */
+    char *owner_url;     /* abandon: the data of the owner's epoch znode */
+    int32_t owner_epoch; /* abandon: its version; -1: there is none */
 
     int sink_op; /* the sink's operation in the multi; 0: none */
     void (*sink_then)(struct zk_run *run);
@@ -219,13 +218,13 @@ struct zk_run {
 void zk_run_start(struct zk_store *zk, struct store_op *op);
 /* Answers the op; the run is freed when its last call has come back. */
 void zk_run_finish(struct zk_run *run, int code);
-/* Answers every op: with sent_code where a change is out, else UNAVAILABLE. */
+/* Answers every op: with sent_code if its change is in flight, else UNAVAILABLE. */
 void zk_runs_cancel(struct zk_store *zk, int sent_code);
-/* The reads that follow see what was answered to anybody before. */
+/* Makes the following reads see every change acknowledged to any client so far. */
 void zk_run_sync(struct zk_run *run);
-/* True (and answered) when the request was tried too often. */
+/* Counts a try. At ZK_TRIES_MAX, answers UNAVAILABLE and returns true. */
 bool zk_run_gives_up(struct zk_run *run);
-/* Frees it when it was answered and no call is left. */
+/* Frees the run if it is answered and no call remains. */
 void zk_run_release(struct zk_run *run);
 
 /* ---- store_zookeeper_change.c, store_zookeeper_read.c: start a run ---- */
@@ -235,7 +234,7 @@ void zk_cas(struct zk_run *run);
 void zk_abandon(struct zk_run *run);
 void zk_remove(struct zk_run *run);
 void zk_get(struct zk_run *run);
-/* The same; answers with code when the record is there, and retries `gone` when it is not. */
+/* Like zk_get, but answers with `code` if the record exists, and calls `gone` if it does not. */
 void zk_get_for(struct zk_run *run, int code, void (*gone)(struct zk_run *run));
 void zk_list(struct zk_run *run);
 void zk_nodes(struct zk_run *run);
@@ -247,25 +246,25 @@ void zk_list_free(struct zk_list *list);
 
 /* ---- store_zookeeper_sink.c ---- */
 
-/* True: what the change's sink is, is known, and does not fence it (or it has none): make the multi
- * now. False: it is being read, `then` is called behind that; or the run was answered FENCED. */
+/* True: the change has no sink, or the cached sink allows it, so build the multi now. False: `then`
+ * runs once the sink is loaded and idle, or the run was refused (store_sink_check). */
 bool zk_sink_ready(struct zk_run *run, void (*then)(struct zk_run *run));
-/* Right behind zk_sink_ready, of a create: puts its number into the record. */
+/* Inserts the sink_number into a create's record. Call right after zk_sink_ready. */
 void zk_sink_number(struct zk_run *run);
-/* Adds the sink's operation, last, to the multi that call will send; right behind zk_sink_ready. */
+/* Appends the sink's operation as the multi's last. Call right after zk_sink_ready. */
 void zk_sink_add(struct zk_run *run, struct zk_call *call, struct zk_multi *multi);
-/* True (and seen to) when the multi was refused for the sink's sake. */
+/* If the multi failed at the sink's operation, retries or fails the run, and returns true. */
 bool zk_sink_refused(struct zk_run *run, const struct zk_call *call);
 void zk_sink_arrived(struct zk_call *call);
-/* Another session: all must be read again. */
+/* Invalidates the sink cache, for a new session. */
 void zk_sinks_forget(struct zk_store *zk);
 void zk_sinks_free(struct zk_store *zk);
 
 /* ---- store_zookeeper.c ---- */
 
-/* A change of a run that began on that handle found that our epoch is not the newest. */
+/* Drops the session of that generation, because a change found our epoch outdated. */
 void zk_fenced(struct zk_store *zk, uint64_t generation);
-/* Tells the front when a closing store has nothing left. */
+/* Calls store_impl_closed once a closing store has nothing left to wait for. */
 void zk_check_closed(struct zk_store *zk);
 
 #endif

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Calls of libzookeeper and the runs they belong to; see store_zookeeper.h.
+ * Calls to libzookeeper and the runs they belong to; see store_zookeeper.h.
  *
- * A call: made on the loop's thread; the library completes it on a thread of its own, at most once
- * (zookeeper_close forgets some: zk_calls_abandoned delivers them); the completion copies the
- * result, decodes records and writes there, and posts the call; `done` runs on the loop. A call
- * that could not be made is posted at once with unsent set, so that done is never run inside the
- * call. When the run was answered meanwhile, done is not run and the call only freed.
+ * A call starts on the loop. The library completes it at most once, on its own thread;
+ * zk_calls_abandoned delivers the calls that zookeeper_close drops. The completion copies and
+ * decodes the result, then posts the call, and `done` runs on the loop. A call that cannot be sent
+ * is also posted, with `unsent` set, so `done` never runs inside the call. If the run was answered
+ * meanwhile, the call is freed without running `done`.
  */
 #include "store/store_zookeeper.h"
 
@@ -81,8 +81,7 @@ struct zk_call *zk_call_new(struct zk_store *zk, struct zk_run *run,
     return call;
 }
 
-/* Run when zookeeper_close has returned: what was completed was posted before and has arrived, what
- * was not never will be. */
+/* Runs after zookeeper_close. All completed calls have arrived by then; the others never will. */
 void zk_calls_abandoned(struct zk_store *zk, const struct zk_handle *handle)
 {
     struct zk_call *call = LIST_FIRST(&zk->calls);
@@ -236,8 +235,8 @@ void zk_call_ops(struct zk_call *call, zoo_op_t *ops, int n_ops)
             ops[i].create_op.acl = created_acl(call->zk);
     call->n_results = n_ops;
     call->results = mem_array((size_t)n_ops, sizeof *call->results);
-    /* The library serializes the operations before it returns. In a session that has expired, which
-     * its own thread may know before us, zoo_amulti (3.8) frees paths twice: it must not be asked. */
+    /* The library serializes the operations before it returns. Never call zoo_amulti (3.8) in an
+     * expired session: it frees paths twice. The library may know of the expiry before us. */
     bool usable = zh && is_unrecoverable(zh) == ZOK;
     call_made(call, usable ? zoo_amulti(zh, n_ops, ops, call->results, completed_void, call)
                            : ZINVALIDSTATE);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Changes in ZooKeeper: create, cas, abandon, remove, sink_raise, sink_forget. Each is decided by one multi,
- * whose operation 0 checks our epoch. A multi that was refused tells which operation failed; what
- * that means is in the _sent functions.
+ * Changes in ZooKeeper: create, cas, abandon, remove, sink_raise, sink_forget. One multi decides
+ * each change, and its operation 0 checks our epoch. A refused multi reports which operation
+ * failed, and the *_sent functions interpret that.
  *
- * The index of unfinished records: an entry is made with its record, and removed with the change that
- * ends it, or removes it. No state leads back from an end.
+ * An entry in the index of unfinished records is created with its record. It is deleted by the
+ * change that finishes or removes the record. A finished record never becomes unfinished again.
  */
 #include "store/store_zookeeper.h"
 
@@ -37,7 +37,7 @@ static struct zk_multi *multi_new(struct zk_run *run)
     return multi;
 }
 
-/* Of a change that ends the record, or removes it. */
+/* Deletes the index entry, for a change that finishes or removes the record. */
 static void multi_end_index(struct zk_run *run, struct zk_multi *multi)
 {
     run->index_op = run->indexed ? 0 : multi->n_ops;
@@ -78,7 +78,8 @@ static void again(struct zk_run *run, void (*start)(struct zk_run *run))
         start(run);
 }
 
-/* True (and it is sent again without): the record had ended before, and has no entry. */
+/* If the record was already finished and has no index entry, retries without it and returns
+ * true. */
 static bool index_refused(struct zk_run *run, const struct zk_call *call,
                           void (*start)(struct zk_run *run))
 {
@@ -152,9 +153,9 @@ void zk_create(struct zk_run *run)
 }
 
 /* ---- cas ----
- * The writes that come with it are the record's child "writes", made in the same multi. What is too long for one
- * request, which must stay below 1 MiB, is put into pieces first, a multi each; they mean nothing until the child that
- * names them is there. Pieces of a try that ended before that are overwritten, or go with the record. */
+ * The same multi stores the writes in the record's child "writes". A request must stay below 1 MiB,
+ * so large writes are first stored in pieces, one multi each. Pieces are ignored until "writes"
+ * refers to them. Those of a failed attempt are overwritten, or removed with the record. */
 
 static void cas_send(struct zk_run *run);
 

@@ -1,28 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Multis: building one, and changes of several runs that travel in one.
+ * Builds multis, and bundles the changes of several runs into one multi.
  *
- * A change is the multi that one request needs (check of our epoch, record, index, sink), and an
- * answer of its own. While fewer than ZK_MULTIS_OUT are out it is sent at once; what comes while
- * that many are out waits, and goes in one multi as soon as one of them is answered: the check of
- * the epoch once, then each change's other operations in their order. So a busy node costs
- * ZooKeeper a proposal, and itself a round trip, for many changes; an idle one waits for nothing.
+ * A change is one request's operations (epoch check, record, index, sink), and gets its own answer.
+ * It is sent at once if fewer than ZK_MULTIS_OUT multis are in flight. Otherwise it waits for the
+ * next answer, and then shares a multi with the other waiting changes: one epoch check, then each
+ * change's operations in order. So a busy node needs one proposal and one round trip for many
+ * changes, and an idle node never waits.
  *
- * Outcomes
- *   done            of all: the multi is atomic
- *   refused         none was done. The one whose operation it was is answered so; the others are
- *                   sent again, unless they were answered meanwhile (deadline): those before it
- *                   together, nothing was wrong with them, and those behind it together
- *   epoch refused   of all
- *   unknown         of all, as if each had been out alone
+ * Outcomes of a bundle
+ *   done           All changes are done: the multi is atomic.
+ *   refused        None is done. The change that failed gets the error. The others are resent
+ *                  unless they have timed out, in two bundles: those before it, which passed, and
+ *                  those after it.
+ *   epoch refused  All changes fail.
+ *   unknown        All changes are unknown, as if each had been sent alone.
  *
- * A change that was answered while it waited is not sent: what is told to be not done never is. One
- * that was answered UNKNOWN is not sent again, so who reads back behind it sees the end of it.
+ * A change that was answered while waiting is never sent, so "not done" stays true. A change that
+ * was answered UNKNOWN is never resent, so a later read sees its final outcome.
  *
  * Invariants
- *   - A waiting change's run is not `sent`; one that is to be sent again is not any more.
- *   - A change is in zk->changes, or in the bundle of one call, or was posted as unsent.
- *   - Those in one multi began on that multi's handle, with the same epoch.
+ *   - run->sent is false while a change waits to be sent or resent.
+ *   - A change is in zk->changes, or in one call's bundle, or was posted as unsent.
+ *   - All changes in a multi started on that multi's handle, with the same epoch.
  */
 #include "store/store_zookeeper.h"
 
@@ -107,7 +107,7 @@ struct zk_bundle {
     struct zk_call *changes[BUNDLE_MAX];
 };
 
-/* Not any more: it was answered, or its session is not this one. */
+/* False if the change was already answered, or its session is gone. */
 static bool may_be_sent(const struct zk_call *change)
 {
     const struct zk_handle *handle = change->zk->handle;
@@ -127,7 +127,7 @@ static bool fits(const struct zk_bundle *bundle, const struct zk_multi *all,
            change->multi->ops[0].check_op.version == all->ops[0].check_op.version;
 }
 
-/* Its operations behind the others'; paths and data stay the change's. */
+/* Appends the change's operations. The change keeps ownership of paths and data. */
 static void take(struct zk_bundle *bundle, struct zk_multi *all, struct zk_call *change)
 {
     const struct zk_multi *multi = change->multi;

@@ -2,11 +2,10 @@
  *
  * Reads in ZooKeeper: get, list, nodes.
  *
- * A server may lag behind the leader, so every read is preceded by a sync in the same session: what
- * was answered to anybody before the request is seen. The sync's own answer is not waited for; the
- * session keeps the order. Only our own unfinished records need none: nobody else changes them while
- * we hold the lock, and the server has seen the multi that took it, which every change before it
- * came before.
+ * A server may lag behind the leader, so every read follows a sync, and sees all acknowledged
+ * changes. We do not wait for the sync's answer, because the session keeps the order. Our own
+ * unfinished records need no sync. Nobody else changes them while we hold the lock, and the server
+ * has seen the multi that took the lock, and so all earlier changes.
  */
 #include "store/store_zookeeper.h"
 
@@ -19,8 +18,8 @@
 #include <string.h>
 
 /* ---- get ----
- * The record, then the child that has its writes, then their pieces if they are in some. What vanishes in between was
- * removed: look again. */
+ * Reads the record, then its writes, then any pieces. Starts over if a znode is removed
+ * meanwhile. */
 
 struct zk_get {
     int code;    /* the answer when the record is there */

@@ -1,22 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sinks in ZooKeeper: what a change has to do with its sink's znode, as one more operation of its
- * multi; sink_get and sink_raise.
+ * Sinks in ZooKeeper: the operation that a change adds to its multi for the sink's znode, and the
+ * requests sink_get and sinks.
  *
- * The store remembers the entries of the sinks that it used last, each with the version that it has
- * seen it at, so that a change costs no reading: its multi checks that version, or sets the entry
- * at it. Where another node changed the entry meanwhile, the multi is refused for the sink's sake;
- * then the entry is read again and the change planned anew, until the request's deadline.
+ * The store caches recently used entries with their versions, so a change needs no read. Its multi
+ * checks or sets the entry at the cached version. If another node has changed the entry, the multi
+ * fails. We then reread the entry and plan the change again, until the request's deadline.
  *
  * Invariants
- *   - What is remembered was read, or set by a multi that went through: epochs only grow, so a
- *     newer epoch that is remembered fences without asking, and a version stands for one text.
- *     Any other reason to refuse a change may be gone: the entry is read again, once the change has come.
- *     An entry that was removed and made anew begins at version 0 again. So none is remembered for longer than KNOWN_MS,
- *     and a forgotten one, which is another text already, stays for much longer before it is removed.
- *   - While a multi that sets an entry, or a read of it, is under way (busy), this store's other
- *     changes of that sink wait: what they would plan now would be refused.
- *   - A run that waits counts as one call of its own, so that it outlives its answer.
+ *   - A cached entry comes from a read or a successful multi. Epochs only grow, so a newer cached
+ *     epoch fences without a read. Any other refusal needs an entry read after the request arrived.
+ *   - A version identifies one text. But a recreated entry restarts at version 0. So the cache
+ *     expires after KNOWN_MS, and an entry stays forgotten (itself a new version) for much longer
+ *     before it is removed.
+ *   - While an entry is being set or read (busy), this store's other changes to that sink wait.
+ *     They would be refused anyway.
+ *   - A waiting run counts as one call in n_calls, so it is not freed when it is answered.
  */
 #include "store/store_zookeeper.h"
 
