@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * chxad: puts the parts together, in this order, and takes them apart in the opposite one.
+ * chxad: starts the components, and shuts them down.
  *
- *   configuration, loop, ClickHouse client, coordinator, HTTP (so that /healthz and /readyz
- *   answer), store; then the coordinator recovers and "chxad ready on <address>" is printed.
+ * Start order: configuration, loop, ClickHouse client, HTTP (so that /healthz and /readyz answer),
+ * coordinator, store. After recovery, chxad prints "chxad ready on <address>".
  *
- * SIGTERM and SIGINT: no new work, what runs may finish within stop_timeout_ms, what is left is
- * resumable. A second signal ends the process at once, which is safe too (kill -9 is). SIGHUP: the
- * TLS certificate is read again.
+ * SIGTERM and SIGINT refuse new work and give running work stop_timeout_ms to finish. The rest can
+ * be resumed. A second signal exits at once, which is safe, as is kill -9. SIGHUP reloads the TLS
+ * certificate.
  */
 #include "base/clock.h"
 #include "base/config.h"
@@ -84,14 +84,14 @@ static void ready(void *arg)
     notify_systemd("READY=1\nSTATUS=");
 }
 
-/* What is missing may take any time to come: whoever starts us does not wait for it. */
+/* ClickHouse or the store may be down indefinitely. Do not keep systemd waiting. */
 static void start_takes_long(uv_timer_t *timer)
 {
     (void)timer;
     notify_systemd("READY=1\nSTATUS=not ready: the log says what chxad waits for");
 }
 
-/* As by kill -9, which is always safe; whoever supervises us starts us again, and then we wait for
+/* Exits as if by kill -9, which is always safe. The supervisor restarts chxad, which then waits for
  * the lock. */
 static _Noreturn void outdated(void *arg)
 {
@@ -237,7 +237,7 @@ int main(int argc, char *argv[])
 {
     static struct daemon daemon;
     int exit_code = 0;
-    /* jansson takes a failed allocation for bad syntax, or loses text without a word. */
+    /* jansson reports a failed allocation as a syntax error, or silently drops text. */
     json_set_alloc_funcs(json_alloc, free);
     if (!config_start(argc, argv, &daemon.config, &exit_code))
         return exit_code;
@@ -261,7 +261,7 @@ int main(int argc, char *argv[])
     uv_timer_start(&daemon.start_timer, start_takes_long, START_WAIT_MS, 0);
     uv_run(&daemon.loop, UV_RUN_DEFAULT);
 
-    return 0; /* nothing is freed: worker threads may still look at it */
+    return 0; /* nothing is freed: worker threads may still be running */
 
 failed:
     fprintf(stderr, "chxad: %s\n", error_message(&error));
