@@ -2,12 +2,12 @@
  *
  * See access.h.
  *
- * Callers with the same question share one request to ClickHouse. Only a few questions run at once, so that a flood of wrong
- * passwords does not delay the statements that finish transactions. The others wait in order, after the callers that ClickHouse
- * has let in before.
+ * Callers that need the same check share one request to ClickHouse. Only a few checks run at once,
+ * so that a flood of wrong passwords does not delay the statements that finish transactions. The
+ * others wait in order; callers that have logged in before go first.
  *
- * Remembered answers are in a hash table of fixed size without chains: a new yes replaces the one in its place, which then costs
- * one more question.
+ * The cache is a fixed-size hash table without chains. A collision evicts the older entry, which
+ * costs one more check.
  */
 #include "ch/access.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See body_decode.h. Each coding is a row of the table `codings`: how to begin, and how to decode some
- * input into some room. A step may take input, give output, or both; when it does neither it waits for
- * input.
+ * See body_decode.h. Each coding is a row of the table `codings`, with functions to start and to
+ * decode one step. A step may consume input, produce output, or both. If it does neither, it needs
+ * more input.
  */
 #include "ch/body_decode.h"
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Questions to system.tables. ClickHouse 18.16 looks at every table of the database for them, and
- * answers "Table x doesn't exist" when another client drops x at that moment, whatever was asked.
- * Of the other system tables none did so (columns, parts, mutations, replicas, databases, processes;
- * tried on 18.16.1), and none at all on 26.7.2.
+ * Queries to system.tables. ClickHouse 18.16 visits every table of the database for such a query,
+ * and fails with "Table x doesn't exist" if another client drops any table x at that moment. In our
+ * tests on 18.16.1, no other system table did this (columns, parts, mutations, replicas, databases,
+ * processes). On 26.7.2, none did.
  *
  * Threads: the loop's.
  */
@@ -12,16 +12,12 @@
 
 #include "ch/ch_http.h"
 
-/* A refusal that comes from the server's state, and will not last: it says nothing of the statement. */
+/* True for a transient exception, caused by the server's state and not by the statement. */
 bool ch_refusal_passes(int ch_code);
 
-/*
- * ch_query for a SELECT from system.tables: asks again when ClickHouse stumbled over a dropped
- * table. Where it stumbles every time, and for a refusal that passes, the error is
- * CHXA_E_CLICKHOUSE_UNAVAILABLE, which clients retry, and not CHXA_E_CLICKHOUSE_REJECTED. So it is
- * when the answer is lost: a question changes nothing.
- * timeout_ms is for each try.
- */
+/* ch_query for a SELECT from system.tables; retries if a concurrent DROP made it fail. timeout_ms
+ * applies to each attempt. The error is CLICKHOUSE_UNAVAILABLE, which clients retry, if all
+ * attempts fail, the exception is transient, or the answer is lost (a SELECT changes nothing). */
 void ch_ask_tables(struct ch_client *client, const char *sql, uint64_t timeout_ms,
                    ch_answer_cb *done, void *arg);
 

@@ -5,21 +5,21 @@
  * A request's life:
  *
  *   QUEUED ──start_queued──> RUNNING ──multi_collect──> FINISHED ──request_deliver──> DELIVERED
- *      └───────────────request_finish (cancel, time-out, refusal)────^
+ *      └───────────────request_detach (cancel, time-out, refusal)────^
  *
  * Invariants:
  *  - QUEUED requests are in their kind's queue, RUNNING ones in client->running and in the multi
  *    handle; the others in no list.
  *  - User callbacks are called from the loop, never from inside a curl callback, so they may start,
- *    cancel and close anything. Only a proxied answer is told inside curl, as it comes.
+ *    cancel and close anything. Only a proxied answer is delivered from inside curl, as it arrives.
  *  - A request is freed in the close callback of its timer, after its done callback.
  *  - Nothing is sent twice: curl tries another connection when a kept-alive one turns out dead, and
- *    curl_before_request refuses that once any byte of the request has left. (curl looks at an idle
- *    connection before it uses it, so this needs a server that closes it in that very moment.)
+ *    curl_before_request refuses that once any byte of the request was sent. (curl checks an idle
+ *    connection before using it, so this happens only if the server closes it at that moment.)
  *  - Uploads never use the last quarter of the connections, so that the statements that finish a
  *    transaction do not wait behind the bodies of slow clients.
- *  - An upload that waits in the queue holds none of its body, unless its user insists; memory for it is taken
- *    from the budget when it starts. The queue is in order: who needs more does not starve.
+ *  - A queued upload buffers no rows, unless the caller ignores ch_upload_takes. It reserves memory
+ *    from the budget when it starts. The queue is FIFO, so no upload starves.
  *  - A proxied request never waits in a queue: it runs, or is refused.
  */
 #include "ch/ch_http.h"

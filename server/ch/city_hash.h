@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * CityHash128 as it was in version 1.0.2 (Google, 2011): what ClickHouse puts before each block of its
- * native compression. Later versions of CityHash give other values, so no packaged library will do.
- * Pure; any thread.
+ * CityHash128 version 1.0.2 (Google, 2011), the checksum of ClickHouse's native compression blocks.
+ * Later versions of CityHash give other values, so no packaged library will do. Pure; any thread.
  */
 #ifndef CHXA_CH_CITY_HASH_H
 #define CHXA_CH_CITY_HASH_H
@@ -15,7 +14,6 @@ struct city_hash {
 };
 
 struct city_hash city_hash_128(const void *data, size_t len);
-/* The same, begun with what went before. */
 struct city_hash city_hash_128_seeded(const void *data, size_t len, struct city_hash seed);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See insert_head.h. One function per piece of the grammar, in its order; each takes tokens from
- * the lexer and returns 0 or has set the error:
+ * See insert_head.h. There is one function per grammar rule, in the order below. Each consumes
+ * tokens, and returns 0 or sets the error.
  *
  *   [WITH …] INSERT INTO [TABLE] target [( columns )] [SETTINGS …]
  *          { VALUES … | FORMAT x … | [(] SELECT or WITH … [)] }

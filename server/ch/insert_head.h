@@ -1,20 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The head of an INSERT: a real lexer over the statement text, so that only the target is rewritten
- * and every other byte stays. Pure; any thread. Accepts arbitrary bytes (length given); never reads
- * past it.
+ * Parses the head of an INSERT with a real lexer, so that the target can be rewritten while every
+ * other byte stays. Accepts arbitrary bytes and never reads past len. Pure; any thread.
  *
- * Understood: [WITH …] INSERT INTO [TABLE] [db.]table [(columns, * EXCEPT …)] [SETTINGS …]
- * followed by FORMAT X, VALUES, or SELECT/WITH … (in brackets or not); any line breaks, comments
- * (two dashes, `# `, `#!`, slash-star), three kinds of quotes with doubled and backslash escapes,
- * heredocs, no space before a bracket. What ClickHouse servers would read differently (a comment
- * inside a comment, odd escapes in a name) is refused.
+ * Accepted: [WITH …] INSERT INTO [TABLE] [db.]table [(columns, * EXCEPT …)] [SETTINGS …] followed
+ * by FORMAT X, VALUES, or SELECT/WITH … (in brackets or not); any line breaks, comments (two
+ * dashes, `# `, `#!`, slash-star), three kinds of quotes with doubled and backslash escapes,
+ * heredocs, no space before a bracket. Text that ClickHouse versions read differently (nested
+ * comments, odd escapes in a name) is refused.
  *
- * After `FORMAT X` comes data, whatever it looks like: for statements given in the URL there is
- * normally none. When text is only the first part of a body (the head and some of its data), a
- * result is final only if data_begin < len: else read more first (`FORMAT JS|ONEachRow`). An
- * INSERT_SELECT needs the whole text. The same holds for errors: a prefix may fail where the whole
- * would not, so keep reading up to the configured limit before giving up.
+ * Everything after `FORMAT X` is data; a statement in the URL normally has none. If the text is
+ * only the start of a body, a result is final only if data_begin < len. Otherwise read more first
+ * (`FORMAT JS|ONEachRow`). An INSERT_SELECT needs the whole text. Errors are not final either: a
+ * prefix of a valid statement may fail, so read up to the limit before giving up.
  */
 #ifndef CHXA_CH_INSERT_HEAD_H
 #define CHXA_CH_INSERT_HEAD_H
@@ -27,7 +25,7 @@
 
 enum insert_source {
     INSERT_FORMAT, /* FORMAT X, also SELECT … FROM input(…) FORMAT X; data follows in the body */
-    INSERT_VALUES, /* VALUES; data follows behind the keyword or in the body */
+    INSERT_VALUES, /* VALUES; data follows the keyword, or is in the body */
     INSERT_SELECT, /* SELECT or WITH: no body */
 };
 
@@ -36,63 +34,63 @@ struct insert_head {
     char *table;         /* unquoted */
     size_t target_begin; /* byte range of `[db.]table` in the text */
     size_t target_end;
-    size_t source_begin; /* of FORMAT, VALUES or the query; between: columns, and SETTINGS */
-    bool reads; /* more than the rows that are sent: there is a query, or insert_setting_reads */
+    size_t source_begin; /* offset of FORMAT, VALUES or the query, after columns and SETTINGS */
+    bool reads; /* may read other data: it has a query, or a setting of insert_setting_reads */
     enum insert_source source;
-    char *format;      /* for INSERT_FORMAT, as written; else NULL */
-    size_t data_begin; /* offset behind FORMAT X or VALUES (one newline or spaces after FORMAT's
-                          name are not skipped); the text's length for INSERT_SELECT */
-    size_t end;        /* of the statement: len, or before a lone `;` right behind FORMAT X, which
-                          servers would refuse */
+    char *format; /* for INSERT_FORMAT, as written; else NULL */
+    /* Offset right after FORMAT X or VALUES, before any whitespace; len for INSERT_SELECT. */
+    size_t data_begin;
+    /* End of the statement: len, or before a lone `;` after FORMAT X, which servers refuse. */
+    size_t end;
 };
 
-/* Values of query parameters, for a target that is named by them: {db:Identifier}.{table:Identifier}.
- * NULL: there is none of that name. The value lives as long as arg. */
+/* Looks up a query parameter, for targets like {db:Identifier}.{table:Identifier}. Returns NULL if
+ * it is not set. The value lives as long as arg. */
 typedef const char *insert_parameter(void *arg, const char *name);
 
 /*
  * Parses text[0..len). Errors: CHXA_E_INVALID_QUERY (not an INSERT, syntax, trailing statement
  * after `;`), CHXA_E_TARGET_UNSUPPORTED (INSERT INTO FUNCTION …), CHXA_E_SETTING_REFUSED (a
- * SETTINGS clause with one of insert_setting_refused); *error names the place. On success *ret_head
- * is for insert_head_clear.
+ * SETTINGS clause with one of insert_setting_refused); the message gives the position. After
+ * success, call insert_head_clear.
  */
 int insert_head_parse(const char *text, size_t len, struct insert_head *ret_head,
                       struct error *error);
-/* The same; a parameter in the target is replaced by its value (insert_head_rewrite puts the real
- * table there in any case). */
+/* Like insert_head_parse, but resolves query parameters in the target. (insert_head_rewrite
+ * replaces the whole target in any case.) */
 int insert_head_parse_with(const char *text, size_t len, insert_parameter *parameter, void *arg,
                            struct insert_head *ret_head, struct error *error);
 
 enum insert_kind {
     INSERT_KIND_UNDECIDED,  /* the text is too short to tell */
-    INSERT_KIND_INSERT,     /* begins as an INSERT does, behind a WITH too */
+    INSERT_KIND_INSERT,     /* starts like an INSERT, possibly after WITH */
     INSERT_KIND_OTHER,      /* any other statement, or none */
-    INSERT_KIND_UNREADABLE, /* no statement as far as this lexer can tell; a server may see one */
+    INSERT_KIND_UNREADABLE, /* this lexer sees no statement, but a server might */
 };
-/* What a text whose beginning this is would be. Never undecided when whole is said. INSERT, too, for what
- * has an INSERT INTO where a server may see a statement of its own; insert_head_parse refuses it. */
+/* Classifies a statement by its start; never UNDECIDED if `whole`. The result is also INSERT if a
+ * server might read a later INSERT INTO as a separate statement; insert_head_parse refuses that. */
 enum insert_kind insert_head_kind(const char *text, size_t len, bool whole);
 void insert_head_clear(struct insert_head *head);
 
-/* The names in the list of columns behind the target, in their order, for mem_free_texts; none when there is no list. False, and
- * none: it has more than names (* EXCEPT, COLUMNS). */
+/* Returns the names in the column list, in order; none if there is no list. Free them with
+ * mem_free_texts. False, with no names, if the list has expressions (* EXCEPT, COLUMNS). */
 bool insert_head_columns(const char *text, size_t len, const struct insert_head *head,
                          char ***ret_columns, size_t *ret_n);
 
-/* Appends the statement up to head->end (or len: head->data_begin gives the head alone) with its
- * target replaced by `database`.`table`, quoted. */
+/* Appends the statement up to head->end or len, with the target replaced by `database`.`table`.
+ * Pass head->data_begin as len to get only the head. */
 void insert_head_rewrite(const char *text, size_t len, const struct insert_head *head,
                          const char *database, const char *table, struct buf *out);
 
-/* Where the rows begin when they follow in the same text: as ClickHouse does it, behind FORMAT X
- * and blanks, and behind one line end if there is one; behind VALUES at once. ClickHouse puts a
- * line end between the statement in the URL and the body, so to split a text send [0, data_begin)
- * in the URL and [rows, len) as the body. Final only when it is < len or the text is whole. */
+/* Returns the offset of the rows in the text. As in ClickHouse, they start right after VALUES, or
+ * after FORMAT X, blanks and at most one line end. The result is final only if it is < len or the
+ * text is complete. ClickHouse joins the URL's statement and the body with a line end, so to split
+ * a text, send [0, data_begin) in the URL and [rows, len) as the body. */
 size_t insert_head_rows(const char *text, size_t len, const struct insert_head *head);
 
-/* Settings that a client may not set on a staged INSERT, in SETTINGS or in the URL (wire facts 7). */
+/* True for settings that a client may not set on a staged INSERT, in SETTINGS or in the URL. */
 bool insert_setting_refused(const char *name);
-/* Settings through which an INSERT reads tables and files, with the rights of whoever runs it. */
+/* True for settings that let an INSERT read tables or files with the rights of its user. */
 bool insert_setting_reads(const char *name);
 
 #endif

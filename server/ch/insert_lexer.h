@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tokens of ClickHouse's SQL, as far as the head of an INSERT needs them. Pure; any thread. Accepts
+ * A lexer for as much of ClickHouse's SQL as the head of an INSERT needs. Pure; any thread. Accepts
  * arbitrary bytes and never reads past len; linear time.
  *
- * Blanks and comments are skipped. A comment inside a comment is an error: the newest servers nest
- * them, 18.16 does not, and a text that two servers read differently must not pass.
+ * Blanks and comments are skipped. A nested comment is an error, because versions disagree about
+ * it: the newest servers nest comments, 18.16 does not.
  */
 #ifndef CHXA_CH_INSERT_LEXER_H
 #define CHXA_CH_INSERT_LEXER_H
@@ -19,7 +19,7 @@ enum token_kind {
     TOKEN_QUOTED, /* name in backticks or double quotes */
     TOKEN_STRING, /* '…', $tag$…$tag$, typographic quotes */
     TOKEN_CHAR,   /* any other single byte */
-    TOKEN_ERROR,  /* lexer.problem says what; the lexer stays there */
+    TOKEN_ERROR,  /* see lexer.problem; the lexer does not advance */
 };
 
 struct token {
@@ -36,15 +36,14 @@ struct insert_lexer {
 };
 
 struct token insert_lexer_next(struct insert_lexer *lexer);
-/* The token that comes next, without taking it. */
 struct token insert_lexer_peek(const struct insert_lexer *lexer);
 
-/* ASCII without regard to case. */
+/* Ignores ASCII case. */
 bool token_is_word(const struct insert_lexer *lexer, const struct token *token, const char *word);
 bool token_is_char(const struct insert_lexer *lexer, const struct token *token, char c);
-/* The name that a WORD, a QUOTED or a NUMBER with letters stands for, for the caller to free; NULL
- * with lexer->problem set when it is none, is empty, or holds a NUL or an escape that servers read
- * differently. */
+/* Returns the name in a WORD, a QUOTED, or a NUMBER with letters; the caller frees it. Returns NULL
+ * and sets lexer->problem if the token is not a name, is empty, or contains a NUL or an escape that
+ * servers read differently. */
 char *token_name(struct insert_lexer *lexer, const struct token *token);
 
 #endif

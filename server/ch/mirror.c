@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See mirror.h. All statements are known beforehand; they run one after the other. Then the graph is loaded again, for a copy
- * of what was altered meanwhile is of no use: ClickHouse changes a table's structure and its number of ALTERs at once, and the
- * number only grows. At last ClickHouse is asked where the copies' directories are.
+ * See mirror.h. All statements are built first, then run in sequence. Next the graph is reloaded,
+ * because a copy is useless if its original was altered meanwhile. That check is reliable:
+ * ClickHouse changes a table's structure and its ALTER count together, and the count only grows.
+ * Finally a query fetches the directories of the copies.
  */
 #include "ch/mirror.h"
 

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * checksums.txt of a part: which files it has, with size and hash of each.
+ * Reads and extends a part's checksums.txt, which lists the size and hash of each file.
  *
- * The file is a line with the format's version, then the content: as it is (version 3), or in blocks of native
- * compression (version 4, body_decode.c). The content is the number of files, and for each its name, size, hash, a
- * byte: is it compressed, and if so size and hash of what is in it. Numbers are varints, hashes 16 bytes. A projection
- * is one entry. A file's hash is that of its pieces of 2048 bytes, each seeded with the one before.
+ * The first line has the format version. The content follows, either plain (version 3) or in native
+ * compression blocks (version 4, body_decode.c). It holds the number of files, and for each file
+ * its name, size, hash and a "compressed" byte. If that is set, the uncompressed size and hash
+ * follow. Numbers are varints, hashes 16 bytes. A projection is one entry. A file is hashed in
+ * pieces of 2048 bytes, each seeded with the previous hash.
  *
- * A part comes from a disk, so nothing is believed: what is damaged is -EBADMSG.
+ * The input is not trusted: damage gives -EBADMSG.
  *
  * Threads: any worker; reading blocks.
  */
@@ -24,29 +25,29 @@
 #define PART_HASH_BYTES  32u /* in hex */
 
 struct part_checksum {
-    const char *name; /* in the content; not ended by a NUL */
+    const char *name; /* points into content; not NUL-terminated */
     size_t name_len;
     uint64_t bytes;
     struct city_hash hash;
-    uint64_t plain_bytes; /* of what is in it; 0: it is not compressed */
+    uint64_t plain_bytes; /* uncompressed size; 0: the file is not compressed */
 };
 
 struct part_checksums {
     struct buf content;
-    size_t head_bytes; /* of it: the number of files */
+    size_t head_bytes; /* length of the file count at the start of content */
     struct part_checksum *files;
     size_t n_files;
 };
 
-/* 0, -EBADMSG, or another negative errno. To be cleared whatever comes. */
+/* 0, -EBADMSG, or another negative errno. Clear the result even after an error. */
 int part_checksums_read(int dir, struct part_checksums *ret_checksums);
 void part_checksums_clear(struct part_checksums *checksums);
 
-/* NULL: it is not listed. */
+/* NULL if the file is not listed. */
 const struct part_checksum *part_checksums_find(const struct part_checksums *checksums,
                                                 const char *name);
 
-/* The text of a checksums.txt (version 3) that lists one file more. */
+/* Builds a checksums.txt (version 3) with one more file. */
 void part_checksums_add(const struct part_checksums *checksums, const char *name, uint64_t bytes,
                         struct city_hash hash, struct buf *ret_text);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Staging: listing a table's parts, linking new ones into the staging area. See part_files.h. Threads:
- * any worker.
+ * Staging: listing a table's parts, linking new ones into the staging area. See part_files.h.
+ * Threads: any worker.
  */
 #include "ch/part_files.h"
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Rows that were set aside: transactions' folders in <root>/chxa/lost. See part_files.h. Threads: any
- * worker.
+ * Rows that were set aside: transactions' folders in <root>/chxa/lost. See part_files.h. Threads:
+ * any worker.
  *
- * A folder moves as a whole, by one rename, so its rows are in one place at every moment: staged for
- * their transaction, or here. Its journal moves with it, and tells after a way back, too, which parts
- * ClickHouse was given. The file "record" has what the store knew when the rows were promised.
+ * A folder moves with a single rename, so its rows are always in exactly one place: staged, or set
+ * aside. The journal moves with it, so after a restore it still shows which parts were sent to
+ * ClickHouse. The file "record" is a copy of the store's record from the prepare.
  */
 #include "ch/part_files.h"
 

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What chxad itself puts into the parts that it stages for replicated tables.
+ * The files that chxad adds to parts staged for replicated tables.
  *
- * The mark: a small file that no other part has. ClickHouse (23.8 and later) takes an attached part for a repeat when
- * one with the same content came before, and drops it silently. With a mark, equal rows of two writes are two parts,
- * and the same part sent twice is still one.
+ * The mark is a small file that makes a part unique. ClickHouse 23.8 and later silently drops an
+ * attached part if it has seen the same content before. With a mark, equal rows of two writes are
+ * both kept, while a part that is sent twice is still deduplicated.
  *
- * Files are replaced, never written in place: a part's files are hard links, and the other names are ClickHouse's.
+ * Files are replaced, never written in place, because they are hard links shared with ClickHouse.
  *
- * Threads: any worker; everything blocks. Unless told so, nothing here is durable until the part is.
+ * Threads: any worker; everything blocks. Without `durable`, changes are synced only with the part.
  */
 #ifndef CHXA_CH_PART_MARK_H
 #define CHXA_CH_PART_MARK_H
@@ -17,33 +17,27 @@
 #include "base/record.h"
 #include "ch/part_checksums.h"
 
-/* ClickHouse 18.16 throws a part away in whose folder it finds a file that it does not know, listed or not; names like
- * minmax_*.idx it knows. The "-" keeps it apart from a column's own file, where it would be %2D. */
+/* ClickHouse 18.16 discards a part that contains an unknown file, listed or not, but it accepts
+ * minmax_*.idx. The name cannot clash with a column's file, where "-" would be %2D. */
 #define PART_MARK_FILE "minmax_chxa-id.idx"
 
-/*
- * Puts a file into the open part and lists it in checksums.txt. Cut off anywhere, it can be done again; a file that is
- * there and listed with the same text stays. 0, -EEXIST: listed with another text, -EBADMSG: checksums.txt is damaged,
- * or another negative errno.
- */
+/* Adds a file to the open part and lists it in checksums.txt. Idempotent, even after a crash.
+ * Returns 0, -EEXIST (listed with other content), -EBADMSG (checksums.txt is damaged), or another
+ * negative errno. */
 int part_mark_add(int dir, const char *name, const char *text, bool durable);
 
-/* What ClickHouse will show as hash_of_all_files in system.parts once the open part is attached, and deduplicates by.
+/* Computes the open part's future system.parts.hash_of_all_files, which ClickHouse deduplicates by.
  * 0, -EBADMSG, or another negative errno. */
 int part_mark_hash(int dir, char ret_hex[PART_HASH_BYTES + 1]);
 
-/*
- * What the open part gets when it is staged for a replicated table: its mark (NULL: none), and metadata_version.txt
- * (negative: stays as it is), which tells ClickHouse 26.2 and later which of the table's ALTERs the part has seen. 0 or
- * negative errno.
- */
+/* Adds the mark (unless NULL) and metadata_version.txt (unless negative) to an open part for a
+ * replicated table. The version tells ClickHouse 26.2 and later which of the table's ALTERs the
+ * part has seen. 0 or negative errno. */
 int part_mark_staged(int dir, const char *mark, int64_t metadata_version);
 
-/*
- * Says in <table_path>/detached/<part> that the part has seen the table's ALTERs up to this one. Right before the ATTACH of
- * a part that suits the table as it is now: otherwise 26.2 and later apply to it a CLEAR COLUMN, or the DROP of a column
- * that was added again, from before the commit. A negative version is none.
- */
+/* Sets the metadata version of <table_path>/detached/<part>, unless it is negative. Call it right
+ * before attaching a part that fits the current table. Otherwise 26.2 and later apply ALTERs from
+ * before the commit to the part: a CLEAR COLUMN, or the DROP of a column that was re-added. */
 int part_mark_version(const char *table_path, const struct chxa_part *part,
                       int64_t metadata_version, bool durable, struct error *error);
 

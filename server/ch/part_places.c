@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Where a part is, and how far its commit got by that: part_places_read and part_todo, see part_files.h. It
- * looks, and changes nothing. Threads: any worker.
+ * Locates parts, and infers how far their commit got: part_places_read and part_todo of
+ * part_files.h. Changes nothing. Threads: any worker.
  */
 #include "ch/part_files.h"
 

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * How many rows a part directory holds, read from its files: part_rows_read of part_dirs.h. Blocks; any
- * worker thread.
+ * Counts a part's rows from its files: part_rows_read of part_dirs.h. Blocks; any worker thread.
  *
- * A part says its rows in count.txt. A wide part of an old-syntax table has no such file (seen on
- * 18.16.1): there the rows are the bytes of a column of type Date before compression, which
- * checksums.txt tells, divided by two. Each such table has one, for it is partitioned by it.
+ * The number is in count.txt. A wide part of an old-syntax table has no such file (seen on
+ * 18.16.1). For those we take the uncompressed size of a Date column from checksums.txt, and divide
+ * it by two. Every such table is partitioned by a Date column.
  */
 #include "ch/part_dirs.h"
 

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Commit and its undoing on disk: moving out of the staging area and back, removal. See part_files.h; the
- * journal is staging_journal.h, where a part is: part_places.c. Threads: any worker.
+ * The file operations of a commit: moving parts out of the staging area and back, and removing
+ * them. See part_files.h, staging_journal.h and part_places.c. Threads: any worker.
  *
- * The order that a crash may cut anywhere:
- *   out    rename staged → detached, journal says sent (both durable), ALTER
- *   back   rename detached → staged, both folders durable, journal says back
- *   clone  make it, journal names it (both durable); then out, with the clone; once that is attached for
- *          sure, remove the staged part
- * So a part that ClickHouse was asked for is known to be that, and one that is staged was never lost. A
- * clone that the journal does not name was never moved, and is made again.
+ * A crash may interrupt these sequences anywhere:
+ *   out    rename staged → detached, journal "sent" (both durable), ALTER
+ *   back   rename detached → staged, sync both folders, journal "back"
+ *   clone  make the clone, journal it (both durable), run "out" on it; remove the staged part once
+ *          the clone is known to be attached
+ * So the journal lists every part that ClickHouse was asked to attach, and a staged part is never
+ * lost. A clone that is not in the journal was never moved, and is made again.
  */
 #include "ch/part_files.h"
 

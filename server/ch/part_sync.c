@@ -2,15 +2,15 @@
  *
  * Making staged parts durable: see staged_sync in part_files.h. Threads: any worker.
  *
- * Each fsync waits for the filesystem's journal, a dozen times for a small part; one syncfs waits
- * once, but for all that anybody has written. So it is taken for many files, or when little waits
- * to be written. A syncfs of an old kernel does not tell what the disk refused, and one of a new
- * kernel tells it of anybody's files, once; so the files are asked afterwards (each remembers what
- * was refused of it until it is told), and after a failure the files are made durable one by one.
+ * Each fsync waits for the filesystem's journal, and even a small part needs a dozen. A syncfs
+ * waits once, but for everybody's data. So we use it for many files, or when little data is dirty.
+ * On old kernels syncfs reports no write errors; on new ones it reports errors of any file, once.
+ * So we check our files afterwards: each keeps its error until it is reported. If syncfs fails, we
+ * fsync the files one by one.
  *
- * After an fsync that failed, the kernel may drop the pages and say yes the next time (PostgreSQL's
- * "fsyncgate", 2018). So only the first answer counts. While it is waited for, the transaction's folder
- * has a file "syncing": a process that finds it there knows that the last one died without an answer.
+ * After a failed fsync, the kernel may drop the pages and let the next fsync succeed (PostgreSQL's
+ * "fsyncgate", 2018). So only the first result counts. During a sync, the transaction's folder has
+ * a file "syncing". A process that finds it knows that its predecessor died without a result.
  */
 #include "ch/part_files.h"
 

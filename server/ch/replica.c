@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See replica.h. system.zookeeper of 18.16 takes its path as a literal only, so it is asked of
- * system.replicas first.
+ * See replica.h. In 18.16, system.zookeeper accepts only a literal path, so we first read the path
+ * from system.replicas.
  */
 #include "ch/replica.h"
 

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a replicated table's ZooKeeper knows of its parts, and what the server shows of them. The
- * table's folder is not enough: a replica that loses ZooKeeper in the middle of an ATTACH may keep
- * a part that no other replica ever hears of, or may have published one whose files are back in
- * detached/.
+ * Looks up a replicated table's parts in ZooKeeper and in the server. The table's folder is not
+ * enough: a replica that loses ZooKeeper in the middle of an ATTACH may keep a part that no other
+ * replica ever hears of, or may have published one whose files are back in detached/.
  *
- * Threads: the loop's. Errors as in ch_http.h. What a callback is given is valid during the call.
+ * Threads: the loop's. Errors as in ch_http.h. Callback arguments are valid during the call.
  */
 #ifndef CHXA_CH_REPLICA_H
 #define CHXA_CH_REPLICA_H
@@ -16,49 +15,50 @@
 /* This server's replica of a table. */
 struct replica {
     char *database, *table;
-    bool readonly;         /* it has no ZooKeeper now, or was not loaded: nothing can be attached */
+    bool readonly;         /* ZooKeeper is down or the table is not loaded: ATTACH fails */
     char *zookeeper;       /* the name of an auxiliary ZooKeeper; NULL: the default one */
-    char *path, *own_path; /* there, of the table and of this replica */
-    bool newer_ids;        /* as replica_lists says; the caller sets it */
-    /* How long at least ZooKeeper keeps a part that was merged, and the deduplication id of one that was published; the
-     * latter only while there are fewer than ids_max. */
+    char *path, *own_path; /* ZooKeeper paths of the table and of this replica */
+    bool newer_ids;        /* the caller copies it from replica_lists */
+    /* Minimum times that ZooKeeper keeps a merged part, and the deduplication id of a published
+     * part. The second applies only while there are fewer than ids_max ids. */
     uint64_t parts_kept_ms, ids_kept_ms, ids_max;
 };
 void replica_free(struct replica *replica);
 
-/* CHXA_E_BLOCKED when the table is no replica now. The replica is the caller's, to be freed. */
+/* BLOCKED if the table is no longer replicated. The caller frees the replica. */
 typedef void replica_cb(void *arg, int code, struct error *error, struct replica *replica);
 void replica_load(struct ch_client *client, const struct ch_caps *caps, const char *database,
                   const char *table, uint64_t timeout_ms, replica_cb *done, void *arg);
 
-/* Two lists in ZooKeeper name each part that was ever published: the log, and (newer servers) the ids by which repeats are
- * known. ClickHouse deletes the oldest entries of both, and the ids of a partition that is dropped or moved. */
+/* ZooKeeper records every published part in two lists: the log and, on newer servers, the
+ * deduplication ids. ClickHouse deletes the oldest entries of both, and the ids of a partition that
+ * is dropped or moved. */
 struct replica_lists {
-    struct replica_counts now; /* to be noted before a part is sent */
-    uint64_t log_deleted;      /* entries of the log */
+    struct replica_counts now; /* journal this before sending a part */
+    uint64_t log_deleted;      /* number of deleted log entries */
     uint64_t n_ids;
-    uint64_t oldest_id; /* the change with which it came; 0: none, or not asked for */
-    uint64_t cleared;   /* the last change of a whole partition */
-    bool newer_ids;     /* there is a list of ids that every ATTACH adds to */
+    uint64_t oldest_id; /* zxid that created it; 0: none, or not requested */
+    uint64_t cleared;   /* zxid of the last change to a whole partition */
+    bool newer_ids;     /* the server has a list of ids that every ATTACH adds to */
 };
 typedef void replica_lists_cb(void *arg, int code, struct error *error,
                               const struct replica_lists *lists);
 /* oldest: reads all ids, which takes a while. */
 void replica_lists_load(struct ch_client *client, const struct replica *replica, bool oldest,
                         uint64_t timeout_ms, replica_lists_cb *done, void *arg);
-/* Pure. True when one of the lists still has all that was added to it since `then`: what is in
- * neither never was. early: ClickHouse cannot have deleted an id for its age since. */
+/* Pure. True if either list still has everything added since `then`, so a part in neither list was
+ * never published. early: too little time has passed for an id to expire. */
 bool replica_lists_whole(const struct replica_lists *now, const struct replica_counts *then,
                          bool early);
 
-/* ---- parts that no other part can be taken for, by their hash (ch/part_mark.h) ---- */
+/* ---- marked parts, by their unique hash (ch/part_mark.h) ---- */
 
 struct replica_trace {
-    const char *hash; /* the caller's */
-    bool listed;      /* ZooKeeper has published it at some time */
-    bool registered;  /* … and has it among this replica's parts now */
+    const char *hash; /* borrowed */
+    bool listed;      /* it was published in ZooKeeper at some time */
+    bool registered;  /* ZooKeeper lists it among this replica's parts now */
     bool served;      /* queries read it, and its files are in the table's own folder */
-    bool emptied;     /* the part that it became has no rows any more */
+    bool emptied;     /* the attached part no longer has rows */
 };
 typedef void replica_traces_cb(void *arg, int code, struct error *error,
                                const struct replica_trace *traces, size_t n);
@@ -68,10 +68,10 @@ void replica_traces_load(struct ch_client *client, const struct replica *replica
 
 /* ---- other parts, by name ---- */
 
-/* Names, with a newline before and behind each. */
+/* Part names, with a newline before and after each. */
 struct replica_parts {
     char *registered; /* in ZooKeeper */
-    char *active;     /* in this server, to be seen by queries */
+    char *active;     /* visible to queries on this server */
 };
 typedef void replica_parts_cb(void *arg, int code, struct error *error,
                               const struct replica_parts *parts);
@@ -79,7 +79,7 @@ void replica_parts_load(struct ch_client *client, const struct replica *replica,
                         uint64_t timeout_ms, replica_parts_cb *done, void *arg);
 /* Pure. */
 bool replica_has(const char *names, const char *name);
-/* Pure. True when a part of which the named one may have become a part is among them. */
+/* Pure. True if `name` may have been merged into one of `names`. */
 bool replica_covers(const char *names, const char *name);
 
 #endif

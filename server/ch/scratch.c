@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See scratch.h. The life of a table, or of a mirror's together:
+ * See scratch.h. The states of a table, or of a whole mirror:
  *
  *   CREATING ──> IDLE <──> LENT
  *      │           │         │
@@ -8,11 +8,11 @@
  *
  * CREATING: mirror.c. RETIRED: until its query is gone from system.processes.
  *
- * A step ends in exactly one of: the next step, entry_retire, entry_free; then in step_ended. An
- * outcome that is not known always ends in entry_retire: what may still run runs in a table that
- * nobody gets.
+ * Each step starts the next step, or calls entry_retire or entry_free; then it calls step_ended. An
+ * unknown outcome always leads to entry_retire, so a statement that still runs can only affect a
+ * table that is never lent again.
  *
- * Threads: the loop's; scratch_list alone runs on a worker, on tables that are lent.
+ * Threads: the loop's; only scratch_list runs on a worker, on tables that are lent.
  */
 #include "ch/scratch.h"
 

@@ -1,32 +1,32 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The pool of scratch tables: empty copies of targets in the coordinator's own database, exclusive
- * to one write at a time. For a target with materialized views it lends a mirror (mirror.h): a copy
- * of each table that the INSERT fills, together and under the same rules. It counts as one.
+ * The pool of scratch tables: empty copies of targets in the node's own database, lent to one write
+ * at a time. For a target with materialized views the pool lends a mirror (mirror.h), which has a
+ * copy of each table that the INSERT fills. A mirror is treated and counted as one table.
  *
- * So that no row gets into another transaction than its own:
+ * These rules keep rows out of the wrong transaction:
  *
- *   late INSERT       A table is lent again only when its INSERT got a definite answer. Otherwise it is
- *                     retired, and dropped once system.processes no longer shows that INSERT. No name is
- *                     ever used again, so what comes later still finds no table (scratch_pool_name).
- *   earlier INSERTs   A table only grows: no part leaves it, and each gets a higher block number. So an
- *                     INSERT's parts are those behind the last one before it. Those of a refused INSERT
- *                     are passed over by the next (scratch_list).
- *   somebody's MERGE, A part of several blocks, or a last part that is gone, fails the write, and the
- *   TRUNCATE, ALTER   table is retired (scratch_list). Merges are off: in the table's own settings; in an
- *                     old-syntax table, which has none, until ClickHouse restarts (mirror.c).
- *   ALTER of a target A copy is lent only if the target's structure was the same before and after it was
- *                     made. A replicated one counts its ALTERs: the copy has the structure that its
- *                     metadata_version counts (mirror.c).
+ *   late INSERT      A table is reused only if its INSERT got a definite answer. Otherwise it is
+ *                    retired, and dropped once that INSERT leaves system.processes. Names are never
+ *                    reused, so an even later INSERT finds no table (scratch_pool_name).
+ *   earlier INSERTs  No part leaves a table, and block numbers only grow. So an INSERT's parts are
+ *                    those after the previous highest block. The next INSERT skips the parts of a
+ *                    refused one (scratch_list).
+ *   outside changes  After a merge, TRUNCATE or ALTER, a part spans several blocks or the last part
+ *                    is gone. The write then fails, and the table is retired (scratch_list). The
+ *                    table's settings disable merges. An old-syntax table has no settings, so its
+ *                    merges are stopped only until ClickHouse restarts (mirror.c).
+ *   altered target   A copy is lent only if the target had the same structure before and after the
+ *                    copy was made. For a replicated target, the copy's structure matches its
+ *                    metadata_version (mirror.c).
  *
- * Nothing in a scratch table has value; at start the whole database is emptied of scratch tables
- * (names begin with "s_"). Tables are shared by all transactions; the key is the shape of the graph.
- * Lending an idle table asks ClickHouse nothing. A table with more than parts_max parts is dropped,
- * and its successor is made before it is that full. Limits: tables_max in all (an acquire past it
- * waits for a release, at most timeout_ms, then BUSY); a table idle for idle_ms is dropped, and so is
- * the longest idle one when another target needs room.
+ * Scratch tables hold nothing of value. Their names begin with "s_", and all are dropped at
+ * startup. All transactions share the pool; the key is the graph's shape. Lending an idle table
+ * needs no query. A table with more than parts_max parts is dropped; its replacement is created in
+ * advance. With tables_max tables, an acquire waits up to timeout_ms for a release, then gets BUSY.
+ * An idle table is dropped after idle_ms, or (longest idle first) when another target needs room.
  *
- * Threads: the loop's, but for scratch_list. Callbacks on a later turn, exactly once.
+ * Threads: the loop's, except for scratch_list. Callbacks run on a later turn, exactly once.
  */
 #ifndef CHXA_CH_SCRATCH_H
 #define CHXA_CH_SCRATCH_H
@@ -43,64 +43,68 @@ struct scratch_config {
     size_t tables_max;
     uint64_t idle_ms;
     size_t parts_max;
-    uint64_t timeout_ms; /* of each statement */
+    uint64_t timeout_ms; /* per statement */
 };
 
-/* One scratch table. On loan is an array of them, one for each of the graph's tables, in their order: the write inserts into
- * the first, and the views into the others. */
+/* One scratch table. The pool lends an array of them, in the order of the graph's tables. The write
+ * inserts into the first, and the views insert into the others. */
 struct scratch {
     char *database;
     char *name;
     char **paths; /* its directory per disk, index = the target's disk index */
     size_t n_paths;
     bool old_syntax;
-    const char *schema;       /* what its parts are staged under: after an ALTER a newer one */
+    const char *schema;       /* the structure its parts are staged with; newer after an ALTER */
     int64_t metadata_version; /* the target's, when it had this structure */
-    struct part_entry last;   /* its part with the highest block; without a name: it has none */
-    size_t n_parts;           /* that it has got so far */
+    struct part_entry last;   /* the part with the highest block; no name: no parts yet */
+    size_t n_parts;           /* created so far */
 };
 
 int scratch_pool_new(uv_loop_t *loop, struct ch_client *client, const struct scratch_config *config,
                      struct scratch_pool **ret_pool);
-/* Cancels waiting acquires (CANCELLED), drops what it can within deadline_ms, frees, then calls
- * on_closed. That comes only when every lent table was given back and every statement has ended (at
- * most timeout_ms past the deadline). Close the pool before its client. */
+/* Fails waiting acquires with CANCELLED, drops as many tables as deadline_ms allows, frees the
+ * pool, and calls on_closed. It first waits until all lent tables are back and all statements have
+ * ended (at most timeout_ms past the deadline). Close the pool before its client. */
 void scratch_pool_close(struct scratch_pool *pool, uint64_t deadline_ms,
                         void (*on_closed)(void *arg), void *arg);
 
-/* Creates the database if missing and drops every left-over scratch table. Must succeed once before the
- * first acquire (NOT_READY). caps must outlive the pool. Tables that cannot be dropped are left. Errors: CLICKHOUSE_*, CANCELLED. */
+/* Creates the database if missing and drops every left-over scratch table. Must succeed once before
+ * the first acquire (NOT_READY). caps must outlive the pool. Tables that cannot be dropped are
+ * left. Errors: CLICKHOUSE_*, CANCELLED. */
 typedef void scratch_done_cb(void *arg, int code, struct error *error);
 void scratch_pool_start(struct scratch_pool *pool, const struct ch_caps *caps,
                         scratch_done_cb *done, void *arg);
 
-/* Lends copies of the graph's tables; the pool holds the graph as long as it needs it. Errors: BUSY; CLICKHOUSE_REJECTED,
- * CLICKHOUSE_UNAVAILABLE; TARGET_UNSUPPORTED, with views TARGET_HAS_VIEWS (a copy was refused for a reason that lies in the table
- * or view); TARGET_NOT_FOUND; SCHEMA_CHANGED (a table is no longer what the graph says, and parts of what it is now would not go
- * with it; a column that was added meanwhile is fine, the copy has it); IO_FAILED; CANCELLED; NOT_READY. */
+/* Lends copies of the graph's tables. The pool keeps its own reference to the graph. Errors:
+ * - TARGET_UNSUPPORTED, TARGET_HAS_VIEWS: ClickHouse cannot copy this table or view;
+ * - SCHEMA_CHANGED: a table no longer fits the graph (an added column is fine: the copy has it);
+ * - BUSY, CLICKHOUSE_REJECTED, CLICKHOUSE_UNAVAILABLE, TARGET_NOT_FOUND, IO_FAILED, CANCELLED,
+ *   NOT_READY. */
 typedef void scratch_cb(void *arg, int code, struct error *error, struct scratch *scratch);
 void scratch_acquire(struct scratch_pool *pool, struct view_graph *graph, scratch_cb *done,
                      void *arg);
 
-/* On a worker thread, after the INSERT got a definite answer, good or bad: what it left in one of the lent tables, by block. The next
- * one's parts begin behind. IO_FAILED: it cannot be told; retire the tables. */
+/* Lists the parts that the last INSERT left in one lent table, sorted by block; the next call
+ * starts after them. Call it on a worker thread, after the INSERT definitely succeeded or failed.
+ * IO_FAILED: the parts cannot be determined, so retire the tables. */
 int scratch_list(struct scratch *scratch, struct part_list *ret_parts, struct error *error);
-/* Sets IO_FAILED: somebody else did that to the table, so none of the rows are kept. */
+/* Sets IO_FAILED: somebody else changed the table (`did` says how), so no rows are kept. */
 int scratch_tampered(const struct scratch *scratch, const char *did, struct error *error);
 
-/* Nothing was sent into it, or all of its tables were listed since. */
+/* Returns tables for reuse. Only if no INSERT was sent, or all were listed since. */
 void scratch_release(struct scratch_pool *pool, struct scratch *scratch);
-/* An INSERT into it was refused, because somebody has dropped the table. */
+/* True if the INSERT failed because somebody dropped the table. */
 bool scratch_is_missing(const struct scratch *scratch, const struct ch_answer *answer);
-/* Anything else: never lent again, dropped when query_id is gone (NULL: nothing of ours runs in it). */
+/* Returns tables in all other cases. They are never lent again, and are dropped after query_id has
+ * ended (NULL: none of our queries is running). */
 void scratch_retire(struct scratch_pool *pool, struct scratch *scratch, const char *query_id);
 
-/* A name that no table has had, for a table of the caller's own beside the scratch tables: dropped
- * at start like them. malloc'd. */
+/* Returns a new, malloc'd name for a table that the caller creates in the scratch database. Such
+ * tables are also dropped at startup. */
 char *scratch_pool_name(struct scratch_pool *pool);
-/* True when a pool, of today or of before, may have made a table of that name. Pure. */
+/* True if any pool, past or present, may have made a table of that name. Pure. */
 bool scratch_owns(const char *name);
-/* True when this pool made a table of that name, whatever became of it. */
+/* True if this pool made a table of that name, even if it was dropped since. */
 bool scratch_pool_made(const struct scratch_pool *pool, const char *name);
 
 struct scratch_stats {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See sql.h. Both reference engines read backslash escapes inside backticks and single quotes.
+ * See sql.h. ClickHouse 18.16 and 26.7 both read backslash escapes in backticks and single quotes.
  */
 #include "ch/sql.h"
 

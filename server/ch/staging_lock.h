@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Whose staging area it is: <root>/chxa/owner names the node and its store, and is locked while a process
- * of it runs, so that two coordinators never clean up each other's parts (a wrong `clickhouse` setting),
- * and none takes rows for garbage because it asks the wrong store.
+ * Ownership of a staging area. <root>/chxa/owner names the node and its store, and is locked while
+ * the node runs. So two nodes never clean up each other's parts (after a wrong `clickhouse`
+ * setting), and no node mistakes rows for garbage because it uses the wrong store.
  *
  * Threads: blocks; call it on a worker thread.
  */
@@ -14,35 +14,38 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Who comes. */
+/* The node that claims the staging area. */
 struct staging_owner {
     const char *identity;  /* "cluster/node" */
     uint64_t epoch;        /* the one just taken from the store */
     const char *store_id;  /* store.h */
-    const char *store_uri; /* for people */
+    const char *store_uri; /* for messages */
 };
 
-/* What the owner file says of the time before. */
+/* What the owner files show about the previous run. */
 struct staging_history {
-    bool ours;    /* a root was this node's, with this store */
+    bool ours;    /* a root belonged to this node and this store */
     bool nobodys; /* a root has staged rows and no owner */
-    /* The store lacks records: the epoch noted before was not smaller than ours (wiped, or an old backup). */
+    /* The store was wiped, or is an old backup: the saved epoch is not smaller than ours. */
     bool records_lost;
     bool store_changed; /* nothing is staged, and the last rows were staged with another store */
-    bool rebooted; /* the machine has restarted since: what was not made durable (all that is not
-                           prepared) may be damaged without a trace */
+    /* The machine has restarted: anything not prepared was not synced, and may be silently
+     * damaged. */
+    bool rebooted;
 };
 
 /*
- * Creates <root>/chxa (mode 0700) if missing and locks it until *ret_fd is closed (or the process ends
- * in any way). Sets in *ret_history what differs from the last time (and leaves alone what does not);
- * the next start is told the same, until staging_lock_note. CHXA_E_NOT_READY: another process has it, or
- * it holds rows that were staged by another node or with another store; CHXA_E_IO_FAILED: the root
- * cannot be written, or its folders are another user's (not the same machine or user as ClickHouse).
+ * Creates <root>/chxa (mode 0700) if missing, and locks it until *ret_fd is closed or the process
+ * ends. Sets the flags in *ret_history that apply, and clears none. Every start reports the same
+ * history until staging_lock_note is called.
+ * NOT_READY: another process has the lock, or rows were staged by another node or with another
+ * store. IO_FAILED: the root is not writable, or its folders belong to another user (chxad must run
+ * on ClickHouse's machine, as its user).
  */
 int staging_lock(const char *root, const struct staging_owner *owner, int *ret_fd,
                  struct staging_history *ret_history, struct error *error);
-/* What the history told is seen to, and rows may be staged: notes the owner, durably. fd: staging_lock's. */
+/* Records the owner durably in staging_lock's fd. Call it after handling the history, and before
+ * staging rows. */
 int staging_lock_note(int fd, const struct staging_owner *owner, struct error *error);
 
 #endif

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What lies in a staging area, for a person who wants to know (fsck): read, never changed.
+ * Lists the contents of a staging area, for fsck and at startup. Changes nothing.
  *
- * Threads: blocks; call it on a worker thread. While transactions go on, what was read may be old by
- * the time it is looked at.
+ * Threads: blocks; call it on a worker thread. The result may be stale while transactions run.
  */
 #ifndef CHXA_CH_STAGING_SURVEY_H
 #define CHXA_CH_STAGING_SURVEY_H
@@ -27,30 +26,29 @@ enum staged_kind {
 
 struct staging_folder {
     enum staged_kind kind;
-    const char *root; /* the caller's */
+    const char *root; /* borrowed */
     char *name;
-    char *xid; /* whose it is; NULL: it does not say */
+    char *xid; /* NULL: unknown */
     struct staged_item *items;
     size_t n_items;
-    uint64_t bytes;      /* set aside: of all its files */
+    uint64_t bytes;      /* total file size; only for set-aside folders */
     int64_t modified_ms; /* wall clock */
 };
 
 struct staging_survey {
     struct staging_folder *folders;
     size_t n_folders;
-    size_t folders_max; /* more are not looked at */
-    bool names_only;    /* nothing is asked about what is in them */
+    size_t folders_max; /* the survey stops at this many */
+    bool names_only;    /* do not list the folders' contents */
     bool truncated;
 };
 void staging_survey_clear(struct staging_survey *survey);
 
-/* Adds what is in <root>/chxa. A root without a staging area adds nothing. IO_FAILED. */
+/* Adds the entries of <root>/chxa, if it exists. 0 or IO_FAILED. */
 int staging_survey_read(struct staging_survey *survey, const char *root, struct error *error);
 
-/* Names in <table_path>/detached that are parts of ours, whatever stands before them (attaching_,
- * ignored_, …): their number is number_min or more. Calls found for each; a folder that is not there
- * has none. */
+/* Calls found for each of our parts in <table_path>/detached: those numbered number_min or higher,
+ * also with the prefix attaching_ or ignored_. A missing folder is fine. */
 typedef void staged_detached_found(void *arg, const char *name, uint64_t number);
 int staging_survey_detached(const char *table_path, uint64_t number_min,
                             staged_detached_found *found, void *arg, struct error *error);

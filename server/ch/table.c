@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See table.h. A request looks at the definitions' files on a worker, then takes what is known, and asks ClickHouse for the rest
- * in one question. The answer is a list of [kind, [text, …]] rows, so that names with any characters arrive whole and nothing is
- * parsed but JSON. Then comes a look at the tables' directories from a worker thread, and at the files again: they must be those
- * of before for the answer to be kept.
+ * See table.h. A load first stats the definition files on a worker, takes what it can from the
+ * cache, and fetches the rest with one query. The answer is a list of [kind, [text, …]] rows, so
+ * names may contain any character and we parse only JSON. A worker then checks the tables'
+ * directories and stats the files again. The answer is reused only if the files are unchanged.
  *
- * Threads: the loop's; look and check_disks alone run on a worker, while nothing else touches their struct loading.
+ * Threads: the loop's. Only look and check_disks run on a worker; nothing else touches their struct
+ * loading meanwhile.
  */
 #include "ch/table.h"
 

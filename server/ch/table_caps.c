@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What this ClickHouse can do, and where its disks are, found by asking it: ch_caps of table.h.
- * Threads: the loop's.
+ * Probes the server's features and disks: ch_caps of table.h. Threads: the loop's.
  */
 #include "ch/table.h"
 

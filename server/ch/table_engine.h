@@ -1,42 +1,39 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * engine_full, the engine clause as system.tables gives it, taken apart and put together; and the
- * lexer that this takes. Pure; any thread. Internal to the table files; table_engine_plain is in
- * table.h.
+ * Parses and rebuilds the engine clause, system.tables.engine_full. Pure; any thread. Internal to
+ * the table files; table_engine_plain is in table.h.
  *
- * The text is scanned with respect to quotes and parentheses. What a user may have put into it is a
- * comment, a name or a string that reads like a keyword; those never are at the top level.
+ * The scanner respects quotes and parentheses. So a user's comment, name or string that looks like
+ * a keyword never appears at the top level.
  */
 #ifndef CHXA_CH_TABLE_ENGINE_H
 #define CHXA_CH_TABLE_ENGINE_H
 
 #include <stdbool.h>
 
-/* Behind one token: a word, a quoted text, a balanced pair of brackets with all in it, or a
- * character. NULL when it has no end. */
+/* Skips one token: a word, a quoted text, a balanced pair of brackets with its content, or a
+ * character. NULL if the token is unterminated. */
 const char *table_text_token(const char *p);
-/* Behind the list element that begins at p: at a comma of this level or at end. NULL: broken. */
+/* Skips the list element at p, up to the next top-level comma or `end`. NULL: malformed. */
 const char *table_text_element(const char *p, const char *end);
-/* Behind the first `word` of this level, or NULL. */
+/* Returns the position after the first top-level `word`, or NULL. */
 const char *table_text_behind(const char *p, const char *end, const char *word);
-/* The text between the two without the spaces around it. malloc'd. */
+/* Returns a malloc'd copy of [p, end) without surrounding spaces. */
 char *table_text_trimmed(const char *p, const char *end);
 
-/* The engine's name at the head (malloc'd), and its arguments without the parentheses ("" when
- * there are none). False when the text cannot be understood. */
+/* Returns the engine's name, and its arguments without parentheses ("" if none), both malloc'd.
+ * False if the text cannot be parsed. */
 bool table_engine_split(const char *engine_full, char **ret_name, char **ret_arguments);
 
-/* MergeTree(date, key, granularity): arguments, and no clause behind them. */
+/* True for MergeTree(date, key, granularity): arguments, and no clause after them. */
 bool table_engine_is_old_syntax(const char *engine_plain);
 
 /* The TTL clause without its first word, "" when there is none. malloc'd. */
 char *table_engine_ttl(const char *engine_plain);
 
-/*
- * The engine clause of a scratch table: engine_plain with the SETTINGS of `settings` ("name =
- * value, …") in place of those of the same name, and without those in `dropped` (a list like it).
- * Old-syntax engines cannot carry settings and stay as they are. malloc'd.
- */
+/* Builds a scratch table's engine clause (malloc'd). `settings` ("name = value, …") override the
+ * SETTINGS of engine_plain, and those in `dropped` (same format) are removed. Old-syntax engines
+ * cannot have settings, and stay unchanged. */
 char *table_engine_with_settings(const char *engine_plain, const char *settings,
                                  const char *dropped);
 

@@ -2,16 +2,16 @@
  *
  * See table_schema.h, and table_schema_compatible in table.h.
  *
- * ClickHouse attaches a part of another structure without a word. So whatever a part's files rest on
- * is in the fingerprint. What happened without it (tests/e2e/test_alters.py tries each ALTER):
- *   column renamed, type changed    it reads its default; 18.16 cannot read the table any more
- *   DEFAULT, MATERIALIZED changed   the value is not what an INSERT makes at the time of the commit
- *   TTL changed                     the part keeps the old date: rows vanish that should stay, or
- *                                   stay for ever
+ * ClickHouse silently attaches a part with a different structure. So the fingerprint covers
+ * everything that a part's files depend on. Without the check, we saw these effects
+ * (tests/e2e/test_alters.py tries each ALTER):
+ *   column renamed, type changed    reads give the default; 18.16 can no longer read the table
+ *   DEFAULT, MATERIALIZED changed   the value differs from that of an INSERT at commit time
+ *   TTL changed                     the part keeps the old date: rows expire too early, or never
  *   index of the same name          a SELECT that uses it skips rows
- * A column that was dropped and added again with its type holds what was written, as after an
- * INSERT. Two columns that changed their names look the same here; the server's list of ALTERs
- * tells (newer servers; 18.16 cannot rename any).
+ * A column that was dropped and re-added with the same type keeps the written values, as after an
+ * INSERT. Two columns that swapped names look unchanged, so we also check the server's list of
+ * ALTERs. (18.16 cannot rename columns.)
  */
 #include "ch/table_schema.h"
 

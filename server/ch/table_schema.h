@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The structure fingerprint's making; table_schema_compatible, its reader, is in table.h. Pure; any
- * thread. Internal to the table files.
+ * Builds the fingerprint of a table's structure, which table_schema_compatible (table.h) reads.
+ * Pure; any thread. Internal to the table files.
  */
 #ifndef CHXA_CH_TABLE_SCHEMA_H
 #define CHXA_CH_TABLE_SCHEMA_H
@@ -14,7 +14,7 @@ struct table_schema_column {
     const char *name;
     const char *type;
     const char *default_kind; /* "", DEFAULT, MATERIALIZED, ALIAS, EPHEMERAL */
-    const char *expression;   /* of the DEFAULT and the like, or "" */
+    const char *expression;   /* the expression after default_kind, or "" */
 };
 
 /* All borrowed for the call. */
@@ -29,25 +29,21 @@ struct table_schema {
     size_t n_alters;
 };
 
-/* Canonical JSON text, malloc'd; NULL when the engine cannot be understood. */
+/* Canonical JSON text, malloc'd; NULL when the engine cannot be parsed. */
 char *table_schema_encode(const struct table_schema *schema);
 /* The table's UUID, malloc'd; "": it has none. */
 char *table_schema_uuid(const char *schema);
-/*
- * The same text with the inode of the table's folder, malloc'd. Where tables have no UUID it is what tells a table from
- * another one made, or renamed, to its name (a rename keeps the folder's inode: tried on 18.16.1).
- */
+/* Returns a malloc'd copy of schema with the inode of the table's folder added. Without UUIDs, the
+ * inode distinguishes a table from another one that took its name. A rename keeps the inode (tested
+ * on 18.16.1). */
 char *table_schema_add_folder(const char *schema, uint64_t inode);
 
 struct buf;
 struct ch_table;
 
-/*
- * DDL of an empty table of the structure `staged`, on the disks and with the settings of the table
- * that it was staged for, as that is now; appended to ret_sql. *ret_columns (malloc'd): the list of
- * the columns that an INSERT INTO that table SELECT FROM the old one carries over. False: *ret_why
- * (malloc'd) says what cannot be told.
- */
+/* Appends the DDL of an empty table with the structure `staged`, and the disks and settings of
+ * `now`. *ret_columns lists the columns that an INSERT … SELECT from that table into `now` must
+ * copy. If false, *ret_why gives the reason. Both strings are malloc'd. */
 bool table_schema_old_table(const char *staged, const struct ch_table *now, const char *database,
                             const char *name, struct buf *ret_sql, char **ret_columns,
                             char **ret_why);

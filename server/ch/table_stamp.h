@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Whether a table's definition is still what it was, seen on disk: ClickHouse keeps it in a file of
- * the table's name and puts a new file in its place at every ALTER that changes it, at RENAME, DROP
- * and CREATE. A stamp says which file stood there.
+ * Detects changes to a table's definition on disk. ClickHouse keeps the definition in a file named
+ * after the table, and replaces the file on RENAME, DROP, CREATE and every ALTER that changes it. A
+ * stamp identifies one version of that file.
  *
- * Invariant: two equal stamps of the same path, the first of them settled, mean that the file was
- * not replaced in between. What a stamp does not show is what other tables do: a materialized view
- * that reads from this one.
+ * Invariant: if two stamps of a path are equal and the first was settled, the file was not replaced
+ * in between. A stamp does not show other tables, such as a new materialized view on this one.
  *
  * Threads: any worker (reading blocks); the rest is pure.
  */
@@ -19,22 +18,21 @@
 struct table_stamp {
     uint64_t disk, inode, bytes;
     int64_t modified_ns, changed_ns;
-    uint64_t folder_disk, folder_inode; /* of the table's directory */
+    uint64_t folder_disk, folder_inode; /* identify the table's directory */
 };
 
-/* Where a server at `server_path` keeps the definition of a table: <path>/metadata/<db>/<table>.sql,
- * with names escaped as ClickHouse does. Under the database's name, so that another database that
- * takes the name shows. malloc'd. Pure. */
+/* Returns <server_path>/metadata/<db>/<table>.sql, escaped as ClickHouse does. The path goes
+ * through the database's name, so a replaced database is noticed too. malloc'd. Pure. */
 char *table_definition_path(const char *server_path, const char *database, const char *table);
 
-/* False (and *ret_stamp all zero) when there is nothing to be seen, or path is NULL. */
+/* False, with *ret_stamp zeroed, if path is NULL or stat fails. */
 bool table_stamp_read(const char *path, const char *table_path, struct table_stamp *ret_stamp);
 
-/* True when both are of the same file; never for zero ones. Pure. */
+/* True if both identify the same file; never for zeroed stamps. Pure. */
 bool table_stamp_equal(const struct table_stamp *a, const struct table_stamp *b);
 
-/* The file is so old that one put in its place now would bear another time, even on a filesystem
- * that counts in ticks and gives the inode's number away again. Pure. */
+/* True if the file is old enough that a replacement would get a different timestamp, even on a
+ * filesystem with coarse timestamps that reuses inode numbers. Pure. */
 bool table_stamp_settled(const struct table_stamp *stamp, int64_t now_ms);
 
 #endif

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See view_graph.h. The graph is walked from the INSERT's table over what ClickHouse has said so far; what is missing is
- * asked for in one question, and the walk begins anew, until nothing is missing. Then the tables are loaded, all at once.
+ * See view_graph.h. We walk the graph from the INSERT's table, using the answers so far. One query
+ * fetches the missing entries, and the walk restarts until none are missing. Then all tables are
+ * loaded together.
  */
 #include "ch/view_graph.h"
 

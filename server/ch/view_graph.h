@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The graph of an INSERT: the materialized views that it fires, the tables that they write to, the views that these fire, and so on.
+ * The graph of an INSERT: the materialized views that it fires, the tables that they write to, the
+ * views that these fire, and so on.
  *
- * The next views depend on the server's version, which view_probe.h finds out. Newer ones fire the views that read from a view's
- * target table, older ones those that read from the view itself.
+ * Versions chain views differently; view_probe.h finds out how. Newer servers fire the views that
+ * read from a view's target table, older ones those that read from the view itself.
  *
- * Ownership: counted (view_graph_hold). A graph never changes after its callback.
+ * Ownership: reference-counted (view_graph_hold). A graph never changes after its callback.
  * Threads: the loop's. Callbacks on a later turn, exactly once.
  */
 #ifndef CHXA_CH_VIEW_GRAPH_H
@@ -15,36 +16,37 @@
 
 struct view {
     char *database, *name;
-    char *from_database, *from_table; /* whose rows it gets: a table, or a view */
+    char *from_database, *from_table; /* its source: a table or a view */
     char *definition;                 /* as ClickHouse shows it; the SELECT begins at `select` */
     size_t select;
     char *identity; /* changes when the view is dropped and created again */
-    size_t target;  /* of graph->tables */
+    size_t target;  /* index into graph->tables */
 };
 
 struct view_graph {
     unsigned holders;
-    struct ch_table *tables; /* first the INSERT's own */
+    struct ch_table *tables; /* the INSERT's own table comes first */
     size_t n_tables;
-    struct view *views; /* each behind the one whose rows it gets */
+    struct view *views; /* each view comes after its source */
     size_t n_views;
-    char *shape; /* a hash of all of that: graphs with the same shape can share copies */
+    char *shape; /* a hash of tables and views: graphs with the same shape can share copies */
     char *stamp; /* a hash of the views: it changes when one is created, dropped or altered */
 };
 
-/* The stamp where there are no views. */
+/* The stamp of a graph without views. */
 #define VIEW_STAMP_NONE "none"
 
 struct view_graph *view_graph_hold(struct view_graph *graph); /* NULL is fine, here and below */
 void view_graph_release(struct view_graph *graph);
 
-/* The graph of a table whose views get no rows: no other table, and no view. Takes the table. */
+/* Makes a graph with only this table and no views. Takes ownership of the table's contents. */
 struct view_graph *view_graph_alone(struct ch_table *table);
 
 /*
- * Asks ClickHouse for the graph. table: as ClickHouse has it now, with at least one view (ch_table.views). known: an older graph,
- * which saves questions, or NULL. TARGET_HAS_VIEWS: a view cannot be applied; the message has its name, the reason, and what to
- * do. Other errors as in ch_http.h. caps must live until the callback, which may hold the graph.
+ * Asks ClickHouse for the graph. table: freshly loaded, with at least one view (ch_table.n_views).
+ * known: an older graph, which saves queries, or NULL. TARGET_HAS_VIEWS: a view cannot be applied;
+ * the message has its name, the reason, and what to do. Other errors as in ch_http.h. caps must
+ * live until the callback, which may hold the graph.
  */
 typedef void view_graph_cb(void *arg, int code, struct error *error, struct view_graph *graph);
 void view_graph_load(struct ch_client *client, struct table_cache *tables,
@@ -52,7 +54,8 @@ void view_graph_load(struct ch_client *client, struct table_cache *tables,
                      const struct view_graph *known, uint64_t timeout_ms, view_graph_cb *done,
                      void *arg);
 
-/* Sets TARGET_HAS_VIEWS. why: the reason, as it continues "… the materialized view a.b, " ("whose …"); more: the rest of it. */
+/* Sets TARGET_HAS_VIEWS. The message is "… the materialized view a.b, ", followed by `why` ("whose
+ * …") and `more`. */
 int view_refuse(struct error *error, const struct ch_table *table, const char *database,
                 const char *name, const char *why, const char *more);
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See view_probe.h. One row goes into a table that keeps nothing (so what a view reads there besides it is the row itself or
- * nothing), through one view into a table, and on to two more views: by the first one's name, or by its target.
+ * See view_probe.h. We insert one row into a table that stores nothing, so a view that rereads the
+ * table sees either that row or none. The row passes through one view into a table. Two more views
+ * follow: one reads from the first view, the other from its target.
  */
 #include "ch/view_probe.h"
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The text of a materialized view, as system.tables.create_table_query gives it: ClickHouse has written every table's
- * database into it, every alias with AS, and every odd name in quotes. Nothing is parsed but tokens. Pure; any thread.
+ * Reads and rewrites a materialized view's system.tables.create_table_query. In that text,
+ * ClickHouse has qualified every table, written every alias with AS, and quoted every odd name. So
+ * tokens are enough, and no parser is needed. Pure; any thread.
  */
 #ifndef CHXA_CH_VIEW_TEXT_H
 #define CHXA_CH_VIEW_TEXT_H
@@ -14,11 +15,9 @@
  * The names are for the caller to free, and NULL if the view has a table of its own. */
 bool view_text_read(const char *create, char **ret_database, char **ret_table, size_t *ret_select);
 
-/*
- * Appends the SELECT, and replaces the database of `database`.`table` by `mirror` wherever the table is named. *ret_reads: how
- * often the SELECT reads the table; a name in front of a column does not count. False: the text has something that ClickHouse's
- * versions read differently.
- */
+/* Appends the SELECT, and replaces the database of `database`.`table` by `mirror` wherever the
+ * table is named. *ret_reads: how often the SELECT reads the table; a name in front of a column
+ * does not count. False: the text has something that ClickHouse's versions read differently. */
 bool view_text_move(const char *select, const char *database, const char *table, const char *mirror,
                     struct buf *out, size_t *ret_reads);
 
