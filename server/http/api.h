@@ -19,8 +19,8 @@ struct api {
     struct coord *coord;
     struct access *access;
     const struct config *config;
-    struct budget *budget;        /* of what bodies under way hold */
-    struct ch_client *clickhouse; /* for what is proxied */
+    struct budget *budget;        /* memory for request bodies in flight */
+    struct ch_client *clickhouse; /* for proxied requests */
 };
 
 /* The handler to give to http_server_start, with a struct api as its arg. */

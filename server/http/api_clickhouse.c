@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * ClickHouse's own HTTP interface, at "/". An INSERT that names a transaction (or, with
- * implicit_transactions, any INSERT) is staged; all else is proxied to ClickHouse. Which it is, the
- * beginning of the statement tells, which may stand in the URL or at the head of a compressed body:
+ * implicit_transactions, any INSERT) is staged; everything else is proxied to ClickHouse. The start
+ * of the statement decides. It may be in the URL or in the body, which may be compressed:
  *
  *   SNIFFING ──an INSERT──> WRITING ──> answered as ClickHouse would
  *      └──anything else──> FORWARDING ──> ClickHouse's own answer
  *
- * An INSERT with a transaction of its own (implicit) is also begun, committed, and rolled back when it
- * fails:
+ * An INSERT with a transaction of its own (implicit) is also begun, committed, and rolled back when
+ * it fails:
  *
  *   begin ──> write ──> commit ──> answered
  *     │          └──failed──> rollback ──> answered with the write's error

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What is asked of the node itself: liveness, readiness, metrics, the list of nodes.
+ * Endpoints about the node itself: liveness, readiness, metrics, the list of nodes.
  */
 #include "base/metrics.h"
 #include "http/api_private.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What only an operator asks for: to resolve a blocked commit, to abandon a transaction whose owner
- * is lost, to compare store and disks, to restore or clear what was set aside.
+ * Endpoints for operators: resolve a blocked commit, abandon a transaction whose owner is lost,
+ * compare the store with the disks, restore or clear set-aside rows.
  */
 #include "base/record.h"
 #include "http/api_private.h"

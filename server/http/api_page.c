@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The web page: GET /ui/…, which is also what a browser gets at "/". This file collects the data; page.c writes the HTML.
+ * The web page: GET /ui/…, which is also what a browser gets at "/". This file collects the data;
+ * page.c writes the HTML.
  *
  *   nodes ──┬──> transactions ──> what their sinks committed last ──┬──> disks ──> the page
  *           └──> whether they are ready ────────────────────────────┘
  *
  * An operator ends transactions with a form (POST /ui/end):
  *
- *   nodes ──> the transactions named ──> each is ended ──> what became of them
+ *   nodes ──> the transactions named ──> each is ended ──> the results
  *
  * However many transactions there are, a page has at most PAGE_RECORDS of them.
  */

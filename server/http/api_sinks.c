@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * /v1/sinks: the list; what a sink committed last and has open; forgetting it; and its recovery in one request.
+ * /v1/sinks: list, get (last commit and open transactions), forget, and recover in one request.
  */
 #include "base/log.h"
 #include "base/mem.h"

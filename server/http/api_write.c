@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * POST /v1/transactions/{xid}/writes: one INSERT, its statement in the URL and its rows in the body.
+ * POST /v1/transactions/{xid}/writes: one INSERT, its statement in the URL and its rows in the
+ * body.
  */
 #include "base/mem.h"
 #include "http/write_request.h"

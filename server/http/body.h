@@ -10,17 +10,17 @@
 
 #include "http/head.h"
 
-#define HTTP_EXTRA_BYTES_MAX 65536u /* of a whole body: chunk extensions and trailer */
+#define HTTP_EXTRA_BYTES_MAX 65536u /* chunk extensions and trailer, per body */
 
 enum http_chunk_state { HTTP_CHUNK_SIZE, HTTP_CHUNK_DATA, HTTP_CHUNK_DATA_END, HTTP_CHUNK_TRAILER };
 
 struct http_body {
     enum http_framing framing;
     enum http_chunk_state state;
-    uint64_t remaining; /* of the chunk, or of the Content-Length */
+    uint64_t remaining; /* bytes left in the chunk, or of the Content-Length */
     bool cr;            /* the last byte of a line was a CR */
-    bool in_extension;  /* behind the chunk size */
-    unsigned digits;    /* of the chunk size read so far */
+    bool in_extension;  /* past the chunk size */
+    unsigned digits;    /* chunk size digits read so far */
     size_t line_bytes;
     size_t extra_bytes;
     bool done;
@@ -28,10 +28,9 @@ struct http_body {
 
 void http_body_init(struct http_body *body, enum http_framing framing, uint64_t content_length);
 
-/* Looks at the next bytes: uses *ret_used of them, among which the *ret_len (maybe 0) at *ret_data
- * are content, the last ones used. Call again with the rest until len is used up or body->done.
- * False when the framing is broken; *ret_reason then says how (static), and it must not be called
- * again. */
+/* Consumes *ret_used bytes. The last *ret_len of them (maybe 0), at *ret_data, are content. Call
+ * again with the rest until len is used up or body->done. False: the framing is broken, and
+ * *ret_reason (static) says how; do not call it again. */
 bool http_body_next(struct http_body *body, const char *data, size_t len, size_t *ret_used,
                     const char **ret_data, size_t *ret_len, const char **ret_reason);
 

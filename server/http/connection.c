@@ -5,10 +5,10 @@
  *
  * Invariants:
  *   - conn_set_state is the only writer of state.
- *   - A handler's callback never runs inside a call of the handler: calls leave a kick, and while
- *     one is owed nothing more is parsed.
- *   - The socket is read only when somebody wants the bytes (conn_wants_bytes), so that what a
- *     connection holds is bounded: a head (head_bytes_max), a rest (one read), an answer.
+ *   - A handler's callback never runs inside a call made by the handler. Such calls schedule a turn
+ *     with conn_kick, and parsing pauses until that turn.
+ *   - The socket is read only when somebody wants the bytes (conn_wants_bytes), so a connection's
+ *     memory is bounded: one head (http_head_bytes_max), one read, one answer.
  *   - conn_close is called only from turns of the loop (read, write, timer, kick), never by a
  *     function that handlers call.
  */

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See head.h. What is refused here and why: whoever stands in front of this server (a proxy, a load
- * balancer) must not be able to see another request boundary than we do, so that everything
- * ambiguous in a head is an error and never repaired.
+ * See head.h. Anything ambiguous in a head is refused, never repaired. A proxy or load balancer in
+ * front of this server must see the same request boundaries as we do.
  */
 #include "http/head.h"
 

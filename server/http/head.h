@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The head of a request: where it ends, and what it says. No sockets and no clock in here, so that
- * a fuzzer can drive it.
+ * Parses the head of a request. No sockets and no clock in here, so that a fuzzer can drive it.
  *
- * Two passes. http_head_scan looks at bytes as they arrive, refuses what must not be in a head
- * (bare CR or LF, control characters, obs-fold, too many bytes) and finds its end. http_head_parse
- * then splits the complete head, in place, and checks what it says.
+ * Two passes. http_head_scan checks bytes as they arrive, refuses invalid input (bare CR or LF,
+ * control characters, obs-fold, too many bytes) and finds the end. http_head_parse then splits the
+ * complete head, in place, and validates it.
  *
  * Threads: any, one at a time per object.
  */
@@ -18,26 +17,26 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define HTTP_PARAMS_MAX 1024u /* URL parameters; more are 400 */
+#define HTTP_PARAMS_MAX 1024u /* URL parameters; more get a 400 */
 
 /* Zero-initialise for each head. */
 struct http_head_scan {
-    bool done;           /* the empty line that ends the head was there */
+    bool done;           /* the empty line that ends the head was seen */
     bool cr;             /* the last byte was a CR */
     size_t bytes;        /* counted so far, leading empty lines included */
-    size_t lines;        /* whole ones, from the request line on */
-    size_t line_bytes;   /* of the one that has begun */
-    size_t target_bytes; /* of the request target */
+    size_t lines;        /* complete lines, including the request line */
+    size_t line_bytes;   /* length of the current line */
+    size_t target_bytes; /* length of the request target */
     unsigned spaces;     /* in the request line */
 };
 
-/* Looks at the next bytes of a head. Returns 0 and *ret_used bytes that belong to it (all of them,
- * unless it is done now), *ret_skip of these in front being empty lines that are no part of
- * what http_head_parse may see. Else INVALID_REQUEST, URI_TOO_LONG, HEADERS_TOO_LARGE. */
+/* Scans the next bytes. *ret_used of them belong to the head: all, unless the head ends here. The
+ * first *ret_skip of those are leading empty lines; do not pass them to http_head_parse. Errors:
+ * INVALID_REQUEST, URI_TOO_LONG, HEADERS_TOO_LARGE. */
 int http_head_scan(struct http_head_scan *scan, const struct config *limits, const char *data,
                    size_t len, size_t *ret_used, size_t *ret_skip, struct error *error);
 
-/* RFC 9110 section 5.6.2: what a method or the name of a header is. */
+/* True for a valid method or header name (RFC 9110 section 5.6.2). */
 bool http_is_token(const char *text);
 
 enum http_framing { HTTP_FRAMING_NONE, HTTP_FRAMING_LENGTH, HTTP_FRAMING_CHUNKED };
@@ -64,8 +63,8 @@ struct http_head {
     uint64_t content_length; /* with HTTP_FRAMING_LENGTH, at least 1 */
 };
 
-/* Takes bytes, a string whose head http_head_scan has called complete, whatever the result. On
- * failure, *ret_head is untouched: INVALID_REQUEST, EXPECTATION_FAILED. */
+/* Parses a string that http_head_scan found complete. Always takes ownership of bytes. Errors leave
+ * *ret_head untouched: INVALID_REQUEST, EXPECTATION_FAILED. */
 int http_head_parse(char *bytes, struct http_head *ret_head, struct error *error);
 void http_head_clear(struct http_head *head);
 /* First value of a header, or NULL. */
@@ -73,8 +72,8 @@ const char *http_head_header(const struct http_head *head, const char *name);
 
 /* ---- target.c: the request target's path and parameters ---- */
 
-/* Fills decoded, path, params of head from head->target. INVALID_REQUEST; then head holds what was
- * allocated, for http_head_clear. */
+/* Fills decoded, path and params from head->target. After INVALID_REQUEST, head still needs
+ * http_head_clear. */
 int http_target_decode(struct http_head *head, struct error *error);
 
 #endif

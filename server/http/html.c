@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See html.h. Beside what has a meaning in HTML, characters that nobody sees are written out, as the tool does: they could
- * change the order of the text around them, and so what a reader takes it for.
+ * See html.h. Besides HTML's special characters, we escape invisible ones, as the tool does. They
+ * could reorder the surrounding text and mislead the reader.
  */
 #include "http/html.h"
 

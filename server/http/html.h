@@ -7,9 +7,9 @@
 
 #include "base/buf.h"
 
-/* Appends the format as it is, and each %s in it as harmless text: within an element, or within a quoted attribute. No other
- * conversion but %% is known. In an href or an action, an argument must not be the beginning: "javascript:" is harmless text,
- * too. */
+/* Appends the format unchanged, and each %s escaped for an element or a quoted attribute. The only
+ * other conversion is %%. Never start an href or action with an argument, because escaping does not
+ * stop "javascript:". */
 void html_put(struct buf *page, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 #endif

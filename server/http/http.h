@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * An HTTP/1.1 server on libuv: connections, limits, time-outs, streaming bodies with
- * back-pressure, one request at a time per connection (a pipelined one waits until the answer
- * before it is sent).
+ * An HTTP/1.1 server on libuv: connections, limits, time-outs, streaming bodies with back-pressure,
+ * one request at a time per connection (a pipelined one waits until the answer before it is sent).
  *
- * Threads: the loop's. A handler runs when the head is complete; nothing of the body has been read
- * then.
+ * Threads: the loop's. A handler runs when the head is complete; the body is still unread.
  *
- * Rules (wire facts, "HTTP"): both lengths, duplicate or malformed Content-Length, bare LF in a
- * head, obs-fold, a Transfer-Encoding other than chunked, HTTP/0.9 and 2: 400 and close. Oversized:
- * 414, 431, 413, and close. POST or PUT with neither length has an empty body (RFC 9112, 6.3); a
- * handler that needs one answers LENGTH_REQUIRED (411, then close). Slow head: 408 and close. Idle
- * body: the handler's on_abort with REQUEST_TIMEOUT. Expect: 100-continue is answered when the
- * handler starts to read the body, or by its final 4xx (then close). The rest of a body that no one
- * read is drained up to drain_bytes_max, then the connection is closed. A client that half-closes
- * after a complete request still gets its answer. Errors found here are answered as {"error":{…}}
- * like all others.
+ * Rules:
+ * - 400 and close: Content-Length together with Transfer-Encoding, a duplicate or malformed
+ *   Content-Length, bare LF in a head, obs-fold, any transfer coding but chunked, HTTP/0.9 and 2.
+ * - Oversized requests get 413, 414 or 431, and slow heads 408; the connection is then closed.
+ * - An idle body calls the handler's on_abort with REQUEST_TIMEOUT.
+ * - A POST or PUT without a length has an empty body (RFC 9112, 6.3). A handler that needs a body
+ *   answers LENGTH_REQUIRED (411, then close).
+ * - Expect: 100-continue is answered when the handler starts reading, or by a 4xx (then close).
+ * - An unread body is drained up to http_drain_bytes_max; beyond that the connection is closed.
+ * - A client that half-closes after a complete request still gets its answer.
+ * - This layer's errors are sent as {"error":{…}}, like all others.
  */
 #ifndef CHXA_HTTP_HTTP_H
 #define CHXA_HTTP_HTTP_H
@@ -30,44 +30,41 @@
 #include <uv.h>
 
 struct http_server;
-/* The handler's from its call until it calls http_request_reply, then http's; its memory goes when
- * the answer was written or lost: http_request_on_close tells. A client that vanished changes
- * nothing in this. */
+/* The handler owns a request until it has replied, even if the client disconnects. The server frees
+ * the request after the answer is written or lost (see http_request_on_close). */
 struct http_request;
 
 typedef void http_handler(struct http_request *request, void *arg);
 
-/* Binds config->listen (port 0: the kernel chooses) and listens. The http_… keys of the configuration,
- * which must outlive the server, are its limits. budget, which may be NULL: of what is kept of long
- * heads and collected bodies; past it BUSY is answered. CHXA_E_INVALID_REQUEST for an address that is
- * none ("host:port", "[v6]:port"), CHXA_E_IO_FAILED when it cannot be bound. The process must ignore
- * SIGPIPE: clients go away. */
+/* Listens on config->listen (port 0: the kernel chooses). The http_… keys set the limits; config
+ * must outlive the server. budget (may be NULL) limits long heads and collected bodies; beyond it,
+ * clients get BUSY. The process must ignore SIGPIPE. Errors: INVALID_REQUEST if the address is not
+ * "host:port" or "[v6]:port", IO_FAILED if it cannot be bound. */
 int http_server_start(uv_loop_t *loop, const struct config *config, struct budget *budget,
                       http_handler *handler, void *arg, struct http_server **ret_server,
                       struct error *error);
-/* "127.0.0.1:8124": what was bound. */
+/* The bound address, such as "127.0.0.1:8124". */
 const char *http_server_address(const struct http_server *server);
 /* Reads the files of the TLS certificate again; connections stay open (tls.h). False: the server
  * speaks plain HTTP. */
 bool http_server_reload(struct http_server *server);
 /* Open client connections, for the gauge. */
 size_t http_server_connections(const struct http_server *server);
-/* Stops accepting, closes what is idle, lets requests under way finish for at most deadline_ms from
- * now, then closes all, frees and calls on_closed (on a later turn). A request that is not answered
- * even then stays valid for its handler, which still owes (and may make) its reply; the loop must
- * run for that. */
+/* Stops accepting, closes idle connections, and gives running requests deadline_ms to finish. Then
+ * it closes the rest, frees the server, and calls on_closed on a later turn. An unanswered request
+ * stays valid: its handler must still reply, and the loop must keep running for that. */
 void http_server_stop(struct http_server *server, uint64_t deadline_ms,
                       void (*on_closed)(void *arg), void *arg);
 
-/* ---- the request; strings live as long as it ---- */
+/* ---- the request; returned strings live as long as it does ---- */
 
-/* What its head says. A path with an encoded NUL or '/' was refused before the handler (400). */
+/* The path never had an encoded NUL or '/': those get a 400 before the handler runs. */
 const struct http_head *http_request_head(const struct http_request *request);
 /* First value of a URL parameter, form-decoded; NULL when absent. */
 const char *http_request_param(const struct http_request *request, const char *name);
 /* First value of a header, name case-insensitive; NULL when absent. */
 const char *http_request_header(const struct http_request *request, const char *name);
-/* Whose connection it is: an IP address, "" when that is not known any more. */
+/* The client's IP address; "" if it could not be determined. */
 const char *http_request_address(const struct http_request *request);
 /* Content-Length; -1 when chunked; 0 when there is no body. */
 int64_t http_request_body_bytes(const struct http_request *request);
@@ -77,29 +74,27 @@ int64_t http_request_body_bytes(const struct http_request *request);
 struct http_body_handler {
     /* Some bytes, valid during the call. */
     void (*on_data)(struct http_request *request, void *arg, const char *data, size_t len);
-    /* The body arrived whole. Exactly one of on_end and on_abort comes, unless the handler replies
-     * first: after its reply nothing of the body is told any more. */
+    /* The body is complete. Exactly one of on_end and on_abort is called, unless the handler
+     * replies first: a reply stops all body callbacks. */
     void (*on_end)(struct http_request *request, void *arg);
-    /* It will not: BODY_TRUNCATED (client gone or framing broken), REQUEST_TIMEOUT, BODY_TOO_LARGE;
-     * BUSY, of a body that is collected.
-     * When the connection still works the handler's reply is sent; replying is always allowed, and
-     * needed. */
+    /* The body failed: BODY_TRUNCATED (client gone or framing broken), REQUEST_TIMEOUT,
+     * BODY_TOO_LARGE, or BUSY (collected bodies only). The handler must still reply; the reply is
+     * sent if the connection works. */
     void (*on_abort)(struct http_request *request, void *arg, int code);
 };
 /* Starts reading (sends 100 Continue if asked for). bytes_max 0: no limit. Callbacks on later
  * turns. */
 void http_request_read(struct http_request *request, const struct http_body_handler *handler,
                        uint64_t bytes_max, void *arg);
-/* Before http_reply_start: the body goes on being told behind it, until http_reply_end. */
+/* Call this before http_reply_start to keep receiving the body until http_reply_end. */
 void http_request_read_on(struct http_request *request);
-/* Back-pressure: stop and go on. Between them no callback of the body comes (on_end neither;
- * on_abort only when the server's stop closes the connection) and nothing is read from the socket;
- * while paused the idle time-out does not run, and a client that goes away is not noticed. Resume's
- * callbacks come on a later turn. */
+/* Back-pressure. While paused, the socket is not read, the idle time-out does not run, and a
+ * disconnect goes unnoticed. No body callback runs, except on_abort when the server stops and
+ * closes the connection. After resume, callbacks start on a later turn. */
 void http_request_pause(struct http_request *request);
 void http_request_resume(struct http_request *request);
-/* Collects a small body whole, then calls done: code 0 or as on_abort; body NUL-terminated, valid
- * during the call. */
+/* Reads a small body into memory, then calls done with 0 or a code of on_abort. The body is
+ * NUL-terminated, and valid during the call. */
 void http_request_collect(struct http_request *request, size_t bytes_max,
                           void (*done)(struct http_request *request, void *arg, int code,
                                        const char *body, size_t len),
@@ -107,35 +102,34 @@ void http_request_collect(struct http_request *request, size_t bytes_max,
 
 /* ---- the answer ---- */
 
-/* Sends status, headers, body; all copied. Content-Length, Date, Connection and Keep-Alive are added.
- * Of headers, http_reply_head (reply.h) leaves some out.
- * Exactly once per request; also when the client is gone (then it goes nowhere). HEAD gets no body.
- * The handler must not use the request afterwards, except in on_close. */
+/* Copies and sends the answer. Adds Content-Length, Date, Connection and Keep-Alive, and drops some
+ * headers (see reply.h). HEAD gets no body. Call it exactly once per request, even if the client is
+ * gone. Afterwards, use the request only in the http_request_on_close callback. */
 void http_request_reply(struct http_request *request, int status, const struct http_field *headers,
                         size_t n_headers, const char *content_type, const void *body, size_t len);
 /*
- * The same in pieces, for a body that is not in memory. body_bytes: its length, or -1: in chunks (to
- * HTTP/1.0, until the connection is closed). Then any number of http_reply_data, then http_reply_end,
- * all of which are still allowed when the client is gone (on_gone tells; the bytes go nowhere).
- * Nothing of the request's body is told after the start, unless http_request_read_on asked for it. drain (may be NULL) is called on a later turn
- * when data may go on after a http_reply_data that returned false. Not whole: the connection is closed
- * without the body's end, so that the client sees that it was cut short; as it does when fewer bytes
- * than body_bytes were given.
+ * Starts a streamed answer. Follow it with any number of http_reply_data calls, then
+ * http_reply_end. If the client is gone (see http_request_on_gone), they discard the data.
+ * body_bytes -1: chunked, or for HTTP/1.0 until the connection closes. Body callbacks stop, unless
+ * http_request_read_on was called. After http_reply_data returned false, drain (may be NULL) is
+ * called on a later turn, when there is room again.
  */
 void http_reply_start(struct http_request *request, int status, const struct http_field *headers,
                       size_t n_headers, int64_t body_bytes,
                       void (*drain)(struct http_request *request, void *arg), void *arg);
-/* Copies. False: enough for now, wait for drain. */
+/* Copies the data. False: the buffer is full, so wait for drain. */
 bool http_reply_data(struct http_request *request, const void *data, size_t len);
-/* The handler must not use the request afterwards, except in on_close. */
+/* If `whole` is false, or less than body_bytes was written, the connection is closed early, so that
+ * the client sees a truncated answer. Afterwards, use the request only in the http_request_on_close
+ * callback. */
 void http_reply_end(struct http_request *request, bool whole);
-/* Told once when the connection is gone before the reply was given whole (it is still owed): reset,
- * or the server's stop deadline. A mere half-close is not "gone". NULL removes it. */
+/* Calls `gone` once if the connection is lost (reset, or stop deadline) before the reply is
+ * complete. The handler must still reply. A half-close does not count. NULL unregisters. */
 void http_request_on_gone(struct http_request *request,
                           void (*gone)(struct http_request *request, void *arg), void *arg);
-/* Told once, last, on a later turn than the reply: the answer is written or lost, and the request's
- * memory goes with the return of the callback. For what a handler wants to free only then. NULL
- * removes it. */
+/* Calls `closed` once, as the last callback, when the answer is written or lost. That is on a later
+ * turn than the reply; the request is freed right after. Use it for late cleanup. NULL
+ * unregisters. */
 void http_request_on_close(struct http_request *request,
                            void (*closed)(struct http_request *request, void *arg), void *arg);
 

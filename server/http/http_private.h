@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files behind http.h share: server.c (listening, stopping), connection.c (bytes in and
- * out, states, time-outs), request.c (what handlers call). Nobody else includes this.
+ * Shared by the files that implement http.h: server.c (listening, stopping), connection.c (bytes in
+ * and out, states, time-outs), request.c (the handlers' API). Nobody else includes this.
  *
  * Lifetimes. A connection is freed in the close callback of its last handle. A request belongs to
  * its connection while that lives (request->conn set); then it is an orphan until the handler has
  * replied. It is freed on a turn of its own: when its answer is written, or, as an orphan, in
- * request_deferred. So no function that a handler calls ever frees what the handler or a caller on
- * the stack still holds.
+ * request_deferred. So no function that a handler calls frees an object that is still in use on the
+ * stack.
  */
 #ifndef CHXA_HTTP_HTTP_PRIVATE_H
 #define CHXA_HTTP_HTTP_PRIVATE_H
@@ -25,16 +25,16 @@
  * head (pipelined requests, the start of a body) is kept per connection. */
 #define HTTP_READ_BYTES      (256u * 1024u)
 #define HTTP_READ_HEAD_BYTES (16u * 1024u)
-#define HTTP_READ_CHUNK_BYTES                                                                      \
-    (128u * 1024u) /* chunked: a pause may leave this much behind, kept per connection */
-#define HTTP_FREE_BYTES                                                                            \
-    (32u * 1024u) /* of a head or a collected body: not counted against the budget */
-#define HTTP_LINGER_MS 2000u
-#define HTTP_REPLY_BYTES                                                                           \
-    (256u * 1024u)            /* of a reply in pieces, waiting to be sent: high-water mark */
-#define HTTP_REFUSALS_MAX 64u /* connections above connections_max that are told BUSY */
+/* For chunked bodies. A pause may leave this much unparsed per connection. */
+#define HTTP_READ_CHUNK_BYTES (128u * 1024u)
+/* A head or collected body up to this size does not count against the budget. */
+#define HTTP_FREE_BYTES (32u * 1024u)
+#define HTTP_LINGER_MS  2000u
+/* High-water mark for the unsent bytes of a streamed reply. */
+#define HTTP_REPLY_BYTES  (256u * 1024u)
+#define HTTP_REFUSALS_MAX 64u /* connections above http_connections_max that get BUSY */
 
-#define HTTP_TLS_REPLIES_MAX 64u /* of TLS itself, that a client does not read */
+#define HTTP_TLS_REPLIES_MAX 64u /* TLS protocol replies that a client may leave unread */
 
 struct http_conn;
 
@@ -49,9 +49,9 @@ struct http_server {
     uv_timer_t stop_timer;
     char *address;           /* owned */
     char *read_buffer;       /* owned, HTTP_READ_BYTES; used only between alloc and read callback */
-    struct http_conn *conns; /* all of them, linked */
+    struct http_conn *conns; /* list of all connections */
     size_t n_conns;
-    unsigned handles; /* listener and timer not closed yet, and a reload that runs */
+    unsigned handles; /* open listener and timer, plus a running reload */
     bool stopping;
     bool finished; /* the last handle is closing */
     void (*on_closed)(void *arg);
@@ -73,25 +73,25 @@ struct http_server {
  */
 enum conn_state {
     CONN_HEAD,   /* between requests, or in the middle of a head */
-    CONN_BODY,   /* the handler was called and its body is not over */
+    CONN_BODY,   /* the handler was called, and the body has not ended */
     CONN_WAIT,   /* nothing to parse until the answer is written */
-    CONN_DRAIN,  /* answered; what is left of the body is thrown away */
+    CONN_DRAIN,  /* answered; the rest of the body is discarded */
     CONN_LINGER, /* our side is shut; bytes are thrown away until the client closes */
     CONN_CLOSED, /* handles are closing */
 };
 
 struct http_conn {
     uv_tcp_t tcp;
-    struct ssl_st *ssl; /* between its bytes and conn_take / conn_write; NULL: plain HTTP */
+    struct ssl_st *ssl; /* between the socket and conn_take / conn_write; NULL: plain HTTP */
     uv_timer_t timer;
-    uv_idle_t kick; /* open only while a turn of conn_advance is owed */
+    uv_idle_t kick; /* open only while a conn_advance is scheduled */
     struct http_server *server;
     struct http_conn *prev;
     struct http_conn *next;
     enum conn_state state;
     struct http_head_scan scan;
-    struct buf head; /* of a head that is not complete */
-    size_t held;     /* of the budget, for it */
+    struct buf head; /* the incomplete head */
+    size_t held;     /* budget reserved for it */
     struct http_body body;
     struct buf rest; /* bytes read and not parsed yet, from rest_at on */
     size_t rest_at;
@@ -101,17 +101,17 @@ struct http_conn {
     uint64_t input_deadline_ms; /* loop's time; 0: none */
     uint64_t write_deadline_ms;
     uint64_t timer_due_ms; /* 0: not running */
-    size_t write_left;     /* seen in the write queue when write_deadline_ms was set */
+    size_t write_left;     /* size of the write queue when write_deadline_ms was set */
     unsigned writes;       /* not finished yet */
-    size_t write_bytes;    /* of them: also what is sent, until libuv says so on a later turn */
-    unsigned tls_replies;  /* of TLS itself, since all was sent the last time */
+    size_t write_bytes;    /* their size, including sent bytes that libuv has not reported */
+    unsigned tls_replies;  /* TLS protocol replies since the write queue was last empty */
     unsigned handles;      /* not closed yet */
     bool reading;          /* uv_read_start is on */
     bool eof;              /* the client has shut its side */
-    bool ended;            /* it said so in TLS; eof follows when its bytes are used */
+    bool ended;            /* TLS close_notify arrived; eof follows once the input is used */
     bool surplus;          /* over http_connections_max: to be refused */
     bool failed;           /* a write failed: to be closed on the next turn */
-    bool reset;            /* … in a way that cannot be taken for the end of an answer */
+    bool reset;            /* close with a reset, which cannot look like a complete answer */
     bool kicked;
     bool close_after; /* no further request on this connection */
 };
@@ -130,23 +130,23 @@ struct http_request {
     void (*closed)(struct http_request *request, void *arg);
     void *closed_arg;
     struct budget *budget; /* the server's, which a request may outlive */
-    size_t held;           /* of it, for the head and what is collected */
+    size_t held;           /* budget reserved for the head and the collected body */
     bool no_memory;
     struct buf collected;
     void (*collect_done)(struct http_request *request, void *arg, int code, const char *body,
                          size_t len);
     void *collect_arg;
-    uv_idle_t turn; /* open only while request_deferred is owed */
+    uv_idle_t turn; /* open only while request_deferred is scheduled */
     bool deferred;
     bool reading; /* http_request_read was called */
     bool paused;
-    bool reads_on;   /* the body is told behind the beginning of the reply too */
+    bool reads_on;   /* body callbacks continue after the reply has begun */
     bool body_over;  /* on_end or on_abort was called, or will never be */
-    bool body_whole; /* an orphan's: all of it had arrived */
+    bool body_whole; /* for an orphan: the whole body had arrived */
     bool continue_sent;
     bool replied;   /* the reply has begun */
-    bool piecewise; /* … and is not given whole yet */
-    /* of a piecewise reply */
+    bool piecewise; /* the reply is streamed, and has not ended */
+    /* for a streamed reply */
     void (*drain)(struct http_request *request, void *arg);
     void *drain_arg;
     bool drain_owed;
@@ -158,31 +158,31 @@ struct http_request {
 /* ---- connection.c ---- */
 
 void conn_accept(struct http_server *server);
-/* Closes for good; the request, if any, is told and becomes an orphan. */
+/* Closes the connection. Its request, if any, is notified and becomes an orphan. */
 void conn_close(struct http_conn *conn);
-/* Has conn_advance called on a turn of its own. */
+/* Schedules conn_advance for a later turn. */
 void conn_kick(struct http_conn *conn);
-/* Closes what is idle; has the rest close when its answer is written. */
+/* Closes the connection now if it is idle, else after its answer is written. */
 void conn_retire(struct http_conn *conn);
-/* Stops or starts reading from the socket, as state and request ask for. */
+/* Starts or stops reading from the socket, depending on the state and the request. */
 void conn_update(struct http_conn *conn);
 /* Copies and sends. A failure closes the connection on a later turn. */
 void conn_write(struct http_conn *conn, const void *data, size_t len, const void *more,
                 size_t more_len);
-/* The handler has answered, or begins to: what becomes of the body. */
+/* The handler has replied, or begun to. Decides what happens to the unread body. */
 void conn_replied(struct http_conn *conn);
-/* A piecewise reply is over. Not whole: the connection is closed when it is written. */
+/* A streamed reply has ended. Unless `whole`, the connection closes after the last write. */
 void conn_reply_over(struct http_conn *conn, bool whole);
-/* Will there be a next request on this connection, as far as is known now? */
+/* True if, so far, the connection will stay open for another request. */
 bool conn_keeps_alive(const struct http_conn *conn);
 
 /* ---- request.c ---- */
 
 struct http_request *request_new(struct http_conn *conn, struct http_head *head);
-/* Frees; closed was called by it. Only from a turn of the loop, never under a handler. */
+/* Calls `closed` and frees the request. Call it only from the loop, never inside a handler. */
 void request_free(struct http_request *request);
 void request_orphan(struct http_request *request, bool body_whole);
-/* How many live on without their connection. */
+/* The number of requests that have outlived their connection. */
 size_t request_orphans(void);
 /* Some of the reply was sent. */
 void request_drained(struct http_request *request);

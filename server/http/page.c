@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See page.h. From the frame that all pages have, over their pieces, to the pages.
+ * See page.h. The common frame comes first, then the building blocks, then the pages.
  */
 #include "http/page.h"
 

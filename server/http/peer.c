@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See peer.h. A client of its own for one request, which is closed before the answer is told:
+ * See peer.h. Each request has its own client, which is closed before the callback:
  *
- *   GET /readyz ──answered, or two seconds are over──> client closed ──> told
+ *   GET /readyz ──answered, or two seconds are over──> client closed ──> callback
  */
 #include "http/peer.h"
 

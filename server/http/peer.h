@@ -10,11 +10,11 @@
 #include <stdbool.h>
 #include <uv.h>
 
-/* why: NULL when it is ready, else a sentence, also when it does not answer within two seconds; valid during the call, which
- * comes once, on a later turn. asked: false when its TLS lets this node not ask, which says nothing about it: this node may not
- * know its CA, and has no certificate for clients. */
+/* Called once, on a later turn. why: NULL if the peer is ready, else the reason (such as no answer
+ * in two seconds); valid during the call. asked: false if an https peer gave no answer. That proves
+ * nothing: this node may not know the peer's CA, and has no client certificate. */
 typedef void peer_ready_cb(void *arg, bool asked, const char *why);
-/* False: the URL is none. */
+/* False if the HTTP client cannot be created; done is then not called. */
 bool peer_ask_ready(uv_loop_t *loop, const char *url, peer_ready_cb *done, void *arg);
 
 #endif

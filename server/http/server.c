@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Listening and stopping; see http.h. The server is freed on the turn in which its last handle and
- * its last connection are closed, and on_closed is told then; requests whose handlers have not
- * answered by that time live on as orphans and need no server.
+ * Listening and stopping; see http.h. The server is freed and on_closed is called when its last
+ * handle and connection have closed. Unanswered requests live on as orphans, which need no server.
  */
 #include "base/mem.h"
 #include "http/http_private.h"

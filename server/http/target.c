@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Percent-decoding of a request target (see head.h). The path: %XX only, `+` is itself. Parameters:
- * form-decoded, `+` is a space. A malformed escape is refused, never guessed at: what is decoded
- * here is SQL and transaction ids. An encoded NUL is refused everywhere (the strings are C
- * strings), an encoded slash in the path (two paths must not look alike to us and to a proxy).
+ * Percent-decodes a request target (see head.h). `+` is a space in parameters, but not in the path.
+ * Malformed escapes are refused, because the text includes SQL and transaction ids. An encoded NUL
+ * is refused, because we use C strings. So is an encoded slash in the path, which a proxy could
+ * read differently.
  */
 #include "base/mem.h"
 #include "http/head.h"

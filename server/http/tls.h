@@ -16,45 +16,43 @@
 #include <stddef.h>
 #include <uv.h>
 
-/* A record that a client has begun to send and not ended is kept by OpenSSL: this much can be
- * decrypted in addition to what was just read. */
+/* OpenSSL buffers an incomplete record, so one read can yield this much extra plaintext. */
 #define TLS_RECORD_BYTES (17u * 1024u)
 
 struct ssl_st; /* OpenSSL's SSL: one connection */
 struct tls;    /* the certificate in use, and buffers that all connections share */
 
-/* Reads the files that the configuration names; it must outlive the result. read_bytes_max: the
- * most that tls_decrypt is given at a time. CHXA_E_INVALID_REQUEST: the message names the file. */
+/* Loads the configured files; config must outlive the result. read_bytes_max: the largest input to
+ * tls_decrypt. INVALID_REQUEST: the message names the bad file. */
 int tls_new(const struct config *config, size_t read_bytes_max, struct tls **ret_tls,
             struct error *error);
 void tls_free(struct tls *tls);
-/* Reads the files again, on a worker thread. New connections get what they contain. If something
- * is wrong with them, the log says so and the old certificate stays. Calls done on a later turn,
- * and until then tls must live. A call while one is running makes it read them once more. False:
- * one is running, and done will not be called for this call. */
+/* Reloads the files on a worker thread, for new connections. If they are bad, it logs that and
+ * keeps the old certificate. tls must live until done is called, on a later turn. False: a reload
+ * is already running; it will read the files once more, and this call's done is not called. */
 bool tls_reload(struct tls *tls, uv_loop_t *loop, void (*done)(void *arg), void *arg);
 
 /* ---- one connection ---- */
 
 struct ssl_st *tls_accept(struct tls *tls);
 void tls_drop(struct ssl_st *ssl);            /* NULL is allowed */
-bool tls_is_new(const struct ssl_st *ssl);    /* nothing has come yet */
+bool tls_is_new(const struct ssl_st *ssl);    /* nothing was received yet */
 bool tls_is_shaken(const struct ssl_st *ssl); /* the handshake is over */
 
 enum tls_input {
     TLS_MORE,  /* more may come */
-    TLS_ENDED, /* the client said that it sends nothing more (close_notify) */
-    TLS_FAILED /* what came is not TLS, was changed on its way, or the client is refused */
+    TLS_ENDED, /* the client sent close_notify */
+    TLS_FAILED /* the input is not TLS or was tampered with, or the client is refused */
 };
-/* Takes all of data. *ret_plain is valid until the next call. Afterwards take tls_output, whatever
- * is returned: the handshake's next message, or why the client is refused. */
+/* Consumes all of data. *ret_plain is valid until the next call. Always send tls_output afterwards:
+ * it may have the next handshake message, or the reason for a refusal. */
 enum tls_input tls_decrypt(struct tls *tls, struct ssl_st *ssl, const char *data, size_t len,
                            const char **ret_plain, size_t *ret_len);
 /* After the handshake. False: the connection is broken. */
 bool tls_encrypt(struct tls *tls, struct ssl_st *ssl, const void *data, size_t len);
-/* Tells the client that nothing more comes. Without it the client knows that it was cut short. */
+/* Adds close_notify to the output. Without it, the client treats the stream as truncated. */
 void tls_end(struct tls *tls, struct ssl_st *ssl);
-/* What the calls above want sent. Call tls_sent before the next connection's turn. */
+/* The bytes to send after the calls above. Call tls_sent before serving another connection. */
 const struct buf *tls_output(const struct tls *tls);
 void tls_sent(struct tls *tls);
 

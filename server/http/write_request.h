@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The one way in for rows: the body of a request is decoded, checked to its end, and fed to the coordinator as
- * one INSERT. /v1/transactions/{xid}/writes (api_write.c) and ClickHouse's own interface (api_clickhouse.c) both
- * use it. They differ in where the names come from and in how the answer is spelled.
+ * The only entry point for rows. It decodes a request body, checks that it is complete, and feeds
+ * it to the coordinator as one INSERT. /v1/transactions/{xid}/writes (api_write.c) and ClickHouse's
+ * own interface (api_clickhouse.c) both use it. They differ in where the names come from and in the
+ * format of the answer.
  *
- * The end of the input is not the end of the rows: the HTTP framing must say so, and the compression too.
+ * A body is complete only if both the HTTP framing and the compression end properly.
  *
  * Threads: the loop's.
  */
@@ -17,54 +18,56 @@
 
 #define WRITE_SETTINGS_MAX 100u
 
-/* Belongs to the caller, and is zeroed at first. */
+/* The caller owns it, and starts with it zeroed. */
 struct write_request {
     struct api_call *call;
     bool reading;   /* http_request_read was called */
-    bool body_over; /* the body's end came */
+    bool body_over; /* the end of the body has arrived */
 
     struct body_decoder *decoder;
-    bool clear;      /* the body is not packed: rows pass the decoder by */
-    struct buf rows; /* those that came with the statement */
+    bool clear;      /* not compressed: rows bypass the decoder */
+    struct buf rows; /* rows that arrived with the statement */
     size_t rows_at;
     size_t beside; /* memory that the caller holds for this body */
-    size_t held;   /* of the API's budget, for all of these */
+    size_t held;   /* budget reserved for decoder, rows and beside */
 
     struct coord_write_params params;
     struct coord_writer writer; /* params may point to it */
     struct ch_param settings[WRITE_SETTINGS_MAX];
     struct coord_write *write;
-    bool wanted; /* the coordinator takes rows */
-    bool ended;  /* it was told the end */
+    bool wanted; /* the coordinator is ready for rows */
+    bool ended;  /* the write has ended or failed: feed no more rows */
     coord_cb *done;
     void *arg;
 };
 
-/* Finds out how the body is packed. UNSUPPORTED_ENCODING. */
+/* Sets up the decoder for the body's compression. 0 or UNSUPPORTED_ENCODING. */
 int write_request_open(struct write_request *in, struct api_call *call, struct error *error);
-/* Frees what is in it. */
+/* Frees the members and releases the budget. */
 void write_request_close(struct write_request *in);
 
-/* For a statement in the body, before the start: up to room bytes in clear, *ret_len 0 when more has to come. BUSY when that
- * takes more memory than is left, UNSUPPORTED_ENCODING when it is more than there can be. */
+/* Decodes up to `room` bytes before the start, to find a statement in the body. *ret_len 0: more
+ * input is needed. BUSY: the budget is used up. UNSUPPORTED_ENCODING: the input is invalid, or
+ * needs more than the whole budget. */
 int write_request_decode(struct write_request *in, char *to, size_t room, size_t *ret_len,
                          struct error *error);
-/* Counts anew what is held, when that has become less. */
+/* Releases budget after memory use has shrunk. */
 void write_request_count(struct write_request *in);
 
-/* What the client calls things: xid, query and write_id (or NULL), which must live until the start; views: "apply", "skip" or NULL;
- * own: the URL parameters that are the interface's, as words. All others are settings. INVALID_REQUEST. */
+/* Describes the write. xid, query and write_id (may be NULL) must live until the start. views:
+ * "apply", "skip" or NULL. own: the endpoint's own URL parameters, separated by spaces; the others
+ * are treated as settings. 0 or INVALID_REQUEST. */
 int write_request_name(struct write_request *in, const char *xid, const char *query,
                        const char *write_id, const char *views, const char *own,
                        struct error *error);
-/* Behind that: who writes, as struct coord_write_params has it. sink: or NULL; both must live until the start.
- * INVALID_REQUEST. */
+/* Sets coord_write_params.writer; call it after write_request_name. sink may be NULL, and must live
+ * until the start. 0 or INVALID_REQUEST. */
 int write_request_writer(struct write_request *in, const char *sink, const char *epoch,
                          struct error *error);
-/* Starts the INSERT that was named; again, when the coordinator has refused it to who is an operator (api_asks_operator): nothing
- * was read of its body then. done: as coord_write_start's. */
+/* Starts the INSERT; done is as for coord_write_start. It may be called again after
+ * api_asks_operator, because a refused write has consumed none of the body. */
 void write_request_start(struct write_request *in, coord_cb *done, void *arg);
-/* For a caller that reads the body itself: once the INSERT has started, all of it goes here. */
+/* A caller that reads the body itself forwards its callbacks here once the INSERT has started. */
 extern const struct http_body_handler write_request_body;
 
 #endif
