@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A limit on memory that many objects share: each says what it is about to hold, and is refused, or waits, when that is
- * more than is left. A bookkeeper only: it allocates nothing.
+ * A memory limit that many objects share. Each reserves bytes before using them, and waits or fails
+ * if too few are left. The budget only counts; it allocates nothing.
  *
- * Threads: the loop's. Wherever a budget is a pointer, NULL is one without a limit.
+ * Threads: the loop's. A NULL budget has no limit.
  */
 #ifndef CHXA_BASE_BUDGET_H
 #define CHXA_BASE_BUDGET_H
@@ -13,21 +13,22 @@
 
 struct budget {
     size_t bytes_max;
-    size_t bytes; /* taken; over bytes_max only by budget_take_anyway */
-    /* Called inside budget_give when somebody was refused since the last call: must only note it. One user. */
+    size_t bytes; /* reserved; only budget_take_anyway can exceed bytes_max */
+    /* Called inside budget_give if a reservation failed since the last call. It may only schedule
+     * work. There is only one listener. */
     void (*on_room)(void *arg);
     void *on_room_arg;
-    bool short_of; /* on_room is owed */
+    bool short_of; /* an on_room call is pending */
 };
 
-/* False: it would be too much; nothing is taken. */
+/* False, with nothing reserved, if the limit would be exceeded. */
 bool budget_take(struct budget *budget, size_t bytes);
-/* The same, and so much must be left then. */
+/* Like budget_take, but at least bytes_left must remain free. */
 bool budget_take_leaving(struct budget *budget, size_t bytes, size_t bytes_left);
-/* For what may not be refused. */
+/* Ignores the limit, for work that must not be refused. */
 void budget_take_anyway(struct budget *budget, size_t bytes);
 void budget_give(struct budget *budget, size_t bytes);
-/* Makes a holder's *held into bytes, up or down. False: that would be too much; *held is as it was. */
+/* Grows or shrinks the reservation *held to `bytes`. False: over the limit, nothing changed. */
 bool budget_hold(struct budget *budget, size_t *held, size_t bytes);
 
 #endif

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A growable byte buffer that is always NUL-terminated behind its last byte. Growing past bytes_max
- * (0: no limit) is refused and changes nothing. Zero-initialise; buf_clear frees and zeroes all but
- * bytes_max.
+ * A growable byte buffer that is always NUL-terminated. Growing past bytes_max (0: no limit) is
+ * refused and changes nothing. Zero-initialise; buf_clear frees and zeroes all but bytes_max.
  */
 #ifndef CHXA_BASE_BUF_H
 #define CHXA_BASE_BUF_H
@@ -17,7 +16,7 @@ struct buf {
     size_t bytes_max;
 };
 
-/* False when bytes_max would be passed. */
+/* False if bytes_max would be exceeded. */
 bool buf_append(struct buf *buf, const void *data, size_t len);
 bool buf_puts(struct buf *buf, const char *text);
 bool buf_printf(struct buf *buf, const char *format, ...) __attribute__((format(printf, 2, 3)));

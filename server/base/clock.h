@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The two clocks. Every reading of time in the server comes from here (a lint holds it to that), so
- * that a test can set them.
+ * The two clocks. The server reads the time only here (a lint enforces that), so tests can set it.
  *
- *   wall       what people and records say. It may jump, in both directions, whenever somebody or
- *              NTP sets it, so no deadline hangs on it while the process runs
- *   monotonic  every deadline. It begins anew at each boot: stored only beside the boot's id
+ *   wall       for people and records. An administrator or NTP may move it either way, so no
+ *              deadline depends on it while the process runs.
+ *   monotonic  for every deadline. It restarts at each boot, so store it only with the boot id.
  *
  * Threads: any.
  */
@@ -19,12 +18,12 @@ uint64_t clock_monotonic_ms(void);
 uint64_t clock_monotonic_us(void);
 
 #define CLOCK_BOOT_ID_BYTES 36u
-/* Another one after each restart of the machine; "-" where the kernel does not say. */
+/* Changes with each reboot; "-" if the kernel does not provide it. */
 const char *clock_boot_id(void);
 
 /*
- * For tests: from now on the clocks run so far ahead (negative: behind) of the machine's. The
- * monotonic one must not be set back by more than it has run.
+ * For tests: offsets the clocks from the machine's; negative values set them back. The monotonic
+ * clock must not go below zero.
  *
  * In a build with fault points (-DCHXA_FAULTS=ON) the environment's CHXA_CLOCK_FILE may name a file
  * that holds the two numbers, "wall_ms monotonic_ms"; it is read again several times a second, so

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads the configuration; see config.h: the file, the flags, and what holds between keys. The
- * table and the checks of single values are in config_table.c, what is printed in config_print.c.
- * Problems are collected, not returned: a person wants to see all of them at once.
+ * Reads the file and the flags, and checks rules that span keys; see config.h. config_table.c has
+ * the table and checks single values; config_print.c prints. Problems are collected, so that the
+ * user sees all of them at once.
  */
 #include "base/buf.h"
 #include "base/config_table.h"

@@ -24,8 +24,7 @@ enum config_action {
 
 enum config_source { CONFIG_FROM_DEFAULT, CONFIG_FROM_FILE, CONFIG_FROM_FLAG };
 
-/* Texts are never NULL; "" stands for none. A choice holds its index (log_level: enum log_level).
- */
+/* Strings are never NULL; "" means none. A choice is an index (log_level: enum log_level). */
 struct config {
 #define CONFIG_GROUP(title)
 #define CONFIG_TEXT(key, ...)   char *key;
@@ -37,30 +36,30 @@ struct config {
     char *zookeeper_auth;      /* likewise, from zookeeper_auth_file */
     enum config_action action;
     char *file;     /* --config, or "" */
-    char *warnings; /* what is odd but usable, one a line; "" for none */
+    char *warnings; /* odd but usable settings, one per line; or "" */
     struct config_origin {
         enum config_source source;
         unsigned line; /* in the file */
-    } * origin;        /* of each row of config.def */
+    } * origin;        /* one per row of config.def */
 };
 
 /*
- * Reads flags and file. argv as main gets it. CHXA_E_INVALID_REQUEST: the message names everything
- * that is wrong, one problem a line, each with key, value, what is allowed, and where it stands.
- * *ret_config is filled as far as possible also then (defaults for what is wrong), for
- * config_print; clear it in every case. --help and --version are never errors.
+ * Reads the flags (main's argv) and the file. INVALID_REQUEST: the message lists all problems, one
+ * per line, each with key, value, allowed values and location. *ret_config is filled even then,
+ * with defaults for bad values, so config_print works. Always clear it. --help and --version are
+ * never errors.
  */
 int config_load(int argc, char *const argv[], struct config *ret_config, struct error *error);
 void config_clear(struct config *config);
 
-/* What main does with it: loads, answers --help, --version and --check-config on stdout, prints
- * what is wrong on stderr. False: exit with *ret_exit (0, or 2 for a wrong configuration;
- * *ret_config is cleared). True: run. */
+/* For main: loads the configuration, handles --help, --version and --check-config on stdout, and
+ * prints problems on stderr. True: run. False: *ret_config is cleared; exit with *ret_exit (0, or 2
+ * for a bad configuration). */
 bool config_start(int argc, char *const argv[], struct config *ret_config, int *ret_exit);
 
-/* Can only this machine connect? */
+/* True if only this machine can connect. */
 bool config_is_local(const struct config *config);
-/* Every key with its value and where that comes from, in the file's own format. */
+/* Prints every key with its value and origin, in the configuration file's format. */
 void config_print(const struct config *config, FILE *out);
 /* The --help text. */
 void config_help(FILE *out);

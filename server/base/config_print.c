@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the configuration prints: --check-config, --help, and the sample file.
+ * The output of --check-config and --help.
  */
 #include "base/config_table.h"
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files of the configuration share: the table of keys, and one value's way in. Private to
- * server/base/config*.c.
+ * The table of keys, and parsing of single values. Private to server/base/config*.c.
  */
 #ifndef CHXA_BASE_CONFIG_TABLE_H
 #define CHXA_BASE_CONFIG_TABLE_H
@@ -14,14 +13,14 @@
 
 enum config_kind { KIND_GROUP, KIND_TEXT, KIND_UINT, KIND_BOOL, KIND_CHOICE };
 
-/* NULL: good; else what would be. */
+/* Returns NULL for a valid value, else a description of the valid ones. */
 typedef const char *config_check(const char *value);
 
 struct config_row {
     enum config_kind kind;
-    const char *key; /* of a group: its title */
+    const char *key; /* the title, for a group */
     size_t offset;
-    const char *default_text; /* of a number: NULL */
+    const char *default_text; /* NULL for a number */
     uint64_t default_number, min, max;
     const char *unit;
     const char *choices;
@@ -36,10 +35,10 @@ extern const size_t config_n_rows;
 /* The row's member: a char *, uint64_t, bool or unsigned, by its kind. */
 void *config_member(const struct config *config, const struct config_row *row);
 
-/* Sets the member; or changes nothing and says, for the caller to free, what would be allowed. */
+/* Sets the member. For a bad value, returns a malloc'd description of valid ones instead. */
 char *config_set(struct config *config, const struct config_row *row, const char *value);
 
-/* What a name must be (node, cluster). */
+/* Checks the name of a node or cluster. */
 config_check config_check_name;
 
 #endif

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * An error on its way to whoever asked: a code of proto/errors.def and a sentence with the
- * particulars.
+ * An error: a code from proto/errors.def, and a message with the details.
  */
 #ifndef CHXA_BASE_ERROR_H
 #define CHXA_BASE_ERROR_H
@@ -13,8 +12,8 @@ struct error {
     char *message; /* owned; NULL: the code's own text */
 };
 
-/* Sets *error, replacing what was there, and returns code (so that `return error_set(…)` reads
- * well). The arguments may be of what was there. */
+/* Replaces *error and returns code, for `return error_set(…)`. The arguments may point into the old
+ * message. */
 int error_set(struct error *error, int code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Never NULL; valid until the error changes. */

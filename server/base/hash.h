@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Digests of libcrypto's, incremental, as lower-case hex: SHA-256 (FIPS 180-4), and fingerprints of bodies. Any thread; a
- * hash in progress belongs to one at a time. Never fails.
+ * Incremental libcrypto digests in lower-case hex: SHA-256 (FIPS 180-4), and body fingerprints. Any
+ * thread, one at a time per hash. Never fails.
  *
- * A fingerprint tells whether a body that is sent again is the same one. It is 16 bytes of a key that is made anew for each,
- * and 16 of Poly1305's authenticator (RFC 8439) under it (s = 0). Two bodies of up to 10 GB that differ get the
- * same one with a probability below 2^-73, whoever made them, because the key was not known then. It takes a third of the
- * time of SHA-256 where the processor has instructions for that, and a tenth where it has not.
+ * A fingerprint shows whether a resent body is the same. It consists of a fresh 16-byte key and the
+ * 16-byte Poly1305 tag under that key (RFC 8439, s = 0). Two different bodies of up to 10 GB
+ * collide with a probability below 2^-73, even crafted ones, because their author did not know the
+ * key. It is three times as fast as SHA-256 with CPU support, and ten times as fast without.
  */
 #ifndef CHXA_BASE_HASH_H
 #define CHXA_BASE_HASH_H
@@ -19,7 +19,7 @@ struct hash;
 
 struct hash *hash_new(void);
 void hash_update(struct hash *hash, const void *data, size_t len);
-/* With its end: so where one stops is told. */
+/* Includes the NUL, so that the boundaries between strings affect the hash. */
 void hash_text(struct hash *hash, const char *text);
 /* Writes the hex digest, or fingerprint, and frees the hash. */
 void hash_final(struct hash *hash, char ret_hex[HASH_HEX_BYTES + 1]);
@@ -27,7 +27,7 @@ void hash_final(struct hash *hash, char ret_hex[HASH_HEX_BYTES + 1]);
 void hash_free(struct hash *hash);
 void hash_of(const void *data, size_t len, char ret_hex[HASH_HEX_BYTES + 1]);
 
-/* like: NULL, or a fingerprint: the same bytes will give the same text again. */
+/* like: NULL for a fresh key, or a fingerprint whose key is reused, so that equal bodies match. */
 struct hash *hash_new_fingerprint(const char *like);
 
 #endif

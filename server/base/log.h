@@ -14,9 +14,9 @@ enum log_level { LOG_LEVEL_DEBUG, LOG_LEVEL_INFO, LOG_LEVEL_WARN, LOG_LEVEL_ERRO
 void log_set_level(enum log_level level);
 bool log_enabled(enum log_level level);
 
-/* msg is a constant sentence; fields is a printf format of `key=value` pairs. Quote a value that may
- * contain spaces (`error="%s"`): quotes and backslashes in it are then escaped. Control characters
- * become spaces, invalid UTF-8 becomes question marks. */
+/* msg is a constant sentence; fields is a printf format of `key=value` pairs. Quote a value that
+ * may contain spaces (`error="%s"`): quotes and backslashes in it are then escaped. Control
+ * characters become spaces, invalid UTF-8 becomes question marks. */
 void log_write(enum log_level level, const char *msg, const char *fields, ...)
     __attribute__((format(printf, 3, 4)));
 

@@ -12,10 +12,11 @@
 
 void *mem_alloc(size_t bytes); /* zeroed; never NULL */
 void *mem_array(size_t count, size_t bytes);
-/* What a library has made: NULL means that it got no memory. */
+/* Checks a library's allocation: NULL ends the process. */
 void *mem_made(void *made);
 void *mem_realloc(void *old, size_t bytes);
-/* An array of n things with room for one more. It doubles when n is a power of two, so nobody has to keep its size. */
+/* Makes room for one more element in an array of n. The capacity doubles when n is a power of two,
+ * so callers need not track it. */
 void *mem_grow(void *old, size_t n, size_t bytes);
 char *mem_strdup(const char *text);                /* NULL gives NULL */
 char *mem_strndup(const char *text, size_t bytes); /* text need not end with a NUL */
@@ -25,7 +26,7 @@ char *mem_vprintf(const char *format, va_list args) __attribute__((format(printf
 void mem_free_texts(char **texts, size_t n);
 /* For qsort and bsearch of such an array. */
 int mem_compare_texts(const void *left, const void *right);
-/* Frees a text of ours that stands in a const member. */
+/* Frees an owned string that is stored in a const member. */
 void mem_free_text(const char *text);
 /* Replaces *slot with a copy of text, freeing what was there. */
 void mem_replace(char **slot, const char *text);

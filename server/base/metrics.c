@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See metrics.h. A metric's series stand in one growing array in the order in which they came.
+ * See metrics.h. Each metric keeps its series in one growing array, in order of first use.
  */
 #include "base/metrics.h"
 

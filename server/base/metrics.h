@@ -4,8 +4,8 @@
  * metric is a row of metrics.def.
  *
  * One set per process. Loop's thread only: nothing here locks. Label values are copied; a metric
- * keeps at most METRICS_SERIES_MAX different ones, what comes after is counted under "other".
- * Nothing here fails.
+ * keeps at most METRICS_SERIES_MAX series, and further ones are counted under "other". Nothing here
+ * fails.
  */
 #ifndef CHXA_BASE_METRICS_H
 #define CHXA_BASE_METRICS_H
@@ -36,7 +36,7 @@ void metrics_observe(enum metric metric, uint64_t duration_us, const char *a, co
 /* "2xx" … "5xx" for a status: the label of http_requests_total. */
 const char *metrics_status_class(int status);
 
-/* What the layers report, in their own words. code: 0 or an error of proto/errors.def. */
+/* Shortcuts for the layers. code: 0 or an error of proto/errors.def. */
 void metrics_transition(enum chxa_state to);
 void metrics_write(uint64_t rows, uint64_t bytes, uint64_t body_bytes);
 void metrics_error(int code);

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Records, by the lists of record.def: their life, what makes them well-formed, the text that the store keeps, and what the REST API
- * shows. By hand are only the arrays (roots, parts, discarded) and what one field says of another.
+ * Copies, validates, encodes and displays records, driven by record.def. Only the arrays (roots,
+ * parts, discarded) and the checks between fields are written by hand.
  *
- * The stored text is JSON. The client's meta stands in it as a string that holds its JSON text, so that it comes back byte for byte.
+ * The stored text is JSON. The client's meta is embedded as a string, so that it comes back byte
+ * for byte.
  */
 #include "base/record.h"
 

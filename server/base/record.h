@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A transaction's record: what the store keeps and what GET /v1/transactions/{xid} answers. Its fields are in record.def.
+ * A transaction's record, as kept in the store and returned by GET /v1/transactions/{xid}. Its
+ * fields are in record.def.
  *
- * Ownership: a struct owns every string and array it points to; chxa_*_clear frees them and zeroes the struct, and accepts a
- * zeroed or half-built one. No globals; each function may be called from any thread on distinct objects.
+ * Ownership: a struct owns every string and array it points to; chxa_*_clear frees them and zeroes
+ * the struct, and accepts a zeroed or half-built one. No globals; each function may be called from
+ * any thread on distinct objects.
  */
 #ifndef CHXA_BASE_RECORD_H
 #define CHXA_BASE_RECORD_H
@@ -50,7 +52,7 @@ struct chxa_target {
     size_t n_roots;
 };
 
-/* One INSERT inside a transaction: all there, or not recorded. */
+/* One INSERT in a transaction. It is recorded completely or not at all. */
 struct chxa_write {
 #define WRITE(kind, name, stored, shown) CHXA_FIELD_##kind(name);
 #include "base/record.def"
@@ -62,7 +64,7 @@ struct chxa_write {
 #define CHXA_DISCARDED_MAX   10000u       /* ranges */
 #define CHXA_WRITES_TEXT_MAX (512u << 20) /* split over entries by the stores */
 
-/* Numbers of parts, both ends included. */
+/* An inclusive range of part numbers. */
 struct chxa_range {
     uint64_t first, last;
 };
@@ -71,7 +73,7 @@ struct chxa_record {
 #define RECORD(kind, name, stored, shown) CHXA_FIELD_##kind(name);
 #include "base/record.def"
     int64_t version;              /* the store's; not part of the encoded text */
-    struct chxa_range *discarded; /* its parts with these numbers were given up; ascending */
+    struct chxa_range *discarded; /* numbers of the discarded parts, ascending */
     size_t n_discarded;
     struct chxa_write *writes; /* ordered by seq; not encoded with the record */
     size_t n_writes;
@@ -86,16 +88,16 @@ void chxa_record_clear(struct chxa_record *record);
 /* A deep copy, without the writes. */
 void chxa_record_copy(const struct chxa_record *from, struct chxa_record *ret);
 
-/* True when the part of that number was given up. */
+/* True if the part with this number was discarded. */
 bool chxa_record_discards(const struct chxa_record *record, uint64_t number);
-/* Makes these the record's discarded parts; with more than CHXA_DISCARDED_MAX ranges of them it cannot be stored. whole: the same
- * transaction's record, with its writes; or record itself. */
+/* Sets the discarded parts. A record with more than CHXA_DISCARDED_MAX ranges cannot be stored.
+ * whole: the same transaction's record with its writes; may be `record` itself. */
 void chxa_record_set_discarded(struct chxa_record *record, const struct chxa_record *whole,
                                const uint64_t *numbers, size_t n_numbers);
 
 /* Fills total_… and tables. whole: as above. */
 void chxa_record_sum(struct chxa_record *record, const struct chxa_record *whole);
-/* INSERTs and rows are without what views made of them; bytes and parts are of both. */
+/* inserts and rows exclude the output of materialized views; bytes and parts include it. */
 struct chxa_totals {
     size_t inserts, parts, discarded_parts;
     uint64_t rows, bytes, discarded_rows;
@@ -103,30 +105,30 @@ struct chxa_totals {
 struct chxa_totals chxa_record_totals(const struct chxa_record *record);
 
 /*
- * JSON text to and from records. Both ways the object is checked, so neither a fault of ours nor a foreign hand in the store goes
- * further: 0 or CHXA_E_INVALID_RECORD, never a half-read object. *ret_text is a malloc'd NUL-terminated string for the caller
- * to free; decoded objects are for the caller to clear. Unknown fields are ignored, so that an older node can read a newer
- * record; a newer "format" number is refused.
+ * Convert between records and JSON text. Both directions validate, so neither our own bug nor an
+ * outside edit of the store spreads. They return 0 or INVALID_RECORD, never a half-read object. The
+ * caller frees *ret_text (NUL-terminated), and clears decoded objects. Unknown fields are ignored,
+ * so that an older node can read a newer record; a newer "format" number is refused.
  */
 int chxa_record_encode(const struct chxa_record *record, char **ret_text);
 int chxa_record_decode(const char *text, size_t text_bytes, struct chxa_record *ret_record);
-/* All writes of a transaction, or of an INSERT: one line. */
+/* The same for all writes of a transaction or an INSERT, as one line. */
 int chxa_writes_encode(const struct chxa_write *writes, size_t n_writes, char **ret_text);
 int chxa_writes_decode(const char *text, size_t text_bytes, struct chxa_write **ret_writes,
                        size_t *ret_n_writes);
 
-/* What the REST API answers (openapi.yaml, schemas Transaction and Write). NULL: not well-formed. */
+/* JSON for the REST API (Transaction and Write in openapi.yaml); NULL for a malformed record. */
 enum chxa_shown {
-    CHXA_SHOWN_LISTED, /* it comes without its writes: while it is Initialized, better no totals than wrong ones */
+    CHXA_SHOWN_LISTED, /* writes are not loaded, so totals are omitted while Initialized */
     CHXA_SHOWN_TOTALS,
     CHXA_SHOWN_WHOLE /* with its writes and their parts */
 };
 json_t *chxa_record_to_json(const struct chxa_record *record, enum chxa_shown shown);
-/* With the number of its parts. */
+/* Shows only the number of parts. */
 json_t *chxa_write_to_json(const struct chxa_write *write);
 
-/* A copy of text (malloc'd, for the caller) as it can stand in JSON: bytes that are no UTF-8 become '?', what is over bytes_max
- * is cut. */
+/* Returns a malloc'd copy that is safe for JSON: invalid UTF-8 becomes '?', and the text is
+ * truncated to bytes_max. */
 char *chxa_text_repair(const char *text, size_t bytes_max);
 
 #endif
