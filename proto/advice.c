@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What is safe to do. The rules are those of PROTOCOL.md: the writer decides a Prepared transaction; a decided one finishes by
- * itself or is blocked; only an operator can end one whose node is gone.
+ * Advice for operators. The rules are those of PROTOCOL.md: the writer decides a Prepared
+ * transaction; a decided one finishes by itself or is blocked; only an operator can end one whose
+ * node is gone.
  *
- * A command that loses rows is never printed ready to paste. The text says what would be lost, and where to read on.
+ * A command that loses rows is never printed ready to paste. The text says what would be lost, and
+ * where to read more.
  */
 #include "proto/advice.h"
 

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Why a transaction or a node is in its state, and what an operator can safely do. The command chxa and the web page both show these
- * texts. They depend on the record, on the nodes that run, and on what the sink committed last. Pure.
+ * Explains why a transaction or a node is in its state, and what an operator can safely do. The
+ * command chxa and the web page both show these texts. They depend on the record, on the running
+ * nodes, and on the sink's last commit. Pure.
  *
- * A record is a Transaction of openapi.yaml, as a node answers it.
+ * A record is a Transaction of openapi.yaml, as a node returns it.
  */
 #ifndef CHXA_PROTO_ADVICE_H
 #define CHXA_PROTO_ADVICE_H
@@ -19,43 +20,45 @@ bool advice_in_doubt(const json_t *record);
 /* Committed or Aborted. */
 bool advice_finished(const json_t *record);
 
-/* Blocked, because its table was altered: its rows can be rewritten to the table as it is now (chxa resolve --convert). */
+/* True if an ALTER blocks the commit, so that chxa resolve --convert can rewrite the rows. */
 bool advice_converts(const json_t *record);
 
-/* What it waits for, or what is in its way; "": nothing. What a person has said of it, such as where it was restored from, is
- * neither. */
+/* Why the transaction is waiting or blocked, or "". A person's note, such as where it was restored
+ * from, does not count. */
 const char *advice_obstacle(const json_t *record);
 
-/* Where this tail (CHXA_TAIL_…) begins in the record's xid; NULL: it has another end. */
+/* Returns the position of the suffix `tail` (CHXA_TAIL_…) in the record's xid, or NULL. */
 const char *advice_copy_of(const json_t *record, const char *tail);
 
 /*
  * Adds to the record
  *   in_doubt
- *   owner_live  true, false, or null: it has ended, or nobody knows
+ *   owner_live  true, false, or null if unknown or the transaction has ended
  *   passed      it is Prepared, and its sink has committed a later one since
- *   why         why it is as it is; "" when there is nothing to say
- *   next        what is safe to do; "" when nothing is to be done. Lines that begin with "chxa " are commands
- * live: an object with the names of the nodes that run, or NULL: not known. sink: a SinkState of its sink, or NULL.
+ *   why         the reason for its state, or ""
+ *   next        the safe next step, or "". Lines that begin with "chxa " are commands
+ * live: an object keyed by the running nodes' names; NULL: unknown. sink: its SinkState, or NULL.
  */
 void advice_add(json_t *record, const json_t *live, const json_t *sink);
 
 /*
- * The records, to which advice was added, in their order; but those that a reader would find the same are one, such as 64 dead
- * subtasks of a job. That one has the sum of their rows and bytes, their longest times, "64 of job.*" as its xid, the job as its
- * sink, advice of its own, and `members`. "more_rows": some of its rows are not counted. For the caller to free.
+ * Merges records that look alike after advice_add, such as 64 dead subtasks of a job, and keeps the
+ * order. A group has the summed rows and bytes, the longest times, "64 of job.*" as xid, the job as
+ * sink, its own advice, and `members`. "more_rows" means that some rows are not counted. The caller
+ * frees the result.
  */
 json_t *advice_group(const json_t *records);
 
-/* What to do about a node that is down, for the caller to free. waiting: its transactions "in_doubt", their "rows"
- * ("more_rows", likewise, or of transactions that were not looked at), and "longest_ms", how long one has been in its state at
- * most. */
+/* Advice for a node that is down; the caller frees it. `waiting` has its transactions "in_doubt",
+ * their "rows", "more_rows" (some rows or transactions are not counted), and "longest_ms", the
+ * longest time that any has been in its state. */
 char *advice_node_down(const json_t *waiting);
-/* Nothing in doubt waits for it. */
+/* True if no in-doubt transaction waits for the node. */
 bool advice_node_idle(const json_t *waiting);
 
-/* How many rows an operator gave up when these records ended, where they are, and how to publish them later. NULL: none. For the
- * caller to free. An abandoned record says no more whether it was being rolled back: leave those out. */
+/* Says how many rows an operator gave up in these records, where they are, and how to publish them
+ * later. NULL if none; the caller frees it. Leave out transactions that were abandoned during a
+ * rollback, because their records no longer show that. */
 char *advice_given_up(const json_t *records);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table behind errors.h, generated from both lists.
+ * The table for errors.h, generated from errors.def and client_errors.def.
  */
 #include "errors.h"
 

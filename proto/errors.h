@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Error codes shared by server and client: negative ints, those of a node in errors.def, the client library's own in
- * client_errors.def. Pure data; every function may be called from any thread and never fails.
+ * Error codes shared by server and client: negative ints, those of a node in errors.def, the client
+ * library's own in client_errors.def. Pure data; every function may be called from any thread and
+ * never fails.
  */
 #ifndef CHXA_PROTO_ERRORS_H
 #define CHXA_PROTO_ERRORS_H
@@ -14,7 +15,8 @@ enum {
 #undef CHXA_ERROR
 };
 
-/* What the lists say of a code; xa is a return code of X/Open's xa.h. An unlisted one reads as UNKNOWN_CODE, 500; 0 as "OK", 200. */
+/* Properties of a code; xa is a return code of X/Open's xa.h. An unlisted code gives UNKNOWN_CODE
+ * and 500; 0 gives "OK" and 200. */
 const char *chxa_error_name(int code);
 const char *chxa_error_text(int code);
 int chxa_error_http(int code);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Numbers as people read them, in the tool and on the page. Each function fills `text` and returns it. Pure; any thread.
+ * Formats numbers for people, in the tool and on the page. Each function fills `text` and returns
+ * it. Pure; any thread.
  */
 #ifndef CHXA_PROTO_HUMAN_H
 #define CHXA_PROTO_HUMAN_H
@@ -8,7 +9,7 @@
 #include <stdint.h>
 
 #define HUMAN_BYTES 40u
-/* Room for one of them, as long as the block lasts. */
+/* A buffer for one result, valid until the end of the enclosing block. */
 #define HUMAN_ROOM ((char[HUMAN_BYTES]){0})
 
 /* "14s", "5m", "2h 13m", "3d 4h"; negative is "0s". */

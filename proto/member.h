@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Members of a JSON object, where one that is missing or of another type is as good as none.
+ * Reads members of a JSON object. A missing member, or one of another type, reads as empty.
  */
 #ifndef CHXA_PROTO_MEMBER_H
 #define CHXA_PROTO_MEMBER_H
@@ -16,7 +16,7 @@ static inline const char *member_text(const json_t *object, const char *name)
     return text ? text : "";
 }
 
-/* The same of an array. */
+/* The same for an array element. */
 static inline const char *member_at(const json_t *array, size_t i)
 {
     const char *text = json_string_value(json_array_get(array, i));

@@ -7,7 +7,7 @@
 
 #include <sys/socket.h>
 
-/* socket(2), for a connection to that address; -1: errno says why. */
+/* socket(2) for a connection to `address`, tuned if that is loopback. -1 and errno on failure. */
 int chxa_socket_open(int family, int type, int protocol, const struct sockaddr *address);
 
 #endif

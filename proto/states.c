@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The names behind states.h, generated from states.def.
+ * The names for states.h, generated from states.def.
  */
 #include "states.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The states of a transaction, all of them in states.def, and its heuristic ends. Pure data; any thread.
+ * Transaction states (from states.def) and heuristic outcomes. Pure data; any thread.
  */
 #ifndef CHXA_PROTO_STATES_H
 #define CHXA_PROTO_STATES_H
@@ -19,7 +19,7 @@ enum chxa_state_kind chxa_state_kind(enum chxa_state state);
 /* CHXA_STATE_COUNT when text names no state. Case matters. */
 enum chxa_state chxa_state_from_name(const char *text);
 
-/* How a decided transaction ended against its decision, because an operator said so. */
+/* How an operator made a transaction end differently from its decision. */
 enum chxa_heuristic {
     CHXA_HEURISTIC_NONE,
     CHXA_HEURISTIC_ROLLED_BACK, /* Committed, and none of its parts was attached: XA_HEURRB */
