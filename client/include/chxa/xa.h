@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The X/Open XA interface between a transaction manager (TM) and a resource manager (RM): "Distributed Transaction
- * Processing: The XA Specification", X/Open document C193. Names and values are the standard's, and the include guard is the one
- * that its own header has, so that a TM's xa.h and this one never clash: whichever comes first counts.
+ * The X/Open XA interface between a transaction manager (TM) and a resource manager (RM):
+ * "Distributed Transaction Processing: The XA Specification", X/Open document C193. Names, values
+ * and the include guard are the standard's, so this header never clashes with a TM's xa.h: the
+ * first one included wins.
  *
  * chxa's own additions are in chxa/xa_switch.h.
  */
@@ -13,7 +14,7 @@
 extern "C" {
 #endif
 
-/* ---- transaction branch identification -------------------------------------------------------------------------- */
+/* ---- transaction branch identification ------------------------------------------------------- */
 
 #define XIDDATASIZE  128 /* bytes in XID.data */
 #define MAXGTRIDSIZE 64  /* bytes of a global transaction id, at most */
@@ -23,15 +24,15 @@ struct xid_t {
     long formatID;          /* the format's number; -1: the null XID */
     long gtrid_length;      /* 1-64 */
     long bqual_length;      /* 1-64 */
-    char data[XIDDATASIZE]; /* gtrid, and bqual right behind it; any bytes */
+    char data[XIDDATASIZE]; /* gtrid, directly followed by bqual; any bytes */
 };
 typedef struct xid_t XID;
 
-/* What a resource manager that registers dynamically calls in the TM; chxa does not. */
+/* TM functions for dynamic registration, which chxa does not use. */
 extern int ax_reg(int rmid, XID *xid, long flags);
 extern int ax_unreg(int rmid, long flags);
 
-/* ---- the resource manager's switch ------------------------------------------------------------------------------ */
+/* ---- the resource manager's switch ----------------------------------------------------------- */
 
 #define RMNAMESZ    32  /* bytes of a resource manager's name, NUL included */
 #define MAXINFOSIZE 256 /* bytes of an xa_info string, NUL included */
@@ -52,7 +53,7 @@ struct xa_switch_t {
     int (*xa_complete_entry)(int *handle, int *retval, int rmid, long flags);
 };
 
-/* ---- flags ------------------------------------------------------------------------------------------------------ */
+/* ---- flags ----------------------------------------------------------------------------------- */
 
 #define TMNOFLAGS 0x00000000L
 
@@ -64,20 +65,20 @@ struct xa_switch_t {
 /* in calls */
 #define TMASYNC      0x80000000L /* return at once, end with xa_complete */
 #define TMONEPHASE   0x40000000L /* xa_commit: without xa_prepare */
-#define TMFAIL       0x20000000L /* xa_end: and mark it rollback-only */
-#define TMNOWAIT     0x10000000L /* do not wait for what blocks */
+#define TMFAIL       0x20000000L /* xa_end: mark the branch rollback-only */
+#define TMNOWAIT     0x10000000L /* do not block */
 #define TMRESUME     0x08000000L /* xa_start: a suspended association */
-#define TMSUCCESS    0x04000000L /* xa_end: for good */
+#define TMSUCCESS    0x04000000L /* xa_end: the work is complete */
 #define TMSUSPEND    0x02000000L /* xa_end: to be resumed */
 #define TMSTARTRSCAN 0x01000000L /* xa_recover: from the start */
-#define TMENDRSCAN   0x00800000L /* xa_recover: and end the scan */
+#define TMENDRSCAN   0x00800000L /* xa_recover: end the scan */
 #define TMMULTIPLE   0x00400000L /* xa_complete: any operation */
 #define TMJOIN       0x00200000L /* xa_start: a branch that exists */
 #define TMMIGRATE    0x00100000L /* with TMSUSPEND: to be resumed by any thread */
 
-/* ---- return codes ----------------------------------------------------------------------------------------------- */
+/* ---- return codes ---------------------------------------------------------------------------- */
 
-/* of ax_ calls */
+/* from ax_ calls */
 #define TM_JOIN    2  /* caller joins an existing branch */
 #define TM_RESUME  1  /* caller resumes a suspended association */
 #define TM_OK      0  /* normal */
@@ -85,17 +86,17 @@ struct xa_switch_t {
 #define TMER_INVAL -2 /* invalid arguments */
 #define TMER_PROTO -3 /* called in an improper context */
 
-/* of xa_ calls */
-#define XA_RBBASE      100             /* least of the rollback codes */
-#define XA_RBROLLBACK  XA_RBBASE       /* rolled back, for a reason that is not told */
+/* from xa_ calls */
+#define XA_RBBASE      100             /* lowest rollback code */
+#define XA_RBROLLBACK  XA_RBBASE       /* rolled back for an unspecified reason */
 #define XA_RBCOMMFAIL  (XA_RBBASE + 1) /* a communication failure */
 #define XA_RBDEADLOCK  (XA_RBBASE + 2) /* a deadlock */
 #define XA_RBINTEGRITY (XA_RBBASE + 3) /* the integrity of the resources would be violated */
 #define XA_RBOTHER     (XA_RBBASE + 4) /* a reason that is not listed here */
 #define XA_RBPROTO     (XA_RBBASE + 5) /* a protocol error in the RM */
 #define XA_RBTIMEOUT   (XA_RBBASE + 6) /* it took too long */
-#define XA_RBTRANSIENT (XA_RBBASE + 7) /* may be tried again */
-#define XA_RBEND       XA_RBTRANSIENT  /* greatest of the rollback codes */
+#define XA_RBTRANSIENT (XA_RBBASE + 7) /* may be retried */
+#define XA_RBEND       XA_RBTRANSIENT  /* highest rollback code */
 
 #define XA_NOMIGRATE 9  /* must be resumed where it was suspended */
 #define XA_HEURHAZ   8  /* may have been completed heuristically */
