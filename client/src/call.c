@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A request until it is answered for good: which node, redirects, retries with a back-off, the deadline, and what the
- * answer means.
+ * Runs a request to its final answer: chooses the node, follows redirects, retries with back-off
+ * until the deadline, and interprets the answer.
  *
- * An attempt is one request and its redirects. After each, judge() fills *error and says whether another may follow.
- * Nodes are tried in the order of write_mode, the preferred one first. Going on to a node that was not tried in this round costs no
- * pause; after the last one, the round begins anew and a pause comes before each attempt.
+ * An attempt is one request with its redirects. After each, judge_end fills *error, and judge_next
+ * decides whether to retry. A round tries the preferred node, then the others in write_mode order.
+ * Moving to the next node normally needs no pause; retrying a node or starting a new round does.
  *
- * What is never forgotten: once an attempt may have been carried out (maybe), a later failure that says nothing about it
- * leaves the outcome unknown.
+ * Invariant: once an attempt may have taken effect (`maybe`), a later failure that does not settle
+ * the question leaves the outcome unknown.
  */
 #include "client/src/internal.h"
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A sink's entry: what it committed last, and its recovery at every node that owns something of it.
+ * Reads a sink's last commit, and recovers a sink at every node that owns one of its transactions.
  *
- * Recovery asks one node, which ends its own and names the owners of the rest; then each of those, and from the
- * beginning again until one answer says complete. Repeating it is harmless.
+ * Recovery asks one node, which ends its own transactions and names the owners of the rest. It then
+ * asks each owner, and repeats until an answer says "complete". Recovery is idempotent.
  */
 #include "client/src/internal.h"
 

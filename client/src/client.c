@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A client: its options, copied and checked; its nodes, and in which order they are tried.
+ * The client: validates and copies its options, and decides the order in which nodes are tried.
  *
  * The options never change after open and are read without the lock.
  */

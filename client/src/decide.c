@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Prepare, commit, rollback, forget: what ends a transaction, by its id alone, and repeated until the end is known.
+ * Prepare, commit, rollback and forget. Each needs only an id, and retries until it has an outcome.
  */
 #include "client/src/internal.h"
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a call has to say. The lists are those of proto/; static assertions hold the public enums to them.
+ * Fills struct chxa_error from the lists in proto/. Static assertions keep the public enums in
+ * sync.
  */
 #include "client/include/chxa/xa.h"
 #include "client/src/internal.h"

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One request over libcurl, and its whole answer. Nothing is repeated or judged here.
+ * Sends one request with libcurl and reads the whole answer. call.c retries and interprets.
  *
- * Threads: a curl handle is one thread's from take to give back; the pool is under the client's lock. A handle keeps its
- * connections to the nodes that it spoke to last.
- * Signals: CURLOPT_NOSIGNAL, and SIGPIPE is blocked in this thread while curl sends: TLS libraries use write().
+ * Threads: a curl handle belongs to one thread while it is out of the pool. The client's lock
+ * protects the pool. A handle keeps its most recent connections open.
+ * Signals: CURLOPT_NOSIGNAL, and SIGPIPE is blocked in this thread while curl sends: TLS libraries
+ * use write().
  */
 #include "client/src/internal.h"
 #include "proto/socket.h"

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files of libchxa share. Nothing here is exported: names begin with cx_, so that they also collide with
- * nobody's in a statically linked program.
+ * Declarations shared inside libchxa; nothing here is exported. The prefix cx_ avoids name clashes
+ * in statically linked programs.
  *
- * Memory: every allocation of the library's own goes through cx_alloc, which tests let fail; NULL is handled everywhere
- * and becomes CHXA_ERR_NO_MEMORY. What a caller frees with chxa_free is plain malloc memory.
- * Time:   cx_now_ms() is monotonic. A `deadline` is such a point in time; a `…_ms` is a duration.
+ * Memory:  the library allocates through cx_alloc, which tests can make fail. NULL is handled
+ *          everywhere, and becomes CHXA_ERR_NO_MEMORY. chxa_free takes plain malloc memory.
+ * Time:    cx_now_ms() is monotonic. A `deadline` is a point on that clock; `…_ms` is a duration.
  */
 #ifndef CX_INTERNAL_H
 #define CX_INTERNAL_H
@@ -20,21 +20,21 @@
 
 #define CX_URLS_MAX         64u
 #define CX_ANSWER_BYTES_MAX ((size_t)64 << 20)
-#define CX_NEVER            UINT64_MAX /* a deadline without end */
+#define CX_NEVER            UINT64_MAX /* no deadline */
 
-/* ---- mem.c: memory, text, time, chance ---- */
+/* ---- mem.c: memory, strings, time, randomness ---- */
 
 /* For tests: called before each allocation; false makes it fail. */
 extern bool (*cx_alloc_hook)(size_t bytes);
 
-void *cx_alloc(size_t bytes); /* zeroed; NULL: none left */
+void *cx_alloc(size_t bytes); /* zeroed; NULL: out of memory */
 void *cx_realloc(void *memory, size_t bytes);
-char *cx_strdup(const char *text); /* NULL for NULL too */
+char *cx_strdup(const char *text); /* NULL gives NULL */
 void cx_wipe(void *memory, size_t bytes);
 
-/* Text that grows. After a failed allocation it stays as it is and `failed` is set: check once, at the end. */
+/* A growable string. A failed allocation only sets `failed`, so check once, at the end. */
 struct cx_buf {
-    char *data; /* NUL-terminated once anything was put */
+    char *data; /* NUL-terminated after the first append */
     size_t len, room;
     bool failed;
 };
@@ -47,7 +47,7 @@ void cx_buf_clear(struct cx_buf *buf);
 
 uint64_t cx_now_ms(void);
 uint64_t cx_deadline(uint64_t from, uint64_t duration_ms); /* saturates */
-/* cancel: or NULL. False: it was set, which ends the sleep within 100 ms. */
+/* Returns false within 100 ms after *cancel is set. cancel may be NULL. */
 bool cx_sleep_until(uint64_t when, const atomic_bool *cancel);
 void cx_random(void *ret_bytes, size_t n);
 /* 32 hex digits. */
@@ -59,65 +59,63 @@ bool cx_cond_wait(pthread_cond_t *cond, pthread_mutex_t *lock, uint64_t deadline
 
 /* ---- error.c ---- */
 
-/* Fills *error from the lists and returns code. attempts, http_status, state and owner_url stay as they are. */
+/* Fills *error and returns code. Leaves attempts, http_status, state and owner_url unchanged. */
 int cx_fail(struct chxa_error *error, int code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 int cx_no_memory(struct chxa_error *error);
-/* Success; keeps what cx_fail keeps. */
+/* Sets success. Leaves the same fields unchanged as cx_fail. */
 int cx_done(struct chxa_error *error);
-/* The caller's struct, emptied; or one of this thread's when the caller gave NULL. */
+/* Clears and returns `given`, or a thread-local struct if `given` is NULL. */
 struct chxa_error *cx_error_start(struct chxa_error *given);
-/* Cut at a character's end; what is no UTF-8 becomes '?'. */
+/* Sets the message, truncated at a character boundary. Invalid UTF-8 becomes '?'. */
 void cx_error_message(struct chxa_error *error, const char *text);
-/* XA_HEURRB, …: what a record's "heuristic" says; 0 for NULL. */
+/* Maps a record's "heuristic" to XA_HEURRB, …; 0 for NULL. */
 int cx_heuristic_code(const char *name);
 enum chxa_txn_state cx_state_from_name(const char *name);
 
 /* ---- client.c ---- */
 
 struct chxa_client {
-    struct chxa_client_options options; /* pointers to copies of our own */
+    struct chxa_client_options options; /* its strings are owned copies */
     char *urls[CX_URLS_MAX];            /* origins, normalized */
-    bool only_https;                    /* every URL is: nothing is ever sent in clear */
+    bool only_https;                    /* all URLs are https, so plain http is never used */
     char *agent;
-    pthread_mutex_t lock; /* everything below */
+    pthread_mutex_t lock; /* protects the fields below */
     unsigned next_url;
     void *idle; /* curl handles: http.c */
 };
 
-/*
- * Normalizes "HTTP://Host:80/" to "http://host"; false: not an http(s) origin without user, path and query. ret_origin has
- * CHXA_URL_BYTES_MAX + 1 bytes, which then hold anything.
- */
+/* Normalizes "HTTP://Host:80/" to "http://host". ret_origin needs CHXA_URL_BYTES_MAX + 1 bytes.
+ * False, with ret_origin undefined, if the URL is not http(s) or has a user, path or query. */
 bool cx_url_origin(const char *url, char *ret_origin);
 /* The origin of any absolute URL. */
 bool cx_url_cut(const char *url, char *ret_origin);
 bool cx_url_is_https(const char *origin);
-/* The order in which the nodes are tried, by write_mode; only a begin takes its turn in a round robin. */
+/* Orders the nodes by write_mode. Only a begin advances the round robin. */
 void cx_client_order(struct chxa_client *client, bool begins, unsigned order[CX_URLS_MAX]);
-/* The default for 0. */
+/* Turns a duration into a deadline; 0 selects the client's default. */
 uint64_t cx_client_deadline(const struct chxa_client *client, uint64_t deadline_ms);
 
 /* ---- http.c: one request, one answer ---- */
 
 struct cx_body {
-    const void *data;         /* or a reader, */
-    size_t len;               /* whose body's length is known at its end */
+    const void *data;         /* unused if `read` is set */
+    size_t len;               /* with `read`, known only after the upload */
     chxa_read_function *read; /* a body of unknown length */
     chxa_rewind_function *rewind;
     void *context;
     const char *content_encoding;
     bool json;
     bool there;   /* false: a request without a body */
-    bool touched; /* some of it was read: only a rewind makes it whole again */
+    bool touched; /* reading has begun, so a retry needs a rewind */
 };
 
 enum cx_end {
     CX_ANSWERED,    /* a whole HTTP answer */
     CX_UNREACHABLE, /* nothing was sent */
-    CX_UNTRUSTED,   /* likewise: TLS; trying again does not help */
-    CX_LOST,        /* sent, or partly; no whole answer */
-    CX_GARBAGE,     /* what came is not HTTP, or too long */
+    CX_UNTRUSTED,   /* TLS failed, and nothing was sent; a retry does not help */
+    CX_LOST,        /* sent, at least partly, but no complete answer came */
+    CX_GARBAGE,     /* the answer is not HTTP, or too long */
     CX_CANCELLED,   /* by the body's reader */
     CX_NO_MEMORY,
 };
@@ -126,73 +124,72 @@ struct cx_answer {
     enum cx_end end;
     long status;
     uint64_t retry_after_ms;
-    char location[CHXA_URL_BYTES_MAX + 1]; /* origin of a redirect; "": none that can be used */
+    char location[CHXA_URL_BYTES_MAX + 1]; /* origin of a redirect; "": missing or unusable */
     struct cx_buf text;                    /* NUL-terminated if any */
     bool body_ended;                       /* the last byte of the request's body was handed over */
-    char why[256];                         /* for people */
+    char why[256];                         /* error text */
 };
 
 struct cx_call;
 
-/* The call's method and body, at that origin; target: path and query. */
+/* Sends the call's method and body to origin. target is the path and query. */
 void cx_http_perform(struct cx_call *call, const char *origin, const char *target,
                      struct cx_answer *ret_answer);
 void cx_http_free_idle(struct chxa_client *client);
 
-/* ---- call.c: a request until it is answered for good ---- */
+/* ---- call.c: a request with its redirects and retries ---- */
 
 struct cx_call {
     struct chxa_client *client;
     const char *method;
     char path[CHXA_XID_BYTES_MAX + 40];
-    const char *target; /* path and query, if it is not `path`; wait_ms is added to it if `waits` */
-    const char *origin; /* the first to ask, or NULL */
+    const char *target; /* path and query, overriding `path`; `waits` appends wait_ms */
+    const char *origin; /* the node to try first, or NULL */
     struct cx_body body;
-    /* 0: the client's. With a body from a reader it counts from the end of the first upload */
+    /* 0: the client's default. For a body with `read`, it restarts when the first upload ends */
     uint64_t deadline;
-    const atomic_bool *cancel; /* or NULL; breaks it off within a second */
-    bool waits;                /* takes wait_ms */
-    bool to_end;               /* 202 is asked again until the deadline */
-    bool only_here;            /* at origin and nowhere else (421 may name another) */
-    bool begins;               /* once it may have happened at a node, at no other */
+    const atomic_bool *cancel; /* stops the call within a second; may be NULL */
+    bool waits;                /* the endpoint accepts wait_ms */
+    bool to_end;               /* retry a 202 until the deadline */
+    bool only_here;            /* try only origin, or the owner that a 421 names */
+    bool begins;               /* stay at a node once the request may have taken effect there */
     bool raw;                  /* a 2xx need not be a JSON object */
 
     /* results */
     char answered_by[CHXA_URL_BYTES_MAX + 1];
     struct cx_buf text; /* the last answer's body */
-    json_t *json;       /* of a 2xx: an object; else NULL */
+    json_t *json;       /* the JSON object of a 2xx; else NULL */
 };
 
-/*
- * Returns 0 for a 2xx with a JSON object, else a code; *error is filled, also with state and owner_url of the answer.
- * call->text and call->json are the caller's to clear in every case.
- */
+/* Returns 0 for a 2xx with a JSON object, else a code. Fills *error, including the answer's state
+ * and owner_url. Always call cx_call_clear afterwards. */
 int cx_call_run(struct cx_call *call, struct chxa_error *error);
 void cx_call_clear(struct cx_call *call);
-/* GET of a transaction's record; else as cx_call_run. *ret_call is filled in every case. deadline_ms 0: the client's. */
+/* Gets a transaction's record with cx_call_run. Always fills *ret_call. deadline_ms 0: the client's
+ * default. */
 int cx_call_get_txn(struct chxa_client *client, const char *xid, uint64_t deadline_ms,
                     struct cx_call *ret_call, struct chxa_error *error);
 
-/* ---- json.c: reading it; 0 or NULL: not there, or of another kind ---- */
+/* ---- json.c: getters return 0 or NULL if the key is missing or has another type ---- */
 
 const char *cx_json_text(const json_t *object, const char *key);
 uint64_t cx_json_number(const json_t *object, const char *key);
-/* Text of any JSON value, malloc'ed; NULL for null and when memory is short (*failed). */
+/* Serializes any JSON value (malloc'd). NULL for null, or if out of memory (sets *failed). */
 char *cx_json_dump(const json_t *value, bool *failed);
-/* 0; NO_MEMORY, or BAD_ANSWER for what is no JSON, with *ret_value NULL. */
+/* 0, NO_MEMORY, or BAD_ANSWER for invalid JSON. *ret_value is NULL on failure. */
 int cx_json_parse(const char *text, json_t **ret_value, json_error_t *where);
-/* INVALID_REQUEST unless it is JSON. */
+/* INVALID_REQUEST unless meta is valid JSON. */
 int cx_json_check_meta(const char *meta, struct chxa_error *error);
 
 /* ---- decide.c ---- */
 
-/* As chxa_prepare; *ret_is_empty: it has staged nothing. error must be there, and emptied. */
+/* Like chxa_prepare. *ret_is_empty: nothing was staged. error must come from cx_error_start. */
 int cx_prepare(struct chxa_client *client, const char *xid, const char *owner_url, const char *meta,
                uint64_t deadline_ms, bool *ret_is_empty, struct chxa_error *error);
 
 /* ---- records.c ---- */
 
-/* As chxa_recover, of those that `wants` lets through, unless it is NULL. */
+/* Like chxa_recover, filtered by `wants` unless that is NULL. */
 int cx_records_list(struct chxa_client *client, const char *query,
                     bool (*wants)(const json_t *record), struct chxa_txn_record **ret_records,
                     size_t *ret_n, struct chxa_error *error);
@@ -203,14 +200,14 @@ struct chxa_txn {
     struct chxa_client *client;
     char xid[CHXA_XID_BYTES_MAX + 1];
     char owner_url[CHXA_URL_BYTES_MAX + 1];
-    char sink[CHXA_XID_BYTES_MAX +
-              1]; /* of a transaction that was started here; else "". Never changes */
+    /* Set if this handle started the transaction for a sink; else "". Never changes. */
+    char sink[CHXA_XID_BYTES_MAX + 1];
     uint64_t epoch;
     bool ended;
     unsigned streams; /* open */
 };
 
-/* chxa_start at that node and no other; origin NULL: chosen by write_mode. error must be there, and emptied. */
+/* chxa_start at origin only; NULL: write_mode chooses. error must come from cx_error_start. */
 int cx_start(struct chxa_client *client, const char *origin, const char *xid,
              const struct chxa_start_options *options, struct chxa_txn **ret_txn,
              struct chxa_error *error);
@@ -218,18 +215,18 @@ int cx_start(struct chxa_client *client, const char *origin, const char *xid,
 struct cx_write {
     struct chxa_client *client;
     const char *xid, *query, *write_id;
-    const struct chxa_txn *writer; /* its sink and epoch go along, if it has a sink */
-    char *owner_url; /* of CHXA_URL_BYTES_MAX + 1; takes the new one when the owner has moved */
+    const struct chxa_txn *writer; /* its sink and epoch are sent, if it has a sink */
+    char *owner_url; /* CHXA_URL_BYTES_MAX + 1 bytes; updated if the owner has moved */
     struct cx_body body;
     bool views_skip;
     uint64_t deadline;
     const atomic_bool *cancel;
 };
 
-/* One write, repeated as far as its body can be; nothing is checked here, and write_id must be given. */
+/* Runs one write, with retries if the body can be resent. Validates nothing; needs a write_id. */
 int cx_write_run(struct cx_write *write, struct chxa_written *ret_written,
                  struct chxa_error *error);
-/* INVALID_XID for a wrong id. */
+/* INVALID_XID for a malformed id. */
 int cx_check_id(const char *what, const char *id, struct chxa_error *error);
 
 /* ---- stream.c ---- */

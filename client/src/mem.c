@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Memory that may fail, text that grows, the two clocks, chance. No state but the tests' hook.
+ * Fallible allocation, growable strings, time and randomness. The only state is the tests' hook.
  */
 #include "client/src/internal.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What nodes know of transactions: one, or all that a query selects; and any other request.
+ * Reads transaction records, singly or by query. Also has chxa_request.
  *
- * Lists are read page by page, each page a call of its own, under one deadline.
+ * Lists are read with one call per page, all under one deadline.
  */
 #include "client/src/internal.h"
 

@@ -2,10 +2,10 @@
  *
  * The checkpointing sink: open, write, snapshot, notify, close.
  *
- * Phases of the transaction that takes the rows. Only a snapshot leads out of OPEN, and a snapshot that failed halfway is
- * repeated from where it stopped:
+ * Phases of the transaction that takes the rows. Only a snapshot leads out of OPEN, and a snapshot
+ * that failed halfway resumes where it stopped:
  *
- *   NONE   there is none: no rows came since the last snapshot
+ *   NONE   no transaction: no rows came since the last snapshot
  *     v  begin, with the first batch
  *   OPEN   takes rows
  *     v  flush, end
@@ -13,14 +13,16 @@
  *     v  prepare                     -> becomes an entry of `state`: waits for its checkpoint
  *   NONE
  *
- * FAILED, from anywhere: the rows since the last snapshot are lost to this handle. Commits go on; writing does not.
+ * Any phase can go to FAILED. The rows since the last snapshot are then lost to this handle. It can
+ * still commit, but not write.
  *
- * Exactly once rests on this: an entry is in the state before the state is given out, and is committed only when the caller
- * says that a state with it is safe. Whatever is in no state is rolled back at the next open. Commits go in order and stop at
- * the first that does not end, so that what the sink committed last says of every earlier one that it is committed.
+ * Exactly-once depends on three rules. An entry is added before the state is returned, and is
+ * committed only after the caller confirms that state. The next open rolls back every transaction
+ * that the state does not list. Commits run in order and stop at the first unfinished one, so the
+ * sink's last commit proves that all earlier ones are committed.
  *
- * Every transaction of one opened sink is begun at the same node. They are begun one after the other, so the store's count of
- * them tells which was last.
+ * An open sink begins all its transactions at the same node, one after another. So the store's
+ * counter shows which was last.
  */
 #include "client/src/internal.h"
 #include "client/src/sink_state.h"

@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a sink has the caller store with each checkpoint, as text; and the ids of its transactions. Pure: no request, no
- * clock. For example:
+ * The text format of the state that the caller stores with each checkpoint, and of a sink's
+ * transaction ids. Pure: no requests, no clock. For example:
  *
- *   chxa-sink 1 orders.3 7 42 1041   version; sink's name; epoch of the writer that made the state; number (seq) of the
- *                                    last transaction that it had prepared, 0: none in this epoch; checkpoint
- *   1040 orders.3:7:41:1f3a9c00      checkpoint and id of each prepared transaction that waits, oldest first
+ *   chxa-sink 1 orders.3 7 42 1041   version; sink's name; epoch of the writer that made the state;
+ *                                    number (seq) of the last transaction that it had prepared, 0:
+ *                                    none in this epoch; checkpoint
+ *   1040 orders.3:7:41:1f3a9c00      checkpoint and id of each prepared transaction that waits,
+ *                                    oldest first
  *   1041 orders.3:7:42:1f3a9c00
  *   2ab4393b                         CRC-32 (IEEE 802.3) of the lines before
  *
- * A later version has another number, and this one stays readable for ever: the vectors in tests/unit/client are never
- * removed. A reader takes nothing on trust: only what the writer would write again, byte for byte, and only ids of this
- * sink, in order.
+ * A new format gets a new version number, and old ones stay readable: never remove the vectors in
+ * tests/unit/client. The decoder accepts only text that the encoder would reproduce byte for byte,
+ * and only ids of this sink, in order.
  */
 #ifndef CX_SINK_STATE_H
 #define CX_SINK_STATE_H
@@ -19,7 +21,7 @@
 #include "client/include/chxa/chxa.h"
 
 #define CX_SINK_NAME_BYTES_MAX 200u   /* so that an id made from it is not too long */
-#define CX_SINK_PENDING_MAX    10000u /* what one recovery takes */
+#define CX_SINK_PENDING_MAX    10000u /* the most that one recovery accepts */
 
 /* Prepared, and not known to be committed. */
 struct cx_sink_entry {
@@ -31,27 +33,24 @@ struct cx_sink_entry {
 struct cx_sink_state {
     char name[CX_SINK_NAME_BYTES_MAX + 1];
     uint64_t epoch, seq, checkpoint;
-    struct cx_sink_entry *entries; /* whoever made the state owns them; by seq and checkpoint */
+    struct cx_sink_entry *entries; /* owned; sorted by seq and checkpoint */
     size_t n_entries;
 };
 
 /* A valid id of 1-200 characters. */
 bool cx_sink_name_valid(const char *name);
 
-/*
- * "<name>:<epoch>:<seq>:<start>". start is 8 hex digits, by chance, one for each opened sink: two writers that were given
- * the same epoch never share a transaction. name is valid; room for CHXA_XID_BYTES_MAX + 1.
- */
+/* Builds "<name>:<epoch>:<seq>:<start>". start is 8 random hex digits per open sink, so two writers
+ * with the same epoch never share a transaction. name must be valid; ret_xid needs
+ * CHXA_XID_BYTES_MAX + 1 bytes. */
 void cx_sink_xid(const char *name, uint64_t epoch, uint64_t seq, const char *start, char *ret_xid);
-/* False: not an id of this sink. One to one: no id is of two sinks. */
+/* Parses such an id. False if it does not belong to this sink. No id matches two sinks. */
 bool cx_sink_xid_read(const char *name, const char *xid, uint64_t *ret_epoch, uint64_t *ret_seq);
 
-/* *ret_bytes is from malloc (chxa_free). NO_MEMORY. */
+/* 0 or NO_MEMORY. Free *ret_bytes with chxa_free. */
 int cx_sink_state_encode(const struct cx_sink_state *state, void **ret_bytes, size_t *ret_len);
-/*
- * STATE_REFUSED, with *ret_why (static) saying why; NO_MEMORY. name: the sink that it must be of. Clear *ret_state with
- * cx_sink_state_clear.
- */
+/* Decodes a state, which must belong to the sink `name`. Errors: STATE_REFUSED, with a static
+ * reason in *ret_why; NO_MEMORY. Clear *ret_state with cx_sink_state_clear. */
 int cx_sink_state_decode(const char *name, const void *bytes, size_t len,
                          struct cx_sink_state *ret_state, const char **ret_why);
 void cx_sink_state_clear(struct cx_sink_state *state);

@@ -1,19 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The streaming write: batches go into one chunked upload until it is long, old or silent enough; then it ends and was one
- * write.
+ * The streaming write: batches go into one chunked upload until it reaches its size, age or idle
+ * limit. Each upload is one write.
  *
- * Threads. The caller appends; a worker of each stream runs the requests, and is the timer as well: it waits for bytes in
- * the body's reader, and ends the body there when they stay away. Everything below `lock` is under the lock; the request
- * itself runs without it.
+ * Threads: the caller appends, and one worker per stream runs the requests. The worker is also the
+ * timer: it waits for bytes in the body's read function, and ends the body if none arrive. `lock`
+ * protects the fields below it; the request itself runs unlocked.
  *
  * A write goes   NONE -> OPEN    append, with the first batch
- *                OPEN -> ENDING  append or flush at a limit, or the reader when a time has passed
+ *                OPEN -> ENDING  append or flush at a limit, or the reader on a timeout
  *                any  -> NONE    the worker, with the answer; on failure `failed` is set and stays
  *
- * Memory. While a write is not longer than replay_bytes, all of it is kept, and it can be sent again (start == 0, base == 0). A
- * longer one is a queue: what was read is gone. Unread bytes are never more than QUEUE_BYTES, which is what slows the caller
- * down to the node's speed. A buffer that cannot grow makes a write that cannot be repeated, not a failed one.
+ * Memory: a write of up to replay_bytes is kept whole (`kept`), so it can be resent. For a longer
+ * write, the buffer is a queue that drops sent bytes. An append blocks while QUEUE_BYTES are
+ * unread, which slows the caller to the node's speed. If the buffer cannot grow, the write
+ * continues, but cannot be retried.
  */
 #include "client/src/internal.h"
 

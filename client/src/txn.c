@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Handles: start, join, write, end. A handle knows its owner; nothing else is remembered, for the node is what remembers.
+ * Transaction handles: start, join, write, end. A handle knows its owner; the node keeps the state.
  *
- * A write always has a write_id, so that repeating it is harmless. Where the body cannot be sent again, a lost answer is
- * cleared up by looking for that write_id in the record.
+ * A write always has a write_id, so retries are harmless. If an answer is lost and the body cannot
+ * be resent, we look for that write_id in the record.
  */
 #include "client/src/internal.h"
 

@@ -2,12 +2,13 @@
  *
  * The switch: the ten entries of X/Open XA over libchxa.
  *
- * The nodes hold the branches: only they know what all threads of all processes have done with one. Here is what a thread needs to go on:
- * its association, and what saves it requests. So xa_start(TMJOIN) and xa_start(TMRESUME) are the same, and an association may
- * migrate to any thread of any process.
+ * The nodes hold the branches: only they know what all threads of all processes have done with one.
+ * A thread keeps only its association, and hints that save requests. So xa_start(TMJOIN) and
+ * xa_start(TMRESUME) are the same, and an association may migrate to any thread of any process.
  *
- * Threads. Everything here belongs to one thread, with a client of its own; nothing is shared or locked. When a thread ends without
- *          xa_close, the branch that it is associated with is rolled back, for some of its work may be missing.
+ * Threads. Everything here belongs to one thread, with a client of its own; nothing is shared or
+ *          locked. When a thread ends without xa_close, the branch that it is associated with is
+ *          rolled back, because some of its work may be missing.
  */
 #include "client/include/chxa/xa_switch.h"
 #include "client/src/internal.h"

@@ -2,8 +2,9 @@
  *
  * XID <-> transaction id: "xa<format id in decimal>:<gtrid in hex>:<bqual in hex>".
  *
- * The longest is 2 + 20 + 1 + 128 + 1 + 128 = 280 bytes, which is what an id may have. One to one: the decoder takes
- * only what the encoder writes for the same XID (no leading zero, no "-0", no upper case).
+ * The longest is 2 + 20 + 1 + 128 + 1 + 128 = 280 bytes, exactly the limit for an id. The mapping
+ * is one-to-one: the decoder accepts only the text that the encoder writes for the same XID (no
+ * leading zero, no "-0", no upper case).
  *
  * Pure; any thread.
  */

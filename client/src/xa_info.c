@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * "key=value key=value …" to client options.
+ * Parses "key=value key=value …" into client options.
  */
 #include "client/src/xa_info.h"
 

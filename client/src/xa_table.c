@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Table 6-4 of the XA specification, from the node's side. Read a row as: "the branch is in this state, so these calls return …".
+ * Table 6-4 of the XA specification, from the node's side. Read a row as: "the branch is in this
+ * state, so these calls return …".
  */
 #include "client/src/xa_table.h"
 
