@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The command line, parsed by the list in options.def. Options and operands may be mixed; `--` ends the options; a name
- * is not abbreviated. The first operand is the command.
+ * The command line, parsed by the list in options.def. Options and operands may be mixed; `--` ends
+ * the options; names cannot be abbreviated. The first operand is the command.
  */
 #include "args.h"
 

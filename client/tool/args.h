@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The command line: which command, which options, which operands. Pure: it prints nothing and ends nothing.
+ * Parses the command line into command, options and operands. Parsing never prints or exits.
  */
 #ifndef CHXA_TOOL_ARGS_H
 #define CHXA_TOOL_ARGS_H
@@ -48,18 +48,19 @@ struct tool_args {
     char problem[400]; /* why parsing failed; may hold any byte of the command line */
 };
 
-/* Fills *ret_args from argv[1…]; false when the line is wrong, and then only `problem` counts. Strings of argv must live
- * as long as it. */
+/* Fills *ret_args from argv[1…], whose strings must outlive it. False on a usage error; only
+ * `problem` is then valid. */
 bool tool_args_parse(int argc, char *const *argv, struct tool_args *ret_args);
 
-/* "90s", "10m", "1h30m", "2d", "1w", "250ms"; a number alone is seconds. False: not a duration, or over 2^53 ms. */
+/* "90s", "10m", "1h30m", "2d", "1w", "250ms"; a number alone is seconds. False: not a duration, or
+ * over 2^53 ms. */
 bool tool_duration_parse(const char *text, uint64_t *ret_ms);
 
 const char *tool_command_name(enum tool_command command);
-/* TOOL_CMD_COUNT when there is none of that name. */
+/* TOOL_CMD_COUNT for an unknown name. */
 enum tool_command tool_command_find(const char *name);
 
-/* --help, wrapped to width columns (0: not); TOOL_CMD_COUNT: of the whole tool. */
+/* Prints --help, wrapped to `width` columns (0: unwrapped). TOOL_CMD_COUNT: the general help. */
 void tool_help_print(FILE *file, enum tool_command command, unsigned width);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Requests to the cluster, and what became of them.
+ * See ask.h.
  */
 #include "ask.h"
 

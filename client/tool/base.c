@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What every file of the tool may use: memory that is never NULL, complaints, and the worse of two ends.
+ * Helpers for the whole tool: allocation that cannot fail, error messages, ranking of exit codes.
  */
 #include "text.h"
 #include "tool.h"

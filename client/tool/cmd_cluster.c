@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * chxa nodes and chxa sinks: who is there, and what each has in doubt; and chxa retire, which forgets sinks.
+ * chxa nodes and chxa sinks, which list them with their in-doubt transactions; and chxa retire,
+ * which forgets sinks.
  */
 #include "ask.h"
 #include "cmd_list.h"

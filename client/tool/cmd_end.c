@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * chxa commit, rollback, forget, resolve and abandon: each takes ids, does one thing to each of them, reports each, and
- * exits with the worst end. What throws staged rows away asks for the id on a terminal, and wants --force elsewhere.
+ * chxa commit, rollback, forget, resolve and abandon. Each acts on a list of ids, reports every
+ * result, and exits with the worst code. Before discarding staged rows, the user must type the id
+ * on a terminal, or pass --force.
  */
 #include "ask.h"
 #include "proto/advice.h"

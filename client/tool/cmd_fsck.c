@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * chxa fsck: asks each node to compare its records with its disk, and prints what it found, what that means, and what mends
- * it. Changes nothing. Of what it calls set_aside, chxa restore makes transactions again, and chxa clear removes it, once
- * nobody needs it.
+ * chxa fsck asks each node to compare its records with its disks, and prints each finding with its
+ * meaning and remedy. It changes nothing. chxa restore turns set_aside rows back into transactions;
+ * chxa clear deletes them once nobody needs them.
  */
 #include "ask.h"
 #include "proto/advice.h"

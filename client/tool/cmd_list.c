@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * chxa list: the cluster's transactions, page by page. A page is printed before the next is asked for, so a list of any length
- * starts at once and needs no memory.
+ * chxa list: the cluster's transactions, page by page. A page is printed before the next is
+ * requested, so a list of any length starts at once and needs memory for only one page.
  */
 #include "cmd_list.h"
 

@@ -7,17 +7,17 @@
 
 #include "tool.h"
 
-/* Gets the records (or sinks) of a page; they may be changed. What it makes is released with the page (tool.h). False: no more pages are
- * wanted. */
+/* Receives one page of records or sinks, and may modify them. Its allocations are released with the
+ * page (tool.h). Return false to stop. */
 typedef bool list_function(void *context, json_t *records);
-/* Every page of a query. An exit code; an error was told. */
+/* Calls `each` for every page of a query. Reports errors, and returns an exit code. */
 int list_pages(struct tool *tool, const char *query, list_function *each, void *context);
-/* The same of GET /v1/sinks. */
+/* The same for GET /v1/sinks. */
 int list_sinks(struct tool *tool, const char *query, list_function *each, void *context);
 
-/* A sink's name with wildcards. */
+/* True if the sink name has wildcards. */
 bool list_is_pattern(const char *sink);
-/* The query with the filter that a node has for such a pattern (or for a name) as `sink`: what is before the first wildcard. */
+/* Adds the node's filter for a sink name or pattern: the text before the first wildcard. */
 const char *list_query_sink(const char *query, const char *sink);
 
 #endif

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * chxa load: files, or standard input, into a table through one transaction: begin, one write per file, prepare, commit.
+ * chxa load: files, or standard input, into a table through one transaction: begin, one write per
+ * file, prepare, commit.
  *
- * Ctrl-C (and SIGTERM) before the commit is asked for: the upload is broken off and the transaction rolled back. After that it is
- * too late, and said so. A second Ctrl-C ends the process where it is; the transaction is then left to its time-out, or
- * stays Prepared. The same command with the same --txn goes on: what is staged is not staged twice (write ids), what is
- * decided is waited for.
+ * Ctrl-C or SIGTERM before the commit request cancels the upload and rolls back. After that
+ * request, the tool says that it is too late. A second Ctrl-C exits at once; the transaction then
+ * times out, or stays Prepared. Rerunning with the same --txn resumes the load: write ids prevent
+ * duplicates, and the tool waits for a decided transaction to finish.
  */
 #include "ask.h"
 #include "load_plan.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * chxa recover: what a sink's writer does when it starts: fence older epochs, commit what a checkpoint names, roll back the
- * rest, or what --rollback names. The plan is shown first.
+ * chxa recover acts like a sink's writer at startup. It fences older epochs, commits a checkpoint's
+ * transactions, and rolls back the rest (or those given with --rollback). It shows the plan first.
  */
 #include "ask.h"
 #include "proto/advice.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a load is going to do: statement, compression and write id of each file.
+ * Plans a load: the statement, compression and write id of each file.
  */
 #include "load_plan.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a load is going to do, told from its options and its files' names. Pure, but for the allocation.
+ * Plans a load from its options and file names. Pure, except that it allocates.
  */
 #ifndef CHXA_TOOL_LOAD_PLAN_H
 #define CHXA_TOOL_LOAD_PLAN_H
@@ -19,11 +19,12 @@ struct load_plan {
     size_t n_files;
 };
 
-/* NULL; or why the command line is wrong. */
+/* Returns NULL, or the text of a usage error. */
 const char *load_plan_make(const struct tool_options *options, const char *const *operands,
                            size_t n_operands, struct load_plan *ret_plan);
 
-/* An id out of a file's name: what an id may not hold becomes '_'. So does ':', behind which the plan numbers files of one name. */
+/* Derives a write id from a file name. Invalid characters become '_'. So does ':', which the plan
+ * uses to number files of the same name. */
 char *load_write_id(const char *path);
 
 #endif

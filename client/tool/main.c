@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * chxa, the operator's command: reads the command line, runs one command, prints its document where --json was said, and
- * exits with the code that chxa.1 documents. Only the public library is beneath.
+ * chxa, the operator's command: reads the command line, runs one command, prints its document if
+ * --json is set, and exits with the code that chxa.1 documents. From libchxa it uses only the
+ * public API.
  */
 #include "ask.h"
 #include "text.h"

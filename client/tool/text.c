@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Text for people: harmless, measured, wrapped.
+ * Escapes, measures and wraps text for the terminal.
  */
 #include "text.h"
 

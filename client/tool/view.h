@@ -8,31 +8,29 @@
 #include "table.h"
 #include "tool.h"
 
-/* What is asked once and used for many transactions. */
+/* Caches answers that many transactions share. */
 struct view {
     struct tool *tool;
-    json_t *live;   /* live nodes by name, or NULL: not asked yet, or the list could not be read */
-    json_t *sinks;  /* a sink's state by its name; null: asked for, with the others of its job */
+    json_t *live;   /* live nodes by name; NULL: not fetched yet, or unreadable */
+    json_t *sinks;  /* sink states by name; null marks a job whose sinks were fetched */
     json_t *silent; /* owners that did not answer, by URL: not asked again */
     bool asked_nodes;
-    size_t looked; /* transactions that were asked for one by one */
-    size_t jobs;   /* whose sinks were asked for */
+    size_t looked; /* number of transactions fetched individually */
+    size_t jobs;   /* number of jobs whose sinks were fetched */
 };
 
 void view_init(struct view *view, struct tool *tool);
 void view_clear(struct view *view);
 
-/*
- * Adds to a Transaction what the tool knows besides: in_doubt, owner_live (or null), passed, why, next; and for one in
- * doubt its reason as its owner tells it. What a transaction waits for is known to its owner only, so the answer is the same
- * whichever node was asked for the list. Changes *record in place.
- */
+/* Adds in_doubt, owner_live (or null), passed, why and next to a Transaction, in place. For an
+ * in-doubt transaction it also fetches the reason from the owner. Only the owner knows what it
+ * waits for, and the output should not depend on which node served the list. */
 void view_complete(struct view *view, json_t *record);
 
-/* What a sink committed last, as nodes list it; NULL: it has no name, or could not be read. */
+/* Returns a sink's state with its last commit. NULL if the name is empty or the lookup failed. */
 json_t *view_sink(struct view *view, const char *name);
 
-/* Adds the row of a completed record. */
+/* Set up the table's columns, and add a record's row after view_complete. */
 void view_columns(struct table *table);
 void view_add_row(struct table *table, const json_t *record);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The line that says that an answer is waited for.
+ * See waiting.h.
  */
 #include "waiting.h"
 
