@@ -422,7 +422,6 @@ static void state_stored(void *arg, const struct store_result *result)
     struct op *op = change->op;
     struct txn *txn = op->txn;
     int code = result->code;
-    txn->deciding = txn->deciding && code == CHXA_E_STORE_UNKNOWN;
     if (code == 0) {
         struct chxa_record *now = &txn->record, next = change->record;
         enum chxa_state state = next.state;
@@ -450,6 +449,7 @@ static void state_stored(void *arg, const struct store_result *result)
             txn->stale = true;
         txn->fenced |= code == CHXA_E_FENCED;
     }
+    txn->deciding = txn->deciding && txn->stale; /* an earlier try may be in the store, too */
     txn_stored_cb *done = change->done;
     chxa_record_clear(&change->record);
     free(change);

@@ -613,6 +613,26 @@ START_TEST(decided_after_all)
     ck_answered(&rolled_back, CHXA_E_WRONG_STATE);
 }
 
+/* The answer to the decision was lost. A second try that never reached the store says nothing about the first. */
+START_TEST(rolled_back_after_two_tries)
+{
+    struct asked committed, rolled_back;
+    begin_x();
+    finish(TXN_COMMIT, 0, &committed);
+    ck_pending(&committed);
+    ck_stores(CHXA_COMMITTING, CHXA_E_STORE_UNKNOWN);
+    run_until_held(1);
+    config.commit_retry_ms = 60000;
+    uv_sleep(3); /* the first pause is over, so the next one is long */
+    ck_stores(CHXA_COMMITTING, CHXA_E_STORE_UNAVAILABLE);
+    finish(TXN_ROLLBACK, 0, &rolled_back);
+    ck_assert_int_eq(rolled_back.answers, 0);
+    if (_i == 0)
+        found(CHXA_COMMITTING);
+    answer(STORE_OP_GET, _i ? CHXA_E_STORE_UNAVAILABLE : 0);
+    ck_answered(&rolled_back, _i ? CHXA_E_STORE_UNAVAILABLE : CHXA_E_WRONG_STATE);
+}
+
 /* What was answered 202 is tried until it is recorded, whatever answers are lost. */
 START_TEST(insists)
 {
@@ -923,8 +943,9 @@ int main(void)
     suite_case(20, setup_impatient, teardown, {begun_for_nobody, 2}, {not_in_line_for_others, 1},
                {in_line_once, 1}, {in_line_without_the_store, 1}, {rolled_back_before_a_prepare, 1},
                {rolled_back_as_promised, 1}, {rolled_back_too_late, 2},
-               {rolled_back_before_a_commit, 1}, {decided_after_all, 1}, {insists, 1},
-               {written_before, 1}, {much_discarded, 1});
+               {rolled_back_before_a_commit, 1}, {decided_after_all, 1},
+               {rolled_back_after_two_tries, 2}, {insists, 1}, {written_before, 1},
+               {much_discarded, 1});
     suite_case(0, setup, NULL, {halted, 1}, {clickhouse_is_upgraded, 1});
     return suite_run();
 }
