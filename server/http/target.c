@@ -73,9 +73,9 @@ int http_target_decode(struct http_head *head, struct error *error)
         return error_set(error, CHXA_E_INVALID_REQUEST, "the URL contains a fragment (#)");
     if (*target != '/' && strcmp(target, "*") != 0) {
         /* absolute form, as sent to proxies: scheme://authority/path */
-        const char *authority = strstr(target, "://");
-        const char *query = strchr(target, '?');
-        if (authority == NULL || (query && query < authority))
+        const char *authority =
+            target + strspn(target, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ");
+        if (authority == target || strncmp(authority, "://", 3) != 0)
             return error_set(error, CHXA_E_INVALID_REQUEST,
                              "the URL is neither a path nor an absolute URL");
         target = authority + 3 + strcspn(authority + 3, "/?");

@@ -115,6 +115,9 @@ static const struct {
     {"GET /a?q=100% HTTP/1.1\r\nHost: a\r\n\r\n", 400},
     {"GET /a?q=%4&b=1 HTTP/1.1\r\nHost: a\r\n\r\n", 400},
     {"GET /a#b HTTP/1.1\r\nHost: a\r\n\r\n", 400},
+    {"GET other/x://a/ HTTP/1.1\r\nHost: a\r\n\r\n", 400},
+    {"GET x:/other/://a/ HTTP/1.1\r\nHost: a\r\n\r\n", 400},
+    {"GET ://a/ HTTP/1.1\r\nHost: a\r\n\r\n", 400},
     /* lengths, expectations */
     {"POST /ok HTTP/1.1\r\nHost: a\r\nExpect: 200-ok\r\nContent-Length: 1\r\n\r\na", 417},
     {"POST /ok HTTP/1.1\r\nHost: a\r\nExpect:\r\nContent-Length: 1\r\n\r\na", 417},
