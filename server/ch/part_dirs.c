@@ -190,10 +190,12 @@ int dirs_identity(int dir, const char *name, uint64_t *ret_inode, uint64_t *ret_
     return 0;
 }
 
-uint64_t dirs_inode(int dir, const char *name)
+uint64_t dirs_inode(int dir, const char *name, int *failure)
 {
     uint64_t inode, birth_ns;
-    dirs_identity(dir, name, &inode, &birth_ns);
+    int number = dirs_identity(dir, name, &inode, &birth_ns);
+    if (number)
+        *failure = number;
     return inode;
 }
 

@@ -75,7 +75,9 @@ int dirs_rename(int from_dir, const char *from, int to_dir, const char *to);
 /* Identifies a directory by inode and birth time, since inode numbers are reused. Both 0: no such
  * directory. Birth 0: unknown. dir may be AT_FDCWD, with a path as name. 0 or negative errno. */
 int dirs_identity(int dir, const char *name, uint64_t *ret_inode, uint64_t *ret_birth_ns);
-uint64_t dirs_inode(int dir, const char *name);
+/* The inode alone, or 0. A failed lookup does not prove that the directory is gone: it also sets
+ * *failure to a negative errno. Otherwise *failure stays as it is. */
+uint64_t dirs_inode(int dir, const char *name, int *failure);
 
 /* Calls visit for each entry except . and .., in any order, until it returns non-zero. Closes dir.
  * Returns 0, visit's result, or negative errno. d_type may be DT_UNKNOWN; d_ino matches stat on

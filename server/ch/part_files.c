@@ -119,9 +119,10 @@ bool part_stands(const struct part_entry *part, char *const *paths)
 bool part_remains(const struct part_entry *part, char *const *paths, size_t n_paths)
 {
     bool remains = part_stands(part, paths);
+    int failure = 0; /* counts as gone, which fails the write */
     for (size_t i = 0; i < n_paths && !remains; i++) {
         char *path = mem_printf("%s/%s", paths[i], part->name);
-        remains = i != part->disk && dirs_inode(AT_FDCWD, path);
+        remains = i != part->disk && dirs_inode(AT_FDCWD, path, &failure);
         free(path);
     }
     return remains;
@@ -207,7 +208,7 @@ static int staged_fill(int staged, int from, const char *mark, int64_t metadata_
     if (result == 0)
         result = dirs_file_hash(to, CHECKSUMS_FILE, part->checksum);
     dirs_close(&to);
-    part->inode = result == 0 ? dirs_inode(staged, name.text) : 0;
+    part->inode = result == 0 ? dirs_inode(staged, name.text, &result) : 0;
     if (part->inode)
         return 0;
     dirs_remove_tree(staged, name.text);

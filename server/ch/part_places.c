@@ -31,14 +31,15 @@ struct looked {
 };
 
 /* An inode number may have been re-used since; the content tells. */
-static bool is_same_content(int folder, const char *name, const struct chxa_part *part)
+static bool is_same_content(int folder, const char *name, const struct chxa_part *part,
+                            int *failure)
 {
     char hex[HASH_HEX_BYTES + 1];
     int dir = dirs_open_at(folder, name);
-    if (dir < 0)
-        return false;
-    int result = dirs_file_hash(dir, CHECKSUMS_FILE, hex);
+    int result = dir < 0 ? dir : dirs_file_hash(dir, CHECKSUMS_FILE, hex);
     dirs_close(&dir);
+    if (result != 0 && result != -ENOENT)
+        *failure = result;
     return result == 0 && strcmp(hex, part->checksum) == 0;
 }
 
@@ -90,16 +91,18 @@ static int disk_view_open(const char *xid, const char *table_path, const char *r
 
 /* The inode number may be another part's by now: that one is younger than our clone. Of a part that was given away itself
  * the journal says so; if not, the content tells, which 18.16 may alter in place, but not in detached/. */
-static bool is_same_part(int folder, const char *name, bool in_table, const struct looked *looked)
+static bool is_same_part(int folder, const char *name, bool in_table, const struct looked *looked,
+                         int *failure)
 {
     const struct staged_note *note = &looked->place->note;
     uint64_t inode, birth_ns = 0;
-    if (note->birth_ns)
-        dirs_identity(folder, name, &inode, &birth_ns);
+    int number = note->birth_ns ? dirs_identity(folder, name, &inode, &birth_ns) : 0;
+    if (number)
+        *failure = number;
     if (birth_ns || (note->birth_ns && !in_table))
         return birth_ns == note->birth_ns;
     return (in_table && note->sent && note->inode == 0) ||
-           is_same_content(folder, name, looked->part);
+           is_same_content(folder, name, looked->part, failure);
 }
 
 static int inode_compare(const void *left, const void *right)
@@ -123,14 +126,16 @@ static int scan_visit(void *arg, int dir, const struct dirent64 *entry)
     const char *name = entry->d_name;
     struct looked **end = scan->view->outside + scan->view->n_outside;
     struct part_name parsed;
-    struct part_place place = {.inode = scan->sure ? dirs_inode(dir, name) : entry->d_ino};
+    int failure = 0;
+    struct part_place place = {.inode =
+                                   scan->sure ? dirs_inode(dir, name, &failure) : entry->d_ino};
     struct looked *key = &(struct looked){.place = &place};
     struct looked **found =
         bsearch(&key, scan->view->outside, scan->view->n_outside, sizeof key, inode_compare);
-    if (found == NULL || place.inode == 0 || dirs_inode(dir, name) != place.inode ||
+    if (found == NULL || place.inode == 0 || dirs_inode(dir, name, &failure) != place.inode ||
         (scan->in_table && !part_name_parse(name, false, &parsed) &&
          !part_name_parse(name, true, &parsed)))
-        return 0;
+        return failure;
     /* several, when a number was used again */
     while (found > scan->view->outside && found[-1]->place->inode == place.inode)
         found--;
@@ -170,7 +175,7 @@ static int find_outside(const struct disk_view *view)
 }
 
 /* What the staging area tells. */
-static void place_read_staged(const struct disk_view *view, struct looked *looked)
+static void place_read_staged(const struct disk_view *view, struct looked *looked, int *failure)
 {
     const struct chxa_part *part = looked->part;
     struct part_place *place = looked->place;
@@ -178,15 +183,16 @@ static void place_read_staged(const struct disk_view *view, struct looked *looke
     place->note.seen = mem_strdup(place->note.seen);
     if (view->staged >= 0)
         place->staged =
-            dirs_inode(view->staged, staged_part_name(part->number).text) == part->inode;
+            dirs_inode(view->staged, staged_part_name(part->number).text, failure) == part->inode;
     place->inode = place->note.inode ? place->note.inode : part->inode;
     place->kept = place->note.inode && place->staged;
-    place->out =
-        place->kept && dirs_inode(view->staged, staged_out_name(part->number).text) == place->inode;
+    place->out = place->kept && dirs_inode(view->staged, staged_out_name(part->number).text,
+                                           failure) == place->inode;
 }
 
 /* What the table's folders tell, of a part outside the staging area. */
-static void place_read_table(const struct disk_view *view, const struct looked *looked)
+static void place_read_table(const struct disk_view *view, const struct looked *looked,
+                             int *failure)
 {
     const struct chxa_part *part = looked->part;
     struct part_place *place = looked->place;
@@ -194,29 +200,31 @@ static void place_read_table(const struct disk_view *view, const struct looked *
     /* No other part ever had this one's name, whatever stands before it. */
     const char *own = name ? strstr(name, part->name) : NULL;
     if ((own && strcmp(own, part->name) == 0) ||
-        (name && is_same_part(view->detached, name, false, looked))) {
+        (name && is_same_part(view->detached, name, false, looked, failure))) {
         place->waits = mem_strdup(name);
         place->displaced = strcmp(name, part->name) != 0;
     }
-    if (looked->in_table && is_same_part(view->table, looked->in_table, true, looked))
+    if (looked->in_table && is_same_part(view->table, looked->in_table, true, looked, failure))
         place->active = mem_strdup(looked->in_table);
 }
 
 /* The parts of one disk. 0 or negative errno. */
 static int places_read(struct disk_view *view, struct looked *looked, size_t n)
 {
+    int number = 0;
     view->outside = mem_array(n, sizeof *view->outside);
     for (size_t i = 0; i < n; i++) {
         const struct part_place *place = looked[i].place;
-        place_read_staged(view, &looked[i]);
+        place_read_staged(view, &looked[i], &number);
         if (place->kept ? !place->out : !place->staged) /* a directory is in one place only */
             view->outside[view->n_outside++] = &looked[i];
     }
     qsort(view->outside, view->n_outside, sizeof *view->outside, inode_compare);
-    int number = find_outside(view);
+    if (number == 0)
+        number = find_outside(view);
     for (size_t i = 0; i < view->n_outside; i++) {
         if (number == 0)
-            place_read_table(view, view->outside[i]);
+            place_read_table(view, view->outside[i], &number);
         free(view->outside[i]->in_table);
         free(view->outside[i]->in_detached);
     }

@@ -52,11 +52,14 @@ static int detached_open(const char *table_path, int *ret_fd, struct error *erro
 static int part_move(int from_dir, const char *from, int to_dir, const char *to,
                      const struct chxa_part *part, const char *shown, struct error *error)
 {
-    if (dirs_inode(from_dir, from) == part->inode)
+    int number = 0;
+    if (dirs_inode(from_dir, from, &number) == part->inode)
         return dirs_failed(error, dirs_rename(from_dir, from, to_dir, to),
                            "move a part to its place in", shown, to);
-    if (dirs_inode(to_dir, to) == part->inode)
+    if (dirs_inode(to_dir, to, &number) == part->inode)
         return 0;
+    if (number)
+        return dirs_failed(error, number, "look for a part to move in", shown, to);
     return error_set(error, CHXA_E_IO_FAILED,
                      "the directory recorded for part %s (inode %llu) is neither %s nor %s (%s)",
                      part->name, (unsigned long long)part->inode, from, to, shown);
@@ -129,13 +132,15 @@ static int unsay_sent(int staged, const struct staging_journal *journal,
                       const struct chxa_part *parts, size_t n)
 {
     struct buf lines = {0};
+    int number = 0;
     for (size_t i = 0; i < n; i++) {
         struct staged_note note = staging_journal_note(journal, parts[i].number);
         if (note.sent && note.inode == 0 &&
-            dirs_inode(staged, staged_part_name(parts[i].number).text) == parts[i].inode)
+            dirs_inode(staged, staged_part_name(parts[i].number).text, &number) == parts[i].inode)
             buf_printf(&lines, "back %" PRIu64 " ;\n", parts[i].number);
     }
-    int number = lines.len ? staging_journal_add(staged, &lines, true) : 0;
+    if (number == 0 && lines.len)
+        number = staging_journal_add(staged, &lines, true);
     buf_clear(&lines);
     return number;
 }
@@ -179,9 +184,10 @@ static int link_out(int staged, int detached, const struct chxa_part *part)
     int from = dirs_open_at(staged, staged_part_name(part->number).text);
     if (from < 0)
         return from;
-    if (dirs_inode(staged, staged_part_name(part->number).text) != part->inode) {
+    int number = -ESTALE;
+    if (dirs_inode(staged, staged_part_name(part->number).text, &number) != part->inode) {
         dirs_close(&from);
-        return -ESTALE;
+        return number;
     }
     int to = dirs_link_part(from, detached, part->name, &bytes);
     if (to < 0)
@@ -220,11 +226,11 @@ int detached_remove(const char *table_path, const char *from, uint64_t inode, st
 {
     int detached;
     int result = detached_open(table_path, &detached, error);
-    if (result == 0 && dirs_inode(detached, from) == inode)
-        result = dirs_failed(error, dirs_remove_tree(detached, from), "remove a clone from",
-                             table_path, from);
+    int number = 0;
+    if (result == 0 && dirs_inode(detached, from, &number) == inode)
+        number = dirs_remove_tree(detached, from);
     dirs_close(&detached);
-    return result;
+    return result ? result : dirs_failed(error, number, "remove a clone from", table_path, from);
 }
 
 int staged_move_back(const char *root, const char *xid, const struct chxa_part *part,
@@ -282,6 +288,8 @@ static int clone_make(int staged, const struct chxa_part *part, struct staged_no
     int result = note->anew ? clone_mark(to, part, note->anew, durable) : 0;
     if (result == 0 && faccessat(to, PART_MARK_FILE, F_OK, AT_SYMLINK_NOFOLLOW) == 0)
         result = part_mark_hash(to, note->hash);
+    else if (result == 0 && errno != ENOENT)
+        result = -errno;
     if (result == -EBADMSG) /* damaged: ClickHouse will say so */
         result = 0;
     if (result == 0 && durable && fsync(to) != 0)
@@ -298,12 +306,13 @@ static int clone_one(int staged, const struct staging_journal *journal,
                      const struct chxa_part *part, bool durable, struct buf *lines)
 {
     struct staged_note note = staging_journal_note(journal, part->number);
-    if (dirs_inode(staged, staged_part_name(part->number).text) != part->inode)
-        return -ENOENT;
-    if (note.inode && note.inode == dirs_inode(staged, staged_out_name(part->number).text))
+    int number = -ENOENT;
+    if (dirs_inode(staged, staged_part_name(part->number).text, &number) != part->inode)
+        return number;
+    if (note.inode && note.inode == dirs_inode(staged, staged_out_name(part->number).text, &number))
         return 0; /* from before a crash */
     note = (struct staged_note){.number = part->number, .anew = note.anew};
-    int number = clone_make(staged, part, &note, durable);
+    number = clone_make(staged, part, &note, durable);
     note.anew = 0; /* the journal has those lines */
     staging_journal_write(&note, lines);
     return number;
@@ -352,8 +361,8 @@ static int remove_folder(const char *root, bool in_lost, const char *name, bool 
     int area;
     int number = dirs_open_area(root, in_lost, &area);
     if (ret_was_there)
-        *ret_was_there = area >= 0 && dirs_inode(area, name) != 0;
-    if (area >= 0)
+        *ret_was_there = area >= 0 && dirs_inode(area, name, &number) != 0;
+    if (number == 0 && area >= 0)
         number = dirs_remove_tree(area, name);
     dirs_close(&area);
     return dirs_failed(error, number, "remove a staging folder under", root, name);

@@ -34,12 +34,13 @@ static int item_visit(void *arg, int dir, const struct dirent64 *entry)
 {
     struct staging_folder *folder = arg;
     uint64_t number = staged_entry_number(entry->d_name);
-    uint64_t inode = number ? dirs_inode(dir, entry->d_name) : 0;
+    int failure = 0;
+    uint64_t inode = number ? dirs_inode(dir, entry->d_name, &failure) : 0;
     if (inode) {
         folder->items = mem_grow(folder->items, folder->n_items, sizeof *folder->items);
         folder->items[folder->n_items++] = (struct staged_item){number, inode};
     }
-    return 0;
+    return failure;
 }
 
 /* ---- sizes ---- */
@@ -74,15 +75,15 @@ struct surveying {
     bool in_lost;
 };
 
-static void folder_look(struct staging_folder *folder, int dir, const char *name)
+static int folder_look(struct staging_folder *folder, int dir, const char *name)
 {
     int fd = dirs_open_at(dir, name);
-    if (fd >= 0)
-        dirs_each(fd, item_visit, folder);
+    int number = fd < 0 ? fd : dirs_each(fd, item_visit, folder);
     fd = folder->kind == STAGING_SET_ASIDE ? dirs_open_at(dir, name) : -1;
     struct sizing sizing = {&folder->bytes, 0};
     if (fd >= 0)
         dirs_each(fd, size_visit, &sizing);
+    return number == -ENOENT ? 0 : number;
 }
 
 static int area_visit(void *arg, int dir, const struct dirent64 *entry)
@@ -94,7 +95,7 @@ static int area_visit(void *arg, int dir, const struct dirent64 *entry)
     if (!surveying->in_lost && (strcmp(name, "owner") == 0 || strcmp(name, "lost") == 0))
         return 0;
     if (fstatat(dir, name, &status, AT_SYMLINK_NOFOLLOW) != 0)
-        return 0; /* gone meanwhile */
+        return errno == ENOENT ? 0 : -errno; /* it may be gone by now */
     if (survey->n_folders == survey->folders_max) {
         survey->truncated = true;
         return 1;
@@ -110,11 +111,10 @@ static int area_visit(void *arg, int dir, const struct dirent64 *entry)
     };
     if (is_folder)
         folder.xid = staging_folder_xid(folder.root, surveying->in_lost, name);
-    if (is_folder && !survey->names_only)
-        folder_look(&folder, dir, name);
+    int number = is_folder && !survey->names_only ? folder_look(&folder, dir, name) : 0;
     survey->folders = mem_grow(survey->folders, survey->n_folders, sizeof *survey->folders);
     survey->folders[survey->n_folders++] = folder;
-    return 0;
+    return number;
 }
 
 int staging_survey_read(struct staging_survey *survey, const char *root, struct error *error)

@@ -6,11 +6,18 @@
  *   refuse  fsync fails with EIO, and says yes the next time, as Linux does
  *   kill    … and the process is killed before it learns of it
  *
- * tests/fault/test_refused_sync.py
+ * The size of the file that REFUSING_DISK_COUNTDOWN names is a countdown. Each call that opens,
+ * lists or changes a directory entry takes one byte off, and the call that takes the last one fails
+ * with EIO.
+ *
+ * tests/fault/test_disk_errors.py
  */
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <signal.h>
+#include <stdarg.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -65,4 +72,72 @@ int syncfs(int fd)
         return -1;
     }
     return (int)syscall(SYS_syncfs, fd);
+}
+
+static bool counted_down(const char *call, const char *name)
+{
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+    const char *path = getenv("REFUSING_DISK_COUNTDOWN");
+    struct stat status;
+    pthread_mutex_lock(&lock);
+    bool fails = path && stat(path, &status) == 0 && status.st_size > 0 &&
+                 truncate(path, status.st_size - 1) == 0 && status.st_size == 1;
+    pthread_mutex_unlock(&lock);
+    if (fails) {
+        fprintf(stderr, "the disk refuses %s(%s)\n", call, name);
+        errno = EIO;
+    }
+    return fails;
+}
+
+#define COUNTED(call, name, ...)                                                                   \
+    (counted_down(#call, name) ? -1 : (int)syscall(SYS_##call, __VA_ARGS__))
+
+int openat(int dir, const char *name, int flags, ...)
+{
+    va_list rest;
+    va_start(rest, flags);
+    mode_t mode = flags & O_CREAT ? va_arg(rest, mode_t) : 0;
+    va_end(rest);
+    return COUNTED(openat, name, dir, name, flags, mode);
+}
+
+int statx(int dir, const char *name, int flags, unsigned mask, struct statx *status)
+{
+    return COUNTED(statx, name, dir, name, flags, mask, status);
+}
+
+int fstatat(int dir, const char *name, struct stat *status, int flags)
+{
+    return COUNTED(newfstatat, name, dir, name, status, flags);
+}
+
+int faccessat(int dir, const char *name, int mode, int flags)
+{
+    return COUNTED(faccessat2, name, dir, name, mode, flags);
+}
+
+ssize_t getdents64(int dir, void *entries, size_t bytes)
+{
+    return COUNTED(getdents64, "", dir, entries, bytes);
+}
+
+int mkdirat(int dir, const char *name, mode_t mode)
+{
+    return COUNTED(mkdirat, name, dir, name, mode);
+}
+
+int linkat(int from_dir, const char *from, int to_dir, const char *to, int flags)
+{
+    return COUNTED(linkat, to, from_dir, from, to_dir, to, flags);
+}
+
+int renameat2(int from_dir, const char *from, int to_dir, const char *to, unsigned flags)
+{
+    return COUNTED(renameat2, to, from_dir, from, to_dir, to, flags);
+}
+
+int unlinkat(int dir, const char *name, int flags)
+{
+    return COUNTED(unlinkat, name, dir, name, flags);
 }

@@ -1,15 +1,21 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A disk refuses to keep a staged file, and Linux says yes the next time: prepare must not believe that, whoever was
-killed in between."""
+"""The disk reports an error once, and works the next time. That must not cost or double a row.
+
+After a failed fsync Linux reports success, which prepare must not believe. A failed lookup does not
+prove that a part is gone.
+"""
+import itertools
 import signal
 
 import pytest
 
 import servers
-from life import Chxad
-from rest import Client
+from life import Chxad, Life
+from rest import Client, until
+from test_crash import dies
 
 ROWS = 3000
+PRELOAD = str(servers.BUILD / "tests" / "refusing_disk.so")
 
 
 class Refusing:
@@ -19,7 +25,7 @@ class Refusing:
         self.server = Chxad(home, "n1", store, engine.server)
         self.order = home / "refuse"
         self.server.extra = {
-            "LD_PRELOAD": str(servers.BUILD / "tests" / "refusing_disk.so"),
+            "LD_PRELOAD": PRELOAD,
             "REFUSING_DISK": str(self.order),
         }
 
@@ -90,3 +96,44 @@ def test_killed_and_stopped(node, engine):
     client.prepare("again").fails("PARTS_LOST")
     client.rollback("again").ok()
     assert engine.count(table) == 0 and not engine.staged()
+
+
+@pytest.mark.big
+@pytest.mark.parametrize("store_name", ["sqlite"])
+@pytest.mark.parametrize("replicated", [False, True])
+@pytest.mark.parametrize("death", [None, "commit.send:after", "commit.attach:after"])
+def test_each_call_fails_once(engine, store, home, replicated, death):
+    """Fails the 1st, 2nd, 3rd … call of a whole transaction, or of the recovery after `death`."""
+    kind = f"ReplicatedMergeTree('/tables/{home.name}', '{{replica}}')" if replicated else "MergeTree"
+    table = engine.make("t", "a UInt64", f"ENGINE = {kind} ORDER BY a")
+    insert, countdown = f"INSERT INTO {table} FORMAT CSV", home / "countdown"
+    life = Life(home, store, engine)
+    life.server.extra.update(LD_PRELOAD=PRELOAD, REFUSING_DISK_COUNTDOWN=str(countdown))
+    life.restart()
+    for nth in itertools.count(1):
+        xid, row = f"x{nth}", b"%d\n" % nth
+        if death:
+            life.client.prepared(xid, insert, row)
+            life.arm(death)
+            dies(life, lambda client: client.commit(xid))
+        countdown.write_bytes(bytes(nth))
+        if death:
+            life.start()
+        else:
+            life.client.begin(xid).ok(201)
+            life.call(lambda client: client.write(xid, insert, row, write_id="w")).ok()
+            if life.call(lambda client: client.prepare(xid)).code == "PARTS_LOST":
+                life.client.rollback(xid).ok()
+                xid += ":again"
+                life.client.prepared(xid, insert, row)
+        until(lambda: life.client.commit(xid).status == 200, life.server.log_tail, pause=0.01)
+        got = engine.value(f"SELECT count(), uniqExact(a) FROM {table}").split()
+        assert got == [str(nth)] * 2 and engine.detached("t") == [], life.server.log_tail(30)
+        if countdown.stat().st_size:
+            break
+    print(f"{nth - 1} calls failed")
+    assert nth > 10, "the calls are not intercepted"
+    countdown.unlink()
+    life.restart()
+    assert not engine.staged()
+    life.stop()
