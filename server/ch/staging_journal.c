@@ -211,15 +211,14 @@ static int append(int fd, const struct buf *lines)
 
 int staging_journal_add(int staged, const struct buf *lines, bool durable)
 {
-    const int flags = O_WRONLY | O_APPEND | O_NOFOLLOW | O_CLOEXEC;
-    int fd = openat(staged, JOURNAL_FILE, flags);
-    bool is_new = fd < 0 && errno == ENOENT;
-    if (is_new)
-        fd = openat(staged, JOURNAL_FILE, flags | O_CREAT, 0600);
+    int fd =
+        openat(staged, JOURNAL_FILE, O_WRONLY | O_CREAT | O_APPEND | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;
-    int number = append(fd, lines);
-    if (number == 0 && durable && (fdatasync(fd) != 0 || (is_new && fsync(staged) != 0)))
+    /* Sync the file's name before its first line, so that a retry after a crash does it, too. */
+    bool is_new = durable && lseek(fd, 0, SEEK_END) <= 0;
+    int number = is_new && fsync(staged) != 0 ? -errno : append(fd, lines);
+    if (number == 0 && durable && fdatasync(fd) != 0)
         number = -errno;
     close(fd);
     return number;
