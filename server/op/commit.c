@@ -176,9 +176,17 @@ static const char *lost_disk(const struct commit_table *table)
 static void table_lost(struct commit *commit, struct error *error)
 {
     struct commit_table *table = commit_table(commit);
-    for (size_t i = 0; i < table->n_parts; i++)
-        table->parts[i].hopeless = table->parts[i].fate == FATE_OPEN;
-    if (commit->obey)
+    bool any_open = false;
+    for (size_t i = 0; i < table->n_parts; i++) {
+        struct commit_part *part = &table->parts[i];
+        if (part->fate == FATE_OPEN && part->todo == PART_DONE && part->place.active)
+            part->fate = FATE_SURE;
+        part_place_clear(&part->place);
+        part->hopeless = part->fate != FATE_SURE && part->fate != FATE_GIVEN_UP;
+        any_open = any_open || part->hopeless;
+    }
+    table->done = !any_open && commit->op.txn->record.discarding;
+    if (commit->obey || table->done)
         commit_next_table(commit);
     else
         commit_trouble(commit, error);
@@ -246,8 +254,9 @@ void commit_check(struct op *op)
     }
     if (commit->tables == NULL)
         read_tables(commit);
-    if (commit->at == commit->n_tables) { /* no rows at all */
-        commit_next_table(commit);
+    if (commit->at >= commit->n_tables ||
+        commit_table(commit)->done) { /* no rows, or all converted */
+        take_turn(commit);
         return;
     }
     const struct commit_table *table = commit_table(commit);

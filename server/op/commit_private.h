@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The state of a commit. Private to commit.c (the main path), commit_replica.c (replicated tables)
- * and commit_blocked.c (waiting, blocked commits, operator actions).
+ * The state of a commit. Private to commit.c (the main path), commit_replica.c (replicated tables),
+ * commit_blocked.c (waiting, blocked commits, operator actions) and convert.c.
  */
 #ifndef CHXA_OP_COMMIT_PRIVATE_H
 #define CHXA_OP_COMMIT_PRIVATE_H
@@ -13,7 +13,7 @@
 /* What we know about a part besides its location. */
 enum part_fate {
     FATE_OPEN,
-    FATE_SURE,     /* attached, as confirmed by the ATTACH's answer or by ZooKeeper */
+    FATE_SURE,     /* attached, as the ATTACH's answer, ZooKeeper or the table's folder showed */
     FATE_AGAIN,    /* the replica does not have it: send another clone */
     FATE_ANEW,     /* the same, but an identical clone would be dropped as a duplicate */
     FATE_GIVEN_UP, /* by an operator */

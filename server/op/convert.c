@@ -18,7 +18,7 @@
  * A dry run jumps from the last "drop" to "undo". It prepares and records nothing, so a crash is
  * the same as one before "record".
  */
-#include "op/txn.h"
+#include "op/commit_private.h"
 
 #include "base/log.h"
 #include "base/mem.h"
@@ -131,7 +131,7 @@ static bool commit_sleeps(const struct txn *txn)
 {
     const struct op *commit = txn->op;
     return txn->record.blocked && op_sleeps(commit) &&
-           strcmp(commit->kind->steps[commit->at].name, "quiet") == 0;
+           commit->kind->steps[commit->at].run == commit_quiet;
 }
 
 static void convert_hold(struct op *op)

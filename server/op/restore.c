@@ -436,6 +436,7 @@ static void begin_anew(struct restore *restore)
     chxa_record_set_discarded(record, record, NULL, 0);
     record->heuristic = CHXA_HEURISTIC_NONE;
     record->state = CHXA_INITIALIZED;
+    record->finished_age_ms = 0;
     record->blocked = false;
     record->batch = false;     /* all of it is staged */
     record->has_writes = true; /* the store gets them next; until then nobody can commit it */

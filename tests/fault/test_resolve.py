@@ -3,7 +3,9 @@
 up is in no table and in no detached/, what is not is there once, and the rows that were given up are set aside.
 """
 import concurrent.futures
+import contextlib
 import itertools
+import sqlite3
 
 import pytest
 
@@ -12,7 +14,7 @@ from rest import Client, until
 from tables import Engine
 from test_blocked import COLUMNS, DEFINITION, Half
 from life import Life, abandon
-from test_crash import rows_of
+from test_crash import PAIRS, dies, rows_of
 
 _numbers = itertools.count(1)
 
@@ -73,6 +75,34 @@ def test_owner_returns_with_parts_in_detached(engine, store, replicated, other, 
         n2.stop()
 
 
+def discard(client, xid):
+    return client.request("POST", Client.path(xid, "resolve", reason="gone", wait_ms=10000), b'{"action": "discard"}')
+
+
+@pytest.mark.parametrize("engine_name,store_name", PAIRS)
+@pytest.mark.parametrize("replicated", [False, True])
+@pytest.mark.parametrize("restarted", [False, True])
+def test_discard_when_a_half_filled_table_is_gone(engine, store, home, replicated, restarted):
+    """One of three parts is attached, by this process or an earlier one. Then the table is renamed."""
+    name = f"half{next(_numbers)}"
+    table = engine.make(name, COLUMNS, REPLICATED % next(_numbers) if replicated else DEFINITION)
+    away = engine.table(f"{name}_away")
+    life = Life(home / "chxad", store, engine, attach_parts_max=1)
+    life.client.prepared(name, f"INSERT INTO {table} FORMAT CSV", rows_of(0, 21))
+    if restarted:
+        life.arm("commit.attach:after")
+        dies(life, lambda client: client.commit(name))
+    life.arm(f"commit.move:before:delay=2000:{1 if restarted else 2}")
+    if restarted:
+        life.start()
+    life.client.commit(name, wait_ms=0).ok(202)
+    until(life.fired, pause=0.01)
+    engine.query(f"RENAME TABLE {table} TO {away}")
+    life.client.commit(name).fails("BLOCKED")
+    assert discard(life.client, name).ok()["state"] == "Committed" and engine.count(away) == 7
+    life.stop()
+
+
 def convert(client, xid):
     return client.request("POST", Client.path(xid, "resolve", reason="altered"), b'{"action": "convert"}')
 
@@ -117,3 +147,38 @@ def test_a_rollback_goes_before_a_conversion(engine, store, home):
         converted.result(60).fails("BLOCKED")
     assert client.rollback(name).ok()["state"] == "Aborted" and engine.count(table) == 0
     life.stop()
+
+
+@pytest.mark.parametrize("engine_name,store_name", [("26.7", "sqlite")])
+def test_a_table_is_gone_after_its_conversion(engine, store, home):
+    """The converted rows are in it, so the commit has no use for the table any more."""
+    half = Half(engine, store, home)
+    engine.query(f"ALTER TABLE {half.table} MODIFY COLUMN s FixedString(3)")
+    half.life.server.extra = {"CHXA_FAULT": "commit.follow:after"}
+    half.life.start()
+    half.life.client.commit(half.xid).fails("BLOCKED")
+    half.die(lambda: convert(half.life.client, half.xid))
+    assert engine.count(half.table) == 20
+    engine.query(f"DROP TABLE {half.table}")
+    half.start()
+    assert half.life.client.commit(half.xid).ok()["state"] == "Committed"
+    half.life.stop()
+
+
+@pytest.mark.parametrize("engine_name,store_name", [("26.7", "sqlite")])
+def test_restored_rows_get_the_whole_retention(engine, store, home):
+    """It counts from the end of the restored transaction, not from the end of the old one."""
+    half = Half(engine, store, home, fault="commit.decide:after")
+    half.replace(COLUMNS, DEFINITION)
+    half.life.server.extra = {"CHXA_FAULT": "commit.clear:before"}
+    half.life.start()
+    half.life.client.commit(half.xid).fails("BLOCKED")
+    half.die(lambda: discard(half.life.client, half.xid))
+    half.put_back()
+    half.start()
+    half.life.client.request("POST", f"/v1/lost?name=t-{half.xid}").ok()
+    half.life.client.commit(f"{half.xid}:restored").ok()
+    half.life.stop()
+    with contextlib.closing(sqlite3.connect(store.split(":", 1)[1])) as db:
+        ages = dict(db.execute("SELECT xid, json_extract(record, '$.finished_age_ms') FROM txns"))
+    assert ages[f"{half.xid}:restored"] != ages[half.xid]
