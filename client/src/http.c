@@ -242,6 +242,8 @@ static CURLcode set_texts(CURL *curl, const struct chxa_client *client, const ch
     for (size_t i = 0; rc == CURLE_OK && i < sizeof texts / sizeof texts[0]; i++)
         if (texts[i].text)
             rc = curl_easy_setopt(curl, texts[i].option, texts[i].text);
+    if (options->ca_file) /* or the system's CAs stay trusted */
+        curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
     return rc;
 }
 

@@ -15,7 +15,7 @@ from proxies import CuttingProxy, TlsProxy
 from rest import Client, split_url, until
 from tables import Engine
 from test_client import FIRST, Driver
-from tool import Tool
+from tool import CHXA, Tool
 
 COLUMNS = "key UInt64, text String"
 DEFINITION = "ENGINE = MergeTree ORDER BY key"
@@ -273,6 +273,24 @@ def test_to_clickhouse(secure, start_node, authority, xid):
     everything = ask(node.url, body=f"SELECT * FROM {table} ORDER BY key".encode())
     assert everything.status == 200 and everything.body == rows(0, 500_000)
     assert ask(node.url, path="/ping", method="GET").body == b"Ok.\n"
+
+
+@pytest.mark.parametrize("engine_name", ["18.16"])
+def test_a_named_ca_replaces_those_of_the_system(engine, authority, tmp_path):
+    """Neither chxa nor chxad looks for an unknown issuer in the system's folder."""
+    stranger, trace = Authority(tmp_path).certificate, tmp_path / "trace"
+    proxy = TlsProxy(f"127.0.0.1:{engine.server.http_port}", *authority.issue())
+    for command in (
+        [CHXA, "list", "--url", proxy.url, "--ca-file", stranger, "--deadline", "2s"],
+        [servers.BUILD / "chxad", "--node", "n1", "--listen", f"127.0.0.1:{servers.free_port()}",
+         "--store", f"sqlite:{tmp_path}/db", "--clickhouse", proxy.url, "--clickhouse-ca", stranger],
+    ):
+        traced = ["strace", "-D", "-f", "-e", "trace=%file", "-o", trace, *command]
+        with subprocess.Popen(traced, stderr=subprocess.PIPE, text=True) as process:
+            refused = any("SSL certificate problem" in line for line in process.stderr)
+            process.kill()
+        assert refused and str(stranger) in trace.read_text() and "/etc/ssl/certs/" not in trace.read_text()
+    proxy.close()
 
 
 @pytest.mark.parametrize("engine_name", ["18.16"])
