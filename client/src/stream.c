@@ -205,7 +205,7 @@ void chxa_stream_options_init(struct chxa_stream_options *options)
 /* The last word of the statement, if FORMAT stands before it. */
 static const char *format_of(const char *query, size_t *ret_len)
 {
-    static const char blanks[] = " \t\r\n";
+    static const char blanks[] = " \t\r\n;";
     size_t end = strlen(query), begin, before;
     while (end && strchr(blanks, query[end - 1]))
         end--;
@@ -219,28 +219,32 @@ static const char *format_of(const char *query, size_t *ret_len)
     return query + begin;
 }
 
-/* Formats with a head, a foot or brackets around the rows: two of them in a row are no third one. */
+/* Only formats without a header, a footer or brackets around the rows. With others, ClickHouse may
+ * read the first batch and ignore the rest. */
 static bool format_can_be_joined(const char *query)
 {
-    static const char *const closed[] = {"JSON", "JSONCompact", "JSONColumns", "Parquet",
-                                         "ORC",  "Arrow",       "ArrowStream", "Avro",
-                                         "BSON", "Npy",         "XML"};
+    static const char joinable[] =
+        " TSV TSVRaw TabSeparated TabSeparatedRaw TSKV CSV CustomSeparated LineAsString Regexp"
+        " Values JSONEachRow JSONLines JSONL NDJSON JSONStringsEachRow JSONCompactEachRow"
+        " JSONCompactStringsEachRow JSONAsString JSONAsObject RowBinary RowBinaryWithDefaults"
+        " Native BSONEachRow MsgPack Protobuf CapnProto AvroConfluent ";
     size_t len = 0;
     const char *format = format_of(query, &len);
-    for (size_t i = 0; format && i < sizeof closed / sizeof closed[0]; i++)
-        if (strlen(closed[i]) == len && strncmp(format, closed[i], len) == 0)
-            return false;
-    return format == NULL || strstr(format, "WithNames") == NULL;
+    for (const char *at = joinable; format && at; at = strchr(at + 1, ' '))
+        if (strncasecmp(at + 1, format, len) == 0 && at[len + 1] == ' ')
+            return true;
+    return format == NULL;
 }
 
 /* Formats in which a row without its newline would run on into the next batch. */
 static bool format_has_lines(const char *query)
 {
-    static const char *const lines[] = {"TSV", "TabSeparated", "TSKV", "CSV"};
+    static const char *const lines[] = {"TSV", "TabSeparated", "TSKV",
+                                        "CSV", "LineAsString", "Regexp"};
     size_t len = 0;
     const char *format = format_of(query, &len);
     for (size_t i = 0; format && i < sizeof lines / sizeof lines[0]; i++)
-        if (strncmp(format, lines[i], strlen(lines[i])) == 0)
+        if (strncasecmp(format, lines[i], strlen(lines[i])) == 0)
             return true;
     return false;
 }
@@ -404,14 +408,15 @@ int chxa_stream_append(struct chxa_stream *stream, const void *batch, size_t bat
     if (!stream->failed && batch_bytes) {
         if (stream->state == NONE)
             begin_write(stream, now);
-        bool had_none = unread(stream) == 0;
+        /* The worker may be waiting without a deadline: it had no bytes, or ran during take. */
+        bool wake = unread(stream) == 0 || unread(stream) + batch_bytes > QUEUE_BYTES;
         stream->taking = true;
         take(stream, batch, batch_bytes);
         stream->taking = false;
         stream->rows += rows;
         stream->appended = cx_now_ms();
-        if (had_none)
-            pthread_cond_signal(&stream->for_worker); /* it has a time to keep now */
+        if (wake)
+            pthread_cond_signal(&stream->for_worker);
     }
     if (stream->failed)
         code = tell_failure(stream, error);

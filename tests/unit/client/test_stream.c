@@ -281,16 +281,18 @@ START_TEST(abort_waits_for_no_answer)
 START_TEST(options_are_checked)
 {
     static const struct fake_step steps[] = {BEGUN, WRITTEN};
-    static const char *const refused[] = {"INSERT INTO t FORMAT JSON",
-                                          "INSERT INTO t FORMAT Parquet ",
-                                          "INSERT INTO t format CSVWithNames"};
-    static const char *const taken[] = {"INSERT INTO t FORMAT JSONEachRow",
-                                        "INSERT INTO t FORMAT Native",
-                                        "INSERT INTO JSON FORMAT RowBinary\n"};
+    static const char *const refused[] = {
+        "INSERT INTO t FORMAT JSON",         "INSERT INTO t FORMAT Parquet ",
+        "INSERT INTO t format CSVWithNames", "INSERT INTO t FORMAT csvwithnames",
+        "INSERT INTO t FORMAT json",         "INSERT INTO t FORMAT JSON;"};
+    static const char *const taken[] = {
+        "INSERT INTO t FORMAT JSONEachRow",    "INSERT INTO t FORMAT Native",
+        "INSERT INTO JSON FORMAT RowBinary\n", "INSERT INTO t FORMAT csv",
+        "INSERT INTO t FORMAT TSV;",           "INSERT INTO t VALUES"};
     struct chxa_stream_options options = defaults();
     BEGIN(steps, &options);
     ck_assert_int_eq(chxa_stream_close(stream, &error), 0);
-    for (size_t i = 0; i < 3; i++) {
+    for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++) {
         options.query = refused[i];
         ck_assert_int_eq(chxa_stream_open(txn, &options, &stream, &error), CHXA_ERR_INVALID_QUERY);
         options.query = taken[i];
