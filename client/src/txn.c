@@ -137,6 +137,7 @@ static int look_and_give(struct chxa_client *client, const char *xid, bool past_
         return cx_no_memory(error);
     struct cx_call call;
     code = cx_call_get_txn(client, xid, 0, &call, error);
+    enum chxa_txn_state state = error->state;
     if (code == 0 && past_writing) {
         /* Any node can answer for a finished one, also when its owner is gone. */
         if (error->state == CHXA_STATE_COMMITTED)
@@ -144,6 +145,7 @@ static int look_and_give(struct chxa_client *client, const char *xid, bool past_
         error->state = CHXA_STATE_INITIALIZED;
     }
     code = give_txn(txn, code, &call, ret_txn, error);
+    error->state = state;
     cx_call_clear(&call);
     return code;
 }

@@ -351,7 +351,8 @@ typedef int chxa_rewind_function(void *context);
  * is NULL. The node refuses compressed data that ends too early. `context` is passed to both
  * functions, and is not used after the call. `rewind` may be NULL; the library then sends the body
  * only once. If the answer is lost, it asks the node for the write_id. This does not work for a
- * batched write: the result is LOST with an unknown outcome.
+ * batched write: the result is LOST with an unknown outcome. The library cannot compare the content
+ * then, so never use a write_id for two different bodies.
  * Errors: those of chxa_write, and CANCELLED if `read` returned -1.
  */
 CHXA_API CHXA_MUST_CHECK int chxa_write_from(struct chxa_txn *txn, const char *query,
@@ -489,7 +490,7 @@ struct chxa_stream;
  * off. */
 struct chxa_stream_options {
     /* head of an INSERT. The format must allow batches to be joined: TSV, CSV, JSONEachRow,
-     * RowBinary, Native; not JSON, Parquet or any *WithNames */
+     * RowBinary, Native and the like; not JSON, Parquet or any *WithNames */
     const char *query;
     uint64_t bytes_max; /* 256 MiB; the batch that reaches it is the last of its write */
     uint64_t rows_max;  /* 0 */
@@ -579,7 +580,8 @@ CHXA_API void chxa_sink_options_init(struct chxa_sink_options *options);
  * checkpoint; NULL and 0 for the first start.
  * It takes a new epoch, which fences older instances of this writer. Then it commits the prepared
  * transactions that the state lists, and rolls back everything else that this sink has open at any
- * node. write_mode chooses the node for all transactions of this start.
+ * node. write_mode chooses the node for all transactions of this start. Rows that an operator gave
+ * up meanwhile are not reported here, or the job could never start: `chxa show` lists them.
  * Errors:
  * - STATE_REFUSED: the state is damaged or belongs to another sink, or the sink has committed
  *   something newer, so that rows would be written twice;
