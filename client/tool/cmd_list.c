@@ -233,7 +233,8 @@ int tool_cmd_list(struct tool *tool)
                tool_command_name(tool->command));
         tool->is_streaming = true;
     }
-    rc = list_pages(tool, make_query(tool->options), page_came, &listing);
+    const char *query = make_query(tool->options);
+    rc = list_pages(tool, query, page_came, &listing);
     if (tool->document) {
         const json_t *failure = json_object_get(tool->document, "error");
         const char *error = failure ? tool_json_text(failure, JSON_ENSURE_ASCII) : NULL;
@@ -245,7 +246,9 @@ int tool_cmd_list(struct tool *tool)
         const struct totals *totals = &listing.totals;
         bool is_red = tool->colour && totals->blocked;
         if (totals->n == 0)
-            puts("no transaction");
+            puts(strcmp(query, "?unfinished=1") == 0
+                     ? "no unfinished transaction; --all shows the finished ones"
+                     : "no transaction");
         else
             printf("\n%" PRIu64 " transaction%s, %" PRIu64 " in doubt, %s%" PRIu64 " blocked%s\n",
                    totals->n, totals->n == 1 ? "" : "s", totals->in_doubt, is_red ? "\033[31m" : "",

@@ -138,9 +138,10 @@ static void refuse(struct waiter *waiter, struct txn_cell cell)
     if (cell.error == CHXA_E_TXN_NOT_FOUND)
         waiter_answer_error(waiter, cell.error, "transaction %s does not exist", txn_xid(txn));
     else
-        waiter_answer_error(waiter, cell.error, "%s is not possible: transaction %s is %s",
+        waiter_answer_error(waiter, cell.error, "%s is not possible: transaction %s is %s%s",
                             txn_event_name(waiter->event), txn_xid(txn),
-                            chxa_state_name(txn->record.state));
+                            chxa_state_name(txn->record.state),
+                            waiter->event == TXN_BEGIN ? "; use a new id for new rows" : "");
 }
 
 /* Checks for lost writes up front, so that even a request that does not wait gets the error. */

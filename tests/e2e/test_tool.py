@@ -82,6 +82,7 @@ def test_list_says_what_is_in_doubt(tool, make, client, engine):
 
 @once
 def test_filters(tool, make, engine, client):
+    assert "--all" in tool("list").out
     other = engine.make("other", COLUMNS, DEFINITION)
     open_, prepared = make("Initialized"), make("Prepared", sink="job.1", epoch=3)
     elsewhere = make("Prepared", table=other)

@@ -162,7 +162,7 @@ class World:
             assert self.engine.detached(name) == [], log
             if name == self.names[1] and "Replicated" in self.second:
                 self.check_replica(name)
-        assert not self.engine.staged(), f"held: {self.engine.staged()}\n{log}"
+        assert not self.engine.staged(), f"staged: {self.engine.staged()}\n{log}"
         assert self.life.call(lambda c: c.list(unfinished=1)).ok()["transactions"] == [], log
 
     def check_replica(self, name):
@@ -663,8 +663,8 @@ def test_every_step_of_the_tables_is_visited(world, engine_name, store_name):
     for step in sorted(step for step in steps_in_code() if not step.startswith(ELSEWHERE)):
         assert visits[f"{step}:before"], f"{step} is in no story"
         has_effect = any(visits[f"{step}:{effect}"] for effect in EFFECTS)
-        assert has_effect or step in WITHOUT_EFFECT, f"{step} started no effect"
-        assert visits[f"{step}:sent"] or step in WITHOUT_SENT, f"{step} announced no effect"
+        assert has_effect or step in WITHOUT_EFFECT, f"{step} started no effect; if it has none, add it to WITHOUT_EFFECT"
+        assert visits[f"{step}:sent"] or step in WITHOUT_SENT, f"{step} does not call op_sent; if it only reads, add it to WITHOUT_SENT"
     world.life.stop()
 
 
