@@ -87,8 +87,7 @@ class Crowd:
 
 
 def memory(lab, engine, store, size):
-    """Memory and processor time of 10 000 open transactions and 5000 idle connections; a start with 10 000 in doubt; begin
-    beside a million finished records."""
+    """The cost of 10 000 open transactions, of 5000 idle connections, and of a long history."""
     crowd = Crowd(lab, engine, store, size)
     each = dict(unit="bytes", reach=4096, more=False)
 
@@ -96,13 +95,13 @@ def memory(lab, engine, store, size):
         return Cell(case, engine, store, label, 1, ours, theirs, processor=False, **more)
 
     count = crowd.transactions * WRITERS
-    yield cell("memory-open", f"{count} open, each", crowd.open_bytes, **each)
+    yield cell("memory-open", f"{count} open", crowd.open_bytes, **each)
     yield cell("memory-idle", f"{count} open, nothing to do", lambda: crowd.cpu_percent, unit="% of a processor", more=False)
     yield cell("memory-restart", f"{count} in doubt", crowd.restart_seconds, unit="s", reach=5, more=False)
-    yield cell("memory-prepared", f"{count} in doubt, each, after the start", lambda: crowd.fresh_bytes, **each)
-    yield cell("memory-connections", f"{crowd.connections} idle, each", crowd.connection_bytes, unit="bytes", more=False)
+    yield cell("memory-prepared", f"{count} in doubt, after a restart", lambda: crowd.fresh_bytes, **each)
+    yield cell("memory-connections", f"{crowd.connections} idle", crowd.connection_bytes, unit="bytes", more=False)
     yield cell("memory-idle", f"{crowd.connections} idle connections", lambda: crowd.connections_cpu_percent,
                unit="% of a processor", more=False)  # fmt: skip
     if store == "sqlite":
-        yield cell("memory-history", f"begin, {crowd.finished} finished ÷ none", crowd.begin_ms_with_history, crowd.begin_ms,
+        yield cell("memory-history", f"{crowd.finished} finished", crowd.begin_ms_with_history, crowd.begin_ms,
                    unit="ms", more=False)  # fmt: skip

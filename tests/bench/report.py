@@ -13,7 +13,7 @@ from lab import ENGINES, servers
 
 def ratio_text(cell):
     lower, upper = cell["lower"], cell["upper"]
-    form = ".2f" if cell["ratio"] else ".3g"
+    form = ".2f" if cell["ratio"] else ".0f" if upper >= 100 else ".3g"
     spread = f" ({lower:{form}} … {upper:{form}})" if len(cell["ours"]) > 1 else " (one round)"
     return f"{cell['median']:{form}}{spread}" + ("" if cell["ratio"] else f" {cell['unit']}")
 
@@ -24,20 +24,20 @@ def reach_text(cell):
     return f"{'≥' if cell['more'] else '≤'} {cell['reach']:g}" + ("" if cell["ratio"] else f" {cell['unit']}")
 
 
-HEADS = ("what", "ClickHouse", "store", "reach", "reached", "verdict", "processor time")
+HEADS = ("what", "load", "ClickHouse", "store", "target", "measured", "met", "CPU time")
 
 
 def rows_of(cells, titles):
     rows = []
     for cell in cells:
-        rows.append((f"{titles[cell['case']]}: {cell['label']}", ENGINES.get(cell["engine"], "–"), cell["store"],
+        rows.append((titles[cell["case"]], cell["label"], ENGINES.get(cell["engine"], "–"), cell["store"],
                      reach_text(cell), ratio_text(cell), cell["verdict"] or "–",
                      f"{cell['cpu_ratio']:.2f}" if cell["cpu_ratio"] else "–"))  # fmt: skip
     return rows
 
 
 TOO_BUSY = "machine too busy"
-SUMMARY_HEADS = ("what", "reach", "reached", "verdict")
+SUMMARY_HEADS = ("what", "target", "worst result", "met")
 
 
 def summary(cells, titles):
@@ -180,7 +180,7 @@ def plot_curves(path, title, xlabel, ylabel, cells):
         lines.append(f"$d{number} using 1:2:3:4 with yerrorbars pt 7 ps 0.6 lw 1 lc {number} notitle")
     reaches = {cell["reach"] for cell in cells}
     if len(reaches) == 1 and None not in reaches:
-        lines.append(f'{min(reaches)} with lines dt 2 lc rgb "#555555" title "to reach: {min(reaches):g}"')
+        lines.append(f'{min(reaches)} with lines dt 2 lc rgb "#555555" title "target: {min(reaches):g}"')
     else:
         lines.append('1 with lines dt 2 lc rgb "#555555" notitle')
     xs = sorted({cell["x"] for cell in cells})
@@ -226,13 +226,14 @@ MARK = re.compile(r"(<!-- bench: (\w+)((?: [\w-]+)*) -->\n).*?(<!-- bench end --
 def page_section(kind, cases, result, titles, plots):
     if kind == "plot":
         return "\n".join(f"![{plots[case][0]}](plots/{case}.svg)" for case in cases if is_plotted(case, result["cells"]))
-    cells = [cell for cell in result["cells"] if not cases or cell["case"] in cases]
+    cells = [cell for cell in result["cells"] if cell["case"] in cases]
     if not cells:
         return "Not measured yet."
-    if kind == "summary":
-        return markdown_table(SUMMARY_HEADS, summary(cells, titles))
     if kind == "table":
-        return markdown_table(HEADS, rows_of(cells, titles))
+        tables = {}
+        for title, *row in rows_of(cells, titles):
+            tables.setdefault(title, []).append(row)
+        return "\n\n".join(f"{title}:\n\n{markdown_table(HEADS[1:], rows)}" for title, rows in tables.items())
     if kind == "machine":
         lines = [
             f"* {machine['date']}, a {machine['size']} run on {machine['cores']} cores ({machine['model']}), {machine['memory_gb']} GB; "

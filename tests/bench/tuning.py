@@ -20,7 +20,7 @@ class Loads:
         return node
 
     def writes(self, options):
-        """16 writers, 1000 rows a batch"""
+        """16 writers, 1000 rows per write"""
         batches = self.size.pick(smoke=2, short=30, full=60)
         answer = load("write", self._node(options).url, self.table.insert(), writers=16, batches=batches, rows=1000)
         return 16 * batches * 1000 / answer["seconds"]

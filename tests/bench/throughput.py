@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Figures 6, 7 and 8 of article 001, and the streaming write: rows a second through chxad against INSERTs straight to
-ClickHouse. The same batches of the same bytes over as many kept connections, into the same table, emptied in between."""
+"""Rows a second through chxad, against INSERTs straight to ClickHouse. Both sides send the same bytes
+over the same number of connections into the same table, which is emptied in between."""
 import os
 
 from lab import load, with_settings
@@ -46,7 +46,7 @@ class Sides:
         return self._run("stream", self.node.url, size)
 
     def one_writer(self, kind, url, rows, batches):
-        """Of its writes alone: begin, prepare and commit are shared by as many as a transaction has."""
+        """Times the writes only, without begin, prepare and commit."""
         self.table.empty()
         os.sync()
         times = load(kind, url, self.table.insert(), batches=batches, rows=rows)
@@ -57,50 +57,52 @@ class Sides:
         return self._run("sink", self.node.url, size, interval_ms=interval_ms, name=name)
 
 
-def fig6(lab, engine, store, size):
-    """Throughput against the number of writers, each with transactions of 100 batches of 10 000 rows: batched, and each write staged before its answer."""
+def by_writers(lab, engine, store, size):
+    """Transactions of 10 000-row writes from 1 to 16 writers, with and without batching."""
     sides = Sides(lab, engine, store)
-    for case, ours in (("fig6-batched", sides.batched), ("fig6", sides.write)):
+    for case, ours in (("writers-batched", sides.batched), ("writers", sides.write)):
         for writers in size.pick(smoke=(2,), short=(1, 4, 16), full=(1, 2, 4, 8, 16)):
             load_size = dict(writers=writers, batches=size.pick(smoke=2, short=20, full=100), rows=10_000)
-            yield Cell(case, engine, store, f"{writers} writers", writers,
+            yield Cell(case, engine, store, f"{writers} × {load_size['batches']} writes", writers,
                        lambda s=load_size, ours=ours: ours(**s), lambda s=load_size: sides.direct(**s), reach=1.0)  # fmt: skip
 
 
-# rows of a batch: batches of each writer
-FIG7 = {
+# rows per write: writes per writer
+WRITES = {
     "smoke": {100: 3},
     "short": {100: 100, 1000: 200, 10_000: 40, 100_000: 10},
     "full": {100: 300, 1000: 200, 10_000: 60, 100_000: 10},
 }
 
-# What the writes of one writer alone are to reach, each staged before its answer.
-ONE_WRITER = {100: 0.65, 1000: 0.8, 10_000: 1.0}
 
-
-def fig7(lab, engine, store, size):
-    """Throughput against the rows of a batch: one write for each, batched and not, and all through one streaming write."""
+def single(lab, engine, store, size):
+    """The writes of one writer, without batching and without their commit."""
     sides = Sides(lab, engine, store)
-    for rows, reach in ONE_WRITER.items():
+    for rows, reach in {100: 0.65, 1000: 0.8, 10_000: 1.0}.items():
         load_size = dict(rows=rows, batches=size.pick(smoke=3, short=200, full=300))
-        yield Cell("fig7-one", engine, store, f"{rows} rows a batch", rows,
+        yield Cell("single", engine, store, f"{rows} rows", rows,
                    lambda s=load_size: sides.one_writer("write", sides.node.url, **s),
                    lambda s=load_size: sides.one_writer("direct", sides.clickhouse.url, **s), reach=reach)  # fmt: skip
-    for case, ours in (("fig7-batched", sides.batched), ("fig7", sides.write)):
-        for rows, batches in size.pick(**FIG7).items():
+
+
+def by_rows(lab, engine, store, size):
+    """Transactions of 100- to 100 000-row writes: batched, not batched, and streamed."""
+    sides = Sides(lab, engine, store)
+    for case, ours in (("rows-batched", sides.batched), ("rows", sides.write)):
+        for rows, batches in size.pick(**WRITES).items():
             load_size = dict(writers=WRITERS, batches=batches, rows=rows)
-            yield Cell(case, engine, store, f"{rows} rows a batch", rows,
+            yield Cell(case, engine, store, f"{rows} rows", rows,
                        lambda s=load_size, ours=ours: ours(**s), lambda s=load_size: sides.direct(**s),
                        reach=0.8 if rows < 1000 else 1.0)  # fmt: skip
-    for rows, batches in size.pick(**FIG7).items():
+    for rows, batches in size.pick(**WRITES).items():
         load_size = dict(writers=WRITERS, batches=batches, rows=rows)
-        yield Cell("fig7-stream", engine, store, f"{rows} rows a batch, streamed", rows,
+        yield Cell("rows-stream", engine, store, f"{rows} rows", rows,
                    lambda s=load_size: sides.stream(**s), lambda s=load_size: sides.direct(**s),
                    reach=6.0 if rows == 1000 else None)  # fmt: skip
 
 
-def fig8(lab, engine, store, size):
-    """Total time of a load through the sink interface against its checkpoint interval, beside plain INSERTs of the batches."""
+def checkpoints(lab, engine, store, size):
+    """The total time of a load through a sink, by checkpoint interval."""
     sides = Sides(lab, engine, store)
     rows = 10_000
     # Loads that take plain INSERTs longer than the interval, on this machine.
@@ -116,18 +118,18 @@ def fig8(lab, engine, store, size):
         def direct(s=load_size, total=total):
             return total / sides.direct(**s)
 
-        yield Cell("fig8", engine, store, f"a checkpoint each {interval_s} s", interval_s, sink, direct, unit="s",
+        yield Cell("checkpoints", engine, store, f"a checkpoint every {interval_s} s", interval_s, sink, direct, unit="s",
                    reach=1.05, more=False)  # fmt: skip
 
 
 def stream(lab, engine, store, size):
-    """Streaming writes beside small INSERTs, plain ones and (26.7) ClickHouse's own async_insert, which waits for its flush."""
+    """Streaming writes against small INSERTs, plain and with async_insert."""
     sides = Sides(lab, engine, store)
     for rows in size.pick(smoke=(100,), short=(1000,), full=(100, 1000)):
         for writers in size.pick(smoke=(2,), short=(1, 16), full=(1, 4, 16)):
             batches = size.pick(smoke=3, short=100, full=300) // (1 if writers < 16 else 2)
             load_size = dict(writers=writers, batches=batches, rows=rows)
-            label, series = f"{writers} writers, {rows} rows a batch", f"{rows} rows a batch"
+            label, series = f"{writers} at once, {rows} rows", f"{rows} rows"
             ours = lambda s=load_size: sides.stream(**s)
             yield Cell("stream-plain", engine, store, label, writers, ours, lambda s=load_size: sides.direct(**s),
                        series=series)  # fmt: skip
