@@ -51,7 +51,8 @@ paths:
         - name: table
           in: query
           description: >-
-            Only transactions with a write into this table (`table` or `database.table`). They are found from the prepare on.
+            Only transactions with a write into this table (`table` or `database.table`). They are found from the prepare on,
+            by their first 100 tables.
           schema: {type: string, minLength: 1}
         - name: in_doubt
           in: query

@@ -14,7 +14,7 @@ ROWS = b"2024-01-01\t1\n2024-01-02\t2\n"
 EVENTS = ("begin", "write", "prepare", "commit", "rollback")
 
 # What the request answers in each state: (status, state after it, replay) or the error's code.
-# From design.md, section 2.
+# From proto/PROTOCOL.md.
 CELLS = {
     "Unknown": {
         "begin": ((200, 201), "Initialized", False),
