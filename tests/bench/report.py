@@ -226,7 +226,7 @@ MARK = re.compile(r"(<!-- bench: (\w+)((?: [\w-]+)*) -->\n).*?(<!-- bench end --
 def page_section(kind, cases, result, titles, plots):
     if kind == "plot":
         return "\n".join(f"![{plots[case][0]}](plots/{case}.svg)" for case in cases if is_plotted(case, result["cells"]))
-    cells = [cell for cell in result["cells"] if cell["case"] in cases]
+    cells = [cell for cell in result["cells"] if not cases or cell["case"] in cases]
     if not cells:
         return "Not measured yet."
     if kind == "table":
