@@ -224,7 +224,7 @@ static const char *format_of(const char *query, size_t *ret_len)
 static bool format_can_be_joined(const char *query)
 {
     static const char joinable[] =
-        " TSV TSVRaw TabSeparated TabSeparatedRaw TSKV CSV CustomSeparated LineAsString Regexp"
+        " TSV TSVRaw TabSeparated TabSeparatedRaw TSKV CSV LineAsString Regexp"
         " Values JSONEachRow JSONLines JSONL NDJSON JSONStringsEachRow JSONCompactEachRow"
         " JSONCompactStringsEachRow JSONAsString JSONAsObject RowBinary RowBinaryWithDefaults"
         " Native BSONEachRow MsgPack Protobuf CapnProto AvroConfluent ";
