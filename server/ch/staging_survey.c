@@ -73,6 +73,8 @@ struct surveying {
     struct staging_survey *survey;
     const char *root;
     bool in_lost;
+    struct error *error;
+    int code;
 };
 
 static int folder_look(struct staging_folder *folder, int dir, const char *name)
@@ -86,16 +88,27 @@ static int folder_look(struct staging_folder *folder, int dir, const char *name)
     return number == -ENOENT ? 0 : number;
 }
 
+/* Ends the listing with an error that names the entry, unless number is 0. */
+static int entry_failed(struct surveying *surveying, int number, const char *name)
+{
+    char *area = mem_printf("%s/" STAGING_AREA "%s", surveying->root,
+                            surveying->in_lost ? "/" STAGING_LOST : "");
+    surveying->code = dirs_failed(surveying->error, number, "look into", area, name);
+    free(area);
+    return surveying->code != 0;
+}
+
 static int area_visit(void *arg, int dir, const struct dirent64 *entry)
 {
     const char *name = entry->d_name;
-    const struct surveying *surveying = arg;
+    struct surveying *surveying = arg;
     struct staging_survey *survey = surveying->survey;
     struct stat status;
     if (!surveying->in_lost && (strcmp(name, "owner") == 0 || strcmp(name, "lost") == 0))
         return 0;
     if (fstatat(dir, name, &status, AT_SYMLINK_NOFOLLOW) != 0)
-        return errno == ENOENT ? 0 : -errno; /* it may be gone by now */
+        return errno == ENOENT ? 0
+                               : entry_failed(surveying, errno, name); /* or it is gone by now */
     if (survey->n_folders == survey->folders_max) {
         survey->truncated = true;
         return 1;
@@ -114,12 +127,12 @@ static int area_visit(void *arg, int dir, const struct dirent64 *entry)
     int number = is_folder && !survey->names_only ? folder_look(&folder, dir, name) : 0;
     survey->folders = mem_grow(survey->folders, survey->n_folders, sizeof *survey->folders);
     survey->folders[survey->n_folders++] = folder;
-    return number;
+    return entry_failed(surveying, number, name);
 }
 
 int staging_survey_read(struct staging_survey *survey, const char *root, struct error *error)
 {
-    struct surveying surveying = {survey, root, false};
+    struct surveying surveying = {.survey = survey, .root = root, .error = error};
     int number = 0;
     for (int in_lost = 0; number == 0 && in_lost < 2; in_lost++) {
         int area;
@@ -129,7 +142,7 @@ int staging_survey_read(struct staging_survey *survey, const char *root, struct 
             number = dirs_each(area, area_visit, &surveying);
     }
     return number > 0
-               ? 0
+               ? surveying.code
                : dirs_failed(error, number, "look into the staging area of", root, STAGING_AREA);
 }
 

@@ -325,7 +325,10 @@ static void read_work(struct op *op)
         restore->xid = other;
     } else if (restore->gone) {
         op->work_code = no_folder(restore, &op->work_error);
-    } else if (text == NULL || restore->xid == NULL || parse(text, &restore->record) != 0) {
+    } else if (text && restore->xid == NULL) {
+        op->work_code = error_set(&op->work_error, CHXA_E_IO_FAILED,
+                                  "cannot read which transaction %s belongs to", restore->name);
+    } else if (text == NULL || parse(text, &restore->record) != 0) {
         op->work_code = error_set(&op->work_error, CHXA_E_WRONG_STATE,
                                   "%s was never prepared: its rows were not promised, and its "
                                   "client writes them again",
