@@ -717,7 +717,7 @@ components:
           nullable: true
           description: >-
             An operator ended it, and not all of its rows are in their tables: none (`rolled_back`), some (`mixed`), or
-            unknown, because its owner was lost (`hazard`).
+            unknown, because its owner or a table was lost (`hazard`).
         abandoned_by:
           type: string
           nullable: true

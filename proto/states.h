@@ -24,7 +24,7 @@ enum chxa_heuristic {
     CHXA_HEURISTIC_NONE,
     CHXA_HEURISTIC_ROLLED_BACK, /* Committed, and none of its parts was attached: XA_HEURRB */
     CHXA_HEURISTIC_MIXED,       /* some were attached, the others given up: XA_HEURMIX */
-    CHXA_HEURISTIC_HAZARD,      /* its owner was lost: some may have been attached: XA_HEURHAZ */
+    CHXA_HEURISTIC_HAZARD,      /* some discarded parts may be attached: XA_HEURHAZ */
     CHXA_HEURISTIC_COUNT
 };
 /* "rolled_back", "mixed", "hazard"; NULL for none. */

@@ -165,6 +165,9 @@ int staged_clone(const char *root, const char *xid, const struct chxa_part *part
 /* Journals the name that the clone has in the table's folder. */
 int staged_note_seen(const char *root, const char *xid, const struct chxa_part *part,
                      const char *name, struct error *error);
+/* True if the journal lists one of these part numbers as sent, or cannot be read. */
+bool staged_may_be_sent(const char *root, const char *xid, const uint64_t *numbers, size_t n);
+
 /* ---- cleanup ---- */
 
 /* Removes the transaction's folder on each root; missing is fine. It first removes the record file

@@ -126,6 +126,21 @@ int staged_note_seen(const char *root, const char *xid, const struct chxa_part *
     return note(root, xid, "seen", part, 1, name, true, error);
 }
 
+bool staged_may_be_sent(const char *root, const char *xid, const uint64_t *numbers, size_t n)
+{
+    int staged = -1;
+    struct error error = {0};
+    struct staging_journal journal = {0};
+    bool sent = dirs_open_staged(root, xid, false, &staged, &error) != 0 ||
+                (staged >= 0 && staging_journal_read(staged, &journal) != 0);
+    for (size_t i = 0; !sent && i < n; i++)
+        sent = staging_journal_note(&journal, numbers[i]).sent;
+    staging_journal_clear(&journal);
+    error_clear(&error);
+    dirs_close(&staged);
+    return sent;
+}
+
 /* Parts that were sent at an earlier try and moved back: they are not sent any more, for sure,
  * before they go out again. */
 static int unsay_sent(int staged, const struct staging_journal *journal,

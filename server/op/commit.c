@@ -102,6 +102,7 @@ void commit_forget_tables(struct commit *commit)
     commit->chunk = NULL;
     commit->n_tables = commit->at = commit->n_chunk = 0;
     commit->n_lost = 0;
+    commit->hazard = false;
 }
 
 static void read_tables(struct commit *commit)
@@ -507,8 +508,9 @@ static void look_at_definition(struct commit_table *table)
     const struct ch_table *now = &table->now;
     struct table_stamp stamp;
     if (now->metadata_version == TABLE_VERSION_NONE && now->stamp.inode)
-        table->altered = table_stamp_read(now->definition, now->disks[0].table_path, &stamp) &&
-                         !table_stamp_equal(&stamp, &now->stamp);
+        table->altered = table_stamp_read(now->definition, now->disks[0].table_path, &stamp)
+                             ? !table_stamp_equal(&stamp, &now->stamp)
+                             : errno != ENOENT;
 }
 
 /* Clones the chunk's PART_MOVE parts, or moves them (or their clones) to detached/. */

@@ -560,14 +560,38 @@ void commit_follow(struct op *op)
 
 /* ---- discard ---- */
 
-void commit_discard(struct op *op)
+static bool is_to_discard(const struct commit_part *part)
 {
+    return part->hopeless && part->fate != FATE_SURE && part->place.active == NULL;
+}
+
+/* A part that was sent and never came back may be attached, to a table that was renamed, say. */
+static void discard_work(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    const struct commit_table *table = commit_table(commit);
+    uint64_t *numbers = mem_array(table->n_parts, sizeof *numbers);
+    for (size_t disk = 0; disk < table->target->n_roots; disk++) {
+        size_t n = 0;
+        for (size_t i = 0; i < table->n_parts; i++)
+            if (table->parts[i].part.disk == disk && is_to_discard(&table->parts[i]))
+                numbers[n++] = table->parts[i].part.number;
+        if (n && staged_may_be_sent(table->target->roots[disk], op->xid, numbers, n))
+            commit->hazard = true;
+    }
+    free(numbers);
+}
+
+static void discard_looked(struct op *op)
+{
+    if (commit_work_failed(op))
+        return;
     struct commit *commit = (struct commit *)op;
     struct commit_table *table = commit_table(commit);
     size_t n = 0, n_left = 0;
     for (size_t i = 0; i < table->n_parts; i++) {
         struct commit_part *part = &table->parts[i];
-        if (part->hopeless && part->fate != FATE_SURE && part->place.active == NULL) {
+        if (is_to_discard(part)) {
             lose(commit, part);
             n++;
         }
@@ -587,6 +611,11 @@ void commit_discard(struct op *op)
         commit_next_table(commit);
     else
         op_goto(op, commit_quiet);
+}
+
+void commit_discard(struct op *op)
+{
+    op_blocking(op, discard_work, discard_looked);
 }
 
 /* ---- the end ---- */
@@ -617,7 +646,9 @@ void commit_outcome(struct op *op, struct chxa_record *record)
         return;
     bool converted = record->converted_to && !commit->unfollowed;
     struct chxa_totals sum = chxa_record_totals(now);
-    if (!converted || commit->n_lost > sum.discarded_parts)
+    if (commit->hazard)
+        record->heuristic = CHXA_HEURISTIC_HAZARD;
+    else if (!converted || commit->n_lost > sum.discarded_parts)
         record->heuristic = !converted && commit->n_lost == sum.parts ? CHXA_HEURISTIC_ROLLED_BACK
                                                                       : CHXA_HEURISTIC_MIXED;
     chxa_record_set_discarded(record, now, commit->lost, commit->n_lost);

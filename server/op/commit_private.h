@@ -67,6 +67,7 @@ struct commit {
     bool unfollowed;  /* <xid>:converted was rolled back, so the converted rows are lost */
     uint64_t *lost;   /* numbers of the given-up parts, across all tables */
     size_t n_lost;
+    bool hazard;  /* a given-up part may be in its table */
     char **roots; /* disks with staged parts */
     size_t n_roots;
 };

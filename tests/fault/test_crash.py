@@ -35,7 +35,7 @@ PROBLEMS_MAX = 8
 VISITS_MAX = 200
 # Steps without an effect of their own: they only decide, or wait for other operations.
 WITHOUT_EFFECT = {
-    "write.admit", "write.compare", "write.access", "write.batch", "prepare.drain", "prepare.limits", "commit.discard",
+    "write.admit", "write.compare", "write.access", "write.batch", "prepare.drain", "prepare.limits",
     "rollback.drain", "recover.sweep", "recover.resume", "sink_recover.end", "convert.hold", "convert.clean", "convert.forget",
     "convert.begin", "convert.write", "convert.prepare", "convert.undo",
 }
@@ -44,7 +44,7 @@ WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
     "write.fence", "write.target", "write.views", "write.scratch", "prepare.check", "commit.quiet", "commit.check", "commit.replica", "commit.look", "commit.verify", "commit.confirm",
     "recover.probe", "recover.lock", "recover.views", "recover.pool", "recover.history", "recover.list", "recover.load", "recover.journals", "recover.folders",
     "recover.judge", "recover.gap", "recover.clean", "sink_recover.list", "sink_recover.owners", "sink_recover.read",
-    "restore.judge", "abandon.read", "fsck.load", "fsck.tables", "fsck.look", "fsck.judge",
+    "commit.discard", "restore.judge", "abandon.read", "fsck.load", "fsck.tables", "fsck.look", "fsck.judge",
     "fsck.revisit", "fsck.recheck", "convert.target", "convert.look", "convert.path",
 }
 # They ask ClickHouse about a table only while it is new, or was changed (ch/table_cache.h): not each time.

@@ -99,8 +99,23 @@ def test_discard_when_a_half_filled_table_is_gone(engine, store, home, replicate
     until(life.fired, pause=0.01)
     engine.query(f"RENAME TABLE {table} TO {away}")
     life.client.commit(name).fails("BLOCKED")
-    assert discard(life.client, name).ok()["state"] == "Committed" and engine.count(away) == 7
+    answer = discard(life.client, name).ok()
+    assert answer["state"] == "Committed" and engine.count(away) == 7
+    assert answer["heuristic"] == "hazard" or (answer["heuristic"], answer["discarded_rows"]) == ("mixed", 14), answer
     life.stop()
+
+
+@pytest.mark.parametrize("engine_name,store_name", PAIRS)
+@pytest.mark.parametrize("step,heuristic,rows", [("decide", "rolled_back", 0), ("attach", "hazard", 20)])
+def test_discard_does_not_deny_rows_that_may_be_attached(engine, store, home, step, heuristic, rows):
+    """The table is renamed while chxad is down. A client that hears "rolled_back" writes all rows again."""
+    half = Half(engine, store, home, fault=f"commit.{step}:after")
+    away = engine.table(f"{half.name}_away")
+    engine.query(f"RENAME TABLE {half.table} TO {away}")
+    half.start()
+    half.life.client.commit(half.xid).fails("BLOCKED")
+    assert (discard(half.life.client, half.xid).ok()["heuristic"], engine.count(away)) == (heuristic, rows)
+    half.life.stop()
 
 
 def convert(client, xid):
