@@ -19,6 +19,12 @@ COLUMNS = "d Date, a UInt64, s String"
 DEFINITION = "ENGINE = MergeTree PARTITION BY toYYYYMM(d) ORDER BY a"
 
 
+def forgets_soon(engine):
+    """Settings that remove a replica's outdated parts within seconds. 26.7 would wait longer after each idle cleanup."""
+    settings = " SETTINGS old_parts_lifetime = 1, cleanup_delay_period = 1, cleanup_delay_period_random_add = 0"
+    return settings if engine.is_old else f"{settings}, max_cleanup_delay_period = 1"
+
+
 class Half:
     """A transaction whose commit was killed: when its parts stood in detached/, not yet attached, unless `fault` says else."""
 
@@ -167,7 +173,7 @@ def test_the_reason_after_a_lost_answer(engine, store, home):
 @pytest.mark.parametrize("engine_name,store_name", PAIRS)
 def test_attached_and_altered_since(engine, store, home):
     """A replica's parts are others after the ALTER, which the staged ones do not suit. They are in the table all the same."""
-    definition = f"ENGINE = ReplicatedMergeTree('/tables/{home.name}', '{{replica}}') PARTITION BY toYYYYMM(d) ORDER BY a SETTINGS old_parts_lifetime = 1, cleanup_delay_period = 1"
+    definition = f"ENGINE = ReplicatedMergeTree('/tables/{home.name}', '{{replica}}') PARTITION BY toYYYYMM(d) ORDER BY a" + forgets_soon(engine)
     half = Half(engine, store, home, definition, fault="commit.attach:after")
     engine.query(f"ALTER TABLE {half.table} MODIFY COLUMN s FixedString(3)")
     engine.query(f"OPTIMIZE TABLE {half.table} FINAL")

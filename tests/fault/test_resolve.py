@@ -12,7 +12,7 @@ import pytest
 import servers
 from rest import Client, until
 from tables import Engine
-from test_blocked import COLUMNS, DEFINITION, Half
+from test_blocked import COLUMNS, DEFINITION, Half, forgets_soon
 from life import Life, abandon
 from test_crash import PAIRS, dies, rows_of
 
@@ -126,8 +126,7 @@ def convert(client, xid):
 def test_convert_what_a_replica_lacks(engine, store, home):
     """The first of three parts was attached, the second could not be cloned; then came an ALTER."""
     name = f"half{next(_numbers)}"
-    forgets = " SETTINGS old_parts_lifetime = 1, cleanup_delay_period = 1"
-    table = engine.make(name, COLUMNS, REPLICATED % next(_numbers) + forgets)
+    table = engine.make(name, COLUMNS, REPLICATED % next(_numbers) + forgets_soon(engine))
     life = Life(home / "chxad", store, engine, attach_parts_max=1)
     client = life.client
     client.prepared(name, f"INSERT INTO {table} FORMAT CSV", rows_of(0, 20))
