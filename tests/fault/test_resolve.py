@@ -135,6 +135,7 @@ def test_convert_what_a_replica_lacks(engine, store, home):
     until(lambda: life.visits()["commit.clone:before"] >= 2, seconds=60, pause=0.01)
     engine.query(f"ALTER TABLE {table} MODIFY COLUMN s FixedString(3)")
     client.commit(name).fails("BLOCKED")
+    until(lambda: "was altered" in client.get(name).ok()["reason"])  # the first reason is the failed clone
     assert 0 < engine.count(table) < 20
     until(lambda: engine.value(f"SELECT count() FROM system.parts WHERE table = '{name}' AND NOT active") == "0", seconds=60)
     assert convert(client, name).ok()["state"] == "Committed"
