@@ -412,7 +412,7 @@ def story_convert(world, fault):
     first = world.write(xid)
     world.end(xid, first, "prepare")
     before = engine.count(table)
-    engine.query(f"ALTER TABLE {table} MODIFY COLUMN s FixedString({3 + run})")
+    engine.query(f"ALTER TABLE {table} MODIFY COLUMN s FixedString({3 + len(world.expected)})")
     with life.impatient():
         life.call(lambda c: c.commit(xid)).fails("BLOCKED")
     life.arm(fault)
