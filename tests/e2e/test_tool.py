@@ -246,10 +246,11 @@ def test_dry_run_changes_nothing(tool, make, client, node):
 
     def records():
         ages = ("age_ms", "in_state_ms")
-        return [{key: value for key, value in client.get(xid).json.items() if key not in ages} for xid in made]
+        sink = client.sink("job.1").json
+        found = [*sink.pop("open"), sink, *(client.get(xid).json for xid in made)]
+        return [{key: value for key, value in record.items() if key not in ages} for record in found]
 
     before = records()
-    sink = client.sink("job.1").json
     for command, codes in (("commit", [5, 0, 0]), ("rollback", [0, 0, 5]), ("forget", [5, 5, 0])):
         document = tool.json(command, "-n", "-f" if command == "rollback" else "-y", *made, exit=5)
         assert [result["exit"] for result in document["results"]] == codes
@@ -261,7 +262,6 @@ def test_dry_run_changes_nothing(tool, make, client, node):
     assert plan["plan"] == [{"xid": made[1], "state": "Prepared", "action": "rollback"}] and plan["epoch"] == 4
     tool("load", "--table", "db.t", "--format", "CSV", "-n", "/etc/hostname")
     assert records() == before
-    assert client.sink("job.1").json == sink
 
 
 # ---- sinks and nodes ----
