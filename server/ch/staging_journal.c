@@ -346,9 +346,10 @@ static void writes_line(void *arg, char *line)
     }
 }
 
-void staged_writes_read(char *const *roots, size_t n_roots, struct chxa_record *record,
-                        const char **ret_home, struct error *error)
+int staged_writes_read(char *const *roots, size_t n_roots, struct chxa_record *record,
+                       const char **ret_home, struct error *error)
 {
+    int failure = 0;
     *ret_home = NULL;
     for (size_t i = 0; i < n_roots; i++) {
         struct writes_reading reading = {.record = record};
@@ -362,8 +363,12 @@ void staged_writes_read(char *const *roots, size_t n_roots, struct chxa_record *
         free(text);
         if (code == 0 && reading.found && !reading.damaged) {
             *ret_home = roots[i];
-            return;
+            return 0;
         }
         writes_clear(record);
+        if (code)
+            failure =
+                error_set(error, code, "transaction %s: %s", record->xid, error_message(error));
     }
+    return failure;
 }

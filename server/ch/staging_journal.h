@@ -78,10 +78,10 @@ int staged_writes_begin(const char *root, const char *xid, int64_t created_ms, s
 int staged_writes_add(const char *root, const char *xid, const struct chxa_write *writes,
                       size_t n_writes, struct error *error);
 /* Finds the transaction's home, and reads its writes into the record, unsorted. *ret_home is the
- * home's root. NULL: the writes are lost because the journal is missing or damaged, or, if *error
- * is set, a disk cannot be read. */
-void staged_writes_read(char *const *roots, size_t n_roots, struct chxa_record *record,
-                        const char **ret_home, struct error *error);
+ * home's root, or NULL if the journal is missing or damaged. A disk that cannot be read always sets
+ * *error, but the call fails only if no other disk has the journal. */
+int staged_writes_read(char *const *roots, size_t n_roots, struct chxa_record *record,
+                       const char **ret_home, struct error *error);
 
 /* ---- the commit ---- */
 

@@ -661,12 +661,10 @@ static void look_work(struct op *op)
 {
     struct fsck *fsck = (struct fsck *)op;
     const char *home;
-    struct error unread = {0};
-    for (size_t i = 0; i < fsck->n_records; i++)
+    for (size_t i = 0; op->work_code == 0 && i < fsck->n_records; i++)
         if (fsck->records[i].state == CHXA_INITIALIZED)
-            staged_writes_read(op->coord->roots, op->coord->n_roots, &fsck->records[i], &home,
-                               &unread);
-    error_clear(&unread);
+            op->work_code = staged_writes_read(op->coord->roots, op->coord->n_roots,
+                                               &fsck->records[i], &home, &op->work_error);
     for (size_t i = 0; op->work_code == 0 && i < op->coord->n_roots; i++)
         op->work_code = staging_survey_read(&fsck->survey, op->coord->roots[i], &op->work_error);
     for (size_t i = 0; i < fsck->n_tables; i++) {

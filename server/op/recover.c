@@ -47,7 +47,6 @@ struct unread { /* a journal to read; staged_writes_read fills it in by xid and 
     struct chxa_record record;
     const char *home;
     char *noted; /* the record that a prepare left beside it (restore_text), or NULL */
-    struct error error;
 };
 
 struct recover {
@@ -439,29 +438,28 @@ static void unread_clear(struct recover *recover)
     for (size_t i = 0; i < recover->n_unread; i++) {
         chxa_record_clear(&recover->unread[i].record);
         free(recover->unread[i].noted);
-        error_clear(&recover->unread[i].error);
     }
     free(recover->unread);
     recover->unread = NULL;
     recover->n_unread = 0;
 }
 
+/* A read error stops recovery until it passes: the file may be all that is left of a prepare. */
 static void journals_work(struct op *op)
 {
     struct recover *recover = (struct recover *)op;
-    for (size_t i = 0; i < recover->n_unread; i++) {
+    for (size_t i = 0; op->work_code == 0 && i < recover->n_unread; i++) {
         struct unread *unread = &recover->unread[i];
-        staged_writes_read(op->coord->roots, op->coord->n_roots, &unread->record, &unread->home,
-                           &unread->error);
+        op->work_code = staged_writes_read(op->coord->roots, op->coord->n_roots, &unread->record,
+                                           &unread->home, &op->work_error);
         char name[STAGING_DIR_BYTES_MAX + 1], *text = NULL;
         bool is_there;
-        struct error ignored = {0};
         staging_dir_name(unread->record.xid, name);
         if (unread->home)
-            staged_record(unread->home, false, name, &text, &is_there, &ignored);
+            op->work_code =
+                staged_record(unread->home, false, name, &text, &is_there, &op->work_error);
         if (text) /* the record alone: its writes were just read */
             unread->noted = mem_strndup(text, strcspn(text, "\n"));
-        error_clear(&ignored);
         free(text);
     }
 }
@@ -489,12 +487,10 @@ static void journal_taken(struct txn *txn, struct unread *unread)
         txn_add_write(txn, &unread->record.writes[i]);
     if (unread->home || txn->lost)
         return;
-    const char *why = unread->error.code ? error_message(&unread->error) : "missing or damaged";
-    txn->lost = mem_printf("the journal that lists the transaction's writes cannot be used (%s): "
-                           "roll back and write the rows again",
-                           why);
-    log_error("cannot use the journal of an open transaction", "xid=%s error=\"%s\"", txn_xid(txn),
-              why);
+    txn->lost = mem_strdup("the journal that lists the transaction's writes is missing or damaged: "
+                           "roll back and write the rows again");
+    log_error("cannot use the journal of an open transaction",
+              "xid=%s error=\"missing or damaged\"", txn_xid(txn));
 }
 
 static void journals_read(struct op *op)
@@ -507,9 +503,7 @@ static void journals_read(struct op *op)
             journal_taken(txn, &recover->unread[i]);
     }
     unread_clear(recover);
-    if (op->work_code)
-        op_retry(op, NULL, RETRY_MIN_MS);
-    else
+    if (!waits(op, op->work_code, &op->work_error))
         op_next(op);
 }
 

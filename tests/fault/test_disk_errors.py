@@ -6,6 +6,7 @@ prove that a part is gone.
 """
 import itertools
 import signal
+import sqlite3
 
 import pytest
 
@@ -136,4 +137,36 @@ def test_each_call_fails_once(engine, store, home, replicated, death):
     countdown.unlink()
     life.restart()
     assert not engine.staged()
+    life.stop()
+
+
+@pytest.mark.big
+@pytest.mark.parametrize("store_name", ["sqlite"])
+@pytest.mark.parametrize("backup_after", ["begin", "write"])
+def test_each_call_fails_once_after_a_backup(engine, store, home, backup_after):
+    """The store is set back to before a prepare, so only the disk knows what was promised."""
+    table = engine.make("t", "a UInt64", "ENGINE = MergeTree ORDER BY a")
+    file, copy, countdown = store.partition(":")[2], sqlite3.connect(":memory:"), home / "countdown"
+    life = Life(home, store, engine)
+    life.server.extra.update(LD_PRELOAD=PRELOAD, REFUSING_DISK_COUNTDOWN=str(countdown))
+    for nth in itertools.count(1):
+        xid = f"x{nth}"
+        life.client.begin(xid).ok(201)
+        sqlite3.connect(file).backup(copy)
+        life.client.write(xid, f"INSERT INTO {table} FORMAT CSV", b"%d\n" % nth).ok()
+        if backup_after == "write":
+            sqlite3.connect(file).backup(copy)
+        life.client.prepare(xid, meta={"offset": nth}).ok()
+        life.restart()  # a newer epoch on the disk shows that the store was set back
+        life.stop()
+        copy.backup(sqlite3.connect(file))
+        countdown.write_bytes(bytes(nth))
+        life.start()
+        unused = countdown.stat().st_size
+        countdown.unlink()
+        answer = life.call(lambda client: client.commit(xid))
+        assert (engine.count(table), answer.ok().json.get("meta")) == (nth, {"offset": nth}), life.server.log_tail(30)
+        if unused:
+            break
+    assert nth > 5, "the calls are not intercepted"
     life.stop()

@@ -216,7 +216,8 @@ static int read_writes(int64_t created_ms)
     struct chxa_record record = {.xid = strdup(XID), .created_ms = created_ms};
     const char *home;
     struct error error = {0};
-    staged_writes_read(roots, 2, &record, &home, &error);
+    int code = staged_writes_read(roots, 2, &record, &home, &error);
+    ck_assert_int_eq(code, home ? 0 : CHXA_E_IO_FAILED);
     ck_assert_int_eq(error.code,
                      CHXA_E_IO_FAILED); /* of the missing one, should the journal have been there */
     error_clear(&error);
