@@ -499,7 +499,7 @@ START_TEST(a_page_in_vain_ends)
     clock_shift(0, 0);
     ck_assert_ptr_nonnull(answer.next);
     filter.after = answer.next;
-    struct lab_answer rest = lab_list(&lab, node, &filter);
+    OWN_ANSWER rest = lab_list(&lab, node, &filter);
     ck_assert_int_eq(rest.code, 0);
     ck_assert_ptr_null(rest.next);
 }
@@ -612,35 +612,34 @@ START_TEST(settle_recognises_its_own)
     OWN_RECORD record = lab_record("x", NODE), other = lab_record("x", NODE);
     uint64_t deadline_ms = clock_monotonic_ms() + 20000;
     /* Not ready yet: waits for it. */
-    struct lab_answer answer = {0};
+    OWN_ANSWER answer = {0};
     store_settle_create(node->store, &record, deadline_ms, lab_answered, &answer);
     ck_assert_int_eq(lab_finish(&lab, &answer), 0);
-    memset(&answer, 0, sizeof answer);
+    lab_answer_clear(&answer);
     store_settle_create(node->store, &record, deadline_ms, lab_answered, &answer);
     ck_assert_int_eq(lab_finish(&lab, &answer), 0);
-    memset(&answer, 0, sizeof answer);
+    lab_answer_clear(&answer);
     store_settle_create(node->store, &other, deadline_ms, lab_answered, &answer);
     ck_assert_int_eq(lab_finish(&lab, &answer), CHXA_E_STORE_CONFLICT);
     ck_assert_str_eq(answer.record.op_id, record.op_id);
-    lab_answer_clear(&answer);
     lab_record_set(&record, CHXA_PREPARED, "op-p");
     for (int i = 0; i < 2; i++) {
-        memset(&answer, 0, sizeof answer);
+        lab_answer_clear(&answer);
         store_settle_cas(node->store, &record, NULL, false, deadline_ms, lab_answered, &answer);
         ck_assert_int_eq(lab_finish(&lab, &answer), 0);
         ck_assert_int_eq(answer.version, 1);
     }
-    memset(&answer, 0, sizeof answer);
+    lab_answer_clear(&answer);
     mem_replace(&record.op_id, "op-q");
     store_settle_cas(node->store, &record, NULL, false, deadline_ms, lab_answered, &answer);
     ck_assert_int_eq(lab_finish(&lab, &answer), CHXA_E_STORE_CONFLICT);
-    memset(&answer, 0, sizeof answer);
+    lab_answer_clear(&answer);
     store_settle_remove(node->store, "x", 0, deadline_ms, lab_answered, &answer);
     ck_assert_int_eq(lab_finish(&lab, &answer), CHXA_E_STORE_CONFLICT);
-    memset(&answer, 0, sizeof answer);
+    lab_answer_clear(&answer);
     store_settle_remove(node->store, "x", 1, deadline_ms, lab_answered, &answer);
     ck_assert_int_eq(lab_finish(&lab, &answer), 0);
-    memset(&answer, 0, sizeof answer);
+    lab_answer_clear(&answer);
     store_settle_remove(node->store, "x", 1, deadline_ms, lab_answered, &answer);
     ck_assert_int_eq(lab_finish(&lab, &answer), CHXA_E_TXN_NOT_FOUND);
 }

@@ -228,7 +228,8 @@ START_TEST(a_refusal_is_told_after_silence)
     /* A root of its own: it is closed to the other tests. */
     lab.config.store = mem_printf("zookeeper:%s/chxa-closed", proxy.address);
     lab.config.zookeeper_auth = "chxa:right";
-    lab_node(&lab, "n1");
+    /* One client at a time: libzookeeper formats its connection errors in a static buffer. */
+    lab_stop(&lab, lab_node(&lab, "n1"));
     proxy_do(&proxy, "refuse");
     lab.config.zookeeper_auth = "chxa:wrong";
     struct lab_node *node = lab_start(&lab, "n2");

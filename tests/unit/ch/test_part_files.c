@@ -64,9 +64,10 @@ START_TEST(test_list_behind)
     char *const paths[] = {table, target};
     struct part_entry last = {.name = "all_9_9_0", .max_block = 9};
     struct part_list list = {0};
-    for (int block = 8; block < 12; block++)
-        make_part(table, mem_printf("all_%d_%d_0", block, block), "1");
-    make_part(table, "all_1_8_1", "1");
+    const char *const names[] = {"all_8_8_0", "all_9_9_0", "all_10_10_0", "all_11_11_0",
+                                 "all_1_8_1"};
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        make_part(table, names[i], "1");
     make_part(target, "all_10_10_0", "1");
     asked = 0;
     ck_assert_int_eq(part_list_read(&last, paths, 2, false, &list, &err), 0);

@@ -46,12 +46,13 @@ struct test_server {
     atomic_int requests;
     atomic_int ends;
     atomic_int aborts;
-    atomic_int abort_code;
+    atomic_int abort_code; /* set before `aborts` grows */
     atomic_int gone;
     atomic_int closed;
     atomic_llong received;
     atomic_llong largest;
     atomic_int stopped;
+    atomic_size_t reserved; /* of the budget, at the last command */
     /* commands for the loop's thread */
     atomic_int release; /* answer what is held */
     atomic_int stop;
@@ -121,8 +122,8 @@ static inline void test_collected(struct http_request *request, void *arg, int c
 {
     struct test_request *test = arg;
     if (code) {
-        atomic_fetch_add(&test->server->aborts, 1);
         atomic_store(&test->server->abort_code, code);
+        atomic_fetch_add(&test->server->aborts, 1);
         test_reply_code(test, code);
         return;
     }
@@ -190,8 +191,8 @@ static inline void test_abort(struct http_request *request, void *arg, int code)
     (void)request;
     ck_assert(!test->ended);
     test->ended = true;
-    atomic_fetch_add(&test->server->aborts, 1);
     atomic_store(&test->server->abort_code, code);
+    atomic_fetch_add(&test->server->aborts, 1);
     uv_close((uv_handle_t *)&test->timer, test_abort_gone);
 }
 
@@ -342,6 +343,7 @@ static inline void test_stopped(void *arg)
 static inline void test_command(uv_async_t *async)
 {
     struct test_server *server = async->data;
+    atomic_store(&server->reserved, server->budget ? server->budget->bytes : 0);
     if (atomic_exchange(&server->release, 0)) {
         struct test_request *held = server->held;
         server->held = NULL;

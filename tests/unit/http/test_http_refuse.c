@@ -316,6 +316,15 @@ static void teardown_short(void)
     ck_assert_uint_eq(budget.bytes, 0);
 }
 
+/* Waits until n buffers have grown from 128 to 256 KiB. The test's time limit ends it otherwise. */
+static void wait_for_buffers(int n)
+{
+    while (atomic_load(&server.reserved) <= (size_t)(n * 256 - 128) * 1024) {
+        uv_async_send(&server.command);
+        sleep_ms(2);
+    }
+}
+
 /* Heads that do not end, of 150 KB each: two fit. */
 START_TEST(long_heads_share_one_memory)
 {
@@ -326,7 +335,8 @@ START_TEST(long_heads_share_one_memory)
         fds[i] = client_connect(&server);
         client_puts(fds[i], "GET /ok?");
         client_puts(fds[i], text);
-        sleep_ms(100);
+        if (i < 2)
+            wait_for_buffers(i + 1);
     }
     char *all = client_read_all(fds[2]);
     ck_assert_int_eq(answer_status(all), 503);
@@ -352,7 +362,8 @@ START_TEST(collected_bodies_share_one_memory)
         fds[i] = client_connect(&server);
         client_puts(fds[i], "POST /echo HTTP/1.1\r\nHost: a\r\nContent-Length: 150001\r\n\r\n");
         client_puts(fds[i], text);
-        sleep_ms(100);
+        if (i < 2)
+            wait_for_buffers(i + 1);
     }
     char *all = client_read_all(fds[2]);
     ck_assert_int_eq(answer_status(all), 503);
