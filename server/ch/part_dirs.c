@@ -160,6 +160,18 @@ int dirs_open_area(const char *root, bool in_lost, int *ret_fd)
     return fd < 0 && fd != -ENOENT ? fd : 0;
 }
 
+int dirs_open_folder(const char *root, bool in_lost, const char *name, int *ret_folder)
+{
+    int area;
+    int number = dirs_open_area(root, in_lost, &area);
+    int folder = number == 0 && area >= 0 ? dirs_open_at(area, name) : -ENOENT;
+    dirs_close(&area);
+    *ret_folder = folder < 0 ? -1 : folder;
+    if (number == 0 && folder < 0 && folder != -ENOENT)
+        number = folder;
+    return number;
+}
+
 int dirs_rename(int from_dir, const char *from, int to_dir, const char *to)
 {
     check_component(from);
@@ -277,13 +289,13 @@ int dirs_read_file(int dir, const char *name, size_t bytes_max, struct buf *ret_
     char chunk[CHUNK_BYTES];
     int result = 0;
     ssize_t got;
-    do { /* of a regular file, less than was asked for is its end */
+    do { /* a short read is not the end: the next one may report a bad page */
         got = read(fd, chunk, sizeof chunk);
         if (got < 0)
             result = -errno;
         else if (!buf_append(&content, chunk, (size_t)got))
             result = -EFBIG;
-    } while (got == (ssize_t)sizeof chunk && result == 0);
+    } while (got > 0 && result == 0);
     close(fd);
     if (result == 0)
         *ret_content = content;

@@ -68,6 +68,8 @@ int dirs_need_staged(const char *root, const char *xid, int *ret_fd, struct erro
 
 /* Opens <root>/chxa or its lost/; *ret_fd is -1 if it is missing. 0 or negative errno. */
 int dirs_open_area(const char *root, bool in_lost, int *ret_fd);
+/* Likewise for a folder in that area. */
+int dirs_open_folder(const char *root, bool in_lost, const char *name, int *ret_folder);
 
 /* Renames without replacing an existing entry. 0 or negative errno. */
 int dirs_rename(int from_dir, const char *from, int to_dir, const char *to);

@@ -175,8 +175,9 @@ bool staged_may_be_sent(const char *root, const char *xid, const uint64_t *numbe
 int staged_remove(const char *xid, char *const *roots, size_t n_roots, struct error *error);
 /* Removes one staged part (a write that was linked but could not be recorded). Missing is fine. */
 int staged_remove_part(const char *xid, const char *root, uint64_t number, struct error *error);
-/* Returns the xid of a folder; the caller frees it. NULL: not a transaction's, or unknown. */
-char *staging_folder_xid(const char *root, bool in_lost, const char *name);
+/* Returns the xid of a folder; the caller frees it. NULL: not a transaction's, or unknown. A disk
+ * error also sets *failure to a negative errno. */
+char *staging_folder_xid(const char *root, bool in_lost, const char *name, int *failure);
 
 /* ---- set-aside folders, in <root>/chxa/lost (part_lost.c) ---- */
 

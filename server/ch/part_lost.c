@@ -20,19 +20,6 @@
 
 #define RECORD_BYTES_MAX (1u << 30)
 
-/* <root>/chxa/<name>, or in its lost/; -1: there is none. 0 or negative errno. */
-static int open_folder(const char *root, bool in_lost, const char *name, int *ret_folder)
-{
-    int area;
-    int number = dirs_open_area(root, in_lost, &area);
-    int folder = number == 0 && area >= 0 ? dirs_open_at(area, name) : -ENOENT;
-    dirs_close(&area);
-    *ret_folder = folder < 0 ? -1 : folder;
-    if (number == 0 && folder < 0 && folder != -ENOENT)
-        number = folder;
-    return number;
-}
-
 /* ---- the way there ---- */
 
 static int set_aside(int area, const char *name)
@@ -92,7 +79,7 @@ int staged_record(const char *root, bool in_lost, const char *name, char **ret_t
                   bool *ret_was_there, struct error *error)
 {
     int folder;
-    int number = open_folder(root, in_lost, name, &folder);
+    int number = dirs_open_folder(root, in_lost, name, &folder);
     *ret_was_there = folder >= 0;
     struct buf text = {0};
     if (number == 0 && folder >= 0)
@@ -109,7 +96,7 @@ int staged_look(const char *root, bool in_lost, const char *name, const struct c
 {
     struct staging_journal journal = {0};
     int folder;
-    int number = open_folder(root, in_lost, name, &folder);
+    int number = dirs_open_folder(root, in_lost, name, &folder);
     if (number == 0 && folder >= 0)
         number = staging_journal_read(folder, &journal);
     for (size_t i = 0; number == 0 && folder >= 0 && i < record->n_writes; i++)
@@ -136,7 +123,7 @@ int staged_put_back(const char *root, const char *name, const char *xid, const c
     char to[STAGING_DIR_BYTES_MAX + 1];
     int folder, area = -1, lost = -1;
     staging_dir_name(xid, to);
-    int number = open_folder(root, true, name, &folder);
+    int number = dirs_open_folder(root, true, name, &folder);
     if (number == 0)
         number = folder < 0 ? -ENOENT : write_record(folder, text, false);
     if (number == 0 && syncfs(folder) != 0)

@@ -414,7 +414,7 @@ int staged_remove_part(const char *xid, const char *root, uint64_t number, struc
     return dirs_failed(error, failed, "remove a staged part under", root, name.text);
 }
 
-char *staging_folder_xid(const char *root, bool in_lost, const char *name)
+char *staging_folder_xid(const char *root, bool in_lost, const char *name, int *failure)
 {
     char *xid = NULL, expected[STAGING_DIR_BYTES_MAX + 1], plain[STAGING_DIR_BYTES_MAX + 1];
     if (strncmp(name, STAGING_PREFIX, strlen(STAGING_PREFIX)) != 0 || strchr(name, '/'))
@@ -424,16 +424,16 @@ char *staging_folder_xid(const char *root, bool in_lost, const char *name)
     if (strchr(plain, '~') == NULL) {
         xid = mem_strdup(plain + strlen(STAGING_PREFIX));
     } else {
-        int dir = -1;
-        int folder =
-            dirs_open_area(root, in_lost, &dir) == 0 && dir >= 0 ? dirs_open_at(dir, name) : -1;
         struct buf text = {0};
-        if (folder >= 0 && dirs_read_file(folder, XID_FILE, CHXA_XID_BYTES_MAX, &text) == 0)
-            xid = buf_take(&text);
+        int folder, number = dirs_open_folder(root, in_lost, name, &folder);
+        if (folder >= 0)
+            number = dirs_read_file(folder, XID_FILE, CHXA_XID_BYTES_MAX, &text);
+        if (number && number != -ENOENT && number != -EFBIG)
+            *failure = number;
+        xid = buf_take(&text);
         dirs_close(&folder);
-        dirs_close(&dir);
     }
-    if (xid && chxa_xid_valid(xid)) {
+    if (chxa_xid_valid(xid)) {
         staging_dir_name(xid, expected);
         if (strcmp(expected, plain) == 0)
             return xid;

@@ -122,9 +122,11 @@ static int area_visit(void *arg, int dir, const struct dirent64 *entry)
         .name = mem_strdup(name),
         .modified_ms = (int64_t)status.st_mtim.tv_sec * 1000 + status.st_mtim.tv_nsec / 1000000,
     };
+    int number = 0;
     if (is_folder)
-        folder.xid = staging_folder_xid(folder.root, surveying->in_lost, name);
-    int number = is_folder && !survey->names_only ? folder_look(&folder, dir, name) : 0;
+        folder.xid = staging_folder_xid(folder.root, surveying->in_lost, name, &number);
+    if (is_folder && number == 0 && !survey->names_only)
+        number = folder_look(&folder, dir, name);
     survey->folders = mem_grow(survey->folders, survey->n_folders, sizeof *survey->folders);
     survey->folders[survey->n_folders++] = folder;
     return entry_failed(surveying, number, name);

@@ -703,9 +703,15 @@ static size_t trust_answer(struct commit *commit)
     return left;
 }
 
+#define VERIFY_TRIES 5u
+
 static void commit_verified(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
+    if (op->work_code && commit->rejection.code && op->tries < VERIFY_TRIES) {
+        commit_wait(commit, NULL); /* starting over would forget what find_refused needs */
+        return;
+    }
     if (commit_work_failed(op))
         return;
     size_t first, left = 0, n_vanished;

@@ -26,6 +26,7 @@
 struct prepare {
     struct op op;
     bool one_phase;
+    bool again; /* the store may have lost an earlier prepare, which promised the rows */
     uint64_t drain_until_ms;
     const struct chxa_target **targets;
     size_t n_targets, at;
@@ -72,7 +73,8 @@ void prepare_start(struct txn *txn, bool one_phase)
     struct prepare *prepare = mem_alloc(sizeof *prepare);
     prepare->one_phase = one_phase;
     prepare->drain_until_ms = clock_monotonic_ms() + txn->coord->config->drain_timeout_ms;
-    if (txn->noted && txn->new_meta == NULL)
+    prepare->again = txn->noted != NULL;
+    if (prepare->again && txn->new_meta == NULL)
         txn->new_meta = restore_meta(txn->noted); /* from the prepare that the store lost */
     txn->op = &prepare->op;
     op_start(&prepare->op, &prepare_kind, txn->coord, txn, NULL);
@@ -275,12 +277,16 @@ static void prepare_check(struct op *op)
 }
 
 /* Deletes the parts after a failed fsync. The next prepare, even after a restart, must find them
- * missing rather than trust a second fsync. The transaction is Initialized: nothing was
- * promised. */
+ * missing rather than trust a second fsync. Rows that may have been promised stay for the operator;
+ * the file "syncing" then fails every prepare. */
 static void throw_away(struct prepare *prepare, const struct chxa_target *target)
 {
     struct error error = {0};
-    if (staged_remove(prepare->op.xid, target->roots, target->n_roots, &error) != 0)
+    if (prepare->again)
+        log_error(
+            "cannot prepare again: the result of an fsync is unknown, and the rows stay staged",
+            "xid=%s", prepare->op.xid);
+    else if (staged_remove(prepare->op.xid, target->roots, target->n_roots, &error) != 0)
         log_error("cannot remove staged parts that may not be on disk", "xid=%s error=\"%s\"",
                   prepare->op.xid, error_message(&error));
     error_clear(&error);

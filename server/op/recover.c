@@ -62,7 +62,7 @@ struct recover {
     struct unread *unread;
     size_t n_unread;
     struct folder *folders;
-    size_t n_folders, next_folder;
+    size_t n_folders, next_folder, n_cleaned;
     char *databases; /* the mirror databases in ClickHouse, one per line */
 };
 
@@ -688,33 +688,30 @@ static void recover_gap(struct op *op)
 
 /* ---- clean ---- */
 
-static void put_back(const struct folder *folder)
+static int put_back(const struct folder *folder, struct error *error)
 {
-    struct error error = {0};
     bool done = false;
     int code = 0;
     for (size_t i = 0; code == 0 && !done && i < 2; i++)
         if (folder->promises[i])
-            code = restore_put_back(folder->root, folder->name, folder->promises[i], &done, &error);
-    if (code)
-        log_error("hazard: rows of an open transaction cannot be put back",
-                  "xid=%s folder=\"%s/chxa/lost/%s\" error=\"%s\"", folder->xid, folder->root,
-                  folder->name, error_message(&error));
-    else if (done)
+            code = restore_put_back(folder->root, folder->name, folder->promises[i], &done, error);
+    if (code == 0 && done)
         log_warn("rows of an open transaction put back from lost/",
                  "xid=%s folder=\"%s/chxa/lost/%s\"", folder->xid, folder->root, folder->name);
-    error_clear(&error);
+    return code;
 }
 
-static void clean_folder(const struct folder *folder)
+static int clean_folder(const struct folder *folder, struct error *error)
 {
-    struct error error = {0};
     bool kept;
     const struct chxa_record *ended = folder->fate == FOLDER_ENDED ? &folder->ended : NULL;
-    if (restore_put_away(folder->root, folder->xid, ended, &kept, &error))
+    int code = restore_put_away(folder->root, folder->xid, ended, &kept, error);
+    if (code && kept && ended == NULL)
+        return code; /* a new transaction with this xid would delete the rows */
+    if (code)
         log_error("hazard: cannot remove the folder of a finished transaction",
                   "folder=\"%s/chxa/%s\" error=\"%s\"", folder->root, folder->name,
-                  error_message(&error));
+                  error_message(error));
     else if (!kept)
         log_info("folder of a finished transaction removed", "folder=\"%s/chxa/%s\"", folder->root,
                  folder->name);
@@ -729,26 +726,26 @@ static void clean_folder(const struct folder *folder)
         log_error("hazard: rows of a finished transaction were still staged, and moved to lost/: "
                   "compare its tables with their source",
                   "folder=\"%s/chxa/lost/%s\"", folder->root, folder->name);
-    error_clear(&error);
+    return 0;
 }
 
 static void clean_work(struct op *op)
 {
     struct recover *recover = (struct recover *)op;
-    for (size_t i = 0; i < recover->n_folders; i++) {
-        const struct folder *folder = &recover->folders[i];
+    for (; recover->n_cleaned < recover->n_folders; recover->n_cleaned++) {
+        const struct folder *folder = &recover->folders[recover->n_cleaned];
         if (folder->in_lost)
-            put_back(folder);
+            op->work_code = put_back(folder, &op->work_error);
         else if (folder->fate != FOLDER_NEEDED)
-            clean_folder(folder);
+            op->work_code = clean_folder(folder, &op->work_error);
+        if (op->work_code)
+            return;
     }
 }
 
 static void cleaned(struct op *op)
 {
-    if (op->work_code)
-        op_retry(op, recover_folders, RETRY_MIN_MS); /* list the remaining folders */
-    else
+    if (!waits(op, op->work_code, &op->work_error))
         op_next(op);
 }
 

@@ -184,10 +184,10 @@ int restore_put_away(const char *root, const char *xid, const struct chxa_record
     bool is_there, left = false;
     staging_dir_name(xid, name);
     int code = staged_record(root, false, name, &text, &is_there, error);
-    bool keep = text != NULL;
+    bool keep = code || text;
     /* Usually a finished transaction has no parts left: a crash just kept the folder from being
      * removed. */
-    if (keep && ended && parse(text, &record) == 0) {
+    if (text && ended && parse(text, &record) == 0) {
         size_t n = chxa_record_totals(&record).parts;
         bool *staged = mem_array(n, sizeof *staged);
         bool is_same = record.created_ms == ended->created_ms; /* false: the xid was reused */
@@ -282,12 +282,13 @@ static bool read_folder(struct restore *restore, char **ret_text)
 {
     struct op *op = &restore->op;
     bool any = false;
+    int failure = 0; /* the caller reports an unknown xid */
     for (size_t i = 0; op->work_code == 0 && *ret_text == NULL && i < op->coord->n_roots; i++) {
         bool there = false;
         op->work_code = staged_record(op->coord->roots[i], true, restore->name, ret_text, &there,
                                       &op->work_error);
         if (restore->xid == NULL)
-            restore->xid = staging_folder_xid(op->coord->roots[i], true, restore->name);
+            restore->xid = staging_folder_xid(op->coord->roots[i], true, restore->name, &failure);
         any = any || there;
     }
     return any;

@@ -289,7 +289,7 @@ char *restore_text(const struct chxa_record *record, const char *writes);
 char *restore_meta(const char *text);
 /* Disposes of the folder of a transaction that is not open. Moves it to lost/ (*ret_kept) if it has
  * prepared rows that are in no table; otherwise removes it. ended: the store's finished record with
- * this xid, or NULL. Worker thread. */
+ * this xid, or NULL. On failure, *ret_kept says whether it may have such rows. Worker thread. */
 int restore_put_away(const char *root, const char *xid, const struct chxa_record *ended,
                      bool *ret_kept, struct error *error);
 /* Moves lost/<name> back to the staging area (*ret_done) if it belongs to the transaction in `text`

@@ -5,6 +5,8 @@ After a failed fsync Linux reports success, which prepare must not believe. A fa
 prove that a part is gone.
 """
 import itertools
+import os
+import shutil
 import signal
 import sqlite3
 
@@ -12,6 +14,7 @@ import pytest
 
 import servers
 from life import Chxad, Life
+from test_attacks import Proxy
 from rest import Client, until
 from test_crash import dies
 
@@ -142,31 +145,57 @@ def test_each_call_fails_once(engine, store, home, replicated, death):
 
 @pytest.mark.big
 @pytest.mark.parametrize("store_name", ["sqlite"])
-@pytest.mark.parametrize("backup_after", ["begin", "write"])
-def test_each_call_fails_once_after_a_backup(engine, store, home, backup_after):
-    """The store is set back to before a prepare, so only the disk knows what was promised."""
+@pytest.mark.parametrize("backup_before", ["begin", "write", "prepare", "restart"])
+def test_each_call_fails_once_after_a_backup(engine, store, home, backup_before):
+    """The store is set back, so only the disk knows of the prepare. Or ("restart") the right store
+    is back, and the rows are in lost/."""
     table = engine.make("t", "a UInt64", "ENGINE = MergeTree ORDER BY a")
     file, copy, countdown = store.partition(":")[2], sqlite3.connect(":memory:"), home / "countdown"
     life = Life(home, store, engine)
     life.server.extra.update(LD_PRELOAD=PRELOAD, REFUSING_DISK_COUNTDOWN=str(countdown))
+    steps = {
+        "begin": lambda: life.client.begin(xid).ok(201),
+        "write": lambda: life.client.write(xid, f"INSERT INTO {table} FORMAT CSV", b"%d\n" % nth).ok(),
+        "prepare": lambda: life.client.prepare(xid, meta={"offset": nth}).ok(),
+        "restart": life.restart,  # a newer epoch on the disk shows that the store was set back
+    }
     for nth in itertools.count(1):
-        xid = f"x{nth}"
-        life.client.begin(xid).ok(201)
-        sqlite3.connect(file).backup(copy)
-        life.client.write(xid, f"INSERT INTO {table} FORMAT CSV", b"%d\n" % nth).ok()
-        if backup_after == "write":
-            sqlite3.connect(file).backup(copy)
-        life.client.prepare(xid, meta={"offset": nth}).ok()
-        life.restart()  # a newer epoch on the disk shows that the store was set back
+        xid = f"x{nth}".ljust(201, "x")  # too long for a folder's name: a file has it
+        for name, step in steps.items():
+            if name == backup_before:
+                sqlite3.connect(file).backup(copy)
+            step()
         life.stop()
         copy.backup(sqlite3.connect(file))
+        [folder] = [folder for root in engine.roots() for folder in root.glob("chxa/t-*")]
+        if backup_before == "restart":
+            os.renames(folder, folder.parent / "lost" / folder.name)
         countdown.write_bytes(bytes(nth))
         life.start()
+        if backup_before == "begin":
+            life.call(lambda client: client.request("POST", f"/v1/lost?name={folder.name}")).ok()
+        if life.call(lambda client: client.prepare(xid)).code == "PARTS_LOST":
+            (folder / "syncing").unlink()  # as operations.md says
         unused = countdown.stat().st_size
         countdown.unlink()
-        answer = life.call(lambda client: client.commit(xid))
-        assert (engine.count(table), answer.ok().json.get("meta")) == (nth, {"offset": nth}), life.server.log_tail(30)
+        meta = life.call(lambda client: client.commit(xid)).ok().json.get("meta")
+        assert (engine.count(table), meta) == (nth, {"offset": nth}), life.server.log_tail(30)
         if unused:
             break
     assert nth > 5, "the calls are not intercepted"
     life.stop()
+
+
+@pytest.mark.parametrize("store_name", ["sqlite"])
+def test_a_lookup_fails_after_a_refusal(engine, store, home):
+    """Only ClickHouse's refusal shows that a part was stolen from detached/, and not attached."""
+    table = engine.make("t", "a UInt64", "ENGINE = MergeTree ORDER BY a")
+    detached = engine.paths("t")[0] / "detached"
+    proxy = Proxy(engine.server.http_port, b"ATTACH PART", lambda: shutil.rmtree(next(detached.iterdir())))
+    life = Life(home, store, engine, "commit.verify:before:error", clickhouse=proxy.url)
+    life.client.prepared("x", f"INSERT INTO {table} FORMAT CSV", b"1\n")
+    until(lambda: "gone from the disk" in life.client.commit("x").fails("BLOCKED").error["message"])
+    assert life.fired()
+    life.stop()
+    proxy.close()
+    engine.clean_staged()

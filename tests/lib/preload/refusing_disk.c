@@ -8,7 +8,7 @@
  *
  * The size of the file that REFUSING_DISK_COUNTDOWN names is a countdown. Each call that opens,
  * lists or changes a directory entry takes one byte off, and the call that takes the last one fails
- * with EIO.
+ * with EIO. A read counts, too, and returns half a file first, as Linux does before a bad page.
  *
  * tests/fault/test_disk_errors.py
  */
@@ -26,7 +26,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-static bool is_staged_file(int fd)
+static bool is_staged_file(int fd, const char *ending)
 {
     char link[64], path[4096];
     struct stat status;
@@ -35,7 +35,7 @@ static bool is_staged_file(int fd)
     if (len < 0 || fstat(fd, &status) != 0)
         return false;
     path[len] = '\0';
-    return S_ISREG(status.st_mode) && strstr(path, "/chxa/t-") != NULL && strstr(path, ".bin");
+    return S_ISREG(status.st_mode) && strstr(path, "/chxa/t-") != NULL && strstr(path, ending);
 }
 
 /* Reads the order, and takes it away. */
@@ -54,7 +54,7 @@ static bool ordered(char order[16])
 int fsync(int fd)
 {
     char order[16];
-    if (is_staged_file(fd) && ordered(order)) {
+    if (is_staged_file(fd, ".bin") && ordered(order)) {
         if (strcmp(order, "kill") == 0)
             raise(SIGKILL);
         errno = EIO;
@@ -100,6 +100,15 @@ int openat(int dir, const char *name, int flags, ...)
     mode_t mode = flags & O_CREAT ? va_arg(rest, mode_t) : 0;
     va_end(rest);
     return COUNTED(openat, name, dir, name, flags, mode);
+}
+
+ssize_t read(int fd, void *to, size_t bytes)
+{
+    struct stat status;
+    if (!getenv("REFUSING_DISK_COUNTDOWN") || !is_staged_file(fd, "") || fstat(fd, &status) != 0)
+        return syscall(SYS_read, fd, to, bytes);
+    size_t half = (size_t)status.st_size / 2 + 1;
+    return COUNTED(read, "", fd, to, half < bytes ? half : bytes);
 }
 
 int statx(int dir, const char *name, int flags, unsigned mask, struct statx *status)

@@ -225,6 +225,7 @@ START_TEST(test_remove)
 /* The folder tells whose it is, also when the xid is too long to be its name. */
 START_TEST(test_folder_xid)
 {
+    int failure = 0;
     char xid[CHXA_XID_BYTES_MAX + 1] = {0}, name[STAGING_DIR_BYTES_MAX + 1], path[600];
     char *const roots[] = {root};
     make_part(table, "all_1_1_0", "1");
@@ -234,7 +235,7 @@ START_TEST(test_folder_xid)
         ck_assert_int_eq(
             part_link(table, "all_1_1_0", false, root, 0, xid, 5, NULL, -1, &part, &err), 0);
         staging_dir_name(xid, name);
-        char *got = staging_folder_xid(root, false, name);
+        char *got = staging_folder_xid(root, false, name, &failure);
         ck_assert_str_eq(got, xid);
         free(got);
         snprintf(path, sizeof path, "%s/chxa/%s/xid", root, name);
@@ -242,18 +243,19 @@ START_TEST(test_folder_xid)
         if (len > 200) { /* another's, or none */
             char *folder = mem_printf("%s/chxa/%s", root, name);
             make_file(folder, "xid", "other");
-            ck_assert_ptr_null(staging_folder_xid(root, false, name));
+            ck_assert_ptr_null(staging_folder_xid(root, false, name, &failure));
             ck_assert_int_eq(unlink(path), 0);
-            ck_assert_ptr_null(staging_folder_xid(root, false, name));
+            ck_assert_ptr_null(staging_folder_xid(root, false, name, &failure));
             free(folder);
         }
         ck_assert_int_eq(staged_remove(xid, roots, 1, &err), 0);
         chxa_part_clear(&part);
     }
-    ck_assert_ptr_null(staging_folder_xid(root, false, "lost"));
-    ck_assert_ptr_null(staging_folder_xid(root, false, "t-a b"));
-    ck_assert_ptr_null(staging_folder_xid(root, false, "t-../x"));
-    ck_assert_ptr_null(staging_folder_xid(root, false, "t-none~0123"));
+    ck_assert_ptr_null(staging_folder_xid(root, false, "lost", &failure));
+    ck_assert_ptr_null(staging_folder_xid(root, false, "t-a b", &failure));
+    ck_assert_ptr_null(staging_folder_xid(root, false, "t-../x", &failure));
+    ck_assert_ptr_null(staging_folder_xid(root, false, "t-none~0123", &failure));
+    ck_assert_int_eq(failure, 0);
 }
 
 int main(void)
