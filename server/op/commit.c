@@ -703,13 +703,14 @@ static size_t trust_answer(struct commit *commit)
     return left;
 }
 
-#define VERIFY_TRIES 5u
+#define VERIFY_TRIES    10u
+#define VERIFY_RETRY_MS 100u
 
 static void commit_verified(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     if (op->work_code && commit->rejection.code && op->tries < VERIFY_TRIES) {
-        commit_wait(commit, NULL); /* starting over would forget what find_refused needs */
+        op_retry(op, NULL, VERIFY_RETRY_MS); /* starting over would forget the refusal */
         return;
     }
     if (commit_work_failed(op))

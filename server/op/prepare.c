@@ -11,6 +11,7 @@
  *                    is now rollback-only (batch.h).
  *   during "sync"    Initialized, but the fsync result is unknown (staged_sync). As after a failed
  *                    fsync, the parts are deleted (throw_away). The client rolls back and replays.
+ *                    After a store was restored from a backup, see leave_to_operator.
  *   after "record"   Prepared.
  */
 #include "op/batch.h"
@@ -277,19 +278,25 @@ static void prepare_check(struct op *op)
 }
 
 /* Deletes the parts after a failed fsync. The next prepare, even after a restart, must find them
- * missing rather than trust a second fsync. Rows that may have been promised stay for the operator;
- * the file "syncing" then fails every prepare. */
+ * missing rather than trust a second fsync. The transaction is Initialized: nothing was
+ * promised. */
 static void throw_away(struct prepare *prepare, const struct chxa_target *target)
 {
     struct error error = {0};
-    if (prepare->again)
-        log_error(
-            "cannot prepare again: the result of an fsync is unknown, and the rows stay staged",
-            "xid=%s", prepare->op.xid);
-    else if (staged_remove(prepare->op.xid, target->roots, target->n_roots, &error) != 0)
+    if (staged_remove(prepare->op.xid, target->roots, target->n_roots, &error) != 0)
         log_error("cannot remove staged parts that may not be on disk", "xid=%s error=\"%s\"",
                   prepare->op.xid, error_message(&error));
     error_clear(&error);
+}
+
+/* Rows that may have been promised are not deleted. The file "syncing" fails every prepare. */
+static void leave_to_operator(struct op *op)
+{
+    error_set(&op->work_error, CHXA_E_PARTS_LOST,
+              "cannot prepare again: an fsync failed or was interrupted. The rows stay staged: see "
+              "operations.md before you roll back");
+    log_error("hazard: cannot prepare again, because an fsync failed or was interrupted", "xid=%s",
+              op->xid);
 }
 
 /* Worker thread. The record's writes do not change, because new writes are refused. */
@@ -324,7 +331,9 @@ static void sync_work(struct op *op)
     if (op->work_code == 0 && config->fsync) {
         op->work_code = staged_sync(op->xid, target->roots, target->n_roots, prepare->parts,
                                     prepare->n_parts, config->sync_files_max, &op->work_error);
-        if (op->work_code == CHXA_E_PARTS_LOST)
+        if (op->work_code == CHXA_E_PARTS_LOST && prepare->again)
+            leave_to_operator(op);
+        else if (op->work_code == CHXA_E_PARTS_LOST)
             throw_away(prepare, target);
     }
     for (size_t i = 0; i < prepare->n_parts; i++)

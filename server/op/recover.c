@@ -10,7 +10,7 @@
  * A crash during recovery is an ordinary crash. No step destroys anything of value, and the owner
  * file keeps describing the previous run until recovery is complete.
  *
- * If ClickHouse or the store is down, the step retries forever. Meanwhile requests get NOT_READY
+ * If ClickHouse, the store or a disk fails, the step retries forever. Requests then get NOT_READY
  * with the reason.
  */
 #include "op/txn.h"
@@ -461,6 +461,8 @@ static void journals_work(struct op *op)
         if (text) /* the record alone: its writes were just read */
             unread->noted = mem_strndup(text, strcspn(text, "\n"));
         free(text);
+        if (op->coord->history.rebooted) /* "resume" rolls the transaction back anyway */
+            op->work_code = 0;
     }
 }
 

@@ -26,7 +26,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-static bool is_staged_file(int fd, const char *ending)
+static bool is_staged_file(int fd, const char *in_path)
 {
     char link[64], path[4096];
     struct stat status;
@@ -35,7 +35,7 @@ static bool is_staged_file(int fd, const char *ending)
     if (len < 0 || fstat(fd, &status) != 0)
         return false;
     path[len] = '\0';
-    return S_ISREG(status.st_mode) && strstr(path, "/chxa/t-") != NULL && strstr(path, ending);
+    return S_ISREG(status.st_mode) && strstr(path, "/chxa/") != NULL && strstr(path, in_path);
 }
 
 /* Reads the order, and takes it away. */
