@@ -18,15 +18,15 @@
 
 #define BACK_OFF_FIRST_MS 100u
 #define BACK_OFF_MAX_MS   10000u
-#define ATTEMPT_MIN_MS    250u /* a node gets so long to answer a retry */
+#define ATTEMPT_MIN_MS    250u /* the least time a node gets to answer a retry */
 #define WAIT_MARGIN_MS    250u
 #define TOLD_BYTES        400u
 
-/* Where a call has got to. */
+/* The progress of a call. */
 struct round {
     struct cx_call *call;
     struct chxa_error *error;
-    char preferred[CHXA_URL_BYTES_MAX + 1]; /* the first of each round; "": none */
+    char preferred[CHXA_URL_BYTES_MAX + 1]; /* tried first in each round; "": none */
     unsigned order[CX_URLS_MAX];
     unsigned n_nodes, next; /* next: index into preferred + order */
     char at[CHXA_URL_BYTES_MAX + 1];
@@ -35,8 +35,8 @@ struct round {
     bool maybe;       /* an earlier attempt may have been carried out */
     bool untrusted;   /* every node of this round failed in TLS */
     bool asked_owner; /* 421 was followed once */
-    bool uploaded;    /* the first upload has moved the deadline */
-    /* why each candidate failed last, by its place in the round; "": it was not tried, or has answered for good */
+    bool uploaded;    /* the first upload has extended the deadline */
+    /* each candidate's last error, by position in the round; "": not tried */
     char told[CX_URLS_MAX + 1][TOLD_BYTES];
 };
 
@@ -47,7 +47,7 @@ enum next {
     OTHER /* another node may do better */
 };
 
-/* ---- what an answer says ---- */
+/* ---- interpreting an answer ---- */
 
 static void note_txn(const json_t *json, struct chxa_error *error)
 {
@@ -82,13 +82,14 @@ static void judge_foreign(struct round *round, const struct cx_answer *answer)
     }
     cx_fail(error, CHXA_ERR_BAD_ANSWER, "%s answered HTTP %ld, but not as chxad does: %.200s",
             round->at, status, answer->text.data ? answer->text.data : "");
-    /* A proxy's 5xx says nothing about what happened behind it, and may pass. */
+    /* A proxy's 5xx may be transient, and does not say what happened at the node. */
     error->retryable = status >= 500 || status == 408 || status == 429;
     if (status >= 400 && status < 500)
         error->outcome = CHXA_OUTCOME_KNOWN;
 }
 
-/* 202, to who waits for the end. The reason of who asked for it is no reason why it is not finished. */
+/* Handles a 202 when the caller waits for completion. Omits a reason that the requester gave,
+ * because that does not explain the delay. */
 static void judge_pending(struct round *round, const json_t *json)
 {
     const char *reason = cx_json_text(json, "reason"), *given = cx_json_text(json, "given_reason");
@@ -97,7 +98,7 @@ static void judge_pending(struct round *round, const json_t *json)
             round->at, is_known ? ": " : "", is_known ? reason : "");
 }
 
-/* A whole answer that is no redirect. */
+/* Handles a complete answer other than a redirect. */
 static void judge_answer(struct round *round, const struct cx_answer *answer)
 {
     struct cx_call *call = round->call;
@@ -143,7 +144,7 @@ static void judge_end(struct round *round, const struct cx_answer *answer)
     case CX_LOST:
         cx_fail(error, CHXA_ERR_LOST, "%s: %s", round->at, answer->why);
         if (round->call->body.there && !answer->body_ended)
-            error->outcome = CHXA_OUTCOME_KNOWN; /* a body cut short leaves nothing */
+            error->outcome = CHXA_OUTCOME_KNOWN; /* a truncated body has no effect */
         break;
     case CX_GARBAGE:
         cx_fail(error, CHXA_ERR_BAD_ANSWER, "%s: %s", round->at, answer->why);
@@ -163,7 +164,7 @@ static void judge_end(struct round *round, const struct cx_answer *answer)
 
 /* ---- one attempt ---- */
 
-/* Requests never go from https down to http; nor to http at all when every node that was configured has https. */
+/* Never downgrades from https to http. If all configured nodes use https, never allows http. */
 static bool may_go_to(const struct round *round, const char *origin)
 {
     if (cx_url_is_https(origin))
@@ -271,12 +272,12 @@ static enum next judge_next(struct round *round, bool unanswered)
         snprintf(round->preferred, sizeof round->preferred, "%s", error->owner_url);
         round->asked_owner = true;
         round->next = 0;
-        memset(round->told, 0, sizeof round->told); /* another list of candidates */
+        memset(round->told, 0, sizeof round->told); /* the candidates have changed */
         return OTHER;
     }
     bool may_pass = error->retryable || (code == CHXA_ERR_UNREACHABLE && !hopeless);
     if (code == CHXA_ERR_BLOCKED && !call->waits)
-        may_pass = false; /* an answer, for who does not wait for the end */
+        may_pass = false; /* final, because the caller does not wait for completion */
     if (!may_pass)
         return STOP;
     if (round->maybe && call->begins)
@@ -286,7 +287,8 @@ static enum next judge_next(struct round *round, bool unanswered)
     return unanswered || busy ? OTHER : SAME;
 }
 
-/* Keeps what the candidate at `index` has said, for the end. Only a node's own words do not name it. */
+/* Saves the error of candidate `index` for the final message. Prefixes a node's own error with its
+ * URL; the client's errors already contain it. */
 static void note_told(struct round *round, unsigned index)
 {
     const struct chxa_error *error = round->error;
@@ -297,7 +299,7 @@ static void note_told(struct round *round, unsigned index)
         snprintf(round->told[index], TOLD_BYTES, "%.380s", error->message);
 }
 
-/* An error that may pass tells of every node that was tried, not only of the last. */
+/* If the error is transient, appends the errors of the other nodes that were tried. */
 static void tell_of_others(struct round *round, unsigned last)
 {
     struct chxa_error *error = round->error;
@@ -318,7 +320,7 @@ static void tell_of_others(struct round *round, unsigned last)
     cx_buf_clear(&text);
 }
 
-/* What is said in the end, when nothing better came than what may pass. */
+/* After a transient last error, the outcome is unknown if any attempt may have taken effect. */
 static void judge_whole(struct round *round)
 {
     struct chxa_error *error = round->error;
@@ -333,7 +335,7 @@ static void judge_whole(struct round *round)
     error->outcome = CHXA_OUTCOME_UNKNOWN;
 }
 
-/* False: the deadline does not leave the time. */
+/* Returns false if the deadline is too close, or the call is cancelled. */
 static bool pause_before_next(struct round *round)
 {
     uint64_t now = cx_now_ms(), deadline = round->call->deadline;
@@ -344,19 +346,19 @@ static bool pause_before_next(struct round *round)
     uint32_t chance;
     cx_random(&chance, sizeof chance);
     pause = pause / 2 + chance % (pause / 2 + 1);
-    /* Rather a last attempt early than none. */
+    /* An early last attempt is better than none. */
     pause = pause < left / 2 ? pause : left / 2;
     pause = pause > round->retry_after_ms ? pause : round->retry_after_ms;
     if (left < BACK_OFF_FIRST_MS || pause >= left)
         return false;
-    /* An attempt that the deadline cuts off would make a known end an unknown one. */
+    /* An attempt cut off by the deadline would make a known outcome unknown. */
     if (left - pause < ATTEMPT_MIN_MS && !round->maybe)
         return false;
     round->pauses++;
     return cx_sleep_until(now + pause, round->call->cancel);
 }
 
-/* Sets round->at. True: the round begins anew. */
+/* Sets round->at. Returns true if a new round begins. */
 static bool choose(struct round *round)
 {
     struct cx_call *call = round->call;
@@ -373,7 +375,7 @@ static bool choose(struct round *round)
     return again;
 }
 
-/* Returns the place of the candidate that was tried last. */
+/* Returns the index of the last candidate tried. */
 static unsigned run(struct round *round)
 {
     struct cx_call *call = round->call;
@@ -384,7 +386,7 @@ static unsigned run(struct round *round)
         bool unanswered = attempt(round);
         note_told(round, index);
         enum next next = judge_next(round, unanswered);
-        /* It waited for us: asking again soon costs nobody anything. */
+        /* The node has already made us wait, so there is no need to back off. */
         if (round->error->code == CHXA_ERR_PENDING && cx_now_ms() - begun >= 1000)
             round->pauses = 0;
         if (next == STOP || !body_again(round))

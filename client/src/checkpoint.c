@@ -60,7 +60,7 @@ struct recovery {
     const char *name;
     struct cx_buf body;
     uint64_t deadline;
-    char *owners[OWNERS_MAX]; /* who were named in this pass, and are still to be asked */
+    char *owners[OWNERS_MAX]; /* owners named in this pass; owners[asked] is next */
     size_t n_owners, asked;
     bool complete;
 };
@@ -86,7 +86,7 @@ static void forget_owners(struct recovery *recovery)
     recovery->n_owners = recovery->asked = 0;
 }
 
-/* What the list says of one transaction that has not ended as it should. */
+/* Checks one listed transaction for an error. */
 static int judge_txn(struct recovery *recovery, const json_t *txn, struct chxa_error *error)
 {
     const json_t *detail = json_object_get(txn, "error");
@@ -103,7 +103,7 @@ static int judge_txn(struct recovery *recovery, const json_t *txn, struct chxa_e
     bool ends =
         !commits && !too_late && (code == CHXA_ERR_WRONG_STATE || code == CHXA_ERR_TXN_NOT_FOUND);
     if (ends || json_is_true(json_object_get(detail, "retryable")))
-        return 0; /* the same request again */
+        return 0; /* the next pass retries it */
     if (too_late)
         cx_fail(error, code, "%s is committed, but was to be rolled back", xid);
     else if (code == CHXA_ERR_WRONG_STATE)
@@ -128,7 +128,7 @@ static int judge_list(struct recovery *recovery, const json_t *json, struct chxa
     return code;
 }
 
-/* One node; url NULL: any. */
+/* Sends the recover request to url, or to any node if url is NULL. */
 static int ask(struct recovery *recovery, const char *url, struct chxa_error *error)
 {
     struct cx_call call = {.client = recovery->client,
@@ -149,7 +149,7 @@ static int ask(struct recovery *recovery, const char *url, struct chxa_error *er
     return code;
 }
 
-/* A pass over all nodes that own something. */
+/* Asks any node, then each owner that the answers name. */
 static int pass(struct recovery *recovery, struct chxa_error *error)
 {
     forget_owners(recovery);

@@ -18,7 +18,7 @@
 
 /* ---- URLs ---- */
 
-/* host[:port], lower case. False: empty, or with anything else in it. */
+/* True for exactly host[:port], in lower case. */
 static bool authority_valid(const char *text)
 {
     static const char name[] = "abcdefghijklmnopqrstuvwxyz0123456789._-",
@@ -86,7 +86,7 @@ static bool duration_valid(unsigned ms)
     return ms >= 1 && ms <= TIMEOUT_MS_MAX;
 }
 
-/* Fit for a header line. */
+/* True if the text is safe in an HTTP header. */
 static bool text_valid(const char *text)
 {
     for (; text && *text; text++)
@@ -224,7 +224,7 @@ void chxa_client_close(struct chxa_client *client)
     errno = saved;
 }
 
-/* ---- choices ---- */
+/* ---- node order, deadlines ---- */
 
 void cx_client_order(struct chxa_client *client, bool begins, unsigned order[CX_URLS_MAX])
 {

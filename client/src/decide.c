@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* A request about that transaction. The call is the caller's to clear. */
+/* Sends a request for xid. The caller must clear `call`. */
 static int ask(struct cx_call *call, const char *method, const char *xid, const char *verb,
                struct chxa_error *error)
 {
@@ -16,7 +16,7 @@ static int ask(struct cx_call *call, const char *method, const char *xid, const 
     return cx_call_run(call, error);
 }
 
-/* POSTs the verb, and waits for the end. With the body {name: json}, unless json is NULL. */
+/* POSTs the verb and waits for completion. The body is {name: json}; none if json is NULL. */
 static int decide(struct cx_call *call, const char *xid, const char *verb, const char *name,
                   const char *json, struct chxa_error *error)
 {
@@ -45,7 +45,7 @@ int cx_prepare(struct chxa_client *client, const char *xid, const char *owner_ur
     struct cx_call call = {
         .client = client, .origin = owner_url, .deadline = cx_client_deadline(client, deadline_ms)};
     code = decide(&call, xid, "/prepare", "meta", meta, error);
-    /* Not its rows: a table that keeps none gives them to its views. */
+    /* Count parts, not rows: a table that stores no rows may still feed its views. */
     const json_t *parts = json_object_get(call.json, "parts");
     *ret_is_empty = json_is_integer(parts) && json_integer_value(parts) == 0;
     cx_call_clear(&call);
@@ -61,7 +61,7 @@ int chxa_prepare(struct chxa_client *client, const char *xid, const char *owner_
 
 /* ---- commit ---- */
 
-/* What an operator did to a transaction that is Committed all the same: its rows are not all there. */
+/* Fails if the transaction is Committed, but an operator discarded some of its rows. */
 static int check_heuristic(const struct cx_call *call, struct chxa_error *error)
 {
     const char *how = cx_json_text(call->json, "heuristic");
@@ -82,7 +82,7 @@ int chxa_commit(struct chxa_client *client, const char *xid, const char *owner_u
         return code;
     struct cx_call call = {
         .client = client, .origin = owner_url, .deadline = cx_client_deadline(client, deadline_ms)};
-    /* To a node, the commit of an Initialized transaction is one of one phase: so it is asked for its state before. */
+    /* Check the state first: a node would commit an Initialized transaction in one phase. */
     if (!one_phase) {
         code = ask(&call, "GET", xid, "", error);
         cx_call_clear(&call);
@@ -123,7 +123,7 @@ int chxa_rollback(struct chxa_client *client, const char *xid, const char *owner
     json_decref(text);
     free(quoted);
     cx_call_clear(&call);
-    /* Nobody knows it: there is nothing to roll back. */
+    /* An unknown transaction has nothing to roll back. */
     return code == CHXA_ERR_TXN_NOT_FOUND ? cx_done(error) : code;
 }
 

@@ -47,7 +47,7 @@ int cx_heuristic_code(const char *name)
         return XA_OK;
     return strcmp(name, "rolled_back") == 0 ? XA_HEURRB
            : strcmp(name, "mixed") == 0     ? XA_HEURMIX
-                                            : XA_HEURHAZ; /* or a kind of the future */
+                                            : XA_HEURHAZ; /* also for kinds added later */
 }
 
 struct chxa_error *cx_error_start(struct chxa_error *given)

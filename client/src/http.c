@@ -17,7 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* ---- the pool: idle handles, each with the next one as its CURLOPT_PRIVATE ---- */
+/* ---- the pool: idle handles, linked through CURLOPT_PRIVATE ---- */
 
 static CURL *take_idle(struct chxa_client *client)
 {
@@ -52,14 +52,14 @@ void cx_http_free_idle(struct chxa_client *client)
 struct transfer {
     struct cx_call *call;
     struct cx_answer *answer;
-    uint64_t moved; /* when a byte last went either way */
+    uint64_t moved; /* when a byte was last sent or received */
     curl_off_t bytes;
     size_t body_bytes; /* taken from the reader */
-    bool head_ended;   /* the blank line behind the answer's headers was there */
+    bool head_ended;   /* the blank line after the answer's headers has arrived */
     bool too_long, cancelled, late;
 };
 
-/* Curl takes a head that breaks off for a whole one; an answer without its end is none to us. */
+/* Curl accepts truncated headers as complete, so we check for the final blank line ourselves. */
 static size_t on_header(char *line, size_t size, size_t n, void *arg)
 {
     struct transfer *transfer = arg;
@@ -88,7 +88,7 @@ static size_t on_body(char *buffer, size_t size, size_t n, void *arg)
     (void)size; /* always 1 */
     body->touched = true;
     ptrdiff_t got = body->read(body->context, buffer, n);
-    transfer->moved = cx_now_ms(); /* waiting for the caller is no stall */
+    transfer->moved = cx_now_ms(); /* waiting for the caller is not a stall */
     if (got < 0 || (size_t)got > n) {
         transfer->cancelled = true;
         return CURL_READFUNC_ABORT;
@@ -114,16 +114,15 @@ static int on_seek(void *arg, curl_off_t offset, int origin)
     return CURL_SEEKFUNC_OK;
 }
 
-/* Rows, of whatever number; a few words of JSON are none. */
+/* True if the body holds rows, however few. A small JSON request body is not an upload. */
 static bool uploads(const struct cx_call *call)
 {
     return call->body.there && !call->body.json;
 }
 
-/*
- * An upload is never cut while it moves, or a large load could not end. From its last byte on the node has as long as a
- * call may take; a body in memory is cut by the deadline as well, once nothing moves.
- */
+/* An upload never times out while it makes progress, or a large load could not finish. After the
+ * last byte of a streamed body, the node gets at least deadline_ms to answer. An in-memory body
+ * also times out at the call's deadline, once it stalls. */
 static bool is_late(const struct transfer *transfer, uint64_t now)
 {
     const struct cx_call *call = transfer->call;
@@ -200,12 +199,12 @@ static CURLcode set_body(CURL *curl, struct transfer *transfer)
         curl_easy_setopt(curl, CURLOPT_READDATA, transfer);
         curl_easy_setopt(curl, CURLOPT_SEEKFUNCTION, on_seek);
         curl_easy_setopt(curl, CURLOPT_SEEKDATA, transfer);
-        /* A kept connection that turns out to be dead would cost a body that cannot be read again. */
+        /* If a reused connection were dead, we would lose a body that cannot be rewound. */
         curl_easy_setopt(curl, CURLOPT_FRESH_CONNECT, (long)(body->rewind == NULL));
     } else if (body->there || strcmp(call->method, "POST") == 0) {
         rc = curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)body->len);
         curl_easy_setopt(curl, CURLOPT_POSTFIELDS, body->len ? body->data : "");
-        transfer->answer->body_ended = true; /* as far as anybody can tell */
+        transfer->answer->body_ended = true; /* we cannot tell, so assume it is all sent */
     }
     if (strcmp(call->method, "GET") != 0)
         curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, call->method);
@@ -218,7 +217,7 @@ static curl_socket_t open_socket(void *arg, curlsocktype purpose, struct curl_so
     return chxa_socket_open(address->family, address->socktype, address->protocol, &address->addr);
 }
 
-/* Nothing that the environment says has a part in it: no proxy, no netrc, no other protocol. */
+/* Ignores the environment: no proxy, no netrc, and no protocol but HTTP(S). */
 static CURLcode set_texts(CURL *curl, const struct chxa_client *client, const char *url)
 {
     const struct chxa_client_options *options = &client->options;
@@ -242,7 +241,7 @@ static CURLcode set_texts(CURL *curl, const struct chxa_client *client, const ch
     for (size_t i = 0; rc == CURLE_OK && i < sizeof texts / sizeof texts[0]; i++)
         if (texts[i].text)
             rc = curl_easy_setopt(curl, texts[i].option, texts[i].text);
-    if (options->ca_file) /* or the system's CAs stay trusted */
+    if (options->ca_file) /* otherwise the system's CAs would stay trusted */
         curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
     return rc;
 }
@@ -329,7 +328,7 @@ static void read_answer(CURL *curl, struct cx_answer *answer)
         answer->location[0] = '\0';
 }
 
-/* curl_easy_perform, during which a broken connection raises no SIGPIPE in this process. */
+/* Like curl_easy_perform, but a broken connection does not raise SIGPIPE. */
 static CURLcode perform(CURL *curl)
 {
     sigset_t pipe_only, before, pending;
@@ -341,7 +340,7 @@ static CURLcode perform(CURL *curl)
     struct timespec now = {0};
     if (!sigismember(&pending, SIGPIPE))
         while (sigtimedwait(&pipe_only, NULL, &now) < 0 && errno == EINTR)
-            continue; /* what we raised ourselves goes no further */
+            continue; /* discard a SIGPIPE that we caused */
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     return rc;
 }

@@ -9,7 +9,7 @@
 int cx_json_parse(const char *text, json_t **ret_value, json_error_t *where)
 {
     *ret_value = json_loads(text, JSON_DECODE_ANY, where);
-    if (*ret_value == NULL) /* it takes some failed allocations for bad syntax: read it again */
+    if (*ret_value == NULL) /* retry: jansson reports some failed allocations as bad syntax */
         *ret_value = json_loads(text, JSON_DECODE_ANY, where);
     if (*ret_value)
         return 0;

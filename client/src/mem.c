@@ -85,7 +85,7 @@ void cx_buf_printf(struct cx_buf *buf, const char *format, ...)
     int n = vsnprintf(text, sizeof text, format, args);
     va_end(args);
     if (n < 0 || (size_t)n >= sizeof text)
-        buf->failed = true; /* only short things are printed */
+        buf->failed = true; /* callers only format short strings */
     else
         cx_buf_put(buf, text, (size_t)n);
 }
@@ -122,7 +122,7 @@ uint64_t cx_deadline(uint64_t from, uint64_t duration_ms)
 
 static struct timespec at(uint64_t ms)
 {
-    /* A thousand years are for ever, and fit every time_t. */
+    /* Cap at a thousand years: effectively forever, and it fits a 64-bit time_t. */
     uint64_t most = (uint64_t)1000 * 366 * 86400 * 1000;
     ms = ms < most ? ms : most;
     return (struct timespec){.tv_sec = (time_t)(ms / 1000), .tv_nsec = (long)(ms % 1000) * 1000000};
@@ -153,12 +153,12 @@ bool cx_cond_wait(pthread_cond_t *cond, pthread_mutex_t *lock, uint64_t deadline
     return pthread_cond_timedwait(cond, lock, &until) != ETIMEDOUT;
 }
 
-/* ---- chance ---- */
+/* ---- randomness ---- */
 
 void cx_random(void *ret_bytes, size_t n)
 {
     if (getentropy(ret_bytes, n))
-        abort(); /* no kernel that we run on is without it; ids must not repeat */
+        abort(); /* every supported kernel has it, and ids must not repeat */
 }
 
 void cx_random_id(char *ret_id, size_t room)

@@ -45,7 +45,7 @@ static char *copy_text(const json_t *json, const char *key, bool *failed)
     return copy;
 }
 
-/* False: out of memory; *ret_record is to be cleared in either case. */
+/* Returns false if out of memory. The caller must clear *ret_record either way. */
 static bool read_record(const json_t *json, struct chxa_txn_record *ret_record)
 {
     bool failed = false;
@@ -67,14 +67,14 @@ static bool read_record(const json_t *json, struct chxa_txn_record *ret_record)
     for (size_t i = 0; i < json_array_size(writes); i++) {
         const json_t *write = json_array_get(writes, i);
         if (json_is_string(json_object_get(write, "view")))
-            continue; /* made by a materialized view, of the rows of another */
+            continue; /* a materialized view derived it from another write */
         ret_record->writes++;
         ret_record->rows += cx_json_number(write, "rows");
     }
     return !failed;
 }
 
-/* Every one has these, whatever the version. */
+/* Every server version sends these fields. */
 static bool record_whole(const json_t *json)
 {
     return cx_json_text(json, "xid") && cx_json_text(json, "owner") &&
@@ -108,7 +108,7 @@ int chxa_get(struct chxa_client *client, const char *xid, struct chxa_txn_record
 
 /* ---- recover ---- */
 
-/* Fit for a request's first line. */
+/* True if the text is safe in an HTTP request line. */
 static bool is_escaped(const char *text)
 {
     for (; *text; text++)
@@ -120,7 +120,7 @@ static bool is_escaped(const char *text)
 struct listing {
     struct chxa_client *client;
     const char *query;                   /* or NULL */
-    bool (*wants)(const json_t *record); /* likewise */
+    bool (*wants)(const json_t *record); /* or NULL */
     uint64_t deadline;
     struct chxa_txn_record *records;
     size_t n, room;
@@ -176,7 +176,7 @@ static char *list_target(const struct listing *listing, const char *page)
     return target.data;
 }
 
-/* One page; the next one's token in *page, which is freed and set. */
+/* Reads one page. Frees *page and replaces it with the next page's token. */
 static int read_page(struct listing *listing, char **page, struct chxa_error *error)
 {
     char *target = list_target(listing, *page);

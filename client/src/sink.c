@@ -34,21 +34,21 @@
 #include <string.h>
 
 #define ROLLBACK_DEADLINE_MS 10000u
-#define EPOCHS               (1u << 20) /* that a start chooses from */
+#define EPOCHS               (1u << 20) /* an open raises the epoch by a random 1…EPOCHS */
 
 enum phase { NONE, OPEN, ENDED, FAILED };
 
 struct chxa_sink {
     struct chxa_client *client; /* the caller's */
     enum phase phase;
-    struct cx_sink_state state; /* name, epoch; seq of the last one prepared; entries that wait */
-    size_t entries_max;         /* room in state.entries */
-    bool has_checkpoint;        /* state.checkpoint is of a snapshot of this handle */
-    char start[9];              /* in every id; by chance */
-    uint64_t begun;             /* seq of the transaction begun last */
-    struct chxa_txn *txn;       /* OPEN and ENDED; or of a sink that failed there */
-    struct chxa_stream *stream; /* OPEN; likewise */
-    char owner_url[CHXA_URL_BYTES_MAX + 1]; /* of all of them; "" before the first */
+    struct cx_sink_state state;             /* name, epoch, last prepared seq, pending entries */
+    size_t entries_max;                     /* room in state.entries */
+    bool has_checkpoint;                    /* state.checkpoint comes from this handle's snapshot */
+    char start[9];                          /* random; part of every xid */
+    uint64_t begun;                         /* seq of the transaction begun last */
+    struct chxa_txn *txn;                   /* set in OPEN and ENDED; may remain in FAILED */
+    struct chxa_stream *stream;             /* set in OPEN; may remain in FAILED */
+    char owner_url[CHXA_URL_BYTES_MAX + 1]; /* of all its transactions; "" before the first */
     char why[CHXA_MESSAGE_BYTES_MAX + 64];  /* FAILED: the first failure */
     /* options */
     struct chxa_stream_options stream_options; /* query: the copy below */
@@ -79,7 +79,7 @@ static bool may_pass(const struct chxa_error *error)
            error->code == CHXA_ERR_UNREACHABLE || error->code == CHXA_ERR_NO_MEMORY;
 }
 
-/* NONE -> OPEN, at owner_url if there is one. Failed: nothing changed but `begun`. */
+/* NONE -> OPEN, at owner_url if set. A failure changes only `begun`. */
 static int begin(struct chxa_sink *sink, struct chxa_error *error)
 {
     const struct chxa_start_options options = {
@@ -102,7 +102,7 @@ static int begin(struct chxa_sink *sink, struct chxa_error *error)
     return cx_done(error);
 }
 
-/* Leaves the transaction to its fate. */
+/* Drops the stream and the handle without ending the transaction. */
 static void let_go(struct chxa_sink *sink)
 {
     chxa_stream_abort(sink->stream);
@@ -134,7 +134,7 @@ int chxa_sink_write(struct chxa_sink *sink, const void *batch, size_t batch_byte
     int code = sink->phase == NONE ? begin(sink, error) : 0;
     if (code == 0)
         code = chxa_stream_append(sink->stream, batch, batch_bytes, rows, error);
-    return code ? fail_for_good(sink, error) : 0; /* else a snapshot could leave out this batch */
+    return code ? fail_for_good(sink, error) : 0; /* or a snapshot could miss this batch */
 }
 
 /* ---- snapshot ---- */
@@ -192,7 +192,7 @@ static int prepare(struct chxa_sink *sink, uint64_t checkpoint, const char *meta
     return 0;
 }
 
-/* Does what is left to do, from the phase that the sink is in. */
+/* Runs the snapshot's remaining steps, starting from the current phase. */
 static int move_on(struct chxa_sink *sink, uint64_t checkpoint, const char *meta,
                    struct chxa_error *error)
 {
@@ -237,7 +237,7 @@ int chxa_sink_snapshot(struct chxa_sink *sink, uint64_t checkpoint, const char *
 
 /* ---- notify ---- */
 
-/* An entry that nobody knows any more is committed when the sink has committed it, or a later one, last. */
+/* For an entry that no node knows: true if the sink's last commit is this entry or a later one. */
 static bool is_committed(const struct cx_sink_state *state, const struct cx_sink_entry *entry,
                          const char *last_xid)
 {
@@ -251,7 +251,7 @@ static int commit_one(struct chxa_sink *sink, const struct cx_sink_entry *entry,
                       struct chxa_error *error)
 {
     uint64_t now = cx_now_ms();
-    /* Not in one phase: a machine that was set back to before the prepare may have only some of the rows. */
+    /* Never one-phase: a machine restored to a point before the prepare may be missing rows. */
     int code = chxa_commit(sink->client, entry->xid, sink->owner_url, false,
                            deadline > now ? deadline - now : 1, error);
     if (code != CHXA_ERR_TXN_NOT_FOUND)
@@ -275,8 +275,7 @@ int chxa_sink_notify_complete(struct chxa_sink *sink, uint64_t checkpoint, struc
     for (; n < state->n_entries && state->entries[n].checkpoint <= checkpoint; n++) {
         code = commit_one(sink, &state->entries[n], deadline, error);
         if (code == CHXA_ERR_HEURISTIC)
-            gave_up =
-                *error; /* it has ended, and is told once; the later ones need not wait for it */
+            gave_up = *error; /* it has ended: report it once, and commit the later ones */
         else if (code)
             break;
         code = 0;
@@ -284,7 +283,7 @@ int chxa_sink_notify_complete(struct chxa_sink *sink, uint64_t checkpoint, struc
     state->n_entries -= n;
     if (n)
         memmove(state->entries, state->entries + n, state->n_entries * sizeof *state->entries);
-    if (gave_up.code) /* also when a later one has failed: that one waits, and is told next time */
+    if (gave_up.code) /* a later entry that failed stays pending, and is reported next time */
         *error = gave_up;
     return code || gave_up.code ? error->code : cx_done(error);
 }
@@ -321,15 +320,13 @@ int chxa_sink_close(struct chxa_sink *sink, struct chxa_error *error)
 
 /* ---- open ---- */
 
-/*
- * Opening a sink, which is restoring it. In this order:
+/* Opening a sink restores it:
  *
- *   1. read the state, and what the sink committed last: is the state the newest?
- *   2. fence the older writers; then recover: commit what the state lists, roll back the rest; at every node
- *   3. look again at what was committed last: no older writer can commit anything any more
+ * 1. Read the state and the sink's last commit, and check that the state is up to date.
+ * 2. Fence older writers. Then, at every node, commit what the state lists and roll back the rest.
+ * 3. Check the last commit again, now that no older writer can commit.
  *
- * A failure at any point leaves what the same call, repeated, begins with.
- */
+ * After a failure at any point, the same call can be retried. */
 
 void chxa_sink_options_init(struct chxa_sink_options *options)
 {
@@ -388,7 +385,7 @@ static int read_state(struct chxa_sink *sink, const char *name, const void *byte
                 : 0;
 }
 
-/* Rows are in the table that this state does not know of: the source would be read again from before them. */
+/* Refuses a state older than the last commit: the source would replay committed rows. */
 static int check_newest(const struct cx_sink_state *state, const char *last_xid,
                         struct chxa_error *error)
 {
@@ -403,7 +400,7 @@ static int check_newest(const struct cx_sink_state *state, const char *last_xid,
         state->name, last_xid);
 }
 
-/* What the sink committed last (without its meta); and that the state, if there is one, knows of it. */
+/* Gets the sink's last commit, without meta. With has_state, checks that the state covers it. */
 static int look(struct chxa_sink *sink, bool has_state, struct chxa_checkpoint *ret_last,
                 struct chxa_error *error)
 {
@@ -417,7 +414,7 @@ static int look(struct chxa_sink *sink, bool has_state, struct chxa_checkpoint *
 
 /* ---- recover ---- */
 
-/* A listed transaction is unknown: takes those out of the list that were committed and are forgotten since. */
+/* Called when a listed transaction is unknown. Drops entries that were committed and forgotten. */
 static int drop_forgotten(struct chxa_sink *sink, struct chxa_error *error)
 {
     struct cx_sink_state *state = &sink->state;
@@ -467,8 +464,9 @@ static int recover(struct chxa_sink *sink, uint64_t epoch, struct chxa_error *er
 {
     uint64_t deadline = cx_deadline(cx_now_ms(), sink->commit_deadline_ms);
     size_t before = sink->state.n_entries;
-    /* First only the epoch. A request may arrive late, when another start, with an epoch by chance below this one, has prepared
-     * rows that its checkpoint counts on. Such a late one may stop that writer, but not end what it has promised. */
+    /* Only fence at first. This request may arrive late, after another writer that drew a lower
+     * epoch has prepared rows for its checkpoint. A late request may fence that writer, but must
+     * not roll back those rows. */
     int code = chxa_sink_recover(sink->client, sink->state.name, epoch, NULL, 0, NULL, 0,
                                  sink->commit_deadline_ms, error);
     if (code == 0)
@@ -495,7 +493,8 @@ static int open_sink(struct chxa_sink *sink, const char *name, const void *bytes
         code = look(sink, len != 0, &last, error);
     if (code)
         return code;
-    /* Not just the next one: two that start at once read the same epoch, and only one of them may go on. */
+    /* Add a random step: two writers that start together read the same epoch, and only one may
+     * continue. */
     cx_random(&chance, sizeof chance);
     uint64_t epoch = (last.epoch > state->epoch ? last.epoch : state->epoch) + 1 + chance % EPOCHS;
     code = recover(sink, epoch, error);

@@ -80,7 +80,7 @@ int cx_sink_state_encode(const struct cx_sink_state *state, void **ret_bytes, si
 
 /* ---- from text ---- */
 
-/* Reads the lines without a check: whoever calls it compares them with what would be written. */
+/* Parses leniently: the caller encodes the result again and compares it with the input. */
 static int read_lines(char *text, struct cx_sink_state *state)
 {
     size_t n_lines = 0;
@@ -102,7 +102,7 @@ static int read_lines(char *text, struct cx_sink_state *state)
     return 0;
 }
 
-/* What is wrong in a state that was written like this; NULL: nothing. */
+/* Returns why a well-formed state is invalid, or NULL. */
 static const char *what_is_wrong(const char *name, struct cx_sink_state *state)
 {
     uint64_t epoch, last_epoch = 0, last_seq = 0, last_checkpoint = 0;

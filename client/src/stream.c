@@ -24,7 +24,7 @@
 #include <strings.h>
 
 #define QUEUE_BYTES ((size_t)1 << 20)
-#define WORTH_BYTES ((size_t)256 << 10) /* less is not sent before HOLD_MS, or the end */
+#define WORTH_BYTES ((size_t)256 << 10) /* less waits for HOLD_MS, or the end of the write */
 #define HOLD_MS     1000u
 #define IDLE_MS_MAX 29000u
 
@@ -47,12 +47,12 @@ struct chxa_stream {
     enum write_state state;
     bool quit;
     bool kept;   /* the whole write is in the buffer */
-    bool taking; /* a batch is being copied: no time ends the write now */
-    char *data;  /* [start, len) are kept, [at, len) are unread */
+    bool taking; /* a batch is being copied: timers must not end the write */
+    char *data;  /* [0, len) is buffered, [at, len) is unread */
     size_t len, at, room;
     uint64_t bytes, rows; /* of the write under way */
     uint64_t begun, appended, read;
-    bool failed, told; /* told: the caller has had the error once */
+    bool failed, told; /* told: the error has been reported to the caller */
     struct chxa_error failure;
 };
 
@@ -63,7 +63,7 @@ static size_t unread(const struct chxa_stream *stream)
     return stream->len - stream->at;
 }
 
-/* When the write ends though nothing was appended. */
+/* When the write ends if nothing more is appended. */
 static uint64_t end_time(const struct chxa_stream *stream)
 {
     const struct chxa_stream_options *options = &stream->options;
@@ -168,7 +168,7 @@ static void *work(void *arg)
     return NULL;
 }
 
-/* No signal of the program's is handled on a thread that it does not know. */
+/* The worker blocks all signals, so the application's handlers never run on it. */
 static int start_worker(struct chxa_stream *stream, struct chxa_error *error)
 {
     sigset_t all, before;
@@ -202,7 +202,7 @@ void chxa_stream_options_init(struct chxa_stream_options *options)
         .bytes_max = (uint64_t)256 << 20, .idle_ms = 1000, .replay_bytes = (uint64_t)16 << 20};
 }
 
-/* The last word of the statement, if FORMAT stands before it. */
+/* Returns the statement's last word if it follows FORMAT; otherwise NULL. */
 static const char *format_of(const char *query, size_t *ret_len)
 {
     static const char blanks[] = " \t\r\n;";
@@ -312,7 +312,7 @@ int chxa_stream_open(struct chxa_txn *txn, const struct chxa_stream_options *opt
 
 /* ---- append ---- */
 
-/* The error of the write that failed: itself once, then FAILED_BEFORE. */
+/* Reports the failed write's error the first time, and FAILED_BEFORE after that. */
 static int tell_failure(struct chxa_stream *stream, struct chxa_error *error)
 {
     if (!stream->told) {
@@ -324,7 +324,7 @@ static int tell_failure(struct chxa_stream *stream, struct chxa_error *error)
                    chxa_error_name(stream->failure.code), stream->failure.message);
 }
 
-/* Makes room behind len for at least one byte; returns for how many. */
+/* Makes room for at least one more byte. Returns how many bytes fit. */
 static size_t make_room(struct chxa_stream *stream)
 {
     if (stream->kept && stream->bytes >= stream->options.replay_bytes)
@@ -347,7 +347,7 @@ static size_t make_room(struct chxa_stream *stream)
     return room < may ? room : may;
 }
 
-/* Part of a batch; stops early when the write fails. */
+/* Copies the batch into the buffer, piece by piece. Stops early if the write fails. */
 static void take(struct chxa_stream *stream, const char *batch, size_t n)
 {
     while (n && stream->state == OPEN) {

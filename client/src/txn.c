@@ -64,7 +64,7 @@ static struct chxa_txn *txn_new(struct chxa_client *client, const char *xid)
     return txn;
 }
 
-/* Gives a new handle out when the call for it went well (code), and frees it when not. */
+/* Hands out the new handle if the call succeeded (`code`); otherwise frees it. */
 static int give_txn(struct chxa_txn *txn, int code, const struct cx_call *call,
                     struct chxa_txn **ret_txn, struct chxa_error *error)
 {
@@ -75,7 +75,7 @@ static int give_txn(struct chxa_txn *txn, int code, const struct cx_call *call,
         free(txn);
         return code;
     }
-    /* A node behind TLS that gives out its own plain address is spoken to where it answered. */
+    /* If a node behind TLS advertises its plain http address, use the address that answered. */
     const char *owner = error->owner_url;
     if (owner[0] == '\0' || (txn->client->only_https && !cx_url_is_https(owner)))
         owner = call->answered_by;
@@ -139,7 +139,7 @@ static int look_and_give(struct chxa_client *client, const char *xid, bool past_
     code = cx_call_get_txn(client, xid, 0, &call, error);
     enum chxa_txn_state state = error->state;
     if (code == 0 && past_writing) {
-        /* Any node can answer for a finished one, also when its owner is gone. */
+        /* Any node can answer for a committed transaction, even if its owner is gone. */
         if (error->state == CHXA_STATE_COMMITTED)
             error->owner_url[0] = '\0';
         error->state = CHXA_STATE_INITIALIZED;
@@ -204,7 +204,8 @@ static void read_written(const json_t *json, struct chxa_written *ret_written)
             .batched = json_is_true(json_object_get(json, "batched"))};
 }
 
-/* Or has the record another body under this write_id, so that the node refused ours? It counts what it unpacked. */
+/* False if the entry has a different body, which means that the node refused ours. The node counts
+ * decompressed bytes, so we cannot check a compressed body. */
 static bool is_ours(const struct cx_write *write, const json_t *entry)
 {
     return write->body.content_encoding || cx_json_number(entry, "body_bytes") == write->body.len;
@@ -236,7 +237,8 @@ static int look_for(const struct cx_write *write, struct chxa_written *ret_writt
     return code;
 }
 
-/* The answer to a body that cannot be sent again was lost: it may still be on its way into the record. */
+/* The answer was lost and the body cannot be resent. Polls the record, because the write may still
+ * be in progress. */
 static int clear_up(const struct cx_write *write, struct chxa_written *ret_written,
                     struct chxa_error *error)
 {
@@ -250,7 +252,7 @@ static int clear_up(const struct cx_write *write, struct chxa_written *ret_writt
             break;
         pause = pause < 2000 ? pause * 2 : pause;
     }
-    return error->code; /* as it was: lost, outcome unknown */
+    return error->code; /* unchanged: lost, outcome unknown */
 }
 
 static char *write_target(const struct cx_write *write)

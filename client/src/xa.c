@@ -44,11 +44,12 @@ struct open {
 
 static _Thread_local struct open *opens;
 static _Thread_local struct chxa_error last_error;
-/* In each thread the first of `opens`, for the sake of thread_ends. NULL when all are closed: the library may be unloaded then. */
+/* Holds each thread's `opens`, so that thread_ends runs. The value is NULL once all are closed, so
+ * the library can then be unloaded. */
 static pthread_key_t key;
 static int key_rc;
 
-/* ---- open, close ------------------------------------------------------------------------------------------------ */
+/* ---- open, close ---- */
 
 static struct open **open_find(int rmid)
 {
@@ -68,7 +69,7 @@ static void open_remove(struct open **at)
 {
     struct open *open = *at;
     *at = open->next;
-    (void)pthread_setspecific(key, opens); /* there is a place for it */
+    (void)pthread_setspecific(key, opens); /* cannot fail: the slot already exists */
     scan_clear(open);
     chxa_txn_free(open->txn);
     chxa_client_close(open->client);
@@ -88,15 +89,15 @@ static bool is_in_state(struct open *open, const char *id, enum chxa_txn_state s
 static void thread_ends(void *arg)
 {
     (void)arg;
-    /* In a child after a fork all of it is the parent's, also the connections. */
+    /* In a forked child, everything belongs to the parent, including the connections. */
     while (opens && opens->process == getpid()) {
         struct chxa_txn *txn = opens->txn;
-        /* What is prepared was whole to the TM, which may have decided to commit it. */
+        /* Keep a prepared branch: the TM considers it complete, and may have decided to commit. */
         if (txn && is_in_state(opens, txn->xid, CHXA_STATE_INITIALIZED, opens->nowait_ms))
             (void)!chxa_rollback(opens->client, txn->xid, txn->owner_url, NULL, opens->nowait_ms,
                                  NULL);
         if (txn && txn->streams)
-            opens = opens->next; /* its stream still works, and nobody can stop it: left as it is */
+            opens = opens->next; /* leak it: its stream is running, and nobody can stop it */
         else
             open_remove(&opens);
     }
@@ -148,7 +149,7 @@ static int open_add(const char *text, int rmid)
     return code;
 }
 
-/* XAER_INVAL for a flag that the call does not have; XAER_ASYNC for TMASYNC, which none has. */
+/* XAER_INVAL for a flag that is not allowed; XAER_ASYNC for TMASYNC, which no call supports. */
 static int check_flags(long flags, long allowed)
 {
     if (flags & ~(allowed | TMASYNC))
@@ -180,15 +181,15 @@ static int entry_close(char *xa_info, int rmid, long flags)
     return XA_OK;
 }
 
-/* ---- calls with a branch ---------------------------------------------------------------------------------------- */
+/* ---- calls with a branch ---- */
 
 struct call {
     enum xa_event event;
     bool nowait;
     struct open *open;
     bool active;           /* this thread is associated with the branch */
-    bool ended;            /* it was, and with no other since */
-    const char *owner_url; /* NULL: ask */
+    bool ended;            /* it is the last branch that this thread ended */
+    const char *owner_url; /* NULL: ask any node */
     struct chxa_error *error;
     char id[CHXA_XID_BYTES_MAX + 1];
 };
@@ -216,7 +217,7 @@ static int call_begin(enum xa_event event, const XID *xid, int rmid, long flags,
     return event >= XA_EVENT_PREPARE && call->active ? XAER_PROTO : XA_OK;
 }
 
-/* The code for an answer, and if the record has a word in it, the record's. Keeps call->error. */
+/* Maps the answer to an XA code, reading the record if needed. Leaves call->error unchanged. */
 static int call_code(const struct call *call)
 {
     if (!cx_xa_answer_wants_record(call->event, call->error))
@@ -234,13 +235,12 @@ static int call_code(const struct call *call)
     return code;
 }
 
-/* ---- start, end ------------------------------------------------------------------------------------------------- */
+/* ---- start, end ---- */
 
-/*
- * A begin is answered alike for a new transaction and for one that exists, and its answer may have been lost; the standard
- * wants XAER_DUPID for a branch that somebody else has begun. So each begin leaves a mark, and a new one is made when an xa_start
- * has succeeded. XA_OK, XAER_DUPID, or XAER_RMFAIL: cannot be told.
- */
+/* XA requires XAER_DUPID if somebody else began the branch. But a begin also succeeds for an
+ * existing transaction, which may be ours if an answer was lost. So each begin stores a mark, which
+ * changes after every successful xa_start. Returns XA_OK, XAER_DUPID, or XAER_RMFAIL if we cannot
+ * tell. */
 static int begun_here(struct call *call)
 {
     struct cx_call got;
@@ -293,7 +293,7 @@ static int entry_start(XID *xid, int rmid, long flags)
                                                                               : XA_OK;
 }
 
-/* False: a stream is still open in it. */
+/* Returns false if the branch still has an open stream. */
 static bool dissociate(struct call *call)
 {
     struct open *open = call->open;
@@ -308,7 +308,7 @@ static bool dissociate(struct call *call)
     return true;
 }
 
-/* Is there such a branch, and can it still be written in? */
+/* Checks that the branch exists and still accepts writes. */
 static int look(const struct call *call)
 {
     struct chxa_txn *txn;
@@ -330,21 +330,22 @@ static int entry_end(XID *xid, int rmid, long flags)
         return code;
     if (call.active ? !dissociate(&call) : suspends)
         return XAER_PROTO;
-    /* What is not active was suspended, maybe by another thread. */
+    /* A branch that is not active here was suspended, possibly by another thread. */
     if (how == TMFAIL || !(call.active || call.ended))
         code = look(&call);
     if (code || how != TMFAIL)
         return code;
-    /* So that nobody can commit it. Should this fail, the TM's own xa_rollback does it, which must follow. */
+    /* Roll back now, so nobody can commit it. If this fails, the TM must still call xa_rollback. */
     (void)!chxa_rollback(call.open->client, call.id, call.owner_url, NULL, call.open->nowait_ms,
                          call.error);
     return XA_RBROLLBACK;
 }
 
-/* ---- prepare, commit, rollback, forget -------------------------------------------------------------------------- */
+/* ---- prepare, commit, rollback, forget ---- */
 
-/* The code for a refusal. What xa_prepare or a one-phase xa_commit reports as rolled back should not hold its parts until a
- * time-out. It is not prepared, so if the rollback does not succeed, the time-out does it. */
+/* Returns the XA code for a refusal. If xa_prepare or a one-phase xa_commit reports a rollback,
+ * rolls back now to free the parts. If that fails, the branch times out, since it is not
+ * prepared. */
 static int refused(const struct call *call)
 {
     int code = call_code(call);
@@ -368,10 +369,10 @@ static int entry_prepare(XID *xid, int rmid, long flags)
     open->prepared = open->prepared || call.ended;
     if (!is_empty)
         return XA_OK;
-    /* Without a row there is no second phase. If the rollback may have happened, the TM must not commit. */
+    /* An empty branch has no second phase. If it may be rolled back, the TM must not commit. */
     if (chxa_rollback(open->client, call.id, call.owner_url, NULL, open->deadline_ms, call.error))
         return XAER_RMFAIL;
-    (void)!chxa_forget(open->client, call.id, NULL); /* else its record goes with the retention */
+    (void)!chxa_forget(open->client, call.id, NULL); /* on failure, retention removes it */
     return XA_RDONLY;
 }
 
@@ -384,15 +385,18 @@ static int entry_commit(XID *xid, int rmid, long flags)
     if (code)
         return code;
     struct open *open = call.open;
-    /* One phase is for what is not prepared; a node would not mind. Another thread may have prepared it. */
+    /* XA forbids a one-phase commit of a prepared branch, but a node would accept it. Another
+     * thread may have prepared the branch. */
     if (one_phase &&
         (call.ended ? open->prepared : is_in_state(open, call.id, CHXA_STATE_PREPARED, 0)))
         return XAER_PROTO;
-    /* Two phases also for what was prepared here: a machine that was set back since may have only some of the rows. */
+    /* Keep the two-phase check even if we prepared the branch: a machine restored to an earlier
+     * point may be missing rows. */
     if (chxa_commit(open->client, call.id, call.owner_url, one_phase,
                     call.nowait ? open->nowait_ms : open->deadline_ms, call.error) == CHXA_OK)
         return XA_OK;
-    /* Such a machine is no error of the TM's, which asks again until a person has committed it or rolled it back. */
+    /* A restored machine is not the TM's fault. The TM retries until an operator commits or rolls
+     * back the branch. */
     if (!one_phase && call.ended && open->prepared && call.error->state == CHXA_STATE_INITIALIZED)
         return XAER_RMFAIL;
     return refused(&call);
@@ -418,20 +422,20 @@ static int entry_forget(XID *xid, int rmid, long flags)
         return code;
     if (chxa_forget(call.open->client, call.id, call.error))
         return call_code(&call);
-    /* A repeated request that finds nothing may have removed it the first time. */
+    /* If a retry finds nothing, the first attempt may have removed the record. */
     return call.error->http_status == 404 && call.error->attempts <= 1 ? XAER_NOTA : XA_OK;
 }
 
-/* ---- recover, complete ------------------------------------------------------------------------------------------ */
+/* ---- recover, complete ---- */
 
-/*
- * What xa_recover lists: every branch whose id is one of ours, whoever began it, for the TM knows its own by their format and gtrid.
+/* xa_recover lists every branch with an XA id, whoever began it. The TM recognizes its own by
+ * format id and gtrid.
  *
- * In doubt are Prepared, Committing and Aborting: until the end is reached, a TM may still have to ask for it. What an operator ended is finished
- * for the nodes, and in the long list of all that is finished within the retention; so that is only gone through when xa_info says scan=all.
- */
+ * Prepared, Committing and Aborting are in doubt: a TM may still have to finish them. A branch that
+ * an operator ended counts as finished, so finding it means reading every finished record still
+ * retained. We only do that if xa_info has scan=all. */
 
-/* Adds what is ours among the transactions that the query selects. */
+/* Adds the XA branches among the transactions that the query selects. */
 static int scan_add(struct open *open, const char *query, bool (*wants)(const json_t *record))
 {
     struct chxa_txn_record *records = NULL;
@@ -448,7 +452,7 @@ static int scan_add(struct open *open, const char *query, bool (*wants)(const js
     return code;
 }
 
-/* An operator's: it did not end as was decided, or somebody gave a reason, which a TM never does. */
+/* True if an operator ended it: the outcome is heuristic, or has a reason (a TM gives none). */
 static bool by_operator(const json_t *record)
 {
     return cx_json_text(record, "heuristic") || cx_json_text(record, "given_reason");
@@ -487,10 +491,10 @@ static int entry_recover(XID *xids, long count, int rmid, long flags)
     open->scan.at += n;
     if (flags & TMENDRSCAN)
         scan_clear(open);
-    return (int)n; /* no list has more than 1 000 000, and there are two */
+    return (int)n; /* fits: two lists of at most 1 000 000 each */
 }
 
-/* No operation is ever outstanding, for TMASYNC is refused. */
+/* No operation is ever outstanding, because TMASYNC is refused. */
 static int entry_complete(int *handle, int *retval, int rmid, long flags)
 {
     (void)rmid;
@@ -515,7 +519,7 @@ struct xa_switch_t chxa_xa_switch = {
     .xa_complete_entry = entry_complete,
 };
 
-/* ---- the application's ------------------------------------------------------------------------------------------ */
+/* ---- called by the application ---- */
 
 int chxa_xa_txn(int rmid, struct chxa_txn **ret_txn)
 {

@@ -32,7 +32,7 @@ static char *hex_write(char *at, const char *bytes, size_t n)
     return at;
 }
 
-/* Reads digits up to the next other character into room; the number of bytes, or -1: an odd digit, or too many. */
+/* Decodes a run of hex digits. Returns the byte count, or -1 if the run is odd or too long. */
 static long hex_read(const char **at, char *bytes, long room)
 {
     long n = 0;

@@ -22,7 +22,7 @@ static const struct key {
     const char *name;
     enum value_kind kind;
     size_t offset;       /* of the field in struct xa_info */
-    const char *choices; /* "a|b|c": the field is an unsigned that gets the place */
+    const char *choices; /* "a|b|c": the field is an unsigned, set to the choice's index */
 } keys[] = {
     {"url", VALUE_URLS, OPTION(urls)},
     {"write_mode", VALUE_CHOICE, OPTION(write_mode), .choices = "random|round_robin|first"},
@@ -65,7 +65,7 @@ static int read_urls(char *value, struct xa_info *info)
     return info->options.n_urls ? XA_OK : XAER_INVAL;
 }
 
-/* The first line of a file, which must not be empty. One secret per string: a password or a token. */
+/* Reads a file's first line, which must not be empty. Allows one secret: a password or a token. */
 static int read_secret(const char *path, struct xa_info *info)
 {
     if (info->secret[0])

@@ -8,7 +8,7 @@
 #include <assert.h>
 
 /* clang-format off */
-#define HEUR  (-100) /* by what the operator did */
+#define HEUR  (-100) /* depends on what the operator did */
 #define RB    (-101) /* XA_RBTIMEOUT or XA_RBROLLBACK */
 #define NEVER (-102) /* not refused in that state */
 
@@ -31,7 +31,7 @@ int cx_xa_table_answer(enum chxa_txn_state state, enum xa_event event, int heuri
     assert((int)event >= 0 && event < XA_EVENT_COUNT);
     int code = answer_table[state][event];
     switch (code) {
-    case HEUR: /* committed without a word of rows given up: as the TM's commit wanted, or against its rollback */
+    case HEUR: /* if no rows were discarded: success for a commit, XA_HEURCOM for a rollback */
         return heuristic ? heuristic : event == XA_EVENT_ROLLBACK ? XA_HEURCOM : XA_OK;
     case RB:
         return timed_out ? XA_RBTIMEOUT : XA_RBROLLBACK;
@@ -44,7 +44,7 @@ int cx_xa_table_answer(enum chxa_txn_state state, enum xa_event event, int heuri
 
 /* ---- answers ---- */
 
-/* The branch's state, if that is what the answer is about. */
+/* If the error is about the branch's state, stores that state and returns true. */
 static bool about_state(const struct chxa_error *error, enum chxa_txn_state *ret_state)
 {
     switch (error->code) {
@@ -79,7 +79,7 @@ int cx_xa_answer_code(enum xa_event event, const struct chxa_error *error, int h
     int code = error->xa_code;
     if (error->code == CHXA_OK)
         return XA_OK;
-    if (error->code == CHXA_ERR_HEURISTIC) /* at commit; the code says which */
+    if (error->code == CHXA_ERR_HEURISTIC) /* from a commit; xa_code gives the kind */
         return code >= XA_HEURMIX && code <= XA_HEURHAZ ? code : XA_HEURHAZ;
     if (about_state(error, &state))
         return cx_xa_table_answer(state, event, heuristic, timed_out);
@@ -92,7 +92,7 @@ int cx_xa_answer_code(enum xa_event event, const struct chxa_error *error, int h
     if (code >= XA_RBBASE && code <= XA_RBEND &&
         (event <= XA_EVENT_JOIN || event == XA_EVENT_PREPARE || event == XA_EVENT_COMMIT_ONE))
         return code;
-    /* Refused, and nothing was done. Who starts or prepares may take that for final, and rolls back. */
+    /* Refused with no effect. At start or prepare, the TM may treat that as final and roll back. */
     if (event <= XA_EVENT_JOIN || event == XA_EVENT_PREPARE)
         return XAER_RMERR;
     return XAER_RMFAIL;
