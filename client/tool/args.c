@@ -14,7 +14,7 @@
 
 enum kind { KIND_FLAG, KIND_TEXT, KIND_LIST, KIND_DURATION, KIND_NUMBER };
 
-/* A set of commands, as a bit each. */
+/* Sets of commands, one bit per command. */
 #define BIT(name) (1u << TOOL_CMD_##name)
 #define C_LIST    BIT(list)
 #define C_SHOW    BIT(show)
@@ -111,7 +111,7 @@ bool tool_duration_parse(const char *text, uint64_t *ret_ms)
                 unit = units[i].ms;
         if (letters == 0 && last_unit == max)
             unit = 1000;
-        /* "1h30m", not "30m1h": the second is more often a slip than meant. */
+        /* Accept "1h30m" but not "30m1h", which is probably a typo. */
         if (unit == 0 || unit >= last_unit || value > max / unit || sum > max - value * unit)
             return false;
         sum += value * unit;

@@ -17,14 +17,14 @@
 
 #define DEADLINE_MS       30000u
 #define LOAD_DEADLINE_MS  600000u
-#define NODES_DEADLINE_MS 5000u /* who asks how the nodes are wants to hear it soon */
+#define NODES_DEADLINE_MS 5000u /* a health check should answer quickly */
 #define QUICK_DEADLINE_MS 2000u
 #define SECRET_BYTES_MAX  4096u
 #define IDS_MAX           1000000u
 
 /* ---- the client ---- */
 
-/* The first line of a file; NULL: told why not. */
+/* Returns a file's first line, or prints an error and returns NULL. */
 static char *read_secret(const char *path)
 {
     FILE *file = fopen(path, "re");
@@ -40,7 +40,7 @@ static char *read_secret(const char *path)
     return tool_strdup(line);
 }
 
-/* The words of CHXA_URL, between spaces or commas. A URL without a scheme is http. */
+/* Adds URLs separated by spaces or commas, as in CHXA_URL. The scheme defaults to http. */
 static void add_urls(struct tool_list *list, const char *text)
 {
     while (*(text += strspn(text, " ,\t\n")) != '\0') {
@@ -106,7 +106,7 @@ int ask_open(struct tool *tool)
         return TOOL_USAGE;
     if (given->token_file && (options->bearer_token = read_secret(given->token_file)) == NULL)
         return TOOL_USAGE;
-    /* Says for whom a command waits. */
+    /* The "no answer yet" message lists these URLs. */
     const char *whom = urls.items[0];
     for (size_t i = 1; i < urls.n; i++)
         whom = tool_printf("%s, %s", whom, urls.items[i]);
@@ -121,7 +121,7 @@ struct chxa_client *ask_quick(struct tool *tool)
     return tool->quick ? tool->quick : tool->client;
 }
 
-/* ---- ends ---- */
+/* ---- errors and exit codes ---- */
 
 int ask_exit_of(const struct chxa_error *error)
 {
@@ -131,7 +131,7 @@ int ask_exit_of(const struct chxa_error *error)
     if (code == CHXA_ERR_TXN_NOT_FOUND)
         return TOOL_NOT_FOUND;
     if (code == CHXA_ERR_INVALID_XID || code == CHXA_ERR_INVALID_REQUEST)
-        return TOOL_USAGE; /* what was said is wrong, whoever found out */
+        return TOOL_USAGE; /* bad input, whether the library or the node noticed */
     if (error->outcome == CHXA_OUTCOME_UNKNOWN)
         return TOOL_UNKNOWN;
     if (error->retryable || code == CHXA_ERR_UNREACHABLE)
@@ -148,7 +148,7 @@ json_t *ask_error_json(const struct chxa_error *error)
                      error->outcome == CHXA_OUTCOME_UNKNOWN ? "unknown" : "known");
 }
 
-/* What to say beside the error's own words. */
+/* Returns a hint to append to the error message. */
 static const char *hint_of(const struct chxa_error *error)
 {
     if (error->code == CHXA_ERR_UNREACHABLE && !error->retryable) /* TLS */
@@ -281,7 +281,7 @@ static int read_ids(struct tool_list *list)
         word[strcspn(word, " \t\r\n")] = '\0';
         if (list->n >= IDS_MAX)
             rc = tool_usage_error("more than %u ids on standard input", IDS_MAX);
-        else if (!whole) /* a part of an id may be another transaction's */
+        else if (!whole) /* a truncated id could name another transaction */
             rc = tool_usage_error("standard input ends without a newline: '%s' may be cut short",
                                   word);
         else if (*word)
@@ -301,7 +301,7 @@ int ask_ids(struct tool *tool, struct tool_list *ret_list)
     return rc;
 }
 
-/* ---- people ---- */
+/* ---- prompts ---- */
 
 bool ask_can_prompt(void)
 {

@@ -13,7 +13,7 @@
 /* ---- memory ---- */
 
 static struct {
-    void *memory; /* or: */
+    void *memory; /* only one of the two is set */
     json_t *json;
 } * kept;
 static size_t n_kept, room;
@@ -91,7 +91,7 @@ char *tool_printf(const char *format, ...)
     return text;
 }
 
-/* It grows where n is a power of two. */
+/* Doubles the array when n is a power of two. */
 void *tool_grow(void *items, size_t n, size_t bytes)
 {
     if (n & (n - 1))
@@ -125,7 +125,7 @@ unsigned tool_terminal_width(int fd)
     return good ? size.ws_col : 80;
 }
 
-/* ---- ends ---- */
+/* ---- errors and exit codes ---- */
 
 static void complain(const char *format, va_list arguments)
 {

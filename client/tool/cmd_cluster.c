@@ -24,13 +24,13 @@ static const struct table_column sink_columns[] = {
     {"IN DOUBT", true, 0, 0}, {"OLDEST", false, 1, 0}, {"LAST COMMITTED", false, 3, 48},
 };
 
-/* Counts by name, over a list: {"n1": {"open", "in_doubt", "blocked", "oldest_ms"}}; and for those that wait for a node that
- * is down "rows", "more_rows" and "longest_ms", see advice_node_down. */
+/* Counts transactions by name: {"n1": {"open", "in_doubt", "blocked", "oldest_ms"}}. A node that is
+ * down also gets "rows", "more_rows" and "longest_ms", for advice_node_down. */
 struct tally {
-    const char *member; /* of the record: "owner" or "sink" */
+    const char *member; /* the field to group by: "owner" or "sink" */
     json_t *by_name;
     struct view *view;
-    const json_t *down; /* names whose transactions are looked at one by one; or NULL */
+    const json_t *down; /* down nodes, whose transactions are looked up singly; or NULL */
 };
 
 static void add_to(json_t *entry, const char *name, int64_t more)
@@ -84,7 +84,7 @@ static const char *count_cell(const json_t *entry, const char *name)
 
 /* ---- nodes ---- */
 
-/* What keeps a node from serving, asked at itself; NULL: nothing does. */
+/* Asks the node itself why it is not ready. Returns NULL if it is ready. */
 static const char *why_not_ready(struct tool *tool, const char *url)
 {
     struct chxa_error error;
@@ -109,7 +109,7 @@ static void put_node_json(struct tool *tool, json_t *node, const json_t *counts,
     json_array_append(json_object_get(tool->document, "nodes"), node);
 }
 
-/* live: true, false, or null for a node that only its URL is known of. */
+/* The node's "live" is true, false, or null if only its URL is known. */
 static void add_node(struct tool *tool, struct table *table, json_t *node, const json_t *counts)
 {
     bool live = member_true(node, "live"), listed = !json_is_null(json_object_get(node, "live"));
@@ -134,7 +134,7 @@ static void add_node(struct tool *tool, struct table *table, json_t *node, const
     row->notes[1] = next ? tool_printf("next: %s", next) : NULL;
 }
 
-/* Nobody could list the nodes: those that were named are asked how they are, one by one. */
+/* Fallback when no node can list the cluster: checks each URL that the user gave. */
 static void put_named_nodes(struct tool *tool, struct table *table)
 {
     struct tool_list urls = ask_urls(tool);
@@ -157,7 +157,7 @@ int tool_cmd_nodes(struct tool *tool)
         json_object_set_new(tool->document, "nodes", json_array());
     if (rc != TOOL_OK) {
         put_named_nodes(tool, &table);
-        /* The rows say why. */
+        /* The table already shows why. */
         snprintf(error.message, sizeof error.message, "no node can list the others now");
         return ask_failed(tool, "nodes", &error);
     }
@@ -174,7 +174,7 @@ int tool_cmd_nodes(struct tool *tool)
     view_clear(&view);
     json_array_foreach (nodes, i, node) {
         const json_t *counts = json_object_get(tally.by_name, member_text(node, "node"));
-        if (counts == NULL && rc != TOOL_OK) /* not all were seen */
+        if (counts == NULL && rc != TOOL_OK) /* the list is incomplete */
             counts = tool_keep_json(json_pack("{s:b}", "more_rows", true));
         add_node(tool, &table, node, counts);
     }
@@ -194,7 +194,7 @@ static const char *last_committed(const struct tool *tool, const json_t *state)
                     text_duration(tool->now_ms - member_number(checkpoint, "committed_ms"))));
 }
 
-/* state: a sink as nodes list it. */
+/* state: an entry of GET /v1/sinks. */
 static void add_sink(struct tool *tool, struct table *table, const json_t *state,
                      const json_t *counts)
 {
@@ -222,7 +222,7 @@ static void add_sink(struct tool *tool, struct table *table, const json_t *state
                                                           : NULL;
 }
 
-/* Those that a pattern fits. */
+/* The sinks that match a pattern. */
 struct chosen {
     const char *pattern; /* or NULL: all */
     json_t *sinks;
@@ -249,7 +249,7 @@ static int choose(struct tool *tool, const char *pattern, json_t **ret_sinks)
                       choose_page, &chosen);
 }
 
-/* pattern: or NULL. */
+/* pattern may be NULL. */
 static int many_sinks(struct tool *tool, const char *pattern)
 {
     struct tally tally = {.member = "sink", .by_name = tool_keep_json(json_object())};
@@ -336,7 +336,7 @@ int tool_cmd_sinks(struct tool *tool)
 
 /* ---- retire ---- */
 
-/* The names that the operands stand for. */
+/* Expands the operands to sink names. */
 static int name_sinks(struct tool *tool, struct tool_list *ret_names)
 {
     int rc = TOOL_OK;

@@ -12,13 +12,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The action as a sentence has it: "roll it back", "commit it". */
+/* The action as a phrase: "roll it back", "commit it". */
 static const char *do_it(const struct tool *tool, const char *action)
 {
     return tool->command == TOOL_CMD_rollback ? "roll it back" : tool_printf("%s it", action);
 }
 
-/* Several at once, by a person: one question, unless --yes. What loses rows asks for each. */
+/* On a terminal, confirms several ids with one prompt, unless --yes is given. Commands that lose
+ * rows prompt for each id instead. */
 static int ask_for_many(const struct tool *tool)
 {
     const char *action = tool_command_name(tool->command);
@@ -41,7 +42,7 @@ static void put_given_up(const struct tool *tool)
     free(text);
 }
 
-/* ---- the record before ---- */
+/* ---- checking the record first ---- */
 
 /* "Prepared, 12 000 rows" */
 static const char *describe(const json_t *record)
@@ -50,7 +51,7 @@ static const char *describe(const json_t *record)
     return tool_printf("%s, %s row%s", advice_state(record), text_count(n), n == 1 ? "" : "s");
 }
 
-/* By the state table of PROTOCOL.md. */
+/* Follows the state table in PROTOCOL.md. */
 static bool is_allowed(const struct tool *tool, const json_t *record)
 {
     switch (tool->command) {
@@ -69,7 +70,7 @@ static bool is_allowed(const struct tool *tool, const json_t *record)
     }
 }
 
-/* What would come of an action that the transaction's state allows. *ret_but: why it would not be done. */
+/* Predicts the exit code of an action that the state allows. *ret_but: why it would fail. */
 static int foretell(struct tool *tool, const json_t *record, const char **ret_but)
 {
     const char *owner = member_text(record, "owner");
@@ -89,8 +90,9 @@ static int foretell(struct tool *tool, const json_t *record, const char **ret_bu
     return TOOL_OK;
 }
 
-/* The record, when the command may go on with it. NULL: it was reported why not, or, with --dry-run, what would be done. Whether
- * rows can be converted, only their node can tell: it tries. */
+/* Returns the record if the command may proceed. Otherwise reports why not (with --dry-run, what
+ * would happen) and returns NULL. A dry run of --convert proceeds, because only the owner can test
+ * whether the rows convert. */
 static const json_t *look(struct tool *tool, const char *xid, const char *action, int *ret_rc)
 {
     struct chxa_error error;
@@ -115,15 +117,15 @@ static const json_t *look(struct tool *tool, const char *xid, const char *action
     return NULL;
 }
 
-/* ---- the end ---- */
+/* ---- ending the transaction ---- */
 
-/* The request that ends it, repeated until the end is there or the deadline is over. */
+/* Repeats the request until the transaction has ended or the deadline has passed. */
 static int ask_end(struct tool *tool, const char *xid, const json_t *body, json_t **ret_answer,
                    struct chxa_error *ret_error)
 {
     bool forgets = tool->command == TOOL_CMD_forget, abandons = tool->command == TOOL_CMD_abandon;
     int64_t until = tool_clock_ms(CLOCK_MONOTONIC) + tool->deadline_ms;
-    /* Answered within a second, it can be said what the end waits for. */
+    /* Wait at most a second per request, so we can show what is causing a delay. */
     unsigned wait_ms = tool->deadline_ms < 2000 ? tool->deadline_ms / 2 : 1000;
     const char *wait = abandons ? "" : tool_printf("?wait_ms=%u", wait_ms), *told = NULL;
     const char *verb = tool_printf("/%s%s", tool_command_name(tool->command), wait);
@@ -143,13 +145,13 @@ static int ask_end(struct tool *tool, const char *xid, const json_t *body, json_
     if (told && rc == TOOL_UNREACHABLE)
         return TOOL_UNKNOWN; /* it was under way */
     if (forgets && rc == TOOL_NOT_FOUND) {
-        ret_error->code = CHXA_OK; /* it was there: the answer was lost */
+        ret_error->code = CHXA_OK; /* it existed, so an earlier answer was lost */
         return TOOL_OK;
     }
     return rc;
 }
 
-/* record: as it was before. */
+/* record: as read before the request. */
 static int finish(struct tool *tool, const json_t *record, const char *action, const json_t *body)
 {
     static const char *const done[TOOL_CMD_COUNT] = {[TOOL_CMD_commit] = "committed",
@@ -194,7 +196,7 @@ static int end_one(struct tool *tool, const char *xid)
     const json_t *record = look(tool, xid, action, &rc);
     if (record == NULL)
         return rc;
-    const char *what = NULL; /* is lost */
+    const char *what = NULL; /* describes what would be lost */
     if (tool->command == TOOL_CMD_rollback && advice_is(record, "Prepared"))
         what = "its client relies on these rows";
     else if (options->discard)
@@ -223,7 +225,7 @@ static int each_id(struct tool *tool)
 {
     struct tool_list ids;
     const char *reason = tool->options->reason;
-    if (reason && !chxa_reason_valid(reason)) /* said here, the sentence is clearer */
+    if (reason && !chxa_reason_valid(reason)) /* our message is clearer than the node's */
         return tool_usage_error("--reason must be one line of 1 to %u bytes",
                                 CHXA_REASON_BYTES_MAX);
     int rc = ask_for_many(tool);

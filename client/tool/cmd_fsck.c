@@ -21,7 +21,6 @@ static bool is_wanted(const struct tool_options *options, const char *node)
     return options->node.n == 0;
 }
 
-/* The folder's name: the last step of its path. */
 static const char *folder_of(const json_t *finding)
 {
     const char *path = member_text(finding, "path"), *slash = strrchr(path, '/');
@@ -51,7 +50,7 @@ static void put_finding(const struct tool *tool, const char *node, const json_t 
     for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++)
         if (*member_text(finding, lines[i].name))
             text_wrap(stdout, lines[i].label, member_text(finding, lines[i].name), tool->width);
-    if (json_object_get(finding, "bytes")) /* of what is set aside */
+    if (json_object_get(finding, "bytes")) /* set-aside folders only */
         printf("    size:    %s\n", size_of(finding));
 }
 
@@ -63,7 +62,7 @@ static int ask_fsck(struct tool *tool, const json_t *node, json_t **ret_answer)
     return rc == TOOL_OK ? rc : ask_failed(tool, member_text(node, "node"), &error);
 }
 
-/* One node's answer; its findings are counted in *ret_n. */
+/* Checks one node, and adds its number of findings to *ret_n. */
 static int check_node(struct tool *tool, const json_t *node, size_t *ret_n)
 {
     const char *name = text_safe(member_text(node, "node"));
@@ -115,7 +114,7 @@ int tool_cmd_fsck(struct tool *tool)
 
 /* ---- restore, clear ---- */
 
-/* The node that --node names, or the only one that lives; NULL: told why not. */
+/* Returns the node given by --node, or the only live one. Otherwise prints why; returns NULL. */
 static const json_t *the_node(const struct tool *tool, const json_t *nodes)
 {
     size_t i, n = 0;
@@ -132,7 +131,7 @@ static const json_t *the_node(const struct tool *tool, const json_t *nodes)
     return n == 1 ? found : NULL;
 }
 
-/* What fsck says of a set-aside folder; NULL: it has none of that name. */
+/* Returns the finding for the set-aside folder `name`, or NULL. */
 static const json_t *find_set_aside(const json_t *findings, const char *name)
 {
     size_t i;
@@ -183,7 +182,7 @@ static int clear_one(struct tool *tool, const json_t *node, const json_t *found,
                       &error);
 }
 
-/* Where a restored transaction stands, and who ends it. */
+/* Describes a restored transaction's state, and who will end it. */
 static const char *describe_restored(const json_t *record)
 {
     const char *xid = member_text(record, "xid");

@@ -15,9 +15,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define PAGE_ROWS "1000" /* the most that a node gives */
+#define PAGE_ROWS "1000" /* the largest page that a node returns */
 
-/* What the list has seen so far. */
 struct totals {
     uint64_t n, in_doubt, blocked;
 };
@@ -32,7 +31,7 @@ struct listing {
 
 /* ---- the filter ---- */
 
-/* --sink 'job.*.7': nodes compare what is before the first wildcard, and the tool the rest. */
+/* For --sink 'job.*.7', the node matches up to the first wildcard; the tool matches the rest. */
 bool list_is_pattern(const char *sink)
 {
     return sink && strpbrk(sink, "*?") != NULL;
@@ -151,7 +150,7 @@ static int older_first(const void *left, const void *right)
     return (a > b) - (a < b);
 }
 
-/* The store's order is that of the ids; people want to see what waits longest. */
+/* The store sorts by id, but users want the oldest first. */
 static void sort(json_t *records)
 {
     size_t n = json_array_size(records);
@@ -163,7 +162,7 @@ static void sort(json_t *records)
         json_array_set_new(records, i, sorted[i]);
 }
 
-/* How to see each transaction of a group. */
+/* Appends the command that lists the group's members to its advice. */
 static void point_to_members(json_t *group)
 {
     const char *next = member_text(group, "next"), *all = advice_finished(group) ? "--all " : "";
@@ -172,7 +171,7 @@ static void point_to_members(json_t *group)
                                      *next ? "\n" : "", all, member_text(group, "sink")));
 }
 
-/* The rows of a page: what is alike is one, unless --sink asks for each. */
+/* Adds a page's rows. Groups similar transactions, unless --sink is given. */
 static void add_rows(struct listing *listing, const json_t *records)
 {
     const json_t *rows =
@@ -206,7 +205,7 @@ static bool page_came(void *context, json_t *records)
             continue;
         }
         view_complete(&listing->view, record);
-        if (tool->document) /* it is printed as it goes */
+        if (tool->document) /* the JSON is streamed */
             printf("%s\n    %s", listing->totals.n > 1 ? "," : "",
                    tool_json_text(record, JSON_COMPACT | JSON_ENSURE_ASCII));
         else

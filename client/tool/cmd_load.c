@@ -37,12 +37,12 @@ struct load {
     const struct load_plan *plan;
     struct chxa_txn *txn;
     const char *xid, *owner_url;
-    const char *past; /* of one that was there, past writing: "was committed at …"; else "" */
+    const char *past; /* if already closed for writes: "was committed at …"; otherwise "" */
     struct progress progress;
     /* the file being read */
     int fd;
-    struct stat opened; /* as it was then */
-    off_t from;         /* standard input may have been read from before */
+    struct stat opened; /* its status when it was opened */
+    off_t from;         /* start offset: standard input may be partly read already */
     uint64_t sent;
     const char *broken; /* why it cannot be read to its end; or NULL */
     /* totals */
@@ -52,12 +52,12 @@ struct load {
 
 /* ---- the body ---- */
 
-/* A file's end is the end of its rows only if nobody cut it or wrote to it meanwhile. */
+/* EOF only means that we have all rows if nobody truncated or changed the file meanwhile. */
 static bool is_whole(const struct load *load)
 {
     const struct stat *opened = &load->opened;
     struct stat now;
-    if (!S_ISREG(opened->st_mode) || opened->st_size == 0) /* a pipe; a file of /proc */
+    if (!S_ISREG(opened->st_mode) || opened->st_size == 0) /* a pipe, or a file in /proc */
         return true;
     return fstat(load->fd, &now) == 0 && now.st_size == opened->st_size &&
            now.st_mtim.tv_sec == opened->st_mtim.tv_sec &&
@@ -160,7 +160,7 @@ static void add_result(struct load *load, const struct load_file *file,
     }
 }
 
-/* Before anything is begun: can each file be read? What is no file (a pipe) is opened when its turn comes. */
+/* Checks that every file is readable before the begin. Opens none, because one may be a pipe. */
 static int check_files(const struct load_plan *plan)
 {
     for (size_t i = 0; i < plan->n_files; i++) {
@@ -217,7 +217,7 @@ static int load_one(struct load *load, const struct load_file *file)
 
 /* ---- the transaction ---- */
 
-/* An id that says in lists where it comes from. */
+/* Generates an id that shows its origin in listings. */
 static const char *make_xid(const struct load_plan *plan)
 {
     uint64_t random = 0;
@@ -243,7 +243,7 @@ static int begin(struct load *load)
     return TOOL_OK;
 }
 
-/* Nothing of it is to stay: unless it was decided, which cannot be taken back. */
+/* Discards the load, unless its commit is already decided. */
 static void roll_back(struct load *load)
 {
     struct chxa_error error;
@@ -299,14 +299,14 @@ static int publish(struct load *load)
 
 /* ---- resuming ---- */
 
-/* ret_there[i]: file i has been staged. Returns a write that is none of the files, or NULL. */
+/* Sets ret_there[i] if file i is staged. Returns a write that matches no file, or NULL. */
 static const json_t *find_writes(const struct load *load, const json_t *record, bool *ret_there)
 {
     const struct load_plan *plan = load->plan;
     const json_t *write;
     size_t i, j;
     json_array_foreach (json_object_get(record, "writes"), j, write) {
-        if (*member_text(write, "view")) /* what a materialized view made of a file is no file */
+        if (*member_text(write, "view")) /* written by a materialized view, not from a file */
             continue;
         for (i = 0; i < plan->n_files; i++)
             if (strcmp(plan->files[i].write_id, member_text(write, "write_id")) == 0)
@@ -330,7 +330,7 @@ static const char *past_of(const json_t *record)
                : "";
 }
 
-/* With --txn the transaction may be there already: only the load that began it may go on with it. */
+/* With --txn, the transaction may already exist. Only the same load may resume it. */
 static int look_before(struct load *load, const char **ret_state)
 {
     struct chxa_error error;
@@ -338,7 +338,7 @@ static int look_before(struct load *load, const char **ret_state)
     const char *sink = load->tool->options->sink ? load->tool->options->sink : "";
     const char *path = ask_txn_path(load->xid, "");
     int rc = ask(load->tool, NULL, "GET", path, NULL, &record, &error);
-    if (rc == TOOL_OK && advice_is(record, "Initialized")) /* its owner alone knows the writes */
+    if (rc == TOOL_OK && advice_is(record, "Initialized")) /* only its owner knows the writes */
         rc = ask(load->tool, member_text(record, "owner_url"), "GET", path, NULL, &record, &error);
     if (rc == TOOL_NOT_FOUND)
         return TOOL_OK;
@@ -356,7 +356,7 @@ static int look_before(struct load *load, const char **ret_state)
             load, tool_printf("%s belongs to sink '%s'", load->xid, member_text(record, "sink")));
     if (strncmp(*ret_state, "Abort", 5) == 0)
         return refuse(load, tool_printf("%s %s", load->xid, load->past));
-    /* It is there: are its writes these files? If not, it is another load, or not one at all. */
+    /* Its writes must match these files, or it belongs to another load or client. */
     bool is_open = *load->past == '\0';
     bool *there = tool_alloc(load->plan->n_files);
     const json_t *other = find_writes(load, record, there);
@@ -372,7 +372,7 @@ static int look_before(struct load *load, const char **ret_state)
     return TOOL_OK;
 }
 
-/* Past writing: has the node the same files? It compares them, and stages nothing. */
+/* Resends the files to a transaction that is closed for writes. The node only compares them. */
 static int compare(struct load *load)
 {
     struct chxa_error error;
@@ -436,7 +436,7 @@ static int dry_run(struct load *load)
     return TOOL_OK;
 }
 
-/* The first signal asks for an orderly end, the second one ends the process. */
+/* The first signal requests a clean stop; the second kills the process. */
 static void catch_signals(void)
 {
     struct sigaction action = {.sa_handler = on_signal, .sa_flags = (int)SA_RESETHAND};
@@ -463,7 +463,7 @@ static int run(struct load *load)
             return report(load, rc, "");
         rc = stage(load);
         if (rc != TOOL_OK) {
-            /* With --txn a failed load can go on where it was; without, nobody knows the id. */
+            /* With --txn, a failed load can be resumed. Without it, nobody knows the id. */
             if (rc == TOOL_INTERRUPTED || options->txn == NULL)
                 roll_back(load);
             else

@@ -10,14 +10,14 @@
 #include <inttypes.h>
 #include <string.h>
 
-/* What recovery will do, in the order of the sink's list; then what --commit and --rollback name besides. */
+/* The plan lists the sink's open transactions, then any others from --commit and --rollback. */
 struct plan {
     struct tool *tool;
     const char *sink;
     json_t *state; /* SinkState */
     uint64_t epoch;
     size_t n_prepared_rollback;
-    bool rolls_back_more; /* the node has listed a part of what is open */
+    bool rolls_back_more; /* the node listed only some of the open transactions */
 };
 
 static bool is_listed(const struct tool_list *list, const char *xid)
@@ -38,7 +38,7 @@ static const json_t *find_open(const struct plan *plan, const char *xid)
     return NULL;
 }
 
-/* As the node will decide it. */
+/* Predicts the node's decision. */
 static const char *planned_action(const struct plan *plan, const json_t *record)
 {
     const struct tool_options *options = plan->tool->options;
@@ -46,7 +46,7 @@ static const char *planned_action(const struct plan *plan, const json_t *record)
     bool commits = is_listed(&options->commit, xid);
     bool rolls_back = is_listed(&options->rollback, xid);
     if (!commits && !rolls_back && (uint64_t)member_number(record, "epoch") >= plan->epoch)
-        return "none"; /* only what is older is fenced */
+        return "none"; /* only older epochs are fenced */
     if (commits || advice_is(record, "Committing"))
         return "commit";
     return options->rollback.n == 0 || rolls_back ? "rollback" : "none";
@@ -66,7 +66,7 @@ static void plan_unseen(const struct plan *plan, const struct tool_list *list, c
             add(planned, list->items[i], NULL, action);
 }
 
-/* Each transaction with what is planned: into the document, or as lines. */
+/* Adds each transaction and its action to `planned`. Prints them, unless --json is given. */
 static void put_plan(struct plan *plan, json_t *planned)
 {
     size_t i;
@@ -162,7 +162,7 @@ static int recover_sink(struct tool *tool, const char *sink)
         json_object_set_new(tool->document, "epoch", json_integer((json_int_t)plan.epoch));
         json_object_set(tool->document, "plan", planned);
     }
-    /* A sink's entry stays for ever: none is made for a slip of the pen. */
+    /* A sink's entry never expires, so do not create one for a typo. */
     if (member_number(plan.state, "epoch") == 0 && !epoch.given &&
         json_array_size(json_object_get(plan.state, "open")) == 0) {
         tool_complain("there is no sink of this name; chxa sinks --all lists every sink. To fence "

@@ -55,8 +55,7 @@ static void put_writes(const struct tool *tool, const json_t *record)
     table_init(&table, write_columns, sizeof write_columns / sizeof write_columns[0]);
     json_array_foreach (json_object_get(record, "writes"), i, write) {
         struct table_row *row = table_add(&table);
-        const char *by =
-            member_text(write, "view"); /* a materialized view: rows of the write above */
+        const char *by = member_text(write, "view"); /* a view fed by the write above */
         row->cells[0] =
             text_safe(*by ? tool_printf("  by %s", by) : member_text(write, "write_id"));
         row->cells[1] = text_safe(

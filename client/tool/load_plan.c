@@ -14,10 +14,10 @@
 struct suffix {
     const char *suffix, *name;
 };
-/* What a node decompresses; PROTOCOL.md lists them. */
+/* Encodings that a node can decompress; PROTOCOL.md lists them. */
 static const struct suffix encodings[] = {
     {".gz", "gzip"}, {".zst", "zstd"}, {".lz4", "lz4"}, {".br", "br"}};
-/* What no node does: sent as it is it would be taken for rows. */
+/* Encodings that a node cannot decompress. It would mistake the compressed bytes for rows. */
 static const struct suffix foreign[] = {{".xz", "xz"},   {".bz2", "bzip2"},  {".sz", "snappy"},
                                         {".zip", "zip"}, {".Z", "compress"}, {".lzma", "lzma"}};
 static const struct suffix formats[] = {
@@ -26,7 +26,8 @@ static const struct suffix formats[] = {
     {".avro", "Avro"},       {".arrow", "Arrow"},        {".native", "Native"},
     {".bin", "RowBinary"}};
 
-/* The name that belongs to the text's suffix, of which *bytes count, and which is taken off them; or NULL. */
+/* If the first *bytes bytes of text end in a listed suffix, subtracts its length from *bytes and
+ * returns its name. Otherwise returns NULL. */
 static const char *find(const struct suffix *list, size_t n, const char *text, size_t *bytes)
 {
     for (size_t i = 0; i < n; i++) {
@@ -76,7 +77,7 @@ static bool is_word(const char *text)
     return true;
 }
 
-/* A name with a quote in it is taken as it is: whoever writes `a.b`.c knows what a table is called. */
+/* A name with quotes, such as `a.b`.c, is used unchanged: the user has already quoted it. */
 static char *statement(const char *table, const char *format)
 {
     size_t database = strcspn(table, ".");
@@ -135,7 +136,7 @@ const char *load_plan_make(const struct tool_options *options, const char *const
     if (n_operands > 1 && options->write_id)
         return "load: --write-id is for one file";
     *ret_plan = (struct load_plan){tool_alloc(n_operands * sizeof *ret_plan->files), n_operands};
-    json_t *seen = tool_keep_json(json_object()); /* how many files have an id */
+    json_t *seen = tool_keep_json(json_object()); /* number of files per write id */
     for (size_t i = 0; i < n_operands && problem == NULL; i++) {
         struct load_file *file = &ret_plan->files[i];
         file->path = operands[i];

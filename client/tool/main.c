@@ -31,13 +31,13 @@ int tool_cmd_help(struct tool *tool)
     return TOOL_OK;
 }
 
-/* Columns of the terminal that standard output is; 0 when it is none. */
+/* Returns 0 if standard output is not a terminal. */
 static unsigned terminal_width(void)
 {
     return isatty(STDOUT_FILENO) ? tool_terminal_width(STDOUT_FILENO) : 0;
 }
 
-/* https://no-color.org: present and not empty. */
+/* NO_COLOR applies if it is set and not empty: https://no-color.org */
 static bool wants_colour(const struct tool_options *options)
 {
     const char *no_color = getenv("NO_COLOR"), *term = getenv("TERM");
@@ -64,7 +64,7 @@ static int run(const struct tool_args *args)
         rc = functions[args->command](&tool);
     if (tool.document && !tool.is_streaming) {
         json_object_set_new(tool.document, "exit", json_integer(rc));
-        /* ASCII only: nothing in it can do anything to a terminal. */
+        /* ASCII only, so the output cannot control the terminal. */
         puts(tool_json_text(tool.document, JSON_INDENT(2) | JSON_ENSURE_ASCII));
     }
     chxa_client_close(tool.quick);

@@ -23,7 +23,7 @@ static const char *figures_of(uint64_t done, uint64_t total, int64_t elapsed_ms)
     if (total == 0)
         return speed;
     done = done < total ? done : total;
-    if (elapsed_ms >= 1000 && rate >= 1) /* at first the rate says nothing */
+    if (elapsed_ms >= 1000 && rate >= 1) /* the rate is unreliable at first */
         left = tool_printf("  %s left",
                            text_duration((int64_t)((double)(total - done) / rate * 1000)));
     return tool_printf("  %3.0f%%%s%s", (double)done / (double)total * 100, speed, left);

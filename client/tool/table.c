@@ -9,8 +9,8 @@
 
 #include <string.h>
 
-#define GAP         2u  /* columns between columns */
-#define ID_MIN      12u /* narrower than this an id column makes no sense */
+#define GAP         2u  /* spaces between columns */
+#define ID_MIN      12u /* the narrowest useful id column */
 #define NOTE_INDENT "    "
 
 void table_init(struct table *table, const struct table_column *columns, size_t n_columns)
@@ -48,7 +48,7 @@ static size_t total_width(const struct table *table)
     return total;
 }
 
-/* The id column gives way down to a third of the line; then whole columns go. */
+/* Shrinks the id column to as little as a third of the line, then drops whole columns. */
 static void fit(struct table *table, size_t width)
 {
     size_t id_least = width / 3 > ID_MIN ? width / 3 : ID_MIN;
@@ -72,7 +72,7 @@ static void fit(struct table *table, size_t width)
     }
 }
 
-/* A column in which no cell of the first page has anything is left out too. */
+/* A column that is empty on the first page is also left out. */
 static bool has_cells(const struct table *table, size_t column)
 {
     for (size_t i = 0; i < table->n_rows; i++)

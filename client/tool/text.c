@@ -19,9 +19,9 @@ void text_init(void)
         (void)setlocale(LC_CTYPE, "C.UTF-8");
 }
 
-/* ---- harmless ---- */
+/* ---- escaping ---- */
 
-/* Beside control characters: what changes the direction or the lines of other text. */
+/* Rejects control characters, and invisible ones that change text direction or line breaks. */
 static bool is_harmless(wchar_t c)
 {
     bool is_unseen = (c >= 0x200b && c <= 0x200f) || (c >= 0x2028 && c <= 0x202e) ||
@@ -29,7 +29,7 @@ static bool is_harmless(wchar_t c)
     return !is_unseen && !iswcntrl((wint_t)c) && iswprint((wint_t)c);
 }
 
-/* One character at text: its bytes, and in *ret_char what it is; 0 bytes when it is no character. */
+/* Decodes one character into *ret_char. Returns its length in bytes, or 0 if it is invalid. */
 static size_t decode(const char *text, wchar_t *ret_char)
 {
     mbstate_t state = {0};
@@ -105,7 +105,7 @@ size_t text_width(const char *safe)
 
 /* ---- wrapping ---- */
 
-/* How much of a line's rest goes onto a line of `room` columns: up to a space, if there is one. */
+/* Returns how many bytes fit in `room` columns, breaking at a space if possible. */
 static size_t line_bytes(const char *text, size_t room)
 {
     size_t fits = text_fit(text, room);
@@ -119,7 +119,7 @@ static size_t line_bytes(const char *text, size_t room)
     return fits ? fits : 1;
 }
 
-/* A line without a newline in it. */
+/* text must not contain a newline. */
 static void wrap_line(FILE *file, const char *text, size_t indent, size_t room)
 {
     while (true) {

@@ -12,10 +12,10 @@
 #include <ctype.h>
 #include <string.h>
 
-/* So many transactions in doubt are asked for one by one, for what a node's list does not tell. A list of ten thousand is not the
- * time for ten thousand questions. */
+/* The most transactions to fetch one by one, for details that the list omits. A list of ten
+ * thousand must not cause ten thousand requests. */
 #define LOOKED_MAX 100u
-/* After so many jobs, all sinks are asked for at once. */
+/* After this many jobs, fetch all sinks at once. */
 #define JOBS_MAX 100u
 
 static const struct table_column columns[] = {
@@ -45,7 +45,7 @@ static bool keep_sinks(void *context, json_t *sinks)
     return true;
 }
 
-/* The subtasks of a job are asked for together: those whose names differ in the last number. */
+/* Fetches the sinks of a job's subtasks together: their names differ only in the final number. */
 json_t *view_sink(struct view *view, const char *name)
 {
     size_t bytes = strlen(name);
@@ -63,7 +63,7 @@ json_t *view_sink(struct view *view, const char *name)
     return json_is_object(known) ? known : NULL;
 }
 
-/* The whole record from its owner, which knows best, or from any node; NULL: nobody told. */
+/* Gets the full record from its owner, which knows most, or else from any node. NULL on failure. */
 static json_t *ask_owner(struct view *view, const json_t *record, bool is_live)
 {
     struct chxa_error error;
@@ -87,7 +87,7 @@ static void look_up(struct view *view, json_t *record, bool is_live)
         return;
     view->looked++;
     const json_t *whole = ask_owner(view, record, is_live);
-    /* It may have gone on since: its other members would not fit. */
+    /* If the state has changed since the listing, the new fields would not match it. */
     bool is_same = whole && advice_is(whole, advice_state(record));
     for (size_t i = 0; is_same && i < sizeof names / sizeof names[0]; i++)
         if (json_object_get(whole, names[i]))

@@ -14,7 +14,7 @@
 
 #define PATIENCE_S 2u
 
-static char *line; /* NULL: nothing is said */
+static char *line; /* NULL: print nothing */
 static size_t volatile line_bytes;
 
 static void on_alarm(int number)
@@ -22,7 +22,7 @@ static void on_alarm(int number)
     int kept = errno;
     (void)number;
     (void)!write(STDERR_FILENO, line, line_bytes);
-    line_bytes = 0; /* once is enough */
+    line_bytes = 0; /* print it only once */
     errno = kept;
 }
 
