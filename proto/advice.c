@@ -40,7 +40,7 @@ bool advice_finished(const json_t *record)
     return advice_is(record, "Committed") || advice_is(record, "Aborted");
 }
 
-/* A node's words for it. */
+/* Depends on the wording of the node's message. */
 bool advice_converts(const json_t *record)
 {
     return member_true(record, "blocked") &&
@@ -60,9 +60,10 @@ const char *advice_copy_of(const json_t *record, const char *tail)
     return bytes > behind && strcmp(xid + bytes - behind, tail) == 0 ? xid + bytes - behind : NULL;
 }
 
-/* ---- words ---- */
+/* ---- text ---- */
 
-/* Before rows are lost: the steps of "A stuck checkpoint" in short, for the page's readers may have no manual. */
+/* Shown before rows are lost. These summarize the steps of "A stuck checkpoint", because readers of
+ * the web page may not have the manual. */
 #define DECIDE                                                                                     \
     "find out where its client will go on reading. If that is before these rows, it writes them "  \
     "again: roll back. If it is behind them, commit (chxa(1), step 4)"
@@ -72,7 +73,7 @@ const char *advice_copy_of(const json_t *record, const char *tail)
 #define GIVE_UP_NODE                                                                               \
     "give up what waits for it, and load those rows again from their source (chxa(1), step 6)"
 
-/* A text that grows. There is always memory for it: both programs end without any. */
+/* A growable string. It never fails, because both programs terminate when out of memory. */
 struct saying {
     FILE *file;
     char *text;
@@ -94,8 +95,8 @@ static char *said(struct saying *saying)
     return saying->text;
 }
 
-/* "12 000 rows"; "at least …" when "more_rows" says that some are not counted. A table that keeps nothing gives its rows to its
- * views, and none counts as written. */
+/* Prints "12 000 rows", with "at least" if "more_rows" is set. Prints a size instead for a table
+ * that only feeds its views, because none of its rows count as written. */
 static void put_rows(FILE *out, const json_t *counts)
 {
     int64_t n = member_number(counts, "rows"), bytes = member_number(counts, "bytes");
@@ -108,7 +109,7 @@ static void put_rows(FILE *out, const json_t *counts)
         fputs("its rows", out);
 }
 
-/* "12 000 rows, Prepared for 5m": what an operator's decision is about. */
+/* Prints what is at stake: "12 000 rows, Prepared for 5m". */
 static void put_stake(FILE *out, const json_t *record)
 {
     put_rows(out, record);
@@ -118,8 +119,8 @@ static void put_stake(FILE *out, const json_t *record)
 
 /* ---- one transaction ---- */
 
-/* Has the same instance of its client committed a later one? Then the next instance may go on reading behind that one, and
- * nobody writes these rows again. */
+/* True if the same client instance has committed a later transaction. The next instance may then
+ * resume reading after that one, and nobody would write these rows again. */
 static bool is_passed(const json_t *record, const json_t *sink)
 {
     const json_t *checkpoint = json_object_get(sink, "checkpoint");
@@ -128,7 +129,7 @@ static bool is_passed(const json_t *record, const json_t *sink)
            member_number(checkpoint, "sink_number") > member_number(record, "sink_number");
 }
 
-/* What the sink's last commit tells of its writer. */
+/* Says if the writer was replaced, or has committed a later transaction. */
 static void put_sink(FILE *why, const json_t *record, const json_t *sink)
 {
     const json_t *checkpoint = json_object_get(sink, "checkpoint");
@@ -143,7 +144,7 @@ static void put_sink(FILE *why, const json_t *record, const json_t *sink)
                 member_text(checkpoint, "xid"), sink ? ")" : "");
 }
 
-/* The node made it, from another one's rows. Its id is in no client's state. */
+/* The node created this transaction from another one's rows, so no client knows its id. */
 static void advise_copy(FILE *why, FILE *next, const json_t *record)
 {
     const char *xid = member_text(record, "xid"),
@@ -199,7 +200,7 @@ static void advise_prepared(FILE *why, FILE *next, const json_t *record, const j
     fputs("): " DECIDE, next);
 }
 
-/* Its commit was asked for, and something is in the way. */
+/* A commit was requested, but is blocked. */
 static void advise_blocked(FILE *why, FILE *next, const json_t *record)
 {
     const char *xid = member_text(record, "xid"), *reason = member_text(record, "reason");
@@ -215,7 +216,8 @@ static void advise_blocked(FILE *why, FILE *next, const json_t *record)
     fputs(". If it cannot be fixed: " GIVE_UP, next);
 }
 
-/* Decided, or (Prepared, with a reason) to be: the owner is at it, or waits for what the reason says. */
+/* Decided, or about to be (Prepared, with a reason). The owner is working on it, or the reason says
+ * what it is waiting for. */
 static void advise_decided(FILE *why, FILE *next, const json_t *record)
 {
     const char *xid = member_text(record, "xid"), *reason = member_text(record, "reason");
@@ -231,7 +233,7 @@ static void advise_decided(FILE *why, FILE *next, const json_t *record)
         fprintf(next, ":\nchxa commit %s", xid);
 }
 
-/* The node that holds the rows is away: only it can end the transaction. */
+/* The owner is down. It has the rows, so no other node can end the transaction. */
 static void advise_lost_owner(FILE *why, FILE *next, const json_t *record)
 {
     const char *owner = member_text(record, "owner"), *reason = member_text(record, "reason");
@@ -264,7 +266,7 @@ static void advise_finished(FILE *why, FILE *next, const json_t *record)
             member_text(record, "xid"));
 }
 
-/* Its writer is at work, and a time-out ends it if not. A reason says that it cannot go on. */
+/* The writer is still active, or a timeout will end it. A reason means that it cannot continue. */
 static void advise_open(FILE *why, FILE *next, const json_t *record)
 {
     fputs(member_text(record, "reason"), why);
@@ -273,7 +275,7 @@ static void advise_open(FILE *why, FILE *next, const json_t *record)
               next);
 }
 
-/* Of a record that says owner_live and passed. sink: NULL for a group, too. */
+/* The record must have "owner_live" and "passed". sink may be NULL, as it is for a group. */
 static void advise(json_t *record, const json_t *sink)
 {
     struct saying why_said = {0}, next_said = {0};
@@ -310,9 +312,9 @@ void advice_add(json_t *record, const json_t *live, const json_t *sink)
 
 /* ---- groups ---- */
 
-#define GROUP_MIN 4u /* so many alike transactions of a job are one */
+#define GROUP_MIN 4u /* this many similar transactions of a job form a group */
 
-/* "clicks-job.*" for "clicks-job.17"; another name is its own job. For the caller to free. */
+/* Returns "clicks-job.*" for "clicks-job.17", and other names unchanged. The caller frees it. */
 static char *job_of(const json_t *record)
 {
     struct saying job = {0};
@@ -324,7 +326,7 @@ static char *job_of(const json_t *record)
     return said(&job);
 }
 
-/* What a reader would find the same. For the caller to free. */
+/* Returns a key shared by records that look the same to a reader. The caller frees it. */
 static char *likeness(const json_t *record)
 {
     struct saying key = {0};
@@ -359,7 +361,7 @@ static void add_tables(json_t *tables, const json_t *more)
     }
 }
 
-/* One record that stands for all of them, with its own advice. */
+/* Returns one record that summarizes the group, with its own advice. */
 static json_t *merge(json_t *members)
 {
     json_t *first = json_array_get(members, 0), *whole = json_copy(first), *tables = json_array();
@@ -381,7 +383,7 @@ static json_t *merge(json_t *members)
     json_object_set_new(whole, "tables", tables);
     json_object_set_new(whole, "sink", json_string(job));
     json_object_set_new(whole, "members", json_incref(members));
-    json_object_set_new(whole, "xid", json_string("XID")); /* in the commands */
+    json_object_set_new(whole, "xid", json_string("XID")); /* placeholder in the commands */
     advise(whole, NULL);
     json_object_set_new(whole, "xid", json_sprintf("%zu of %s", json_array_size(members), job));
     free(job);
@@ -390,7 +392,7 @@ static json_t *merge(json_t *members)
 
 json_t *advice_group(const json_t *records)
 {
-    json_t *groups = json_object(), *rows = json_array(); /* groups: in the order of their first */
+    json_t *groups = json_object(), *rows = json_array(); /* groups keep insertion order */
     json_t *record, *group;
     const char *name;
     size_t i;

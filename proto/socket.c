@@ -20,9 +20,9 @@ static int is_loopback(const struct sockaddr *address)
     return address->sa_family == AF_INET6 && IN6_IS_ADDR_LOOPBACK(&six.sin6_addr);
 }
 
-/* The congestion control of a machine may be one that paces what is sent (BBR). On the way to a server of the same machine that
- * only costs timers and latency: half of the processor time of a large body, both ways taken together. Every Linux has Reno, and
- * lets everybody use it. */
+/* Uses Reno on loopback. The default congestion control may pace packets (BBR), which locally only
+ * adds timers and latency: half the CPU time for a large body, counting both directions. Every
+ * Linux kernel has Reno, and lets any user select it. */
 int chxa_socket_open(int family, int type, int protocol, const struct sockaddr *address)
 {
     int fd = socket(family, type | SOCK_CLOEXEC, protocol);

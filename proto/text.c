@@ -33,7 +33,7 @@ size_t chxa_utf8_step(const char *text)
     if (b[0] < 0x80)
         return b[0] != 0;
     size_t len = b[0] < 0xc2 ? 0 : b[0] < 0xe0 ? 2 : b[0] < 0xf0 ? 3 : b[0] < 0xf5 ? 4 : 0;
-    /* Overlong forms, surrogates and what lies above U+10FFFF show in the second byte. */
+    /* The second byte reveals overlong forms, surrogates and values above U+10FFFF. */
     unsigned low = b[0] == 0xe0 ? 0xa0 : b[0] == 0xf0 ? 0x90 : 0x80;
     unsigned high = b[0] == 0xed ? 0x9f : b[0] == 0xf4 ? 0x8f : 0xbf;
     if (len == 0 || b[1] < low || b[1] > high)
