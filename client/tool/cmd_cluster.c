@@ -271,6 +271,7 @@ static int many_sinks(struct tool *tool, const char *pattern)
         json_object_foreach (tally.by_name, name, counts)
             if ((state = view_sink(&view, name)) != NULL)
                 json_array_append(sinks, state);
+        rc = rc == TOOL_OK ? view.sinks_rc : rc;
         view_clear(&view);
     }
     json_array_foreach (sinks, i, state)

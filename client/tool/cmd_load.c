@@ -291,9 +291,13 @@ static int publish(struct load *load)
         return TOOL_OK;
     }
     int rc = ask_failed(load->tool, load->xid, &error);
-    tool_complain("%s is prepared, and its commit has begun. Do not load the files again: run the "
-                  "same command with --txn %s, or chxa commit %s",
-                  load->xid, load->xid, load->xid);
+    if (error.state == CHXA_STATE_ABORTING || error.state == CHXA_STATE_ABORTED)
+        tool_complain("%s was rolled back: load the files again, under another id", load->xid);
+    else if (error.code != CHXA_ERR_HEURISTIC && error.code != CHXA_ERR_ROLLED_BACK)
+        tool_complain(
+            "%s is prepared, and its commit has begun. Do not load the files again: run the "
+            "same command with --txn %s, or chxa commit %s",
+            load->xid, load->xid, load->xid);
     return rc;
 }
 

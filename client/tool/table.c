@@ -88,6 +88,8 @@ static void put_cell(const struct table *table, size_t column, const char *cell,
 {
     size_t room = table->widths[column], width = text_width(cell);
     size_t bytes = strlen(cell);
+    if (width > room && table->columns[column].width_max == 0)
+        room = width; /* wider than on the first page: never cut a number or a state */
     bool is_cut = width > room;
     if (is_cut) {
         bytes = text_fit(cell, room - 1);

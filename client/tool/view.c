@@ -57,7 +57,9 @@ json_t *view_sink(struct view *view, const char *name)
     if (!json_object_get(view->sinks, name) && !json_object_get(view->sinks, job)) {
         view->jobs++;
         json_object_set_new(view->sinks, job, json_null());
-        (void)list_sinks(view->tool, ask_query_add("", "prefix", job), keep_sinks, view);
+        int rc = list_sinks(view->tool, ask_query_add("", "prefix", job), keep_sinks, view);
+        if (rc != TOOL_OK)
+            view->sinks_rc = rc;
     }
     json_t *known = json_object_get(view->sinks, name);
     return json_is_object(known) ? known : NULL;

@@ -17,6 +17,7 @@ struct view {
     bool asked_nodes;
     size_t looked; /* number of transactions fetched individually */
     size_t jobs;   /* number of jobs whose sinks were fetched */
+    int sinks_rc;  /* not TOOL_OK: a request of view_sink failed */
 };
 
 void view_init(struct view *view, struct tool *tool);
