@@ -158,6 +158,8 @@ static void judge_end(struct round *round, const struct cx_answer *answer)
     case CX_NO_MEMORY:
         cx_no_memory(error);
         error->retryable = false;
+        if (answer->request_sent)
+            error->outcome = CHXA_OUTCOME_UNKNOWN;
         break;
     }
 }
@@ -232,6 +234,7 @@ static bool attempt(struct round *round)
         }
         snprintf(round->at, sizeof round->at, "%s", answer.location);
         cx_buf_clear(&answer.text);
+        answer = (struct cx_answer){.end = CX_NO_MEMORY};
     }
     judge_end(round, &answer);
     if (call->body.read && call->body.touched && !round->uploaded) {
@@ -320,12 +323,20 @@ static void tell_of_others(struct round *round, unsigned last)
     cx_buf_clear(&text);
 }
 
-/* After a transient last error, the outcome is unknown if any attempt may have taken effect. */
+/* False if the error says nothing about an earlier attempt: no node looked at the transaction. */
+static bool settles(const struct chxa_error *error)
+{
+    int code = error->code;
+    bool from_node =
+        code > CHXA_ERR_UNREACHABLE && code != CHXA_ERR_NO_MEMORY && code != CHXA_ERR_CANCELLED;
+    return from_node && !error->retryable && code != CHXA_ERR_UNAUTHENTICATED &&
+           code != CHXA_ERR_ACCESS_DENIED && code != CHXA_ERR_NOT_OWNER;
+}
+
 static void judge_whole(struct round *round)
 {
     struct chxa_error *error = round->error;
-    if (error->code == 0 || !round->maybe ||
-        !(error->retryable || error->code == CHXA_ERR_UNREACHABLE))
+    if (error->code == 0 || !round->maybe || settles(error))
         return;
     if (error->code == CHXA_ERR_UNREACHABLE) {
         char why[sizeof error->message];

@@ -287,10 +287,9 @@ static CURLcode set_options(CURL *curl, struct transfer *transfer, const char *u
 
 /* ---- the answer ---- */
 
-static enum cx_end judge(CURL *curl, CURLcode rc, const struct transfer *transfer)
+static enum cx_end judge(CURLcode rc, const struct transfer *transfer)
 {
-    long head_bytes = 0;
-    curl_easy_getinfo(curl, CURLINFO_REQUEST_SIZE, &head_bytes);
+    bool sent = transfer->answer->request_sent;
     if (transfer->answer->text.failed || rc == CURLE_OUT_OF_MEMORY)
         return CX_NO_MEMORY;
     if (transfer->too_long)
@@ -308,9 +307,9 @@ static enum cx_end judge(CURL *curl, CURLcode rc, const struct transfer *transfe
     case CURLE_SSL_CACERT_BADFILE:
     case CURLE_SSL_CERTPROBLEM:
     case CURLE_SSL_ISSUER_ERROR:
-        return head_bytes ? CX_LOST : CX_UNTRUSTED;
+        return sent ? CX_LOST : CX_UNTRUSTED;
     default:
-        return head_bytes ? CX_LOST : CX_UNREACHABLE;
+        return sent ? CX_LOST : CX_UNREACHABLE;
     }
 }
 
@@ -352,7 +351,10 @@ static void run(CURL *curl, struct transfer *transfer, const char *url, struct c
     CURLcode rc = set_options(curl, transfer, url, headers, words);
     if (rc == CURLE_OK)
         rc = perform(curl);
-    answer->end = judge(curl, rc, transfer);
+    long head_bytes = 0;
+    curl_easy_getinfo(curl, CURLINFO_REQUEST_SIZE, &head_bytes);
+    answer->request_sent = head_bytes > 0;
+    answer->end = judge(rc, transfer);
     if (answer->end == CX_ANSWERED)
         read_answer(curl, answer);
     else if (transfer->late)

@@ -126,6 +126,7 @@ struct cx_answer {
     uint64_t retry_after_ms;
     char location[CHXA_URL_BYTES_MAX + 1]; /* origin of a redirect; "": missing or unusable */
     struct cx_buf text;                    /* NUL-terminated if any */
+    bool request_sent;                     /* at least in part */
     bool body_ended;                       /* the last byte of the request's body was handed over */
     char why[256];                         /* error text */
 };

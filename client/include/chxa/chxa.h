@@ -28,7 +28,7 @@
  *            100 ms to 10 s, with jitter, and are at least as long as Retry-After says. The
  *            deadline limits the whole call, which returns the last answer.
  * Errors.    Each call names its own errors. Every call may also return these general ones:
- *            - from the library, with nothing sent: INVALID_XID, INVALID_REQUEST, NO_MEMORY;
+ *            - from the library: INVALID_XID and INVALID_REQUEST, with nothing sent; NO_MEMORY;
  *            - from the network: UNREACHABLE, LOST, BAD_ANSWER, REDIRECTS, CREDENTIALS,
  *              UNKNOWN_CODE;
  *            - from an older node: ROUTE_NOT_FOUND, METHOD_NOT_ALLOWED;

@@ -170,6 +170,26 @@ START_TEST(lost_and_then_busy)
     done(fake, client);
 }
 
+START_TEST(lost_and_then_refused)
+{
+    static const struct fake_step refusals[] = {
+        ANSWERS(409, FAILS("SCHEMA_CHANGED", "false", "known")), /* only this one settles it */
+        ANSWERS(401, FAILS("UNAUTHENTICATED", "false", "known")),
+        ANSWERS(403, FAILS("ACCESS_DENIED", "false", "known")),
+        ANSWERS(401, "who?"),
+        ANSWERS(404, "Not here"),
+        ANSWERS(307, ""),
+    };
+    for (size_t i = 0; i < sizeof refusals / sizeof *refusals; i++) {
+        const struct fake_step steps[] = {{.does = FAKE_CLOSES}, refusals[i]};
+        struct fake *fake = fake_start(steps);
+        struct chxa_client *client = open_one(fake, 10000);
+        ck_assert_int_ne(chxa_prepare(client, "x", NULL, NULL, 0, &error), 0);
+        ck_assert_int_eq(error.outcome, i ? CHXA_OUTCOME_UNKNOWN : CHXA_OUTCOME_KNOWN);
+        done(fake, client);
+    }
+}
+
 START_TEST(slow_is_cut_by_the_deadline)
 {
     static const struct fake_step steps[] = {ANSWERS(200, TXN("Committed"), .delay_ms = 3000)};
@@ -666,7 +686,7 @@ int main(void)
         60, NULL, NULL, {busy_is_repeated_after_what_it_says, 1},
         {retry_after_beyond_the_deadline_ends_it, 1}, {no_attempt_that_the_deadline_cuts_off, 1},
         {lost_answers_are_asked_for_again, 1}, {lost_until_the_deadline, 1}, {cut_anywhere, 1},
-        {lost_and_then_busy, 1}, {slow_is_cut_by_the_deadline, 1},
+        {lost_and_then_busy, 1}, {lost_and_then_refused, 1}, {slow_is_cut_by_the_deadline, 1},
         {begin_stays_where_it_may_have_happened, 1}, {nobody_there, 1},
         {each_node_that_was_tried_is_named, 1}, {foreign_answers, 1},
         {long_messages_are_cut_between_characters, 1}, {redirects_are_followed_so_far, 1},
