@@ -24,18 +24,19 @@
 #include <sys/queue.h>
 #include <sys/random.h>
 
-/* Remembered answers, a power of two. */
+/* Cache size; a power of two. */
 #define YES_MAX 4096u
-/* Questions that run. As many wait as http_connections_max lets be asked, for each request asks one at a time. */
+/* Concurrent checks. http_connections_max bounds the queue: a request has one check at a time. */
 #define RUNNING_MAX 8u
-/* A question about an unknown caller starts only while fewer than this run. */
+/* A check of an unknown caller starts only while fewer than this many checks run. */
 #define STRANGERS_MAX 4u
-/* Of one question. */
+/* Per check. */
 #define TIMEOUT_MS 10000u
-/* How long a yes counts while ClickHouse does not answer, and how long the test for a password counts (needs_guess). */
+/* How long a cached success stays valid while ClickHouse is down. Also the lifetime of a
+ * wrong-password test (needs_guess). */
 #define LONG_MS 3600000u
 
-/* ClickHouse's numbers. */
+/* ClickHouse error codes. */
 enum {
     CH_UNKNOWN_TABLE = 60,
     CH_UNKNOWN_DATABASE = 81,
@@ -46,14 +47,14 @@ enum {
 
 struct yes {
     char key[HASH_HEX_BYTES + 1];
-    uint64_t told_ms;    /* by ClickHouse; monotonic, 0: the place is free */
-    uint64_t until_ms;   /* not asked again before */
-    uint64_t guessed_ms; /* a wrong password was refused */
+    uint64_t told_ms;    /* when ClickHouse allowed it (monotonic); 0: free slot */
+    uint64_t until_ms;   /* no new check before this time */
+    uint64_t guessed_ms; /* when a wrong password was last refused */
 };
 
 struct asker {
     TAILQ_ENTRY(asker) link;
-    struct access_caller *caller; /* held */
+    struct access_caller *caller; /* a counted reference */
     access_cb *done;
     void *arg;
 };
@@ -62,12 +63,12 @@ struct question {
     TAILQ_ENTRY(question) link;
     char key[HASH_HEX_BYTES + 1];
     char *sql;
-    char *database, *table; /* to insert into; NULL: may the caller log in? */
+    char *database, *table; /* the INSERT's target; NULL: a login check */
     struct ch_param *settings;
     size_t n_settings;
-    bool operates; /* that table is ACCESS_OPERATORS, */
-    bool made;     /* and was created for this question */
-    bool guesses;  /* the caller was let in; now a wrong password is tried */
+    bool operates; /* the table is ACCESS_OPERATORS */
+    bool made;     /* this check has tried to create that table */
+    bool guesses;  /* the login succeeded; now trying a wrong password */
     TAILQ_HEAD(, asker) askers;
 };
 TAILQ_HEAD(question_list, question);
@@ -75,12 +76,12 @@ TAILQ_HEAD(question_list, question);
 struct access {
     struct ch_client *client;
     const struct config *config;
-    bool everybody; /* access = none: nobody is asked for a name */
+    bool everybody; /* access = none: no login is required */
     bool local;     /* only this machine can connect */
     unsigned char secret[32];
-    char guess[HASH_HEX_BYTES + 1];                   /* nobody's password */
-    struct yes *yes;                                  /* YES_MAX of them */
-    struct question_list running, waiting, strangers; /* the last wait, too */
+    char guess[HASH_HEX_BYTES + 1];                   /* a random, wrong password */
+    struct yes *yes;                                  /* the cache: YES_MAX slots */
+    struct question_list running, waiting, strangers; /* strangers: the queue of unknown callers */
     size_t n_running;
 };
 
@@ -103,14 +104,14 @@ void access_new(struct ch_client *client, const struct config *config, struct ac
 
 /* ---- callers ---- */
 
-/* Can it be sent as a header's value? */
+/* True if the text is valid as an HTTP header value. */
 static bool is_sendable(const char *text)
 {
     size_t len = strlen(text);
     return len == 0 || (chxa_reason_valid(text) && *text != ' ' && text[len - 1] != ' ');
 }
 
-/* Takes the same time wherever they differ. */
+/* The time taken does not reveal where the strings differ. */
 static bool is_same_secret(const char *given, const char *secret)
 {
     size_t len = strlen(secret);
@@ -182,7 +183,7 @@ bool access_owns(struct access_caller *caller, const char *signature)
     return false;
 }
 
-/* ---- what is remembered ---- */
+/* ---- the cache ---- */
 
 static void make_key(const struct access_caller *caller, struct question *question)
 {
@@ -199,7 +200,8 @@ static void make_key(const struct access_caller *caller, struct question *questi
     hash_final(hash, question->key);
 }
 
-/* One half is for INSERTs, so that those with ever new settings do not push out logins and operators. */
+/* INSERT checks get their own half of the cache, so that INSERTs with ever-changing settings cannot
+ * evict logins and operators. */
 static struct yes *place_of(struct access *access, const struct question *question)
 {
     char digits[8] = {0};
@@ -208,18 +210,18 @@ static struct yes *place_of(struct access *access, const struct question *questi
     return &access->yes[question->table && !question->operates ? half + at : at];
 }
 
-/* NULL: it was never answered, or that was forgotten. */
+/* Returns the cached success, even if it has expired, or NULL. */
 static struct yes *find_yes(struct access *access, const struct question *question)
 {
     struct yes *yes = place_of(access, question);
     return yes->told_ms && strcmp(yes->key, question->key) == 0 ? yes : NULL;
 }
 
-/* ---- questions ---- */
+/* ---- checks ---- */
 
 static void ask_next(struct access *access);
 
-/* The message also says what would allow it. */
+/* The message also says how to allow the INSERT. */
 static int refuse_insert(const struct question *question, const char *user, int ch_code,
                          struct error *error)
 {
@@ -239,7 +241,7 @@ static int refuse_insert(const struct question *question, const char *user, int 
     return error->code;
 }
 
-/* What ClickHouse's refusal means. */
+/* Translates ClickHouse's refusal into our error. */
 static int read_refusal(const struct question *question, const char *user,
                         const struct ch_answer *answer, struct error *error)
 {
@@ -264,7 +266,7 @@ static int read_refusal(const struct question *question, const char *user,
                      "cannot ask ClickHouse what user %s may do: %s", user, text);
 }
 
-/* ClickHouse does not answer: an older yes still counts. */
+/* While ClickHouse is down, accepts a recent cached success or the node's own account. */
 static bool counts_unanswered(const struct access_caller *caller, struct yes *yes)
 {
     uint64_t now_ms = clock_monotonic_ms();
@@ -311,7 +313,7 @@ static void operators_made(void *arg, const struct ch_answer *answer)
         question_send(arg);
 }
 
-/* ClickHouse tells who may insert into a table only if it exists. */
+/* ClickHouse can check INSERT grants only on a table that exists. */
 static void make_operators(struct access *access, struct question *question)
 {
     struct buf sql = {0};
@@ -323,7 +325,8 @@ static void make_operators(struct access *access, struct question *question)
     buf_clear(&sql);
 }
 
-/* ClickHouse accepts any password of a user who has none. So where other machines can connect, a wrong one is tried, too. */
+/* ClickHouse accepts any password for a user who has none. So if other machines can connect, we
+ * also try a wrong one. */
 static bool needs_guess(struct access *access, const struct question *question)
 {
     const struct yes *yes = find_yes(access, question);
@@ -331,7 +334,7 @@ static bool needs_guess(struct access *access, const struct question *question)
     return question->table == NULL && !access->local && !question->guesses && !known;
 }
 
-/* ClickHouse refused what it had allowed: the old yes must not count when ClickHouse is down. */
+/* Evicts a success after a refusal, so that it cannot be used while ClickHouse is down. */
 static void forget(struct access *access, const struct question *question)
 {
     struct yes *yes = find_yes(access, question);
@@ -339,7 +342,7 @@ static void forget(struct access *access, const struct question *question)
         yes->told_ms = 0;
 }
 
-/* 0 for a yes. */
+/* Returns 0 if access is allowed. */
 static int read_answer(const struct question *question, const struct access_caller *caller,
                        const struct ch_answer *answer, struct error *error)
 {
@@ -352,7 +355,7 @@ static int read_answer(const struct question *question, const struct access_call
     }
     if (answer->code == 0 || (question->guesses && ch_refuses_login(answer->ch_code)))
         return 0;
-    if (answer->code == CHXA_E_CANCELLED) /* the store, which a yes leads to, is closed already */
+    if (answer->code == CHXA_E_CANCELLED) /* do not allow it: the store is already closed */
         return error_set(error, CHXA_E_NOT_READY, "the node is stopping");
     int code = read_refusal(question, caller->user, answer, error);
     if (code != CHXA_E_CLICKHOUSE_UNAVAILABLE) {
@@ -427,7 +430,7 @@ static struct question *find_question(struct question_list *list, const char *ke
     return NULL;
 }
 
-/* Takes over the question. True: yes. */
+/* Takes ownership of `question`. Returns true on a cache hit, without calling done. */
 static bool ask(struct access_caller *caller, struct question *question, access_cb *done, void *arg)
 {
     struct access *access = caller->access;
@@ -447,7 +450,7 @@ static bool ask(struct access_caller *caller, struct question *question, access_
     } else {
         same = question;
         TAILQ_INIT(&same->askers);
-        /* Only who was let in is asked for a table. */
+        /* A table check implies that the caller has already logged in. */
         TAILQ_INSERT_TAIL(yes || same->table ? &access->waiting : &access->strangers, same, link);
     }
     struct asker *asker = mem_alloc(sizeof *asker);
@@ -457,7 +460,7 @@ static bool ask(struct access_caller *caller, struct question *question, access_
     return false;
 }
 
-/* Nothing to ask: see access.h. */
+/* True if the caller needs no check: see access.h. */
 static bool is_known(const struct access_caller *caller)
 {
     return caller == NULL || caller->access->everybody ||

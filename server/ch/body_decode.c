@@ -23,25 +23,26 @@
 
 /* Largest window a zstd body may ask for, as browsers and ClickHouse accept: 128 MiB. */
 #define ZSTD_WINDOW_LOG_MAX 27
-/* Of one of ClickHouse's blocks, packed and unpacked. ClickHouse and its clients make blocks of about 1 MiB. */
+/* Limit for a native block, compressed or not. ClickHouse and its clients make blocks of about 1
+ * MiB. */
 #define BLOCK_BYTES_MAX ((size_t)16 * 1024 * 1024)
 
 struct body_decoder {
     const struct coding *coding;
     char *input; /* owned */
     size_t input_len, at;
-    bool begun; /* some input of the current member or frame was taken */
+    bool begun; /* in the middle of a member or frame */
     union {
         z_stream *zlib;
         ZSTD_DStream *zstd;
         LZ4F_dctx *lz4;
         BrotliDecoderState *br;
     } state;
-    size_t bytes;  /* what the library holds, or may, where coding->memory is NULL */
-    bool finished; /* deflate, br: the one stream is over */
-    /* of ClickHouse's blocks: */
-    struct buf packed; /* the one that is being read */
-    char *content;     /* the last one that was complete */
+    size_t bytes;  /* the library's memory use, at most; only if coding->memory is NULL */
+    bool finished; /* deflate, br: the only stream has ended */
+    /* native compression */
+    struct buf packed; /* the block being read */
+    char *content;     /* the last complete block, decompressed */
     size_t content_len, content_at;
 };
 
@@ -49,7 +50,8 @@ struct coding {
     const char *name;
     void (*begin)(struct body_decoder *decoder);
     void (*end)(struct body_decoder *decoder);
-    /* Called while there is input or something has begun. Moves decoder->at. *ret_len bytes were put into to. Returns NULL, or what is wrong (static). */
+    /* Called while there is input or an unfinished frame. Advances decoder->at, and writes *ret_len
+     * bytes to `to`. Returns NULL or a static error message. */
     const char *(*step)(struct body_decoder *decoder, char *to, size_t room, size_t *ret_len);
     size_t (*memory)(const struct body_decoder *decoder); /* NULL: decoder->bytes */
     int window_bits;                                      /* zlib's */
@@ -87,7 +89,7 @@ static void zlib_begin(struct body_decoder *decoder)
     decoder->state.zlib = mem_alloc(sizeof *decoder->state.zlib);
     if (inflateInit2(decoder->state.zlib, decoder->coding->window_bits) != Z_OK)
         abort(); /* out of memory, as in base/mem.h */
-    /* Its window of 32 KiB, and as much again for its tables, as zconf.h says. */
+    /* A 32 KiB window, and as much again for tables (see zconf.h). */
     decoder->bytes = (size_t)64 * 1024;
 }
 
@@ -100,11 +102,11 @@ static void zlib_end(struct body_decoder *decoder)
 static const char *zlib_step(struct body_decoder *decoder, char *to, size_t room, size_t *ret_len)
 {
     z_stream *zlib = decoder->state.zlib;
-    bool is_gzip = decoder->coding->window_bits > MAX_WBITS; /* which may have several members */
+    bool is_gzip = decoder->coding->window_bits > MAX_WBITS; /* gzip may have several members */
     if (decoder->finished)
         return "extra bytes after the deflate data";
-    /* The first byte tells zlib's header (RFC 1950) from a bare stream, which no encoder begins like this: bits that padding
-     * leaves would be set. */
+    /* The first byte distinguishes a zlib header (RFC 1950) from raw deflate. No encoder starts a
+     * raw stream this way, because padding bits would be set. */
     if (!is_gzip && !decoder->begun && (*left(decoder) & 0x0f) != Z_DEFLATED)
         inflateReset2(zlib, -MAX_WBITS);
     uInt some = room < (1u << 30) ? (uInt)room : 1u << 30;
@@ -138,8 +140,8 @@ static void zstd_end(struct body_decoder *decoder)
 
 static const char *zstd_step(struct body_decoder *decoder, char *to, size_t room, size_t *ret_len)
 {
-    /* A frame, or one to be skipped (RFC 8878). libzstd also reads the formats before them, and differently when they
-     * come in pieces. */
+    /* Accept only standard and skippable frames (RFC 8878). libzstd also reads legacy formats, but
+     * the result depends on how the input is split. */
     unsigned char first = decoder->begun ? 0x28 : (unsigned char)*left(decoder);
     if (first != 0x28 && first >> 4 != 5)
         return "not a valid zstd frame";
@@ -172,13 +174,13 @@ static void lz4_end(struct body_decoder *decoder)
     LZ4F_freeDecompressionContext(decoder->state.lz4);
 }
 
-/* Between two frames the library keeps the largest one's. */
+/* Tracks the peak: the library keeps the largest frame's buffers between frames. */
 static void lz4_note_memory(struct body_decoder *decoder)
 {
     LZ4F_frameInfo_t info;
     size_t none = 0;
     if (LZ4F_isError(LZ4F_getFrameInfo(decoder->state.lz4, &info, NULL, &none)))
-        return; /* its head is not there yet */
+        return; /* the frame header is incomplete */
     /* Two blocks (ids 4 to 7: 64 KiB to 4 MiB) and the dictionaries. */
     size_t bytes = ((size_t)2 << (8 + 2 * info.blockSizeID)) + (size_t)128 * 1024;
     if (bytes > decoder->bytes)
@@ -201,7 +203,7 @@ static const char *lz4_step(struct body_decoder *decoder, char *to, size_t room,
 
 /* ---- brotli ---- */
 
-/* Each piece has its size in front, so that what is freed can be counted. */
+/* Each allocation is prefixed with its size, so that br_release can subtract it. */
 #define BR_SIZE_BYTES ((size_t)16)
 
 static void *br_allocate(void *arg, size_t size)
@@ -257,7 +259,7 @@ static const char *br_step(struct body_decoder *decoder, char *to, size_t room, 
 /*
  * ---- ClickHouse's blocks ----
  *
- * Its native compression: a body is a row of blocks, each
+ * In ClickHouse's native compression, a body is a sequence of these blocks:
  *
  *   16 bytes  CityHash128 (1.0.2) of what follows, little-endian
  *    1 byte   method: 0x82 LZ4, 0x90 ZSTD, 0x02 none
@@ -279,7 +281,7 @@ static void native_end(struct body_decoder *decoder)
     free(decoder->content);
 }
 
-/* The whole block's bytes, or those of its head while that is not there. */
+/* Returns the block's total size, or HEAD_BYTES while its head is incomplete. */
 static size_t native_wanted(const struct buf *packed)
 {
     return packed->len < HEAD_BYTES
@@ -310,10 +312,10 @@ static bool native_unpack(unsigned char method, const char *data, size_t len, ch
     }
     if (method == METHOD_LZ4)
         return LZ4_decompress_safe(data, to, (int)len, (int)size) == (int)size;
-    return ZSTD_decompress(to, size, data, len) == size; /* an error is no size */
+    return ZSTD_decompress(to, size, data, len) == size; /* error codes never equal a valid size */
 }
 
-/* The block is there. */
+/* Verifies and decompresses a complete block. */
 static const char *native_complete(struct body_decoder *decoder)
 {
     const char *sum = decoder->packed.data, *head = sum + CHECKSUM_BYTES;
@@ -331,7 +333,7 @@ static const char *native_complete(struct body_decoder *decoder)
     return NULL;
 }
 
-/* Reads up to the end of a block that has content. */
+/* Reads up to the end of the next non-empty block. */
 static const char *native_read(struct body_decoder *decoder)
 {
     struct buf *packed = &decoder->packed;
@@ -359,7 +361,7 @@ static const char *native_step(struct body_decoder *decoder, char *to, size_t ro
         memcpy(to, decoder->content + decoder->content_at, *ret_len);
     decoder->content_at += *ret_len;
     if (decoder->content_at == decoder->content_len) {
-        /* a few hundred packed bytes may have become megabytes, on many connections at once */
+        /* Free it now: a few hundred bytes can expand to megabytes, on many connections at once. */
         free(decoder->content);
         decoder->content = NULL;
         decoder->content_len = decoder->content_at = 0;
@@ -433,7 +435,8 @@ int body_decoder_take(struct body_decoder *decoder, void *to, size_t room, size_
 {
     assert(room > 0);
     *ret_len = 0;
-    /* Output may be left inside a library even when all input is taken, but not between members or frames. */
+    /* A library may still have output after it consumed all input, except between members or
+     * frames. */
     while (left_len(decoder) || decoder->begun) {
         size_t at = decoder->at;
         const char *problem = decoder->coding->step(decoder, to, room, ret_len);

@@ -8,8 +8,8 @@
 
 #include <stdlib.h>
 
-/* Beside five clients that did nothing but create and drop tables, among 150 others, two questions
- * in three stumbled. */
+/* With 150 tables, and five clients constantly creating and dropping more, two queries in three
+ * failed. */
 #define TRIES_MAX 30u
 
 struct ask {
@@ -31,14 +31,14 @@ static bool has_code(const int *codes, size_t n_codes, int code)
 
 bool ch_refusal_passes(int ch_code)
 {
-    /* Time, memory, too many queries, sockets (2), memory again, disk space, cancelled. */
+    /* Timeout, memory, too many queries, sockets (2), memory limit, disk space, cancelled. */
     static const int codes[] = {159, 173, 202, 209, 210, 241, 243, 394};
     return has_code(codes, sizeof codes / sizeof codes[0], ch_code);
 }
 
 static bool stumbled(int ch_code)
 {
-    /* No such table, no such database, no file with its definition (3), it is being dropped. */
+    /* No such table, no such database, definition file missing (3), table being dropped. */
     static const int codes[] = {60, 81, 76, 107, 1000, 218};
     return has_code(codes, sizeof codes / sizeof codes[0], ch_code);
 }

@@ -44,25 +44,25 @@
 
 #define UPLOAD_BUFFER_BYTES_DEFAULT ((size_t)256 * 1024)
 #define UPLOAD_BUFFER_BYTES_MIN     ((size_t)16 * 1024)
-/* At most this much comes to ch_upload_write at a time. */
+/* The most that one ch_upload_write call receives. */
 #define UPLOAD_READ_BYTES ((size_t)256 * 1024)
-/* What curl reads and sends at a time; its own limits are 16 KiB and 2 MiB. */
+/* The size of curl's upload buffer; curl allows 16 KiB to 2 MiB. */
 #define CURL_BUFFER_BYTES_MIN 16384l
 #define CURL_BUFFER_BYTES_MAX 131072l
-/* An idle connection older than this is not used again: ClickHouse 18.16 closes them after 3 s, and
- * a request that crosses with the close has an unknown outcome. curl counts whole seconds. */
+/* Do not reuse a connection that was idle for longer. ClickHouse 18.16 closes it after 3 s, and a
+ * request that races with the close has an unknown outcome. curl counts whole seconds. */
 #define CONNECTION_IDLE_S_MAX 1l
 /* A longer statement goes at the head of an upload's body. */
 #define URL_SQL_BYTES_MAX ((size_t)4 * 1024)
-/* How long the rest of an answer that came before the end of the upload may take. */
+/* How long to wait for the rest of an answer that began before the upload ended. */
 #define EARLY_ANSWER_MS_MAX 2000u
-/* Of an answer that is found in the socket of a connection that can no longer be written to. */
+/* Limit for an answer read directly from the socket after a send failed. */
 #define LATE_ANSWER_BYTES_MAX ((size_t)64 * 1024)
-/* Of the head of an answer. */
+/* Limit for an answer's headers. */
 #define HEAD_BYTES_MAX ((size_t)1024 * 1024)
-/* Of the head of a proxied answer; more are left out. */
+/* Further headers of a proxied answer are dropped. */
 #define PROXY_HEADERS_MAX 256u
-/* Of a proxied answer, on its way. */
+/* Memory reserved for a proxied answer in transit. */
 #define PROXY_ANSWER_BYTES ((size_t)64 * 1024)
 
 enum request_state { REQUEST_QUEUED, REQUEST_RUNNING, REQUEST_FINISHED, REQUEST_DELIVERED };
@@ -84,29 +84,29 @@ struct ch_request {
     uint64_t started_us;
 
     CURL *easy;
-    struct curl_slist *own_headers; /* of a proxied request, or of another account; owned */
+    struct curl_slist *own_headers; /* for a proxied request or another account; owned */
     char *sql;                      /* body of a query */
     curl_socket_t socket;           /* last one curl used for it */
     char reason[CURL_ERROR_SIZE];
 
     /* the body that the user streams */
-    bool ended;      /* it is whole */
-    bool paused;     /* curl_read had nothing to give */
+    bool ended;      /* the user has written all of it */
+    bool paused;     /* curl_read ran out of data */
     bool blocked;    /* the user waits for on_drain */
-    bool deaf;       /* curl has nothing more to read, but waits for its end: answered or closed */
-    bool early;      /* answered before its end: what is written now is dropped */
+    bool deaf;       /* answered or closed: curl stopped reading, but waits for more body */
+    bool early;      /* answered before the body ended: further writes are dropped */
     bool due;        /* in client->due */
-    size_t held;     /* of the budget, while it runs */
-    bool told_short; /* it waited for that, and was counted */
+    size_t held;     /* bytes charged to the memory budget while it runs */
+    bool told_short; /* its wait for memory was counted in the metrics */
     void (*on_drain)(void *arg);
-    struct buf body; /* … and what curl has not taken of it: from body_at on */
+    struct buf body; /* curl has consumed the bytes before body_at */
     size_t body_at;
 
     /* a proxied answer */
     const struct ch_proxy_handler *proxy;
     uint64_t told_bytes;
-    bool held_up;       /* the user wants no more for now */
-    bool answer_paused; /* … and curl was told */
+    bool held_up;       /* the user asked to pause */
+    bool answer_paused; /* curl is paused, too */
 
     struct ch_response response;
     size_t head_bytes;
@@ -129,10 +129,10 @@ struct watch {
 
 struct ch_client {
     uv_loop_t *loop;
-    CURLM *multi;          /* NULL once nothing is left of it */
+    CURLM *multi;          /* NULL after cleanup */
     uv_timer_t curl_timer; /* curl's own */
-    uv_timer_t kick;       /* of zero: client_progress on the next turn */
-    size_t n_handles;      /* open libuv handles: those two, and the watches' */
+    uv_timer_t kick;       /* runs client_progress on the next turn */
+    size_t n_handles;      /* open libuv handles: both timers and the watches */
     char *url;             /* scheme://host:port/? and the parameters that are always sent */
     struct curl_slist *query_headers, *upload_headers;
     char *ca_file; /* or NULL */
@@ -205,7 +205,7 @@ static void request_deliver(struct ch_request *request)
     uv_close((uv_handle_t *)&request->timer, request_free);
 }
 
-/* Takes the request out of its list and out of curl; its code and error are set. */
+/* Removes the request from its list and from curl. The caller has set its code and error. */
 static void request_detach(struct ch_request *request)
 {
     struct ch_client *client = request->client;
@@ -235,7 +235,7 @@ static void on_delivery_timer(uv_timer_t *timer)
     request_deliver(timer->data);
 }
 
-/* Ends a request from inside a call of the user's: the callback comes on a later turn. */
+/* Ends a request from inside an API call. The callback comes on a later turn. */
 static void request_finish_later(struct ch_request *request)
 {
     request_detach(request);
@@ -243,7 +243,7 @@ static void request_finish_later(struct ch_request *request)
     start_queued(request->client);
 }
 
-/* Anything of it? The body goes behind the head, so the head tells. */
+/* True if any byte was sent. The headers go first, so we check only those. */
 static bool was_sent(const struct ch_request *request)
 {
     long head_bytes = 0;
@@ -280,7 +280,7 @@ static void give_time(struct ch_request *request)
         uv_timer_start(&request->timer, on_request_timeout, request->timeout_ms, 0);
 }
 
-/* curl's own end of a request that has no complete response. */
+/* Sets the error for a request that ended without a complete response. */
 static int classify_failure(struct ch_request *request, CURLcode result)
 {
     struct error *error = &request->error;
@@ -307,7 +307,7 @@ static int classify_failure(struct ch_request *request, CURLcode result)
     return error_set(error, CHXA_E_CLICKHOUSE_UNKNOWN, "ClickHouse's answer was lost: %s", reason);
 }
 
-/* 18.16 has a number for each reason, newer servers have the last. */
+/* 18.16 has one code per reason; newer servers use 516. */
 bool ch_refuses_login(int ch_code)
 {
     return (ch_code >= 192 && ch_code <= 195) || ch_code == 516;
@@ -360,7 +360,8 @@ static bool request_writable(const struct ch_request *request)
     return request->early || body_left(request) < request->client->config.upload_buffer_bytes / 2;
 }
 
-/* Tells an answer that was found in the socket. False: it is a result, and not known to be whole. */
+/* Forwards an answer that was recovered from the socket. Returns false instead if it is a success
+ * that may be truncated. */
 static bool proxy_tell_late(struct ch_request *request)
 {
     const struct ch_response *response = &request->response;
@@ -383,7 +384,7 @@ static bool proxy_tell_late(struct ch_request *request)
     return true;
 }
 
-/* An answer may be whole though ClickHouse closed before it had read all of the body. */
+/* An answer may be complete even if ClickHouse closed before it read the whole body. */
 static int proxy_classify(struct ch_request *request, CURLcode result)
 {
     const struct ch_response *response = &request->response;
@@ -407,12 +408,13 @@ static void request_end(struct ch_request *request, CURLcode result)
     request_deliver(request);
 }
 
-/* Does what could not be done inside curl's callback. */
+/* Runs the work deferred from curl's callbacks. */
 static void request_serve(struct ch_request *request)
 {
     if (request->deaf) {
-        /* curl would wait for the user's next bytes before it looked at the connection again. Whether a proxied answer in
-         * chunks is whole, it would tell only then: an error's text is taken for whole, a result is not. */
+        /* curl would not check the connection again until the user sent more data. Only then would
+         * it report whether a chunked proxied answer is complete. So we assume that an error text
+         * is complete, and that a result is not. */
         const struct ch_response *response = &request->response;
         bool whole = request->proxy && response->head_done && !response->has_length &&
                      (!response->chunked || response->status >= 300);
@@ -428,7 +430,7 @@ static void request_serve(struct ch_request *request)
     }
 }
 
-/* Takes what curl has finished; then the callbacks that are due. */
+/* Ends the requests that curl has finished, then runs the deferred callbacks. */
 static void multi_collect(struct ch_client *client)
 {
     if (client->multi == NULL)
@@ -461,8 +463,9 @@ static void request_make_due(struct ch_request *request)
     }
 }
 
-/* Is a header proxied? Not when it belongs to one hop (RFC 9110 section 7.6.1; Connection names more), or when curl and
- * our own answer write it anew. Whom ClickHouse sees is not for Connection to change: chxad has let somebody in. */
+/* False for hop-by-hop headers (RFC 9110 section 7.6.1, plus those listed in Connection), and for
+ * headers that curl or our own answer sets. Connection cannot remove the identity headers:
+ * ClickHouse must see the caller that chxad authenticated. */
 static bool is_proxied(const struct ch_param *headers, size_t n_headers, const char *name)
 {
     static const char hop[] =
@@ -517,7 +520,7 @@ static size_t curl_header(char *line, size_t size, size_t count, void *arg)
 static size_t proxy_tell_data(struct ch_request *request, const char *data, size_t len)
 {
     if (!request->response.head_done)
-        return 0; /* of another protocol, behind a 101 that nobody asked for */
+        return 0; /* another protocol's data, after an unsolicited 101 */
     if (request->held_up) {
         request->answer_paused = true;
         return CURL_WRITEFUNC_PAUSE;
@@ -534,7 +537,7 @@ static size_t curl_body(char *data, size_t size, size_t count, void *arg)
     if (request->proxy)
         return proxy_tell_data(request, data, len);
     ch_response_body(&request->response, data, len);
-    /* An error's text is kept as far as it fits; a result is whole or of no use. */
+    /* A truncated error text is still useful; a truncated result is not. */
     if (request->response.body_cut && request->response.status < 300) {
         request->body_too_long = true;
         return 0;
@@ -546,14 +549,14 @@ static size_t curl_read(char *to, size_t size, size_t count, void *arg)
 {
     struct ch_request *request = arg;
 
-    /* Once answered, sending more would only bring a reset that hides the rest of the answer. */
+    /* Stop sending after an answer: more data would cause a reset that hides the rest of it. */
     size_t left = request->early ? 0 : body_left(request), room = size * count;
     size_t len = left < room ? left : room;
     if (len)
         memcpy(to, request->body.data + request->body_at, len);
     request->body_at += len;
     if (len && request->blocked && !request->ended)
-        give_time(request); /* a full buffer that nobody takes from is a stopped server */
+        give_time(request); /* restart the timeout: the server is still reading */
     if (request->blocked && request_writable(request))
         request_make_due(request);
     if (len == 0 && (request->early || !request->ended)) {
@@ -570,11 +573,9 @@ static int curl_before_request(void *arg, char *ip, char *local_ip, int port, in
     return was_sent(request) ? CURL_PREREQFUNC_ABORT : CURL_PREREQFUNC_OK;
 }
 
-/*
- * ClickHouse may answer with an error in the middle of an upload and close. When curl notices by a
- * failed send, it gives up with the answer unread in the socket: take it from there. With https it
- * is encrypted, and lost.
- */
+/* ClickHouse may send an error in the middle of an upload and close. If a send then fails, curl
+ * gives up without reading the answer, so we read it from the socket. With https the answer is
+ * encrypted, and therefore lost. */
 static int curl_close_socket(void *arg, curl_socket_t socket)
 {
     struct ch_client *client = arg;
@@ -598,7 +599,7 @@ static int curl_close_socket(void *arg, curl_socket_t socket)
 
 /* ---- curl on the loop ---- */
 
-/* A handle of the loop is closed. With the last one the client is. */
+/* Called for each closed libuv handle. Frees the client after the last one. */
 static void handle_gone(struct ch_client *client)
 {
     if (--client->n_handles > 0)
@@ -643,8 +644,8 @@ static void on_socket_ready(uv_poll_t *poll, int status, int events)
     int ready = 0;
     int running;
 
-    /* With an error pending libuv stops the watch and tells nothing more: let curl read first, then
-     * find the error itself. */
+    /* On a socket error, libuv stops polling and reports no events. Let curl read first, then find
+     * the error itself. */
     if (status < 0)
         events = watch->events;
     if (events & (UV_READABLE | UV_DISCONNECT))
@@ -657,7 +658,7 @@ static void on_socket_ready(uv_poll_t *poll, int status, int events)
     client_progress(client);
 }
 
-/* what: curl waits for on the socket, CURL_POLL_… */
+/* what: the events that curl waits for (CURL_POLL_…). */
 static int curl_watch_socket(CURL *easy, curl_socket_t socket, int what, void *arg,
                              void *socket_arg)
 {
@@ -787,14 +788,14 @@ static void set_statement_options(struct ch_request *request)
     curl_easy_setopt(easy, CURLOPT_POSTFIELDS, request->sql);
 }
 
-/* ClickHouse refuses long URLs (18.16: over 16 KiB), and reads a statement at the head of the body as
- * well. */
+/* ClickHouse refuses long URLs (18.16: over 16 KiB), but also accepts the statement at the start of
+ * the body. */
 static bool sql_in_body(const struct ch_request *request, const struct ch_statement *statement)
 {
     return request->kind == REQUEST_UPLOAD && strlen(statement->sql) > URL_SQL_BYTES_MAX;
 }
 
-/* False when curl cannot take it: out of memory, or over curl's limit of 8 MB for a string. */
+/* Returns false if curl is out of memory, or a string exceeds curl's limit of 8 MB. */
 static bool put_param(struct buf *url, const char *name, const char *value)
 {
     char *key = curl_easy_escape(NULL, name, 0), *text = curl_easy_escape(NULL, value, 0);
@@ -806,7 +807,7 @@ static bool put_param(struct buf *url, const char *name, const char *value)
     return fits;
 }
 
-/* Likewise. */
+/* Returns false for the same reasons as put_param. */
 static bool set_url(struct ch_request *request, const struct ch_statement *statement)
 {
     struct buf url = {0};
@@ -880,7 +881,7 @@ static struct curl_slist *make_headers(bool upload, const struct ch_param *accou
     struct curl_slist *list = NULL;
     append_header(&list, "Accept: */*");
     append_header(&list, "User-Agent: chxad/" CHXA_VERSION);
-    /* Waiting for 100 Continue costs a round trip, and ClickHouse reads what it refuses. */
+    /* Waiting for 100 Continue costs a round trip, and ClickHouse reads a refused body anyway. */
     append_header(&list, "Expect:");
     append_header(&list, "Content-Type: text/plain; charset=UTF-8");
     for (size_t i = 0; i < n_account; i++)
@@ -890,8 +891,8 @@ static struct curl_slist *make_headers(bool upload, const struct ch_param *accou
     return list;
 }
 
-/* The body's buffer is a power of two that has room for the high-water mark and a read on top of it. curl's buffer
- * comes to that, and what a read leaves behind in front of a chunk that has to wait. */
+/* The body's buffer is a power of two that fits the high-water mark plus one read. Add curl's
+ * buffer, and the remainder of a read whose next chunk has to wait. */
 size_t ch_upload_memory(const struct ch_client *client)
 {
     size_t full = client->config.upload_buffer_bytes + UPLOAD_READ_BYTES, buffer = 1;
@@ -900,8 +901,8 @@ size_t ch_upload_memory(const struct ch_client *client)
     return buffer + (size_t)CURL_BUFFER_BYTES_MAX + UPLOAD_READ_BYTES / 2;
 }
 
-/* One may always run, so that those who hold memory and wait for an upload come to their end. The last
- * quarter is left to what unpacks the bodies: that cannot wait. */
+/* One upload may always run, so that writes that hold memory while they wait can finish. The last
+ * quarter of the budget is reserved for decompressing bodies, which cannot wait. */
 static bool has_memory(struct ch_request *request)
 {
     struct ch_client *client = request->client;
@@ -943,7 +944,7 @@ static void request_refuse(struct ch_request *request, int code, const char *why
     request_finish_later(request);
 }
 
-/* Puts the new request into its queue, or refuses it; both are delivered later. */
+/* Queues or refuses a new request. Either way, the callback comes later. */
 static void request_submit(struct ch_request *request, const struct ch_statement *statement)
 {
     struct ch_client *client = request->client;
@@ -1027,7 +1028,7 @@ struct ch_request *ch_query(struct ch_client *client, const struct ch_statement 
     return request;
 }
 
-/* Moves what is left to the front only when there is no other room: about once a byte. */
+/* Compacts the buffer only when it is drained or full, so each byte moves about once. */
 static void body_put(struct ch_request *request, const void *data, size_t len)
 {
     struct buf *body = &request->body;
@@ -1101,7 +1102,7 @@ void ch_request_cancel(struct ch_request *request)
     request_finish_later(request);
 }
 
-/* ---- a client's own request ---- */
+/* ---- proxied requests ---- */
 
 static struct curl_slist *proxy_headers(const struct ch_proxy_request *from)
 {
@@ -1112,12 +1113,12 @@ static struct curl_slist *proxy_headers(const struct ch_proxy_request *from)
             continue;
         append_field(&list, header);
     }
-    /* curl adds none of its own when they are in the list, empty or not. */
+    /* Listing these headers, even empty, keeps curl from adding its defaults. */
     append_header(&list, "Accept:");
     append_header(&list, "Content-Type:");
     append_header(&list, "User-Agent:");
     append_header(&list, "Expect:");
-    /* curl sends no body behind a HEAD: ClickHouse must not wait for one. */
+    /* curl sends no body with HEAD, so ClickHouse must not wait for one. */
     if (from->body_bytes < 0 && strcmp(from->method, "HEAD") != 0)
         append_header(&list, "Transfer-Encoding: chunked");
     return list;
@@ -1139,7 +1140,7 @@ static void proxy_method(CURL *easy, const struct ch_proxy_request *from)
         curl_easy_setopt(easy, CURLOPT_CUSTOMREQUEST, from->method);
 }
 
-/* A request without a body is not refused: it may be somebody who asks how we are. */
+/* Never refuses a request without a body: it may be a health check. */
 static bool proxy_has_memory(struct ch_request *request, int64_t body_bytes)
 {
     struct ch_client *client = request->client;
@@ -1260,18 +1261,18 @@ int ch_client_new(uv_loop_t *loop, const struct ch_client_config *config,
     return 0;
 }
 
-/* Goes on with closing when nothing is in the way any more. */
+/* Finishes closing the client once all requests are freed. */
 static void client_try_free(struct ch_client *client)
 {
     if (!client->closing || client->n_requests > 0 || client->multi == NULL)
         return;
-    curl_multi_cleanup(client->multi); /* closes the kept connections: their watches go */
+    curl_multi_cleanup(client->multi); /* closes idle connections and their watches */
     client->multi = NULL;
     uv_close((uv_handle_t *)&client->curl_timer, timer_closed);
     uv_close((uv_handle_t *)&client->kick, timer_closed);
 }
 
-/* From the loop, never from inside a call of curl's, each time that curl may have finished something. */
+/* Call whenever curl may have finished a request: from the loop, never from a curl callback. */
 static void client_progress(struct ch_client *client)
 {
     if (client->multi)
@@ -1322,5 +1323,5 @@ void ch_client_close(struct ch_client *client, void (*on_closed)(void *arg), voi
     cancel_all(&client->running);
     if (client->config.budget)
         client->config.budget->on_room = NULL;
-    client_kick(client); /* on_closed never comes inside this call */
+    client_kick(client); /* defers on_closed to a later turn */
 }

@@ -14,8 +14,8 @@
 #include <string.h>
 #include <strings.h>
 
-/* How far from its end a body is searched for an exception that broke off a result. ClickHouse
- * itself keeps such a text under 16 KiB. */
+/* How much of a body's end is searched for an exception that interrupted a result. ClickHouse keeps
+ * such a message under 16 KiB. */
 #define TAIL_BYTES_MAX ((size_t)32 * 1024)
 
 void ch_response_clear(struct ch_response *response)
@@ -79,7 +79,7 @@ static void read_header(struct ch_response *response, const char *line, size_t l
         value_len--;
 
     if (name_is(line, name_len, "X-ClickHouse-Exception-Code")) {
-        /* The header may be there with nothing in it: no exception. */
+        /* An empty value means no exception. */
         response->header_exception = value_len ? parse_number(value, value_len) : 0;
     } else if (name_is(line, name_len, "X-ClickHouse-Summary")) {
         keep_header(&response->summary, value, value_len);
@@ -100,7 +100,7 @@ void ch_response_line(struct ch_response *response, const char *line, size_t len
         return; /* a trailer */
     if (len == 0) {
         response->head_done = response->status >= 200;
-        response->has_length &= !response->chunked; /* RFC 9112 section 6.3: the chunks decide */
+        response->has_length &= !response->chunked; /* chunked wins: RFC 9112 section 6.3 */
     } else if (len >= 5 && strncasecmp(line, "HTTP/", 5) == 0) {
         ch_response_clear(response);
         const char *space = memchr(line, ' ', len);
@@ -136,7 +136,7 @@ static void raw_chunks(struct ch_response *response, const char *data, size_t le
         ch_response_body(response, data, take);
         data += take;
         len -= take;
-        /* The line end behind the chunk. */
+        /* Skip the line break after the chunk. */
         while (len && (*data == '\r' || *data == '\n')) {
             data++;
             len--;
@@ -165,8 +165,8 @@ bool ch_response_raw(struct ch_response *response, const char *data, size_t len)
     return true;
 }
 
-/* An exception that is not ClickHouse's own, for instance of a file operation: `Poco::Exception.
- * Code: 1000, e.code() = 2, …`. The length of what stands before `Code: `. */
+/* Returns the length of the prefix before `Code: ` in an exception from outside ClickHouse's own
+ * code, such as a file error: `Poco::Exception. Code: 1000, e.code() = 2, …`. */
 static size_t foreign_prefix(const char *text, size_t len)
 {
     static const char *const prefixes[] = {"Poco::Exception. ", "std::exception. ",
@@ -179,8 +179,8 @@ static size_t foreign_prefix(const char *text, size_t len)
     return 0;
 }
 
-/* The number when text begins like an exception of 18.16 (`Code: 60, e.displayText() = …`) or of
- * newer servers (`Code: 60. DB::Exception: …`); -1 otherwise. */
+/* Returns the code of the exception that the text starts with, or -1. The format is `Code: 60,
+ * e.displayText() = …` on 18.16, and `Code: 60. DB::Exception: …` on newer servers. */
 static int exception_number(const char *text, size_t len)
 {
     static const char *const behind[] = {", e.displayText()", ", e.what()",
@@ -207,10 +207,8 @@ static int exception_number(const char *text, size_t len)
     return -1;
 }
 
-/*
- * An exception in the middle of a result: a line `__exception__`, on the newest servers a line with
- * a random tag, then the text. Returns its start or NULL.
- */
+/* Finds an exception that interrupted a result: a line `__exception__`, a line with a random tag
+ * (newest servers only), then the message. Returns the message or NULL. */
 static const char *exception_in_tail(const struct buf *body)
 {
     static const char mark[] = "__exception__";

@@ -49,7 +49,7 @@ static uint64_t hash_up_to_16(const unsigned char *at, size_t len)
     return fold(y * K2 ^ z * K3) * K2;
 }
 
-/* 32 bytes into a pair of lanes. */
+/* Hashes 32 bytes into a pair of lanes. */
 static struct city_hash weak(const unsigned char *at, uint64_t a, uint64_t b)
 {
     uint64_t before = a + read64(at);
@@ -111,7 +111,7 @@ static struct city_hash hash_long(const unsigned char *at, size_t len, uint64_t 
     }
     l.y += turn(l.w.low, 37) * K0 + l.z;
     l.x += turn(l.v.low + l.z, 49) * K0;
-    /* the rest, from its end in steps of 32, the last of which may reach back into what was taken */
+    /* Hash the tail backwards, 32 bytes at a time. The last step may overlap earlier input. */
     for (size_t done = 32; done < len + 32; done += 32) {
         const unsigned char *tail = at + len - done;
         l.y = turn(l.y - l.x, 42) * K0 + l.v.high;

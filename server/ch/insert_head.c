@@ -27,23 +27,23 @@ static const char *const settings_refused[] = {
     "wait_for_async_insert",
     "wait_end_of_query",
     "buffer_size",
-    /* Rows could be dropped as seen before. */
+    /* Rows could be dropped as duplicates. */
     "insert_deduplication_token",
     "insert_deduplicate",
     "deduplicate_insert*",
-    /* What a view cannot take would be missing there, and the write counted as done. */
+    /* The write would succeed although a view's rows are missing. */
     "materialized_views_ignore_errors",
-    /* Blocks cut by time or by connection; a body's end would not be what ends the INSERT. */
+    /* A timeout or a lost connection could end a block. Only the body's end may end the INSERT. */
     "input_format_max_block_wait_ms",
     "input_format_connection_handling",
-    /* Parts per write are the node's to choose. */
+    /* The node decides how many parts a write makes. */
     "max_insert_block_size*",
     "min_insert_block_size_*",
-    /* Parts of an open transaction of ClickHouse's own cannot be linked. */
+    /* Parts in an open ClickHouse transaction cannot be linked. */
     "implicit_transaction",
-    /* The statement would be read by another grammar than the one that was checked here. */
+    /* ClickHouse would parse the statement with a different grammar than we did. */
     "dialect",
-    /* Any of the above could stand in them, or behind FORMAT X. */
+    /* These could set any of the above, indirectly or after FORMAT X. */
     "profile",
     "compatibility",
     "allow_settings_after_format_in_insert",
@@ -52,7 +52,7 @@ static const char *const settings_refused[] = {
 
 bool insert_setting_refused(const char *name)
 {
-    /* A limit would end the query early, and the INSERT would have some of its rows. */
+    /* A limit could end the query early, and only some of the rows would be inserted. */
     if (strstr(name, "_overflow_mode"))
         return true;
     for (const char *const *refused = settings_refused; *refused; refused++) {
@@ -66,7 +66,7 @@ bool insert_setting_refused(const char *name)
 
 bool insert_setting_reads(const char *name)
 {
-    /* Rows in VALUES may be expressions with subqueries in them, and a schema may be a query's result. */
+    /* Rows in VALUES may contain subqueries, and a format schema may come from a query. */
     static const char *const settings[] = {"input_format_values_interpret_expressions",
                                            "input_format_values_deduce_templates_of_expressions",
                                            "format_schema_source",
@@ -129,7 +129,7 @@ static int syntax_error(struct parse *parse, const char *expected)
                      token->begin + 1, excerpt);
 }
 
-/* Steps from an opening bracket behind its closing one, which ends at *ret_end. */
+/* Skips from an opening bracket past its closing one, which ends at *ret_end. */
 static int skip_brackets(struct parse *parse, size_t *ret_end)
 {
     size_t depth = 0;
@@ -147,7 +147,7 @@ static int skip_brackets(struct parse *parse, size_t *ret_end)
     return 0;
 }
 
-/* {name:Identifier}; ends at the closing bracket. */
+/* Parses {name:Identifier}, and stops on the closing bracket. */
 static int parse_parameter(struct parse *parse, char **ret_value)
 {
     size_t begin = parse->token.begin;
@@ -178,7 +178,7 @@ static int parse_parameter(struct parse *parse, char **ret_value)
     return code;
 }
 
-/* A name, or where `parameters` is said a query parameter; the current token is its last one. */
+/* Parses a name or, if `parameters` is set, a query parameter. Stops on its last token. */
 static int parse_name(struct parse *parse, const char *expected, bool parameters, char **ret_name)
 {
     if (at_char(parse, '{') && parameters)
@@ -232,8 +232,8 @@ static int parse_target(struct parse *parse)
     return 0;
 }
 
-/* Does the query of an INSERT … SELECT begin at the current token? A bracket before a SELECT opens
- * a query unless it is a list of columns of such names. */
+/* True if the query of an INSERT … SELECT begins at the current token. "(SELECT" opens a query,
+ * unless it is a column list whose first column has that name. */
 static bool at_query(const struct parse *parse)
 {
     if (at_word(parse, "SELECT") || at_word(parse, "WITH"))
@@ -267,7 +267,7 @@ static int check_setting(struct parse *parse)
     return code;
 }
 
-/* = value, of a setting before the source. Newer servers read a name without it as `= 1`. */
+/* Parses "= value" of a setting before the source. Newer servers read a bare name as `= 1`. */
 static int parse_setting_value(struct parse *parse)
 {
     if (!at_char(parse, '='))
@@ -305,7 +305,7 @@ static int parse_settings(struct parse *parse)
     return 0;
 }
 
-/* Behind a `;`: nothing but blanks and comments may follow. */
+/* Only whitespace and comments may follow a `;`. */
 static int parse_end(struct parse *parse)
 {
     while (at_char(parse, ';'))
@@ -315,8 +315,8 @@ static int parse_end(struct parse *parse)
     return 0;
 }
 
-/* The current token is the format's name. Do `SETTINGS name =` follow it in its line? To servers before 22.4 they are settings,
- * to newer ones data. */
+/* True if `SETTINGS name =` follows the format name (the current token) on the same line. Servers
+ * before 22.4 read that as settings, newer ones as data. */
 static bool settings_behind_format(const struct parse *parse)
 {
     struct parse copy = *parse;
@@ -328,8 +328,8 @@ static bool settings_behind_format(const struct parse *parse)
     return follow && at_char(&copy, '=');
 }
 
-/* FORMAT x; what follows is data. Only `;` right behind the name is not: the servers refuse it, so
- * it is dropped when it is the last thing. */
+/* Parses FORMAT x. The rest is data, except a `;` directly after the name. ClickHouse refuses that
+ * `;`, so we drop it if nothing follows. */
 static int parse_format(struct parse *parse)
 {
     struct insert_head *head = parse->head;
@@ -353,10 +353,8 @@ static int parse_format(struct parse *parse)
     return 0;
 }
 
-/*
- * VALUES: rows up to the end of the text or beyond. What cannot be read here (a string that goes on
- * in the body) is ClickHouse's to judge; only a second statement is refused.
- */
+/* Parses VALUES, whose rows may continue in the body. Refuses only a second statement. Text that we
+ * cannot tokenize (a string that continues in the body) is left to ClickHouse. */
 static int parse_values(struct parse *parse)
 {
     parse->head->source = INSERT_VALUES;
@@ -368,10 +366,9 @@ static int parse_values(struct parse *parse)
     return at_char(parse, ';') ? parse_end(parse) : 0;
 }
 
-/* While a query is read. */
 struct query_scan {
-    size_t depth;          /* of brackets */
-    size_t settings_depth; /* of the SETTINGS clause we are in; SIZE_MAX: none */
+    size_t depth;          /* bracket depth */
+    size_t settings_depth; /* depth of the current SETTINGS clause; SIZE_MAX: none */
     bool has_input;        /* input(…) was seen: the rows come in the body */
 };
 
@@ -381,13 +378,13 @@ static bool ends_settings(const struct parse *parse)
            at_word(parse, "EXCEPT") || at_word(parse, "SELECT");
 }
 
-/* Do a name and `=`, or a name that stands alone, follow the current token, as they do in a
- * SETTINGS clause (and not behind a column called settings)? */
+/* True if `name =` or a bare name follows the current token. This distinguishes a SETTINGS clause
+ * from a column called settings. */
 static bool setting_follows(const struct parse *parse)
 {
     struct parse copy = *parse;
     advance(&copy);
-    /* A typographic name is a string to this lexer; check_setting refuses it. */
+    /* The lexer reads a name in typographic quotes as a string; check_setting refuses it. */
     if (copy.token.kind != TOKEN_WORD && copy.token.kind != TOKEN_QUOTED &&
         copy.token.kind != TOKEN_STRING)
         return false;
@@ -426,8 +423,8 @@ static int scan_query_token(struct parse *parse, struct query_scan *scan)
     return name_next ? check_setting(parse) : 0;
 }
 
-/* PARALLEL WITH and a second statement, which newer servers run beside the first. A column of that
- * name may stand before a WITH of its own: GROUP BY parallel WITH TOTALS. */
+/* True at PARALLEL WITH and a second statement, which newer servers run alongside the first. Does
+ * not match a column of that name, as in GROUP BY parallel WITH TOTALS. */
 static bool at_second_statement(const struct parse *parse)
 {
     static const char *const modifiers[] = {"TOTALS", "ROLLUP", "CUBE", "FILL", "TIES", NULL};
@@ -444,7 +441,7 @@ static bool at_second_statement(const struct parse *parse)
     return true;
 }
 
-/* SELECT …: to the end of the text; behind input(…), to FORMAT x. */
+/* Parses SELECT … to the end of the text or, if it uses input(…), to FORMAT x. */
 static int parse_query(struct parse *parse)
 {
     struct query_scan scan = {.settings_depth = SIZE_MAX};
@@ -546,7 +543,7 @@ int insert_head_parse_with(const char *text, size_t len, insert_parameter *param
     return 0;
 }
 
-/* The words behind which no other statement can stand, so that they decide at once. */
+/* True if the first token rules out an INSERT, because no other statement can follow it. */
 static bool at_reading(const struct parse *parse)
 {
     static const char *const words[] = {"SELECT", "EXPLAIN", "SHOW",  "DESCRIBE",
@@ -557,22 +554,22 @@ static bool at_reading(const struct parse *parse)
     return at_char(parse, '(');
 }
 
-/* Is the current token one that more text could change? */
+/* True if more text could change the current token. */
 static bool is_cut(const struct parse *parse)
 {
     const struct insert_lexer *lexer = &parse->lexer;
     const struct token *token = &parse->token;
     if (token->kind == TOKEN_END || token->kind == TOKEN_ERROR || token->end == lexer->len)
-        return true; /* a quote or comment that is not closed yet, or nonsense */
-    /* the beginning of a blank in UTF-8, perhaps */
+        return true; /* e.g. an unclosed quote or comment, or invalid text */
+    /* It may be the start of a multi-byte UTF-8 space. */
     return (unsigned char)lexer->text[token->begin] >= 0x80 && lexer->len - token->begin < 4;
 }
 
-/* Behind a WITH, or DDL that another statement may run beside: INSERT INTO is looked for up to the end,
- * for any word before it, SELECT too, may be a name. */
+/* Looks for INSERT INTO after a WITH, or after DDL that may have a parallel statement. Searches to
+ * the end, because any earlier word, even SELECT, may be a name. */
 static enum insert_kind find_insert(struct parse *parse, bool whole)
 {
-    bool inserts = false; /* the last token is INSERT */
+    bool inserts = false; /* the previous token was INSERT */
     for (;;) {
         advance(parse);
         if (!whole && is_cut(parse))
@@ -597,7 +594,7 @@ enum insert_kind insert_head_kind(const char *text, size_t len, bool whole)
         return INSERT_KIND_INSERT;
     if (parse.token.kind == TOKEN_END || at_reading(&parse))
         return INSERT_KIND_OTHER;
-    /* A blank or comment that only some servers know, say. */
+    /* For example, whitespace or a comment that only some servers recognize. */
     if (parse.token.kind != TOKEN_WORD)
         return INSERT_KIND_UNREADABLE;
     return find_insert(&parse, whole);
@@ -664,7 +661,7 @@ void insert_head_rewrite(const char *text, size_t len, const struct insert_head 
     size_t end = head->end < len ? head->end : len;
     assert(head->target_end <= end);
     buf_append(out, text, head->target_begin);
-    /* `INSERT INTO"t"` needs no blank before the name; a backtick needs none either. */
+    /* `INSERT INTO"t"` has no space before the name; our backtick does not need one either. */
     sql_table(out, database, table);
     buf_append(out, text + head->target_end, end - head->target_end);
 }

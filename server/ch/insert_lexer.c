@@ -11,7 +11,7 @@
 #include <string.h>
 #include <strings.h>
 
-/* Every `$` that opens no heredoc costs a look through the rest of the text. */
+/* Every `$` that opens no heredoc costs a scan of the remaining text. */
 #define HEREDOC_MISSES_MAX 100u
 
 static bool is_digit(char c)
@@ -30,7 +30,7 @@ static bool starts_with(const struct insert_lexer *lexer, size_t pos, const char
     return lexer->len - pos >= len && memcmp(lexer->text + pos, prefix, len) == 0;
 }
 
-/* Offset behind the next occurrence of what, or len when there is none. */
+/* Returns the offset after the next occurrence of `what`, or the text's length if there is none. */
 static size_t find_behind(const struct insert_lexer *lexer, size_t pos, const char *what,
                           size_t what_len, bool *ret_found)
 {
@@ -67,7 +67,7 @@ static bool skip_block_comment(struct insert_lexer *lexer)
     return false;
 }
 
-/* False: lexer->problem. */
+/* On failure, sets lexer->problem and returns false. */
 static bool skip_blanks(struct insert_lexer *lexer)
 {
     bool found;
@@ -213,8 +213,8 @@ bool token_is_char(const struct insert_lexer *lexer, const struct token *token, 
     return token->kind == TOKEN_CHAR && lexer->text[token->begin] == c;
 }
 
-/* Reads the escape behind a backslash at *pos and steps over it; 0: none that all servers read
- * alike, or a NUL. */
+/* Consumes the escape at *pos, just after a backslash, and returns its value. Returns 0 for a NUL,
+ * or for an escape that servers read differently. */
 static char unescape(const char *text, size_t end, size_t *pos)
 {
     static const char letters[] = "abfnrtve\\'\"`";

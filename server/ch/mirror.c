@@ -20,7 +20,7 @@
 
 struct statement {
     char *sql;
-    const struct view *view; /* that it copies; or NULL */
+    const struct view *view; /* the view that it copies, or NULL */
 };
 
 struct making {
@@ -30,7 +30,7 @@ struct making {
     void *arg;
     struct statement *statements;
     size_t n_statements, at, n_sent;
-    struct error refusal; /* of a copy, and its number: or were the tables altered before? */
+    struct error refusal; /* why ClickHouse refused a copy; the cause may be an ALTER */
     int refusal_number;
 };
 
@@ -41,7 +41,7 @@ struct making {
 
 /* ---- names ---- */
 
-/* The number of a database among those of the graph, in the order of their first use. */
+/* Returns the database's index in the graph, in order of first use. For NULL, returns the count. */
 static size_t number_of(const struct view_graph *graph, const char *database)
 {
     const char **seen = mem_array(graph->n_tables + graph->n_views + 1, sizeof *seen);
@@ -66,7 +66,7 @@ size_t mirror_databases(const struct view_graph *graph)
     return number_of(graph, NULL);
 }
 
-/* Without views there are no names to keep: such a copy is a table beside the other scratch tables. */
+/* Without views the names need not be kept, so the copy goes into the scratch database. */
 char *mirror_database(const struct view_graph *graph, const char *database, const char *name,
                       size_t i)
 {
@@ -82,7 +82,7 @@ bool mirror_owns(const char *database, const char *name)
     return strncmp(name, database, len) == 0 && name[len] == '_' && scratch_owns(name + len + 1);
 }
 
-/* ---- what a dropped one left ---- */
+/* ---- leftovers of dropped mirrors ---- */
 
 struct sweeping {
     const char *database, *databases;
@@ -142,8 +142,8 @@ static void add_table(struct making *making, size_t i)
     copy->metadata_version = table->metadata_version;
     ch_table_scratch_ddl(table, copy->database, copy->name, &sql);
     add_statement(making, &sql, NULL);
-    /* It cannot carry the settings that keep merges off. This lasts until ClickHouse restarts; a merge
-     * behind that costs a retry of the write (scratch_list). */
+    /* An old-syntax table cannot have the settings that disable merges. STOP MERGES lasts until
+     * ClickHouse restarts; a merge after that costs a retry of the write (scratch_list). */
     if (table->old_syntax) {
         sql_put(&sql, "SYSTEM STOP MERGES %t", copy->database, copy->name);
         add_statement(making, &sql, NULL);
@@ -178,9 +178,9 @@ static void making_end(struct making *making, int code, struct error *error, str
     free(making);
 }
 
-/* ---- where the copies are ---- */
+/* ---- the copies' directories ---- */
 
-/* Takes the copy's directories from the answer's row; 0, or they are on other disks than the table's. */
+/* Reads the copy's directories from the row. Fails if they are not on the original's disks. */
 static int read_paths(const json_t *row, const struct ch_table *table, struct scratch *copy,
                       struct error *error)
 {
@@ -264,9 +264,9 @@ static void ask_paths(struct making *making)
     buf_clear(&sql);
 }
 
-/* ---- what was copied is still what it was ---- */
+/* ---- checking that the originals are unchanged ---- */
 
-/* Whether rows staged for one go with rows staged for the other. 0 or SCHEMA_CHANGED. */
+/* Checks that rows staged for `before` are compatible with `now`. 0 or SCHEMA_CHANGED. */
 static int check_altered(const struct view_graph *before, const struct view_graph *now,
                          struct error *error)
 {
@@ -291,7 +291,7 @@ static bool is_denied(int ch_code)
     return ch_code == CH_READONLY || ch_code == CH_ACCESS_DENIED;
 }
 
-/* The reason does not lie in an ALTER. */
+/* Reports a refusal that was not caused by an ALTER. */
 static void tell_refusal(struct making *making, struct error *error)
 {
     const struct ch_table *root = &making->params.graph->tables[0];
@@ -363,12 +363,13 @@ static void answered(void *arg, const struct ch_answer *answer)
     bool rejected = answer->code == CHXA_E_CLICKHOUSE_REJECTED;
     bool no_database = answer->ch_code == CH_UNKNOWN_DATABASE;
     *params->running = NULL;
-    /* Whoever may not create may not drop, either: such a table would keep its place in the pool. */
+    /* Nothing was created, so skip the DROP. An account that may not CREATE may not DROP either,
+     * and the entry would stay in the pool forever. */
     if (making->n_sent == 1 &&
         (answer->code == CHXA_E_CLICKHOUSE_UNAVAILABLE || is_denied(answer->ch_code)))
         mem_replace(params->query_id, NULL);
     if (no_database && making->at == 1 && making->n_sent == 1) {
-        making->at = 0; /* somebody has dropped the scratch tables' own */
+        making->at = 0; /* the scratch database was dropped: create it again */
         run_statement(making);
         return;
     }
@@ -427,6 +428,6 @@ void mirror_make(const struct mirror_params *params, struct scratch *ret_copies,
         add_table(making, i);
     for (size_t i = 0; i < graph->n_views; i++)
         add_view(making, &graph->views[i]);
-    making->at = graph->n_views == 0; /* the scratch tables' own database is there */
+    making->at = graph->n_views == 0; /* skip CREATE DATABASE for the scratch database */
     run_statement(making);
 }

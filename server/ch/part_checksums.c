@@ -20,7 +20,7 @@
 #define HEAD_BLOCKS    HEAD "4\n"
 #define HEAD_LEN       (sizeof HEAD_BLOCKS - 1)
 #define FILE_BYTES_MAX ((size_t)64 * 1024 * 1024)
-#define ENTRY_BYTES    19u /* the least: a name of no bytes, a size, the hash, not compressed */
+#define ENTRY_BYTES    19u /* smallest entry: empty name, size, hash, not compressed */
 
 /* ---- numbers ---- */
 
@@ -185,8 +185,8 @@ void part_checksums_add(const struct part_checksums *checksums, const char *name
 
 /* ---- the whole part ---- */
 
-/* SipHash-2-4 with a key of zeros and 128 bits of result, folded as ClickHouse does it: not the 128 bits of the SipHash
- * paper, so no packaged library will do. */
+/* SipHash-2-4 with a zero key, and ClickHouse's own 128-bit result. That differs from the 128-bit
+ * variant in the SipHash paper, so we cannot use a library. */
 struct sip_state {
     uint64_t a, b, c, d;
 };

@@ -17,8 +17,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#define CHUNK_BYTES   16384u /* more than most checksums.txt have */
-#define ENTRIES_BYTES 16384u /* a part's folder at once */
+#define CHUNK_BYTES   16384u /* fits most checksums.txt files */
+#define ENTRIES_BYTES 16384u /* lists a part's folder in one call */
 #define NEW_FILE      "new~"
 #define DEPTH_MAX     16u /* a part has projections and their files: two levels */
 
@@ -60,7 +60,7 @@ int dirs_failed(struct error *error, int number, const char *what, const char *p
                      strerror(code));
 }
 
-/* Names come from a listing, or were checked when they came in. */
+/* Names come from a directory listing, or were validated on input. */
 static void check_component(const char *name)
 {
     assert(strchr(name, '/') == NULL && strcmp(name, "..") != 0);
@@ -107,7 +107,7 @@ int dirs_open_staged(const char *root, const char *xid, bool create, int *ret_fd
     char name[STAGING_DIR_BYTES_MAX + 1];
     staging_dir_name(xid, name);
     int area = dirs_open_below(root, STAGING_AREA);
-    if (area == -ENOENT) { /* or there is no root */
+    if (area == -ENOENT) { /* the root itself may be missing */
         int root_fd = dirs_open(root);
         if (root_fd < 0)
             return dirs_failed(error, root_fd, "open", root, NULL);
@@ -120,7 +120,7 @@ int dirs_open_staged(const char *root, const char *xid, bool create, int *ret_fd
     dirs_close(&area);
     if (fd >= 0 && create && strchr(name, '~') && faccessat(fd, XID_FILE, F_OK, 0) != 0) {
         int number = dirs_put_file(fd, XID_FILE, xid, strlen(xid), 0600, false);
-        /* Writes side by side may all have found it missing: one of them was first. */
+        /* A concurrent write may have created the file first. */
         if (number != 0 && faccessat(fd, XID_FILE, F_OK, 0) != 0) {
             dirs_close(&fd);
             fd = number;
@@ -180,8 +180,8 @@ int dirs_rename(int from_dir, const char *from, int to_dir, const char *to)
         return 0;
     if (errno != EINVAL && errno != ENOSYS)
         return -errno;
-    /* A filesystem without the flag. Nobody else makes our names, so looking first is enough; and a
-     * directory that is not empty is never replaced. */
+    /* The filesystem lacks RENAME_NOREPLACE. Checking first is enough: nobody else creates our
+     * names, and rename never replaces a non-empty directory. */
     struct stat there;
     if (fstatat(to_dir, to, &there, AT_SYMLINK_NOFOLLOW) == 0)
         return -EEXIST;
@@ -211,7 +211,7 @@ uint64_t dirs_inode(int dir, const char *name, int *failure)
     return inode;
 }
 
-/* Without a DIR, which costs three calls more for each folder. */
+/* Avoids DIR, which costs three more system calls per folder. */
 int dirs_each(int dir, dirs_visit *visit, void *arg)
 {
     union {

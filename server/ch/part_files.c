@@ -52,7 +52,7 @@ static int listing_visit(void *arg, int dir, const struct dirent64 *found)
                                .mutated = parsed.mutated,
                                .disk = listing->disk};
     int result = dirs_identity(dir, name, &entry.inode, &entry.birth_ns);
-    if (entry.inode == 0) /* no folder; or an outdated part, which ClickHouse removes meanwhile */
+    if (entry.inode == 0) /* not a folder, or an outdated part that ClickHouse just removed */
         return result;
     entry.name = mem_strdup(name);
     list->entries = mem_grow(list->entries, list->n_entries, sizeof *list->entries);
@@ -72,7 +72,8 @@ int part_list_read(const struct part_entry *last, char *const *paths, size_t n_p
                    bool old_syntax, struct part_list *ret_list, struct error *error)
 {
     struct part_list list = {0};
-    /* There and back again: one round would miss a part that moves to an earlier disk meanwhile. */
+    /* Scan the disks forwards, then backwards: one pass would miss a part that moves to an earlier
+     * disk meanwhile. */
     for (size_t i = 0; i + 1 < 2 * n_paths; i++) {
         size_t disk = i < n_paths ? i : 2 * n_paths - 2 - i;
         struct listing listing = {last, &list, old_syntax, (uint32_t)disk};
@@ -89,7 +90,7 @@ int part_list_read(const struct part_entry *last, char *const *paths, size_t n_p
     size_t n = 0;
     for (size_t i = 0; i < list.n_entries; i++)
         if (n && strcmp(list.entries[n - 1].name, list.entries[i].name) == 0)
-            free(list.entries[i].name); /* seen twice; or it is on its way to another disk */
+            free(list.entries[i].name); /* listed twice, or being moved to another disk */
         else
             list.entries[n++] = list.entries[i];
     list.n_entries = n;
@@ -119,7 +120,7 @@ bool part_stands(const struct part_entry *part, char *const *paths)
 bool part_remains(const struct part_entry *part, char *const *paths, size_t n_paths)
 {
     bool remains = part_stands(part, paths);
-    int failure = 0; /* counts as gone, which fails the write */
+    int failure = 0; /* an error counts as a missing part, which fails the write */
     for (size_t i = 0; i < n_paths && !remains; i++) {
         char *path = mem_printf("%s/%s", paths[i], part->name);
         remains = i != part->disk && dirs_inode(AT_FDCWD, path, &failure);
@@ -138,8 +139,8 @@ struct linking {
 
 static dirs_visit link_visit;
 
-/* Makes a new folder like the open one, which it takes, with links to all that is in it. The new one, open, or negative
- * errno. */
+/* Copies the folder `from` with hard links, and closes it. Returns the new folder's descriptor or
+ * negative errno. */
 static int link_folder(int from, int dir, const char *name, unsigned depth, uint64_t *bytes)
 {
     struct linking linking = {-1, depth, bytes};
@@ -152,7 +153,7 @@ static int link_folder(int from, int dir, const char *name, unsigned depth, uint
         return result;
     }
     result = dirs_each(from, link_visit, &linking);
-    /* as open to others as ClickHouse made the original */
+    /* Keep the original's permissions. */
     if (result == 0 && fchmod(linking.to, status.st_mode & 07777) != 0)
         result = -errno;
     if (result == 0)
@@ -188,7 +189,7 @@ static int link_visit(void *arg, int from, const struct dirent64 *entry)
 int dirs_link_part(int from, int dir, const char *name, uint64_t *ret_bytes)
 {
     *ret_bytes = 0;
-    /* of an earlier try */
+    /* Remove any leftover of an earlier attempt. */
     int result = faccessat(dir, name, F_OK, 0) == 0 ? dirs_remove_tree(dir, name) : 0;
     if (result == 0)
         return link_folder(from, dir, name, 0, ret_bytes);
@@ -196,7 +197,7 @@ int dirs_link_part(int from, int dir, const char *name, uint64_t *ret_bytes)
     return result;
 }
 
-/* Makes <staged>/<number> with links to the files of the open part. Takes from. */
+/* Creates <staged>/<number> with hard links to the part's files. Closes `from`. */
 static int staged_fill(int staged, int from, const char *mark, int64_t metadata_version,
                        struct chxa_part *part)
 {

@@ -29,7 +29,7 @@ static int folder_failed(struct error *error, int number, const char *what, cons
     return code;
 }
 
-/* ---- the way there ---- */
+/* ---- setting aside ---- */
 
 static int set_aside(int area, const char *name)
 {
@@ -60,7 +60,7 @@ int staged_set_aside(const char *root, const char *name, struct error *error)
 
 /* ---- the record ---- */
 
-/* A new file each time: what a disk has refused of the old one, nobody would tell again. */
+/* Always writes a new file, because a write error on the old one would not be reported again. */
 static int write_record(int folder, const char *text, bool durable)
 {
     return dirs_put_file(folder, RECORD_FILE, text, strlen(text), 0600, durable);
@@ -124,7 +124,7 @@ int staged_look(const char *root, bool in_lost, const char *name, const struct c
     return folder_failed(error, number, "look into", root, in_lost, name);
 }
 
-/* ---- the way back ---- */
+/* ---- putting back ---- */
 
 int staged_put_back(const char *root, const char *name, const char *xid, const char *text,
                     struct error *error)

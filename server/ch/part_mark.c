@@ -16,7 +16,7 @@
 
 #define VERSION_FILE "metadata_version.txt"
 
-/* As open to others as the part's other files. 0 or negative errno. */
+/* Writes a file with the same permissions as the part's other files. 0 or negative errno. */
 static int put_file(int dir, const char *name, const char *data, size_t len, bool durable)
 {
     struct stat status;
@@ -58,7 +58,7 @@ int part_mark_hash(int dir, char ret_hex[PART_HASH_BYTES + 1])
     return result;
 }
 
-/* Nothing is written where it says so already. 0 or negative errno. */
+/* Writes the version unless the file already has it. 0 or negative errno. */
 static int put_version(int dir, int64_t metadata_version, bool durable)
 {
     struct buf before = {0};
@@ -79,7 +79,7 @@ int part_mark_version(const char *table_path, const struct chxa_part *part,
     char *path = mem_printf("%s/detached", table_path);
     int dir = dirs_open_below(path, part->name);
     int number = dir < 0 ? dir : put_version(dir, metadata_version, durable);
-    int result = dir == -ENOENT ? 0 /* taken away: the ATTACH will tell */
+    int result = dir == -ENOENT ? 0 /* the part is gone: the ATTACH will report it */
                                 : dirs_failed(error, number, "mark a part with its version in",
                                               path, part->name);
     dirs_close(&dir);

@@ -32,7 +32,7 @@ void staging_dir_name(const char *xid, char ret_name[STAGING_DIR_BYTES_MAX + 1])
              (int)XID_HASH_HEX, hex);
 }
 
-/* _ and decimal digits, without sign or needless zeros. */
+/* Reads "_" and a decimal number without a sign or leading zeros. */
 static bool number_read(const char **at, uint64_t *ret_number)
 {
     const char *text = *at + 1;
@@ -44,8 +44,8 @@ static bool number_read(const char **at, uint64_t *ret_number)
     return *ret_number <= INT64_MAX;
 }
 
-/* ClickHouse's own working directories, some of which read like parts of a partition "tmp-fetch".
- */
+/* True for ClickHouse's working directories. Some would parse as parts, for example of a partition
+ * "tmp-fetch". */
 static bool is_working_name(const char *name)
 {
     static const char *const prefixes[] = {"tmp",       "delete", "detached", "ignored",
@@ -57,7 +57,7 @@ static bool is_working_name(const char *name)
     return false;
 }
 
-/* 0: it has none. */
+/* Returns 0 if the name does not start with a partition. */
 static size_t partition_length(const char *name, bool old_syntax)
 {
     if (!old_syntax)

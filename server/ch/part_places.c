@@ -23,14 +23,14 @@ void part_place_clear(struct part_place *place)
     *place = (struct part_place){0};
 }
 
-/* One part of the disk that is looked at. */
+/* A part to locate on the current disk. */
 struct looked {
     const struct chxa_part *part;
     struct part_place *place;
-    char *in_table, *in_detached; /* what has its inode (or its clone's) there, or NULL */
+    char *in_table, *in_detached; /* the entry with its (or its clone's) inode, or NULL */
 };
 
-/* An inode number may have been re-used since; the content tells. */
+/* Compares the content, because the inode number may have been reused. */
 static bool is_same_content(int folder, const char *name, const struct chxa_part *part,
                             int *failure)
 {
@@ -43,13 +43,13 @@ static bool is_same_content(int folder, const char *name, const struct chxa_part
     return result == 0 && strcmp(hex, part->checksum) == 0;
 }
 
-/* What is on one disk, open while its parts are looked up. */
+/* One disk's folders and journal, open while its parts are looked up. */
 struct disk_view {
     int staged; /* -1: no folder */
     struct staging_journal journal;
-    int table;               /* the table's own */
+    int table;               /* the table's folder */
     int detached;            /* -1: none */
-    struct looked **outside; /* those that have left the staging area, by inode */
+    struct looked **outside; /* parts that left the staging area, sorted by inode */
     size_t n_outside;
 };
 
@@ -69,8 +69,7 @@ static int disk_view_open(const char *xid, const char *table_path, const char *r
     int result = dirs_open_staged(root, xid, false, &view.staged, error);
     if (result != 0)
         return result;
-    /* A table's directory that is not there proves nothing (a disk that is not mounted): an error.
-     */
+    /* A missing table directory is an error. It proves nothing: the disk may not be mounted. */
     view.table = dirs_open(table_path);
     int number = view.table < 0 ? view.table : 0;
     if (number == 0) {
@@ -89,8 +88,9 @@ static int disk_view_open(const char *xid, const char *table_path, const char *r
     return 0;
 }
 
-/* The inode number may be another part's by now: that one is younger than our clone. Of a part that was given away itself
- * the journal says so; if not, the content tells, which 18.16 may alter in place, but not in detached/. */
+/* Guards against inode reuse. A clone is identified by its birth time: another part with its inode
+ * would be younger. For a part that was sent without a clone, we trust the journal. Otherwise we
+ * compare the content, which 18.16 may alter in place, but not in detached/. */
 static bool is_same_part(int folder, const char *name, bool in_table, const struct looked *looked,
                          int *failure)
 {
@@ -112,9 +112,9 @@ static int inode_compare(const void *left, const void *right)
     return (a > b) - (a < b);
 }
 
-/* Where in a folder the parts are: as the folder tells it, which is one call for many entries, and
- * costs little more in a table of ten thousand parts than in one of ten; or looked up one by one (`sure`), where the
- * folder tells something else (a stacked filesystem). */
+/* Finds parts in a folder by inode. The listing gives many inodes per call, so ten thousand parts
+ * cost little more than ten. With `sure` we stat each entry instead, because a stacked filesystem
+ * may list different inodes. */
 struct scan {
     const struct disk_view *view;
     bool in_table, sure;
@@ -136,7 +136,7 @@ static int scan_visit(void *arg, int dir, const struct dirent64 *entry)
         (scan->in_table && !part_name_parse(name, false, &parsed) &&
          !part_name_parse(name, true, &parsed)))
         return failure;
-    /* several, when a number was used again */
+    /* Several parts match if an inode number was reused. */
     while (found > scan->view->outside && found[-1]->place->inode == place.inode)
         found--;
     for (; found < end && (*found)->place->inode == place.inode; found++)
@@ -153,8 +153,8 @@ static int scan_folder(const struct disk_view *view, int folder, bool sure)
     return dirs_each(again, scan_visit, &scan);
 }
 
-/* Looks into the table, then into detached/: while no ALTER of ours runs, a part can only move from the one to the
- * other (a replica that throws out what its ZooKeeper does not know), and must not slip past in between. */
+/* Scans the table first, then detached/, so that a moving part is not missed. While none of our
+ * ALTERs runs, parts move only in that direction: a replica detaches those unknown to ZooKeeper. */
 static int find_outside(const struct disk_view *view)
 {
     bool all = view->n_outside == 0;
@@ -174,7 +174,6 @@ static int find_outside(const struct disk_view *view)
     return number;
 }
 
-/* What the staging area tells. */
 static void place_read_staged(const struct disk_view *view, struct looked *looked, int *failure)
 {
     const struct chxa_part *part = looked->part;
@@ -190,14 +189,14 @@ static void place_read_staged(const struct disk_view *view, struct looked *looke
                                            failure) == place->inode;
 }
 
-/* What the table's folders tell, of a part outside the staging area. */
+/* Locates a part that has left the staging area: in the table or in detached/. */
 static void place_read_table(const struct disk_view *view, const struct looked *looked,
                              int *failure)
 {
     const struct chxa_part *part = looked->part;
     struct part_place *place = looked->place;
     const char *name = looked->in_detached;
-    /* No other part ever had this one's name, whatever stands before it. */
+    /* The part's name is unique, so it identifies the part even with a prefix. */
     const char *own = name ? strstr(name, part->name) : NULL;
     if ((own && strcmp(own, part->name) == 0) ||
         (name && is_same_part(view->detached, name, false, looked, failure))) {
@@ -208,7 +207,7 @@ static void place_read_table(const struct disk_view *view, const struct looked *
         place->active = mem_strdup(looked->in_table);
 }
 
-/* The parts of one disk. 0 or negative errno. */
+/* Locates the parts of one disk. 0 or negative errno. */
 static int places_read(struct disk_view *view, struct looked *looked, size_t n)
 {
     int number = 0;
@@ -271,14 +270,15 @@ int part_places_read(const char *xid, const struct chxa_part *parts, size_t n_pa
     return result;
 }
 
-/* A directory is in one place at a time, so on an honest disk the order of the questions does not matter;
- * where facts contradict each other, the earlier answer is the one that cannot double rows. */
+/* A directory is in one place at a time, so on a healthy disk the order of these checks does not
+ * matter. If the facts conflict, the earlier check gives the result that cannot duplicate rows. */
 enum part_todo part_todo(const struct part_place *place)
 {
-    /* Let go, by a commit that knew it attached or by a person who found its rows: its clone counts no more. */
+    /* The staged part was removed, by a commit that knew it was attached or by a person who found
+     * its rows. Its clone no longer matters. */
     if (place->note.inode && place->note.sent && !place->staged)
         return PART_DONE;
-    /* A clone with a hash may have been published, though it waits in detached/. */
+    /* A clone with a hash may have been published even if it is in detached/. */
     if (place->kept && !place->out &&
         (place->active || !place->waits || (place->note.hash[0] && place->note.sent)))
         return PART_DOUBTED;
@@ -288,7 +288,7 @@ enum part_todo part_todo(const struct part_place *place)
         return place->displaced ? PART_RENAME : PART_ATTACH;
     if (place->staged)
         return PART_MOVE;
-    /* Gone from every place we look: attached and merged away since, if ClickHouse was ever asked to
-     * attach it; else somebody took it away, from the staging area or from detached/. */
+    /* The part is gone. If an ATTACH was ever sent, it was attached and then merged away. Otherwise
+     * somebody removed it from the staging area or from detached/. */
     return place->note.sent ? PART_DONE : PART_VANISHED;
 }

@@ -20,8 +20,8 @@
 #define COUNT_BYTES_MAX   21u /* a 64-bit number and a newline */
 #define COLUMNS_BYTES_MAX (16u << 20)
 
-/* By the first whose name has no escape in it, and that has anything: a part that seems to have no rows would be left out without
- * a word. */
+/* Uses the first non-empty Date column whose name has no escapes. Never reports zero rows, because
+ * such a part would be skipped silently. */
 static int rows_from_dates(int dir, const char *path, const char *columns, uint64_t *ret_rows,
                            struct error *error)
 {

@@ -28,13 +28,13 @@
 
 /* ---- moves ---- */
 
-/* <table>/detached, made when missing. */
+/* Opens <table>/detached, and creates it if it is missing. */
 static int detached_open(const char *table_path, int *ret_fd, struct error *error)
 {
     int table = dirs_open(table_path);
     int fd = table < 0 ? table : dirs_open_at(table, DETACHED);
     if (fd == -ENOENT && table >= 0) {
-        /* ClickHouse makes it with the table; it is not there when somebody tidied up. */
+        /* ClickHouse creates it with the table, but somebody may have removed it. */
         if (mkdirat(table, DETACHED, 0750) != 0 && errno != EEXIST)
             fd = -errno;
         else
@@ -45,10 +45,8 @@ static int detached_open(const char *table_path, int *ret_fd, struct error *erro
     return fd < 0 ? dirs_failed(error, fd, "open", table_path, DETACHED) : 0;
 }
 
-/*
- * Renames the recorded directory from → to, unless it is there already. The inode is looked at
- * first, so that nothing but the recorded part is ever moved.
- */
+/* Renames the part's directory, unless it has already moved. Checks the inode first, so that only
+ * the recorded part is ever moved. */
 static int part_move(int from_dir, const char *from, int to_dir, const char *to,
                      const struct chxa_part *part, const char *shown, struct error *error)
 {
@@ -65,7 +63,7 @@ static int part_move(int from_dir, const char *from, int to_dir, const char *to,
                      part->name, (unsigned long long)part->inode, from, to, shown);
 }
 
-/* What stands for the part outside the staging area: itself, or its clone. */
+/* Returns the part as it appears outside the staging area: with its clone's inode, if any. */
 static struct chxa_part as_handed_out(const struct chxa_part *part, const struct staged_note *note)
 {
     struct chxa_part moved = *part;
@@ -85,7 +83,7 @@ static int journal_failed(struct error *error, int number, const char *root)
     return dirs_failed(error, number, "write the journal under", root, STAGING_AREA);
 }
 
-/* "<what> <numbers>[ <more>] ;" */
+/* Appends "<what> <numbers>[ <more>] ;" to the journal. */
 static int note(const char *root, const char *xid, const char *what, const struct chxa_part *parts,
                 size_t n, const char *more, bool durable, struct error *error)
 {
@@ -141,8 +139,8 @@ bool staged_may_be_sent(const char *root, const char *xid, const uint64_t *numbe
     return sent;
 }
 
-/* Parts that were sent at an earlier try and moved back: they are not sent any more, for sure,
- * before they go out again. */
+/* Journals "back" for parts that an earlier attempt sent and then moved back. This must be durable
+ * before they move out again. */
 static int unsay_sent(int staged, const struct staging_journal *journal,
                       const struct chxa_part *parts, size_t n)
 {
@@ -278,7 +276,7 @@ int staged_move_back(const char *root, const char *xid, const struct chxa_part *
 
 /* ---- clones ---- */
 
-/* What tells this clone from the last one, of which ClickHouse may remember the content. 0 or
+/* Makes this clone differ from the previous one, whose content ClickHouse may remember. 0 or
  * negative errno. */
 static int clone_mark(int clone, const struct chxa_part *part, unsigned anew, bool durable)
 {
@@ -290,7 +288,7 @@ static int clone_mark(int clone, const struct chxa_part *part, unsigned anew, bo
     return number;
 }
 
-/* Makes <number>.out and tells its inode, birth and hash. 0 or negative errno. */
+/* Creates <number>.out, and puts its inode, birth time and hash in `note`. 0 or negative errno. */
 static int clone_make(int staged, const struct chxa_part *part, struct staged_note *note,
                       bool durable)
 {
@@ -312,11 +310,11 @@ static int clone_make(int staged, const struct chxa_part *part, struct staged_no
     dirs_close(&to);
     if (result == 0)
         result = dirs_identity(staged, name.text, &note->inode, &note->birth_ns);
-    /* Without an inode the journal would say that there is no clone, and the staged part itself would be given away. */
+    /* In the journal, inode 0 means no clone, so the staged part itself would be moved out. */
     return result == 0 && note->inode == 0 ? -EIO : result;
 }
 
-/* The clone, and what the journal is to say of it. 0 or negative errno. */
+/* Clones one part, and appends its journal entry to `lines`. 0 or negative errno. */
 static int clone_one(int staged, const struct staging_journal *journal,
                      const struct chxa_part *part, bool durable, struct buf *lines)
 {
@@ -325,10 +323,10 @@ static int clone_one(int staged, const struct staging_journal *journal,
     if (dirs_inode(staged, staged_part_name(part->number).text, &number) != part->inode)
         return number;
     if (note.inode && note.inode == dirs_inode(staged, staged_out_name(part->number).text, &number))
-        return 0; /* from before a crash */
+        return 0; /* already cloned before a crash */
     note = (struct staged_note){.number = part->number, .anew = note.anew};
     number = clone_make(staged, part, &note, durable);
-    note.anew = 0; /* the journal has those lines */
+    note.anew = 0; /* the "anew" lines are already in the journal */
     staging_journal_write(&note, lines);
     return number;
 }
@@ -358,7 +356,7 @@ int staged_clone(const char *root, const char *xid, const struct chxa_part *part
     return result;
 }
 
-/* ---- the end ---- */
+/* ---- removal ---- */
 
 static int remove_record(const char *root, const char *xid, struct error *error)
 {
@@ -369,7 +367,7 @@ static int remove_record(const char *root, const char *xid, struct error *error)
     return result;
 }
 
-/* ret_was_there: or NULL. */
+/* ret_was_there may be NULL. */
 static int remove_folder(const char *root, bool in_lost, const char *name, bool *ret_was_there,
                          struct error *error)
 {
@@ -419,7 +417,7 @@ char *staging_folder_xid(const char *root, bool in_lost, const char *name, int *
     char *xid = NULL, expected[STAGING_DIR_BYTES_MAX + 1], plain[STAGING_DIR_BYTES_MAX + 1];
     if (strncmp(name, STAGING_PREFIX, strlen(STAGING_PREFIX)) != 0 || strchr(name, '/'))
         return NULL;
-    /* Without what was put behind it in lost/. */
+    /* Strip the @N suffix that a name may have in lost/. */
     snprintf(plain, sizeof plain, "%.*s", (int)strcspn(name, "@"), name);
     if (strchr(plain, '~') == NULL) {
         xid = mem_strdup(plain + strlen(STAGING_PREFIX));

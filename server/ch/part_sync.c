@@ -25,26 +25,26 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-/* With no more than this to be written for each part, one syncfs is the shorter way. */
+/* With at most this much dirty data per part, one syncfs is faster. */
 #define DIRTY_BYTES_PER_PART (8u << 20)
 #define SYNCING_FILE         "syncing"
 
 enum sync_visit {
-    SYNC_COUNT, /* until files_left is 0 */
-    SYNC_FSYNC, /* files and directories */
-    SYNC_ASK,   /* after a syncfs: whether it was refused anything of the files */
+    SYNC_COUNT, /* count files until files_left is 0 */
+    SYNC_FSYNC, /* fsync files and directories */
+    SYNC_ASK,   /* after a syncfs: check each file for write errors */
 };
 
 struct syncing {
     const struct chxa_part *parts; /* on all disks */
     size_t n_parts;
-    const char *root; /* of the disk in hand */
+    const char *root; /* of the current disk */
     uint32_t disk;
     int staged; /* the transaction's folder there */
     enum sync_visit does;
-    size_t files_left; /* of those that may be synced one by one */
+    size_t files_left; /* how many more files may be synced one by one */
     unsigned depth;
-    bool refused; /* the disk did not keep something, or may not have */
+    bool refused; /* the disk may have lost a write */
     struct error *error;
 };
 
@@ -91,7 +91,7 @@ static int sync_visit(void *arg, int dir, const struct dirent64 *entry)
     return result;
 }
 
-/* Takes dir. */
+/* Closes `dir`. */
 static int sync_tree(struct syncing *syncing, int dir)
 {
     int result = syncing->does == SYNC_FSYNC ? sync_file(syncing, dir) : 0;
@@ -120,7 +120,8 @@ static int sync_parts(struct syncing *syncing, enum sync_visit does)
     return result;
 }
 
-/* What stands beside the parts for the day that the store is lost. Not each folder has both. 0 or an error code. */
+/* Syncs the files that are needed if the store is lost. Either may be missing. 0 or an error
+ * code. */
 static int sync_notes(struct syncing *syncing)
 {
     static const char *const names[] = {XID_FILE, RECORD_FILE};
@@ -155,7 +156,7 @@ static int sync_one_by_one(struct syncing *syncing)
     return dirs_failed(syncing->error, number, "make durable", syncing->root, STAGING_AREA);
 }
 
-/* Bytes that wait to be written, of all filesystems; UINT64_MAX: not known. */
+/* Returns the dirty bytes of all filesystems, or UINT64_MAX if unknown. */
 static uint64_t dirty_bytes(void)
 {
     FILE *file = fopen("/proc/meminfo", "re");
@@ -174,11 +175,9 @@ static uint64_t dirty_bytes(void)
     return found == 2 ? sum : UINT64_MAX;
 }
 
-/*
- * One syncfs; 0 when it has made the parts durable for sure, 1 when it failed (the files, which were
- * not asked, will say whether it was about them), or an error code. The fsync is of what is durable
- * already, and fails when the filesystem's journal has.
- */
+/* Runs one syncfs. Returns 0 if the parts are durable, 1 if syncfs failed, or an error code. After
+ * 1, the files still hold their own errors, so an fsync of each shows whether it was affected. The
+ * fsync here has nothing to write: it detects a failure of the filesystem's journal. */
 static int sync_at_once(struct syncing *syncing)
 {
     if (syncfs(syncing->staged) != 0)
@@ -194,7 +193,7 @@ static int sync_staged(struct syncing *syncing)
 {
     struct statfs on = {0};
     fstatfs(syncing->staged, &on);
-    /* They live in another process, or on another machine, and their syncfs only hands the data on. */
+    /* These filesystems run in another process or machine; their syncfs only forwards the data. */
     if (on.f_type == FUSE_SUPER_MAGIC || on.f_type == V9FS_MAGIC)
         return sync_one_by_one(syncing);
     bool reaches_disk = on.f_type == EXT4_SUPER_MAGIC || on.f_type == XFS_SUPER_MAGIC ||

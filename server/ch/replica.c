@@ -27,10 +27,10 @@ void replica_free(struct replica *replica)
     free(replica);
 }
 
-/* One question on its way: what it is about, and who asked. */
+/* A query in flight. */
 struct question {
     struct ch_client *client;
-    const struct replica *about; /* the caller's, who waits */
+    const struct replica *about; /* borrowed until the callback */
     uint64_t timeout_ms;
     void (*done)(void); /* one of the callbacks; cast back where it is called */
     void *arg;
@@ -71,7 +71,7 @@ static void where_table(const struct replica *replica, struct buf *sql)
     sql_put(sql, " database = %q AND table = %q", replica->database, replica->table);
 }
 
-/* " FROM system.zookeeper WHERE path = '…'", of the ZooKeeper that the table is on. */
+/* Appends " FROM system.zookeeper WHERE path = '…'" for the table's ZooKeeper. */
 static void from_zookeeper(const struct replica *replica, const char *parent, const char *child,
                            struct buf *sql)
 {
@@ -82,7 +82,8 @@ static void from_zookeeper(const struct replica *replica, const char *parent, co
     free(path);
 }
 
-/* Ends the line, and its field at a tab; returns what is behind, or NULL at the end. */
+/* Terminates the line in place. Returns the next one, or NULL if there is no newline. next_field
+ * does the same at a tab. */
 static char *next_line(char *line)
 {
     char *end = strchr(line, '\n');
@@ -144,7 +145,7 @@ static void replica_known(void *arg, const struct ch_answer *answer)
     question_free(question);
 }
 
-/* A number among the settings. A table with one of its own counts as one that keeps nothing. */
+/* Selects a numeric server setting. Yields 0 (nothing is kept) if the table overrides it. */
 static void setting_of_replica(const struct replica *replica, const struct ch_caps *caps,
                                const char *name, struct buf *sql)
 {
@@ -180,8 +181,9 @@ void replica_load(struct ch_client *client, const struct ch_caps *caps, const ch
 
 /* ---- lists ---- */
 
-/* A node's cversion counts the children that were added and those that were deleted. That is exact for the log. An INSERT
- * may add its id, delete it and add it again, so of the ids the last change is noted, by ZooKeeper's number for it. */
+/* A znode's cversion counts added plus deleted children, which gives exact numbers for the log. But
+ * an INSERT may add its id, delete it and add it again, so for the ids we use the zxid of the last
+ * change. */
 static void lists_known(void *arg, const struct ch_answer *answer)
 {
     struct question *question = arg;
@@ -197,7 +199,7 @@ static void lists_known(void *arg, const struct ch_answer *answer)
         } else if (strcmp(name, "alter_partition_version") == 0) {
             lists.cleared = last;
         } else if (strcmp(name, "log") == 0) {
-            lists.now.log = (changes + children) / 2 + 1; /* 0 stands for one that was not read */
+            lists.now.log = (changes + children) / 2 + 1; /* + 1, because 0 means unknown */
             lists.log_deleted = changes > children ? (changes - children) / 2 : 0;
         } else {
             lists.now.ids = last;
@@ -230,7 +232,7 @@ void replica_lists_load(struct ch_client *client, const struct replica *replica,
     ask(question, &sql, lists_known);
 }
 
-/* Numbers that went back are another ZooKeeper's, or those of a table that was restored there. */
+/* If the counters went backwards, this is another ZooKeeper, or the table was restored in it. */
 bool replica_lists_whole(const struct replica_lists *now, const struct replica_counts *then,
                          bool early)
 {
@@ -280,9 +282,9 @@ static void traces_known(void *arg, const struct ch_answer *answer)
     question_free(question);
 }
 
-/* The same hash stands in four places, each time in another form: as bytes in the part's node, in
- * capitals in the log's entry, as two decimal numbers (26.x) or in hex at the end of the
- * deduplication id, and in system.parts. */
+/* The hash appears in four places, each in its own form: as bytes in the part's znode, in upper
+ * case in the log entry, as two decimal numbers (26.x) or hex at the end of the deduplication id,
+ * and in system.parts. */
 void replica_traces_load(struct ch_client *client, const struct replica *replica,
                          const char *const *hashes, size_t n, uint64_t timeout_ms,
                          replica_traces_cb *done, void *arg)

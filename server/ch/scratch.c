@@ -29,11 +29,12 @@
 #include <sys/queue.h>
 #include <sys/random.h>
 
-#define TICK_MS           250u
-#define BORROWERS_MAX     65536u
-#define RETRY_MS_MIN      250u
-#define RETRY_MS_MAX      30000u
-#define HEX_MIN           12u /* of a name; once in a million starts it is shorter, and a leftover stays */
+#define TICK_MS       250u
+#define BORROWERS_MAX 65536u
+#define RETRY_MS_MIN  250u
+#define RETRY_MS_MAX  30000u
+/* Fewest hex digits in a name of ours. One start in a million has fewer, and its leftovers stay. */
+#define HEX_MIN           12u
 #define CH_UNKNOWN_TABLE  60
 #define CH_UNKNOWN_SCHEMA 81 /* a database that does not exist */
 
@@ -42,22 +43,22 @@ enum entry_state { ENTRY_CREATING, ENTRY_IDLE, ENTRY_LENT, ENTRY_RETIRED, ENTRY_
 struct entry {
     TAILQ_ENTRY(entry) link;
     struct scratch_pool *pool;
-    struct view_graph *graph; /* what it copies */
-    struct scratch *tables;   /* what the borrower holds */
-    char *name;               /* no other table, database or query has it */
+    struct view_graph *graph; /* the originals */
+    struct scratch *tables;   /* the copies, lent to the borrower */
+    char *name;               /* unique among tables, databases and queries */
     enum entry_state state;
-    uint64_t since_ms;  /* of the state */
-    bool has_successor; /* another was made for the time when this one is full */
-    bool promised;      /* while it is shared out: to one who waits */
-    size_t n_dropped;   /* statements of its end that are done */
-    /* Of the last statement or INSERT in it. Retired: not to be dropped while that runs; or NULL. */
+    uint64_t since_ms;  /* when it entered the state */
+    bool has_successor; /* its replacement has been started */
+    bool promised;      /* in grow: reserved for a borrower, or unavailable */
+    size_t n_dropped;   /* DROP statements completed */
+    /* Its last statement or INSERT, or NULL. A retired entry is not dropped while that runs. */
     char *query_id;
-    uint64_t retry_at_ms; /* retired */
+    uint64_t retry_at_ms; /* RETIRED: when to try dropping it */
     uint64_t retry_ms;
     struct ch_request *request; /* the statement that runs */
 };
 
-/* Who asked for a table, and then the answer on its way: callbacks come on a later turn. */
+/* A request for a table. It also holds the result until the callback runs on a later turn. */
 struct borrower {
     TAILQ_ENTRY(borrower) link;
     struct view_graph *graph;
@@ -69,12 +70,12 @@ struct borrower {
 };
 TAILQ_HEAD(borrowers, borrower);
 
-/* A start that is under way. */
+/* The state of scratch_pool_start. */
 struct starting {
-    scratch_done_cb *done; /* NULL: there is none */
+    scratch_done_cb *done; /* NULL: not starting */
     void *arg;
     struct ch_request *request;
-    char *names, *at; /* of left-over tables, a line each */
+    char *names, *at; /* leftovers to drop, one per line */
 };
 
 struct scratch_pool {
@@ -82,16 +83,16 @@ struct scratch_pool {
     struct ch_client *client;
     struct scratch_config config; /* .database is owned */
     char *database;
-    const struct ch_caps *caps; /* from the start on */
+    const struct ch_caps *caps; /* set by scratch_pool_start */
     bool ready;
     struct starting starting;
-    TAILQ_HEAD(entries, entry) entries; /* what was used last comes first */
+    TAILQ_HEAD(entries, entry) entries; /* most recently used first */
     struct borrowers waiting;           /* first come, first served */
     struct borrowers answered;
     size_t n_entries, n_waiting;
     uint64_t name_token, name_number;
     uv_timer_t tick;   /* reaping, deadlines */
-    uv_timer_t answer; /* of zero: the next turn */
+    uv_timer_t answer; /* runs answer_all on the next turn */
     unsigned handles_open;
     bool closing, deadline_passed;
     uint64_t close_deadline_ms;
@@ -100,7 +101,7 @@ struct scratch_pool {
     uint64_t created, dropped;
 };
 
-/* The end of every step: serves who can be served, and closes a pool that nothing holds any more. */
+/* Called after every step. Serves waiting borrowers, and frees a closing pool once it is idle. */
 static void step_ended(struct scratch_pool *pool);
 static void try_close(struct scratch_pool *pool);
 
@@ -109,7 +110,7 @@ static void try_close(struct scratch_pool *pool);
 static void answer_all(uv_timer_t *timer)
 {
     struct scratch_pool *pool = timer->data;
-    struct borrowers now = TAILQ_HEAD_INITIALIZER(now); /* what the callbacks ask for comes later */
+    struct borrowers now = TAILQ_HEAD_INITIALIZER(now); /* callbacks may queue new answers */
     struct borrower *borrower;
     TAILQ_CONCAT(&now, &pool->answered, link);
     while ((borrower = TAILQ_FIRST(&now)) != NULL) {
@@ -122,7 +123,7 @@ static void answer_all(uv_timer_t *timer)
     try_close(pool);
 }
 
-/* It waits no longer. */
+/* Takes the borrower off the queue, and schedules its callback. */
 static void answer(struct scratch_pool *pool, struct borrower *borrower)
 {
     TAILQ_REMOVE(&pool->waiting, borrower, link);
@@ -137,7 +138,7 @@ static bool same_graph(const struct view_graph *a, const struct view_graph *b)
     return a == b || strcmp(a->shape, b->shape) == 0;
 }
 
-/* The first who waits for such a table, or NULL. */
+/* Returns the first borrower that waits for this graph, or NULL. */
 static struct borrower *find_borrower(struct scratch_pool *pool, const struct view_graph *graph)
 {
     struct borrower *borrower;
@@ -147,14 +148,14 @@ static struct borrower *find_borrower(struct scratch_pool *pool, const struct vi
     return borrower;
 }
 
-/* Tells the first who waits for such a table, if there is one, that it could not be had. Clears *error. */
+/* Fails the first borrower that waits for this graph, if any. Clears *error. */
 static void fail_borrower(struct scratch_pool *pool, const struct view_graph *graph,
                           struct error *error)
 {
     struct borrower *borrower = find_borrower(pool, graph);
     assert(borrower == NULL || error->code);
     if (borrower) {
-        /* A table may have been made; of the borrower's rows, none was sent. */
+        /* A table may have been created, but none of the borrower's rows were sent. */
         if (error->code == CHXA_E_CLICKHOUSE_UNKNOWN)
             error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s", error_message(error));
         error_move(&borrower->error, error);
@@ -163,7 +164,7 @@ static void fail_borrower(struct scratch_pool *pool, const struct view_graph *gr
     error_clear(error);
 }
 
-/* Who waits for a table like `from` waits for one like `now` instead. */
+/* Makes the borrowers that wait for `from` wait for `now` instead. */
 static void move_borrowers(struct scratch_pool *pool, const struct view_graph *from,
                            struct view_graph *now)
 {
@@ -176,7 +177,7 @@ static void move_borrowers(struct scratch_pool *pool, const struct view_graph *f
 
 /* ---- statements ---- */
 
-/* Also for what drops nothing: one list of settings will do. */
+/* For simplicity, every statement gets the settings for DROP. */
 static struct ch_request *pool_query(struct scratch_pool *pool, ch_answer_cb *done, void *arg,
                                      const char *format, ...)
 {
@@ -185,7 +186,7 @@ static struct ch_request *pool_query(struct scratch_pool *pool, ch_answer_cb *do
     if (pool->caps->has_drop_sync)
         params[n_params++] =
             (struct ch_param){"database_atomic_wait_for_drop_and_detach_synchronously", "1"};
-    if (pool->caps->has_drop_limits) { /* what is dropped here is never anybody's data */
+    if (pool->caps->has_drop_limits) { /* scratch tables never hold data worth protecting */
         params[n_params++] = (struct ch_param){"max_table_size_to_drop", "0"};
         params[n_params++] = (struct ch_param){"max_partition_size_to_drop", "0"};
     }
@@ -214,7 +215,7 @@ static void entry_set_state(struct entry *entry, enum entry_state state)
     entry->since_ms = clock_monotonic_ms();
 }
 
-/* Forgets a table without a statement. */
+/* Frees the entry without dropping its tables. */
 static void entry_free(struct entry *entry)
 {
     struct scratch_pool *pool = entry->pool;
@@ -235,7 +236,7 @@ static void entry_free(struct entry *entry)
     free(entry);
 }
 
-/* ---- its end ---- */
+/* ---- dropping ---- */
 
 static void retire_again(struct entry *entry)
 {
@@ -300,7 +301,7 @@ static void processes_seen(void *arg, const struct ch_answer *answer)
     step_ended(pool);
 }
 
-/* One look at a retired entry whose time has come. */
+/* Drops a retired entry, unless its query is still running. */
 static void entry_reap(struct entry *entry)
 {
     assert(entry->state == ENTRY_RETIRED && entry->request == NULL);
@@ -312,14 +313,14 @@ static void entry_reap(struct entry *entry)
             "SELECT count() FROM system.processes WHERE query_id = %q FORMAT TSV", entry->query_id);
 }
 
-/* Never lent again; dropped when query_id (or NULL) is gone. */
+/* The entry is never lent again. It is dropped once query_id, if given, has ended. */
 static void entry_retire(struct entry *entry, const char *query_id)
 {
     mem_replace(&entry->query_id, query_id && *query_id ? query_id : NULL);
     entry->retry_at_ms = clock_monotonic_ms();
     entry->retry_ms = RETRY_MS_MIN;
     entry_set_state(entry, ENTRY_RETIRED);
-    /* A closing pool gives up what it cannot drop in time. */
+    /* A closing pool abandons the tables that it cannot drop in time. */
     if (!entry->pool->deadline_passed && (entry->query_id == NULL || entry->pool->closing))
         entry_reap(entry);
 }
@@ -346,7 +347,7 @@ static void entry_made(void *arg, int code, struct error *error, struct view_gra
     step_ended(pool);
 }
 
-/* A new table, on its way to ENTRY_IDLE. */
+/* Starts creating a table, which then becomes ENTRY_IDLE. */
 static struct entry *entry_create(struct scratch_pool *pool, struct view_graph *graph)
 {
     struct entry *entry = mem_alloc(sizeof *entry);
@@ -383,7 +384,7 @@ static bool has_more_parts(const struct entry *entry, size_t n)
     return false;
 }
 
-/* A table that will soon be full, and then dropped, gets its successor now: no write has to wait for that. */
+/* A full table is dropped. Create its replacement early, so that no write has to wait. */
 static void make_successor(struct scratch_pool *pool, struct entry *entry)
 {
     if (has_more_parts(entry, pool->config.parts_max * 3 / 4) && !entry->has_successor &&
@@ -393,7 +394,7 @@ static void make_successor(struct scratch_pool *pool, struct entry *entry)
     }
 }
 
-/* The table that was used last is lent first, so that those not needed get old. */
+/* Lends the most recently used table first, so that surplus tables expire. */
 static void lend(struct scratch_pool *pool)
 {
     struct entry *entry;
@@ -404,7 +405,7 @@ static void lend(struct scratch_pool *pool)
             continue;
         entry_set_state(entry, ENTRY_LENT);
         view_graph_release(entry->graph);
-        entry->graph = view_graph_hold(borrower->graph); /* which may name a newer table's folder */
+        entry->graph = view_graph_hold(borrower->graph); /* it may name a newer table's folder */
         for (size_t i = 0; i < entry->graph->n_tables; i++)
             entry->tables[i].schema = entry->graph->tables[i].schema;
         make_successor(pool, entry);
@@ -413,7 +414,8 @@ static void lend(struct scratch_pool *pool)
     }
 }
 
-/* New tables for the first n who wait, or room for them: the idle table that was used longest ago goes. */
+/* Creates tables for the first n borrowers. If the pool is full, makes room by dropping the least
+ * recently used idle table. */
 static void grow(struct scratch_pool *pool, size_t n)
 {
     struct borrower *borrower;
@@ -452,7 +454,7 @@ static void grow(struct scratch_pool *pool, size_t n)
 static void step_ended(struct scratch_pool *pool)
 {
     if (!pool->closing && pool->n_waiting) {
-        /* A busy target must not keep every table to itself: who has waited longest is served first. */
+        /* Serve the oldest borrower first, so that a busy target cannot monopolize the pool. */
         grow(pool, 1);
         lend(pool);
         grow(pool, SIZE_MAX);
@@ -499,7 +501,7 @@ int scratch_list(struct scratch *scratch, struct part_list *ret_parts, struct er
                               &parts, error);
     if (code == 0 && part_list_is_merged(&parts))
         code = scratch_tampered(scratch, "merged parts of", error);
-    /* Where the last part is gone, ClickHouse may have begun anew with the block numbers. */
+    /* If the last part is gone, ClickHouse may have restarted its block numbers. */
     if (code == 0 && scratch->last.name &&
         !part_remains(&scratch->last, scratch->paths, scratch->n_paths))
         code = scratch_tampered(scratch, "emptied", error);
@@ -543,7 +545,8 @@ bool scratch_is_missing(const struct scratch *scratch, const struct ch_answer *a
 {
     if (answer->ch_code != CH_UNKNOWN_TABLE && answer->ch_code != CH_UNKNOWN_SCHEMA)
         return false;
-    /* What a SELECT reads may be missing, too. Of a view's, that is named before the view. */
+    /* The missing table may be one that a SELECT reads. For a view's SELECT, the message names that
+     * table before the view, so ignore the rest. */
     const char *text = error_message(answer->error), *view = strstr(text, "while pushing to view");
     size_t len = strlen(scratch->database);
     for (const char *at = text; (at = strstr(at, scratch->database)) != NULL; at += len)
@@ -560,7 +563,7 @@ void scratch_retire(struct scratch_pool *pool, struct scratch *scratch, const ch
 
 /* ---- time ---- */
 
-/* They came in order, so their deadlines are in order. */
+/* The queue is FIFO, so it is sorted by deadline. */
 static void expire(struct scratch_pool *pool, uint64_t now)
 {
     struct borrower *borrower;
@@ -598,7 +601,7 @@ static void tick(uv_timer_t *timer)
     try_close(pool);
 }
 
-/* ---- start: the database, without left-overs ---- */
+/* ---- startup: create the database, drop leftovers ---- */
 
 static void start_end(struct scratch_pool *pool, struct error *error)
 {
@@ -610,7 +613,7 @@ static void start_end(struct scratch_pool *pool, struct error *error)
     try_close(pool);
 }
 
-/* True (and the end, with its error) when the answer is no success. */
+/* If the statement failed or the pool is closing, fails the startup and returns true. */
 static bool start_failed(struct scratch_pool *pool, const struct ch_answer *answer)
 {
     pool->starting.request = NULL;
@@ -622,7 +625,8 @@ static bool start_failed(struct scratch_pool *pool, const struct ch_answer *answ
     return true;
 }
 
-/* s_<hex>_<number>[_<number>]. The hex is of a random 64-bit number, so it is long: a name like s_2024_01 is somebody else's. */
+/* Matches s_<hex>_<number>[_<number>]. The hex is a random 64-bit number, so it is long: a name
+ * like s_2024_01 is not ours. */
 bool scratch_owns(const char *name)
 {
     size_t hex = strncmp(name, "s_", 2) == 0 ? strspn(name + 2, "0123456789abcdef") : 0;

@@ -72,7 +72,7 @@ void sql_put(struct buf *out, const char *format, ...)
     va_end(args);
 }
 
-/* Value of the one-letter escape behind a backslash; -1: not one. */
+/* Returns the value of a one-letter backslash escape, or -1 if it is unknown. */
 static int escape_value(char c)
 {
     static const char letters[] = "abfnrtv0e\\'\"`/";

@@ -18,12 +18,12 @@
 #include <unistd.h>
 
 #define JOURNAL_BYTES_MAX ((size_t)256 * 1024 * 1024)
-#define WRITES_BYTES_MAX  (JOURNAL_BYTES_MAX / 2) /* of it; the rest is the commit's */
+#define WRITES_BYTES_MAX  (JOURNAL_BYTES_MAX / 2) /* the rest is reserved for the commit */
 #define LINE_END          " ;"
 #define LONG_BYTES                                                                                 \
-    ((size_t)64 * 1024) /* and so many for each part: it is worth to be written anew */
+    ((size_t)64 * 1024) /* compact the journal at this size, plus LONG_PART_BYTES per part */
 #define LONG_PART_BYTES   1000u
-#define LONG_WRITES_BYTES ((size_t)1024 * 1024) /* likewise */
+#define LONG_WRITES_BYTES ((size_t)1024 * 1024) /* or at this size of the write lines */
 
 /* ---- reading ---- */
 
@@ -42,7 +42,7 @@ static struct staged_note *note_find(const struct staging_journal *journal, uint
                : NULL;
 }
 
-/* Made when there is none. They come in ascending order, as a rule. */
+/* Finds or creates the part's note. Numbers usually come in ascending order. */
 static struct staged_note *note_of(struct staging_journal *journal, uint64_t number)
 {
     struct staged_note *found = note_find(journal, number);
@@ -139,7 +139,7 @@ static void read_line(void *arg, char *line)
         journal->writes_bytes += strlen(line);
         return;
     }
-    journal->bytes += strlen(line) + sizeof LINE_END; /* that, and the newline */
+    journal->bytes += strlen(line) + sizeof LINE_END; /* sizeof's NUL counts for the newline */
     if (strncmp(line, "sent ", 5) == 0)
         read_numbers(journal, line + 4, EVENT_SENT);
     else if (strncmp(line, "back ", 5) == 0)
@@ -152,8 +152,8 @@ static void read_line(void *arg, char *line)
         read_seen(journal, line + 4);
 }
 
-/* Calls visit for each whole line, without its end. *ret_text: what the lines are in, for the caller to free. A journal that
- * is not there has none. 0 or negative errno. */
+/* Calls visit for each complete line, without its LINE_END. The lines point into *ret_text, which
+ * the caller frees. A missing journal reads as empty. 0 or negative errno. */
 static int lines_read(int staged, void (*visit)(void *arg, char *line), void *arg, char **ret_text)
 {
     struct buf text = {0};
@@ -163,7 +163,7 @@ static int lines_read(int staged, void (*visit)(void *arg, char *line), void *ar
         return number == -ENOENT ? 0 : number;
     size_t left = text.len, end_len = strlen(LINE_END);
     char *line = *ret_text = buf_take(&text);
-    while (left) { /* by length: a power cut can leave zeros in the place of a line */
+    while (left) { /* go by length: a power cut can replace a line with zeros */
         char *end = memchr(line, '\n', left);
         size_t len = end ? (size_t)(end - line) : left;
         line[len] = '\0';
@@ -198,10 +198,9 @@ struct staged_note staging_journal_note(const struct staging_journal *journal, u
 
 /* ---- writing ---- */
 
-/*
- * In one go, for writes end side by side. The line's end before it is for what was cut short; the one behind it may be missing.
- * 0 or negative errno, and then no line of it counts.
- */
+/* Uses one system call, because writes finish concurrently. The leading newline ends a truncated
+ * earlier line; the trailing one is optional. 0 or negative errno; after an error, the last line
+ * does not count. */
 static int append(int fd, const struct buf *lines)
 {
     const struct iovec pieces[] = {{"\n", 1}, {lines->data, lines->len}};
@@ -257,7 +256,7 @@ int staging_journal_shorten(int staged, const struct staging_journal *journal)
 
 /* ---- the writes of an Initialized transaction ---- */
 
-/* Adds a line to the journal in that folder, which it takes. */
+/* Appends a line to the journal in `staged`, and closes `staged`. */
 static int writes_say(int staged, int more_flags, const struct buf *line, const char *root,
                       struct error *error)
 {
@@ -268,7 +267,7 @@ static int writes_say(int staged, int more_flags, const struct buf *line, const 
     int number = fd < 0 ? -errno : full ? 0 : append(fd, line);
     dirs_close(&fd);
     dirs_close(&staged);
-    if (full) /* a longer one could not be read, and the commit needs it */
+    if (full) /* the commit could not read a longer journal */
         return error_set(error, CHXA_E_TOO_MANY_PARTS,
                          "the transaction's journal is full (%zu MiB): write larger batches",
                          WRITES_BYTES_MAX >> 20);
@@ -309,7 +308,7 @@ int staged_writes_add(const char *root, const char *xid, const struct chxa_write
 
 struct writes_reading {
     struct chxa_record *record;
-    bool found; /* the line of its begin */
+    bool found; /* its "begin" line was seen */
     bool damaged;
 };
 
@@ -328,7 +327,7 @@ static void writes_line(void *arg, char *line)
     size_t n;
     if (strncmp(line, "begin ", 6) == 0) {
         bool is_ours = strtoll(line + 6, NULL, 10) == record->created_ms;
-        if (is_ours && reading->found) /* said again, for the store had not heard of the first */
+        if (is_ours && reading->found) /* repeated because the store missed the first one */
             return;
         writes_clear(record);
         reading->found = is_ours;

@@ -45,7 +45,7 @@ struct owner_line {
     char identity[IDENTITY_BYTES_MAX];
     uint64_t epoch;
     char boot_id[CLOCK_BOOT_ID_BYTES + 1];
-    char store_id[STORE_ID_BYTES + 1]; /* "": written by a version that did not note it */
+    char store_id[STORE_ID_BYTES + 1]; /* "": written by an older version */
     char store_uri[STORE_URI_BYTES + 1];
 };
 
@@ -70,7 +70,7 @@ int staging_lock_note(int fd, const struct staging_owner *owner, struct error *e
         mem_printf("%s %llu %s %s %.*s\n", owner->identity, (unsigned long long)owner->epoch,
                    clock_boot_id(), owner->store_id, (int)STORE_URI_BYTES, owner->store_uri);
     size_t want = strlen(text);
-    /* One write over what was there: at no moment is the file without an owner. */
+    /* Overwrite in a single write, so that the file always names an owner. */
     bool ok = pwrite(fd, text, want, 0) == (ssize_t)want && ftruncate(fd, (off_t)want) == 0 &&
               fsync(fd) == 0;
     free(text);
@@ -88,7 +88,7 @@ static int refuse_store(const struct owner_line *before, const char *root, const
         root, before->store_uri, before->store_id, owner->store_uri, owner->store_id, path, root);
 }
 
-/* The file is open and locked: is it ours, or free to take? It is not written yet. */
+/* Checks that the locked file is ours or free to take. Does not write it. */
 static int claim(int fd, const char *root, const char *path, const struct staging_owner *owner,
                  struct staging_history *ret_history, struct error *error)
 {
@@ -123,10 +123,8 @@ static int claim(int fd, const char *root, const char *path, const struct stagin
     return 0;
 }
 
-/*
- * ClickHouse made these folders, so they tell its user. Root could stage rows beside it, but
- * ClickHouse could not read them, and that would come out only after the decision.
- */
+/* ClickHouse created these folders, so their owner is its user. Root could stage rows too, but
+ * ClickHouse could not read them, and we would find out only after the commit decision. */
 static int check_user(const char *root, struct error *error)
 {
     static const char *const folders[] = {"store", "data"};

@@ -14,7 +14,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#define DEPTH_MAX 4u /* of a set-aside folder: part, projection */
+#define DEPTH_MAX 4u /* within a set-aside folder: part, projection */
 
 void staging_survey_clear(struct staging_survey *survey)
 {
@@ -29,7 +29,7 @@ void staging_survey_clear(struct staging_survey *survey)
 
 /* ---- parts in a folder ---- */
 
-/* "123"; others (the journal, a clone on its way out) say nothing here. */
+/* Collects entries named like "123". Ignores others, such as the journal and clones. */
 static int item_visit(void *arg, int dir, const struct dirent64 *entry)
 {
     struct staging_folder *folder = arg;
@@ -108,7 +108,7 @@ static int area_visit(void *arg, int dir, const struct dirent64 *entry)
         return 0;
     if (fstatat(dir, name, &status, AT_SYMLINK_NOFOLLOW) != 0)
         return errno == ENOENT ? 0
-                               : entry_failed(surveying, errno, name); /* or it is gone by now */
+                               : entry_failed(surveying, errno, name); /* ENOENT: just removed */
     if (survey->n_folders == survey->folders_max) {
         survey->truncated = true;
         return 1;
@@ -156,7 +156,7 @@ struct detached {
     void *arg;
 };
 
-/* Every name that ends in <partition>_<N>_<N>_0, as a part of ours does before it is attached. */
+/* Reports names that end in <partition>_<N>_<N>_0, like our parts before they are attached. */
 static int detached_visit(void *arg, int dir, const struct dirent64 *entry)
 {
     const char *name = entry->d_name;
@@ -167,7 +167,7 @@ static int detached_visit(void *arg, int dir, const struct dirent64 *entry)
         size_t len = strlen(prefixes[i]);
         struct part_name part;
         if (strncmp(name, prefixes[i], len) != 0 ||
-            /* the old syntax first: its two dates would pass for a partition and a block */
+            /* try the old syntax first: its two dates would parse as a partition and a block */
             (!part_name_parse(name + len, true, &part) &&
              !part_name_parse(name + len, false, &part)) ||
             part.min_block != part.max_block || part.min_block < detached->number_min)

@@ -32,21 +32,21 @@
 #define FAMILY         "MergeTree"
 #define VERSION_UNREAD "unread"
 
-/* Settings that make no sense, or harm, in a second table. */
+/* Settings that are useless or harmful in a copy of the table. */
 #define SETTINGS_DROPPED "table_disk = 0"
 
-#define ENTRIES_MAX 4096u /* then the oldest goes */
+#define ENTRIES_MAX 4096u /* cache size; the oldest entry is evicted */
 
 struct known {
     TAILQ_ENTRY(known) link;
     struct ch_table table;
     uint64_t loaded_ms;
-    bool sure; /* the definition is that of table.stamp's file */
+    bool sure; /* the definition matches the file that table.stamp describes */
 };
 
 struct table_cache {
     struct ch_client *client;
-    TAILQ_HEAD(known_list, known) known; /* the youngest first */
+    TAILQ_HEAD(known_list, known) known; /* newest first */
     size_t n_known, n_loading;
 };
 
@@ -56,22 +56,23 @@ struct loading {
     ch_table_cb *done;
     void *arg;
     uint64_t timeout_ms;
-    bool views_only; /* the rest is known */
-    /* Of the table that rows were staged for, or else of the one that was known; "": it had none; NULL: there was neither. */
+    bool views_only; /* everything else is cached */
+    /* UUID of the table that rows were staged for, or else of the cached table. "": the table had
+     * no UUID. NULL: there is no such table. */
     char *staged_uuid;
-    char *definition, *table_path; /* of the look */
-    struct table_stamp before;     /* zero: there was no look, or nothing to see */
+    char *definition, *table_path; /* the paths to stat */
+    struct table_stamp before;     /* before the query; zero: not read, or files missing */
     uv_work_t work;
     struct ch_table table;
     int code;
     struct error error;
 };
 
-/* Tables that are looked at, and asked for, together. */
+/* Tables that are checked and queried together. */
 struct together {
     uv_work_t work;
     enum table_ask ask;
-    char *fault_step; /* whose question it is */
+    char *fault_step; /* the calling step, for fault injection */
     struct loading **loadings;
     size_t n;
 };
@@ -126,19 +127,18 @@ bool ch_table_same_disks(const struct ch_table *a, const struct ch_table *b)
     return true;
 }
 
-/* ---- the question ---- */
+/* ---- the query ---- */
 
-/*
- * A subquery is evaluated before the rows around it are read. So the number is not younger than the columns: ClickHouse
- * would not apply to a part the ALTERs in between. And a table that was not read from ZooKeeper since the server started
- * has the number 0, whatever its ALTERs: it is read-only then, and that is asked first of all.
- */
+/* A subquery is evaluated before the outer rows are read, so the version is never newer than the
+ * columns. If it were, ClickHouse would not apply the ALTERs in between to a part. A table that was
+ * not read from ZooKeeper since the server started reports version 0, whatever its ALTERs. Such a
+ * table is read-only, so we check that first. */
 #define VERSION                                                                                    \
     "(SELECT any(if(metadata_version = 0 AND (SELECT count() FROM system.replicas WHERE "          \
     "is_readonly AND database = %q AND table = %q) > 0, '" VERSION_UNREAD                          \
     "', toString(metadata_version))) FROM system.tables WHERE database = %q AND name = %q)"
 
-/* The rows of these tables, in a system table that calls them so. */
+/* Appends a filter for these tables. `column` is the system table's column for the table name. */
 static void put_which(struct buf *sql, struct loading *const *loadings, size_t n,
                       const char *column)
 {
@@ -155,13 +155,14 @@ static void put_which(struct buf *sql, struct loading *const *loadings, size_t n
     buf_puts(sql, ")");
 }
 
-/* Each row has the kind, the texts, and whose they are. The version is told of one table only; where tables had none when chxad
- * started, it is the server's. */
+/* Each row has a kind, its texts, and the table that they belong to. The metadata version is
+ * fetched only for a single table. If the server had no metadata versions when chxad started, that
+ * field holds the server's version instead. */
 static char *load_sql(const struct ch_caps *caps, struct loading *const *loadings, size_t n)
 {
     const char *database = loadings[0]->table.database, *name = loadings[0]->table.table;
     struct buf sql = {0};
-    /* One look at system.tables, which is what takes the time. */
+    /* Read system.tables only once: it is the slow part. */
     sql_put(&sql,
             "SELECT row.1 AS kind, row.2 AS texts, database, name FROM (SELECT database, name,"
             " arrayJoin([('table', [engine,"
@@ -197,7 +198,7 @@ static char *load_sql(const struct ch_caps *caps, struct loading *const *loading
 
 /* ---- reading the answer ---- */
 
-/* The texts of the next row of a kind, from *at on; NULL: there is no more. */
+/* Returns the texts of the next row of this kind, starting at *at, or NULL. */
 static const json_t *next_of(const json_t *rows, const char *kind, size_t *at)
 {
     while (*at < json_array_size(rows)) {
@@ -280,7 +281,7 @@ static int64_t read_version(const struct loading *loading, const char *text)
     return strcmp(text, VERSION_UNREAD) == 0 ? TABLE_VERSION_UNREAD : strtoll(text, NULL, 10);
 }
 
-/* engine_full; newer servers quote the one that is a keyword, too. */
+/* Returns engine_full, except for Null: newer servers quote that name because it is a keyword. */
 static const char *engine_full(const json_t *texts)
 {
     const char *engine = member_at(texts, TABLE_ENGINE);
@@ -321,7 +322,8 @@ static int read_engine(struct loading *loading, const json_t *texts)
     table->engine_full =
         table_engine_with_settings(plain, loading->caps->scratch_settings, SETTINGS_DROPPED);
     free(plain);
-    /* A newer one may want to know what parts of the old one do not say, and lose values or parts without a word. */
+    /* An upgraded server may need metadata that the old version's parts lack, and silently lose
+     * values or parts. */
     if (table->replicated && !loading->caps->has_metadata_version &&
         strcmp(version, loading->caps->version) != 0)
         return error_set(&loading->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
@@ -361,13 +363,14 @@ static void read_schema(struct loading *loading, const json_t *rows, const json_
     for (size_t at = 0; (cells = next_of(rows, "alter", &at)) != NULL;)
         schema.alters[schema.n_alters++] = member_at(cells, 0);
     loading->table.schema = table_schema_encode(&schema);
-    assert(loading->table.schema); /* read_engine understood the same text */
+    assert(loading->table.schema); /* read_engine has parsed the same text */
     free(schema.columns);
     free(schema.alters);
     free(plain);
 }
 
-/* The disks, too: a policy may get one more, and then parts lie where nobody looks for an older copy's. */
+/* The shape includes the disks: if a storage policy gains one, an older copy could put parts where
+ * we do not look. */
 static void read_shape(struct ch_table *table, const json_t *texts)
 {
     struct hash *hash = hash_new();
@@ -415,7 +418,7 @@ no_root:
     return NULL;
 }
 
-/* The disk whose path is the longest beginning of the table's. */
+/* Returns the disk whose path is the longest prefix of table_path. */
 static const json_t *disk_of_path(const json_t *rows, const char *table_path)
 {
     const json_t *disk, *found = NULL;
@@ -479,7 +482,7 @@ static int read_disks(struct loading *loading, const json_t *rows)
     return 0;
 }
 
-/* ClickHouse's own path: where the disk that it calls default is, whatever disks the table is on. */
+/* Returns ClickHouse's own path: that of the disk "default", whichever disks the table uses. */
 static char *server_path(const struct loading *loading, const json_t *rows)
 {
     if (!loading->caps->has_disks)
@@ -493,7 +496,7 @@ static char *server_path(const struct loading *loading, const json_t *rows)
 
 static int refuse_missing(struct loading *loading)
 {
-    /* Where tables have no UUID, such as on 18.16, ClickHouse cannot tell what became of this one. */
+    /* Without UUIDs (as on 18.16), ClickHouse cannot tell us what happened to the table. */
     bool is_lost = loading->staged_uuid && *loading->staged_uuid == '\0';
     return error_set(&loading->error, CHXA_E_TARGET_NOT_FOUND, "the table %s.%s does not exist%s",
                      loading->table.database, loading->table.table,
@@ -512,8 +515,8 @@ static int read_rows(struct loading *loading, const json_t *rows)
     int code = read_engine(loading, texts);
     if (code != 0)
         return code;
-    /* One answer, but of several looks: a table that goes away meanwhile is a row without columns
-     * or without paths (other engines never have paths). */
+    /* The answer is not a snapshot: a table that vanishes during the query has no columns or no
+     * paths. (Other engines never have paths.) */
     bool keeps_rows = strcmp(table->engine, TABLE_NULL) != 0;
     if (row_of(rows, "column") == NULL ||
         (keeps_rows && json_array_size(row_of(rows, "paths")) == 0))
@@ -530,7 +533,7 @@ static int read_rows(struct loading *loading, const json_t *rows)
     return 0;
 }
 
-/* ---- the way there ---- */
+/* ---- checking the directories ---- */
 
 /* On a worker: rename() between a table's directory and its disk's root must be possible. */
 static void check_disks(uv_work_t *work)
@@ -577,7 +580,7 @@ static void loading_end(struct loading *loading)
     free(loading);
 }
 
-/* ---- what is known ---- */
+/* ---- the cache ---- */
 
 struct table_cache *table_cache_new(struct ch_client *client)
 {
@@ -616,8 +619,9 @@ static struct known *find(const struct table_cache *cache, const char *database,
     return NULL;
 }
 
-/* What the look saw is what is known, and that may be used. Another table than the staged one: where
- * that went is not known. Nor was there a look at what got known since it was asked for. */
+/* Returns the cache entry if it is valid and its files are unchanged. Returns NULL if it is not the
+ * table that rows were staged for, because we must ask where that one went. Also NULL if the entry
+ * was added after this load began, because we did not stat its files. */
 static struct known *find_same(const struct loading *loading)
 {
     struct known *known = find(loading->cache, loading->table.database, loading->table.table);
@@ -638,20 +642,20 @@ static void take_known(struct loading *loading, const struct known *known)
     loading_end(loading);
 }
 
-/* ClickHouse has answered the whole question: that is what is known from now on. */
+/* Updates the cache with the result of a full query, and ends the load. */
 static void loaded(struct loading *loading)
 {
     struct table_cache *cache = loading->cache;
     const struct ch_table *table = &loading->table;
     struct known *before = find(cache, table->database, table->table);
     if (before && loading->code == CHXA_E_TARGET_NOT_FOUND)
-        before->sure = false; /* whoever asks next is told, too, where the table went */
+        before->sure = false; /* keep the UUID, so that later loads also report a rename */
     else
         forget(cache, before);
     if (loading->code == 0) {
         struct known *known = mem_alloc(sizeof *known);
         ch_table_copy(table, &known->table);
-        mem_replace(&known->table.moved_to, NULL); /* that was an answer to who asked */
+        mem_replace(&known->table.moved_to, NULL); /* applies to this caller only */
         known->loaded_ms = clock_monotonic_ms();
         known->sure = !table->replicated && table_stamp_equal(&loading->before, &table->stamp) &&
                       table_stamp_settled(&table->stamp, clock_wall_ms());
@@ -670,7 +674,7 @@ static void disks_checked(uv_work_t *work, int status)
     loaded(loading);
 }
 
-/* The answer is read; its directories are left to look at. */
+/* After the answer is parsed, checks the table's directories. */
 static void table_read(struct loading *loading)
 {
     if (loading->code != 0) {
@@ -682,7 +686,7 @@ static void table_read(struct loading *loading)
                   disks_checked);
 }
 
-/* ---- where the table went ---- */
+/* ---- renamed tables ---- */
 
 static void moved_answered(void *arg, const struct ch_answer *answer)
 {
@@ -698,7 +702,7 @@ static void moved_answered(void *arg, const struct ch_answer *answer)
     table_read(loading);
 }
 
-/* False: it still has its name, or nothing can be told. */
+/* Looks up the table by UUID. Returns false instead if it was not renamed, or we cannot tell. */
 static bool ask_where_it_went(struct loading *loading, const json_t *rows)
 {
     const char *uuid = loading->staged_uuid;
@@ -716,7 +720,7 @@ static bool ask_where_it_went(struct loading *loading, const json_t *rows)
     return true;
 }
 
-/* rows: those of this table, and the disks'. */
+/* rows: this table's rows and the disk rows. */
 static void take_rows(struct loading *loading, const json_t *rows)
 {
     if (json_is_array(rows))
@@ -797,7 +801,7 @@ static void several_answered(void *arg, const struct ch_answer *answer)
     free(together);
 }
 
-/* ---- the views alone: a small question ---- */
+/* ---- refreshing only the view count ---- */
 
 static void views_answered(void *arg, const struct ch_answer *answer)
 {
@@ -811,7 +815,7 @@ static void views_answered(void *arg, const struct ch_answer *answer)
         error_move(&loading->error, answer->error);
         loading_end(loading);
     } else if (row == NULL || known == NULL) {
-        load_alone(loading); /* the whole question says what has become of it */
+        load_alone(loading); /* the full query shows what happened to the table */
     } else {
         known->table.n_views = (size_t)json_integer_value(json_array_get(row, 0));
         take_known(loading, known);
@@ -831,7 +835,7 @@ static void load_views(struct loading *loading)
     buf_clear(&sql);
 }
 
-/* ---- the look ---- */
+/* ---- checking the definition files ---- */
 
 static void look(uv_work_t *work)
 {

@@ -14,11 +14,9 @@ struct setting {
     const char *name, *value;
 };
 
-/*
- * A scratch table keeps every part as the INSERT left it, takes any number of them and drops what
- * it no longer needs at once. Seen on 26.7: a TTL drop of a whole part does not mind the size
- * limits of merges, only max_number_of_merges_with_ttl_in_pool stops it.
- */
+/* A scratch table keeps every part as the INSERT left it, accepts any number of parts, and deletes
+ * outdated ones at once. On 26.7, a TTL drop of a whole part ignores the merge size limits; only
+ * max_number_of_merges_with_ttl_in_pool stops it. */
 static const struct setting scratch_settings[] = {
     {"max_bytes_to_merge_at_max_space_in_pool", "1"},
     {"max_bytes_to_merge_at_min_space_in_pool", "1"},
@@ -30,7 +28,7 @@ static const struct setting scratch_settings[] = {
     {"inactive_parts_to_delay_insert", "0"},
     {"inactive_parts_to_throw_insert", "0"},
     {"max_avg_part_size_for_too_many_parts", "0"},
-    /* An INSERT like an earlier one into the same scratch table must not be swallowed. */
+    /* A repeated INSERT into the same scratch table must not be deduplicated. */
     {"non_replicated_deduplication_window", "0"},
     {"async_insert", "0"},
     {"prewarm_mark_cache", "0"},
@@ -38,11 +36,12 @@ static const struct setting scratch_settings[] = {
     {"old_parts_lifetime", "1"},
 };
 
-/* The scratch table's CREATE may use whatever its target uses: these are switched on, those of tomorrow's servers, too … */
+/* A scratch table's CREATE may need any feature that its target uses. We enable all settings that
+ * match this pattern, which also covers future servers. */
 #define CREATE_PATTERN                                                                             \
     "^allow_(suspicious|experimental)_.*(types?|index|indices|codecs|statistics?|functions?|"      \
     "expressions|key|by)$|^enable_.*_type$"
-/* … and these have that value. */
+/* Further settings for that CREATE. */
 static const struct setting create_settings[] = {
     {"allow_deprecated_syntax_for_merge_tree", "1"},
     {"allow_minmax_index_for_json", "1"},
@@ -50,34 +49,34 @@ static const struct setting create_settings[] = {
     {"allow_not_comparable_types_in_order_by", "1"},
     {"allow_introspection_functions", "1"},
     {"allow_statistics", "1"},
-    /* The columns are the target's as they are, not to be read again by today's defaults. */
+    /* Copy the target's columns unchanged, whatever the current defaults are. */
     {"flatten_nested", "0"},
     {"data_type_default_nullable", "0"},
-    /* Of a materialized view's SELECT: the INSERT's own setting decides. */
+    /* For a materialized view's SELECT, the INSERT's own setting decides. */
     {"joined_subquery_requires_alias", "0"},
 };
 
-/* Whatever the server's profiles say: when a staged INSERT is answered, all its rows are there. With newer servers
- * insert_deduplicate alone switches nothing off. */
+/* These override the server's profiles, so that all rows are stored when a staged INSERT returns.
+ * On newer servers, insert_deduplicate alone does not disable deduplication. */
 static const struct setting insert_settings[] = {
     {"async_insert", "0"},
-    /* Nor may the rows begin with settings, which would win over these. */
+    /* Settings at the start of the data would override these. */
     {"allow_settings_after_format_in_insert", "0"},
     {"insert_deduplicate", "0"},
     {"deduplicate_insert", "disable"},
     {"deduplicate_insert_select", "disable"},
-    /* Nor may a view's rows be missing. */
+    /* A view's rows must not be missing either. */
     {"materialized_views_ignore_errors", "0"},
 };
 
-/* So that the rows are no more than values: see insert_setting_reads. */
+/* Restrict rows to plain values: see insert_setting_reads. */
 static const struct setting guest_settings[] = {
     {"input_format_values_interpret_expressions", "0"},
     {"input_format_values_deduce_templates_of_expressions", "0"},
     {"format_schema_source", "file"},
 };
 
-/* What is asked for besides those. */
+/* Other settings that we probe for. */
 static const char *const query_settings[] = {
     "database_atomic_wait_for_drop_and_detach_synchronously", "max_table_size_to_drop",
     "insert_keeper_max_retries"};
@@ -97,7 +96,7 @@ void ch_caps_clear(struct ch_caps *caps)
     *caps = (struct ch_caps){0};
 }
 
-/* ---- the question ---- */
+/* ---- the query ---- */
 
 static void put_names(struct buf *sql, const struct setting *settings, size_t n)
 {
@@ -133,7 +132,7 @@ static char *caps_sql(void)
 
 /* ---- the answer ---- */
 
-/* True when the answer has the line "kind\tname". body: with a newline in front. */
+/* True if the answer has the line "kind\tname". `body` must start with a newline. */
 static bool has_line(const char *body, const char *kind, const char *name)
 {
     char *line = mem_printf("\n%s\t%s\n", kind, name);
@@ -142,7 +141,7 @@ static bool has_line(const char *body, const char *kind, const char *name)
     return found;
 }
 
-/* The name in the line that begins so, or NULL. */
+/* Returns the name in the first line that starts with `kind`, or NULL. */
 static char *name_of(const char *body, const char *kind)
 {
     const char *line = strstr(body, kind);
@@ -257,7 +256,7 @@ static void caps_answered(void *arg, const struct ch_answer *answer)
         probe_end(probe, code, answer->error);
         return;
     }
-    /* Where there is no system.disks (18.16), the one disk's root is what stands before data/<database>/. */
+    /* Without system.disks (18.16), the only disk's root is the path before data/<database>/. */
     struct ch_statement statement = {
         .sql = caps->has_disks
                    ? "SELECT DISTINCT extract(path, '^(/|/.*[^/])/*$') AS root FROM system.disks "

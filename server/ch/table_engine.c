@@ -28,7 +28,7 @@ static const char *skip_spaces(const char *p)
     return p;
 }
 
-/* Behind the quoted text that begins at p; NULL when it has no end. */
+/* Returns the position after the quoted text at p, or NULL if it is unterminated. */
 static const char *skip_quoted(const char *p)
 {
     char quote = *p++;
@@ -111,7 +111,7 @@ struct engine_text {
     size_t name_len;
     const char *arguments; /* within the parentheses */
     size_t arguments_len;
-    const char *rest; /* behind them */
+    const char *rest; /* after them */
 };
 
 static bool engine_read(const char *text, struct engine_text *ret)
@@ -132,7 +132,7 @@ static bool engine_read(const char *text, struct engine_text *ret)
         engine.arguments_len = (size_t)(end - open) - 2;
         engine.rest = end;
     }
-    /* The rest must be whole, too. */
+    /* Quotes and brackets in the rest must be closed, too. */
     for (const char *p = engine.rest; *p;) {
         p = table_text_token(p);
         if (p == NULL)
@@ -152,7 +152,8 @@ static bool element_is_string(const char *p, const char *end)
     return p && skip_spaces(p) >= end;
 }
 
-/* Takes the element at *at, up to a comma or the end: false when there is none, or it is broken (*at is NULL then). */
+/* Consumes the element at *at, up to a comma or the end. Returns false if there is none, or if it
+ * is malformed (which sets *at to NULL). */
 static bool element_next(const char **at, const char *end, const char **ret_begin,
                          const char **ret_end)
 {
@@ -165,7 +166,7 @@ static bool element_next(const char **at, const char *end, const char **ret_begi
     return *at != NULL;
 }
 
-/* Behind path and replica name, when the arguments begin with them. */
+/* Skips the path and replica name, if the arguments begin with them. */
 static const char *skip_replica_strings(const char *p, const char *end)
 {
     const char *at = p, *begin, *next;
@@ -232,7 +233,7 @@ static bool setting_name(const char *p, const char *end, const char **ret_name, 
     return *ret_len > 0 && p < end && *p == '=';
 }
 
-/* `name = value, …` to the end of the text, at least one. */
+/* True if the rest of the text is a non-empty list `name = value, …`. */
 static bool is_settings_list(const char *p)
 {
     const char *name, *begin, *next, *at = p;
@@ -243,7 +244,7 @@ static bool is_settings_list(const char *p)
     return at && at > p;
 }
 
-/* The SETTINGS clause at the end of the rest, or its end when there is none. */
+/* Returns the trailing SETTINGS clause of `rest`, or the end of `rest` if there is none. */
 static const char *find_settings(const char *rest)
 {
     const char *found = NULL;

@@ -37,7 +37,7 @@ static bool is_stored(const char *default_kind)
     return strcmp(default_kind, "ALIAS") != 0 && strcmp(default_kind, "EPHEMERAL") != 0;
 }
 
-/* Bytes that are no UTF-8 are kept apart from each other well enough as their escapes. */
+/* Hex-escapes text that is not valid UTF-8. That keeps different texts distinct enough. */
 static char *valid_text(const char *text)
 {
     json_t *value = json_string(text);
@@ -66,8 +66,8 @@ static void put(json_t *object, const char *key, json_t *value)
     free(valid);
 }
 
-/* `name` type … TTL expression: system.columns has no TTL. What makes a column's values, and ends them, is then like
- * `DEFAULT a + 1 TTL day + toIntervalDay(1)`. */
+/* Parses "`name` type … TTL expression", because system.columns has no TTL. Appends the TTL to the
+ * column's rule, which then looks like `DEFAULT a + 1 TTL day + toIntervalDay(1)`. */
 static void read_column_ttl(const char *p, const char *end, const json_t *columns)
 {
     const char *behind = table_text_token(p), *ttl = table_text_behind(p, end, "TTL");
@@ -89,7 +89,8 @@ static void read_column_ttl(const char *p, const char *end, const json_t *column
     free(text);
 }
 
-/* Reads the list of `CREATE TABLE name (…) ENGINE …`: columns are there already. */
+/* Reads indexes, projections and column TTLs from `CREATE TABLE name (…) ENGINE …`. `columns` must
+ * already be filled in. */
 static void read_create(const char *create, const json_t *columns, json_t *indexes)
 {
     static const char *const kinds[] = {"INDEX", "PROJECTION"};
@@ -99,7 +100,7 @@ static void read_create(const char *create, const json_t *columns, json_t *index
     end = p && *p ? table_text_token(p) : NULL;
     if (end == NULL)
         return;
-    end--; /* the list's parenthesis */
+    end--; /* the closing parenthesis */
     for (p++; p && p < end; p = p < end ? p + 1 : p) {
         while (p < end && isspace((unsigned char)*p))
             p++;
@@ -158,11 +159,11 @@ char *table_schema_encode(const struct table_schema *schema)
     return text;
 }
 
-/* In the text as it was encoded: a column is "name":[… */
+/* Searches the JSON text directly, where a column appears as "name":[… */
 bool table_schema_may_name(const char *schema, const char *name, size_t len)
 {
     if (memchr(name, '"', len) || memchr(name, '\\', len))
-        return true; /* encoded otherwise */
+        return true; /* JSON escapes these, so we cannot tell */
     for (const char *at = strchr(schema, '"'); at; at = strchr(at + 1, '"'))
         if (strncasecmp(at + 1, name, len) == 0 && strncmp(at + 1 + len, "\":[", 3) == 0)
             return true;
@@ -174,7 +175,7 @@ const char *table_schema_type(const char *schema, const char *column, size_t *re
     size_t len = strlen(column);
     if (strpbrk(column, "\"\\"))
         return NULL;
-    /* A key's quote is behind a bracket or a comma; one within a key is behind a backslash. */
+    /* A key's opening quote follows a brace or a comma; a quote inside it follows a backslash. */
     for (const char *at = strchr(schema, '"'); at; at = strchr(at + 1, '"'))
         if (at > schema && strchr("{,", at[-1]) && strncmp(at + 1, column, len) == 0 &&
             strncmp(at + 1 + len, "\":[\"", 4) == 0) {
@@ -187,8 +188,8 @@ const char *table_schema_type(const char *schema, const char *column, size_t *re
 
 /* ---- comparing ---- */
 
-/* Sorting keys may grow at their end: parts in the longer order are in the shorter one too, and
- * ClickHouse allows only new columns there. */
+/* A sorting key may be extended: parts sorted by the longer key are also sorted by the shorter one,
+ * and ClickHouse allows only new columns to be appended. */
 static bool key_extends(const char *staged, const char *now)
 {
     size_t len = strlen(staged);
@@ -223,7 +224,7 @@ static char *compare_texts(const json_t *staged, const json_t *now)
     return NULL;
 }
 
-/* A stored column, or NULL: then nothing of it is in the parts. */
+/* Returns the column if parts store it, else NULL. */
 static const json_t *find_column(const json_t *columns, const char *name)
 {
     const json_t *column = json_object_get(columns, name);
@@ -277,7 +278,7 @@ static char *compare_alters(const json_t *before, json_t *after)
     return NULL;
 }
 
-/* In the text as it was encoded: within a JSON string the quotes would be escaped. */
+/* Searches the JSON text directly. No string value can match: its quotes would be escaped. */
 char *table_schema_uuid(const char *schema)
 {
     static const char head[] = "\"uuid\":\"";
@@ -288,13 +289,13 @@ char *table_schema_uuid(const char *schema)
 
 char *table_schema_add_folder(const char *schema, uint64_t inode)
 {
-    const char *behind = strstr(schema, ",\"indexes\":{"); /* keys are in order */
+    const char *behind = strstr(schema, ",\"indexes\":{"); /* keys are sorted */
     assert(behind);
     return mem_printf("%.*s,\"folder\":%" PRIu64 "%s", (int)(behind - schema), schema, inode,
                       behind);
 }
 
-/* Only where there is no UUID: there it says the same, less directly. */
+/* Only for tables without a UUID. A UUID shows the same thing more directly. */
 static char *compare_folders(const json_t *staged, const json_t *now)
 {
     json_int_t before = json_integer_value(json_object_get(staged, "folder"));
@@ -346,7 +347,7 @@ bool table_schema_compatible(const char *staged, const char *now, char **ret_why
     return false;
 }
 
-/* ---- a table of an old structure ---- */
+/* ---- recreating a table's old structure ---- */
 
 /* A stored column of `from` that `in` does not have, or NULL. */
 static const char *missing_column(json_t *from, const json_t *in)
@@ -372,14 +373,14 @@ static void put_engine(struct buf *sql, const json_t *before, const struct ch_ta
     buf_printf(sql, " ENGINE = %s", member_text(before, "engine"));
     if (*arguments)
         buf_printf(sql, "(%s)", arguments);
-    if (!now->old_syntax) { /* there the keys are arguments */
+    if (!now->old_syntax) { /* the old syntax has the keys in its arguments */
         put_key(sql, "PARTITION BY", member_text(before, "partition_key"));
         if (strcmp(member_text(before, "primary_key"), sorting) != 0)
             put_key(sql, "PRIMARY KEY", member_text(before, "primary_key"));
         put_key(sql, "ORDER BY", *sorting ? sorting : "tuple()");
         put_key(sql, "SAMPLE BY", member_text(before, "sampling_key"));
     }
-    /* Those cannot change what parts are, but a part cannot be read without some of them. */
+    /* Use the current settings: they cannot change the parts, but some are needed to read them. */
     const char *settings = strstr(now->engine_full, " SETTINGS ");
     if (settings)
         buf_puts(sql, settings);
@@ -395,7 +396,7 @@ static void put_columns(struct buf *sql, struct buf *carried, json_t *before, co
             continue;
         sql_put(sql, "%s%i %s", separator, name, member_at(column, COLUMN_TYPE));
         separator = ", ";
-        /* an INSERT may not name one that is computed */
+        /* an INSERT may not name a MATERIALIZED column */
         if (now && strncmp(member_at(now, COLUMN_RULE), "MATERIALIZED ", 13) != 0)
             sql_put(carried, "%s%i", carried->len ? separator : "", name);
     }

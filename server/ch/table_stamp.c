@@ -12,7 +12,7 @@
 
 #define NS_PER_S    1000000000
 #define NS_PER_MS   1000000
-#define SETTLING_MS 1000 /* above the coarsest tick of a filesystem in use: one second */
+#define SETTLING_MS 1000 /* the coarsest timestamp resolution of a filesystem in use */
 
 char *table_definition_path(const char *server_path, const char *database, const char *table)
 {
@@ -56,8 +56,8 @@ bool table_stamp_equal(const struct table_stamp *a, const struct table_stamp *b)
            a->folder_disk == b->folder_disk && a->folder_inode == b->folder_inode;
 }
 
-/* A clock that is set back makes a new file look unsettled for longer, which costs questions. One that
- * is set forward gives the next file another time all the more. */
+/* Clock changes are safe. Setting it back keeps a new file unsettled for longer, which costs
+ * queries. Setting it forward still gives the next file a different timestamp. */
 bool table_stamp_settled(const struct table_stamp *stamp, int64_t now_ms)
 {
     int64_t age_ms = now_ms - stamp->changed_ns / NS_PER_MS;

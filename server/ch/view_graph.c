@@ -17,15 +17,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define VIEWS_MAX 1000u /* of one graph; a message names it, too */
+#define VIEWS_MAX 1000u /* per graph; an error message repeats this number */
 
-/* A row of system.tables. Without CREATE: there is none of that name, or none that our account may see. */
+/* A row of system.tables. CREATE is empty if the table is missing or hidden from our account. */
 enum definition { DATABASE, NAME, UUID, IDENTITY, CREATE, FIRES };
 
 /* A table that is being loaded. */
 struct slot {
     struct graph_load *load;
-    size_t table; /* of the graph */
+    size_t table; /* index into graph->tables */
 };
 
 struct graph_load {
@@ -42,12 +42,12 @@ struct graph_load {
     size_t n_wanted;
     struct slot *slots;
     size_t n_loading;
-    bool anew; /* it began a second time, for a view may be dropped between two questions */
+    bool anew; /* the walk was restarted, because a view may be dropped between two queries */
     int code;
     struct error error;
 };
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 struct view_graph *view_graph_hold(struct view_graph *graph)
 {
@@ -153,8 +153,8 @@ static int refuse(struct graph_load *load, const char *database, const char *nam
     return load->code = view_refuse(&load->error, &load->root, database, name, why, more);
 }
 
-/* Of a view that is read a second time in its own SELECT, the server shows more there than the INSERT's rows: its copy
- * would find another write's. */
+/* If a view's SELECT reads its source twice, some servers show the second read more than the
+ * INSERT's rows. The view's copy would then see another write's rows. */
 static int check_select(struct graph_load *load, const struct view *view)
 {
     struct buf moved = {0};
@@ -208,7 +208,8 @@ static int add_view(struct graph_load *load, const json_t *definition, const cha
     return check_select(load, view);
 }
 
-/* Whose rows fire views: the i-th table or, by name, the INSERT's table and then the i-th view. */
+/* Returns the i-th source whose rows fire views. The sources are the graph's tables or, with
+ * views_fire_by_name, the INSERT's table followed by the views. */
 static bool source_at(const struct graph_load *load, size_t i, const char **ret_database,
                       const char **ret_name)
 {
@@ -221,7 +222,7 @@ static bool source_at(const struct graph_load *load, size_t i, const char **ret_
     return true;
 }
 
-/* A view that ClickHouse listed, and does not show. */
+/* Handles a view that is listed as a dependency, but is missing from system.tables. */
 static int view_hidden(struct graph_load *load, const char *database, const char *name)
 {
     if (load->anew)
@@ -234,7 +235,8 @@ static int view_hidden(struct graph_load *load, const char *database, const char
     return 0;
 }
 
-/* From the INSERT's table as far as the definitions reach; what is missing is wanted then. */
+/* Builds the graph from the INSERT's table with the definitions so far. Adds the missing ones to
+ * `wanted`. */
 static int walk(struct graph_load *load)
 {
     const char *database, *name;
@@ -263,7 +265,7 @@ static int walk(struct graph_load *load)
     return 0;
 }
 
-/* ---- its tables ---- */
+/* ---- loading the tables ---- */
 
 static char *hex_of(struct hash *hash)
 {
@@ -350,7 +352,7 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
         tables_loaded(load);
 }
 
-/* The first is known. */
+/* The first table is already loaded. */
 static void load_tables(struct graph_load *load)
 {
     struct view_graph *graph = load->graph;
@@ -374,7 +376,7 @@ static void load_tables(struct graph_load *load)
     free(wanted);
 }
 
-/* ---- questions ---- */
+/* ---- queries ---- */
 
 static void step(struct graph_load *load);
 
@@ -398,7 +400,7 @@ static void definitions_answered(void *arg, const struct ch_answer *answer)
         return;
     }
     json_t *root = json_loadb(answer->body, answer->body_bytes, JSON_ALLOW_NUL, NULL);
-    /* Of two rows with a name, the first counts. */
+    /* If two rows have the same name, the first one wins. */
     if (json_array_extend(load->definitions, json_object_get(root, "data")))
         load->code = error_set(&load->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                                "ClickHouse's answer about the views of %s.%s is not the JSON "
@@ -441,7 +443,6 @@ static void ask(struct graph_load *load)
     buf_clear(&sql);
 }
 
-/* The walk comes to its end, or lacks something. */
 static void step(struct graph_load *load)
 {
     if (walk(load))

@@ -62,7 +62,7 @@ static void answered(void *arg, const struct ch_answer *answer)
     if (answer->code && caps->views_trouble == NULL) {
         caps->views_trouble = mem_strdup(error_message(answer->error));
     } else if (probe->at == ANSWER && answer->code == 0) {
-        /* "by name, by target, rows that the second look saw" */
+        /* Row counts: by_name, by_target, and the view's second read of its source. */
         const char *body = answer->body;
         bool by_target = strncmp(body, "0\t1\t", 4) == 0;
         caps->views_fire_by_name = strncmp(body, "1\t0\t", 4) == 0;

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A name that the lexer cannot give is not the one that we look for. */
+/* A token that cannot be read as a name does not match. */
 static bool token_names(const struct insert_lexer *lexer, const struct token *token,
                         const char *name)
 {
@@ -47,7 +47,7 @@ static bool take_word(struct insert_lexer *lexer, const char *word)
     return true;
 }
 
-/* Behind the first AS that stands in no parentheses. */
+/* Skips past the first AS outside parentheses. */
 static bool skip_to_select(struct insert_lexer *lexer)
 {
     size_t depth = 0;
