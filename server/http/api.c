@@ -20,7 +20,7 @@
 #include <strings.h>
 
 #define ID_RULE "1-280 characters of A-Z a-z 0-9 . _ : -"
-/* Of a refused request's path, and of its error. */
+/* Limit for a refused request's path and error in the log. */
 #define LOGGED_BYTES_MAX 1000u
 
 enum { READY, ALWAYS };
@@ -32,14 +32,14 @@ static const struct api_route routes[] = {
 #undef HTTP_ROUTE
 };
 static const struct api_route other = {.pattern = "other"};
-/* Paths that are none of ours are ClickHouse's. */
+/* Any path that is not ours goes to ClickHouse. */
 static const struct api_route proxied = {
     .pattern = "/", .handler = api_clickhouse, .access = PROXIED};
 
 #define N_ROUTES (sizeof routes / sizeof routes[0])
 
-/* Does the path fit the pattern? The {…} segment is copied out, cut at the longest valid length
- * + 1. */
+/* True if the path matches the pattern. Copies out the {…} segment, truncated to one byte more than
+ * the longest valid id. */
 static bool route_fits(const char *pattern, const char *path, char ret_xid[CHXA_XID_BYTES_MAX + 2])
 {
     const char *hole = strchr(pattern, '{');
@@ -94,7 +94,7 @@ static void answer_json_with(struct api_call *call, int status, const struct htt
     }
     char *text = json_dumps(value, JSON_COMPACT);
     json_decref(value);
-    struct buf line = {0}; /* for who reads it in a terminal */
+    struct buf line = {0}; /* ends with a newline, for terminals */
     buf_printf(&line, "%s\n", text);
     free(text);
     api_answer(call, status, headers, n_headers, "application/json", line.data, line.len);
@@ -163,8 +163,8 @@ void api_answer_code(struct api_call *call, int code)
 
 /* ---- another node's transaction ---- */
 
-/* An answer that names the owner, while we ask where the owner is now: its address may have changed
- * since the record. */
+/* An answer that names the owner. We first look up the owner's current address, which may have
+ * changed since the record was written. */
 struct owner_answer {
     struct api_call *call;
     struct chxa_record record;
@@ -209,7 +209,7 @@ static void answer_owner(struct api_call *call, const struct chxa_record *record
     store_nodes(coord_store(call->api->coord), owner_known, answer);
 }
 
-/* ---- a transaction that is not known ---- */
+/* ---- unknown transactions ---- */
 
 static void history_read(void *arg, const struct store_result *result)
 {
@@ -241,10 +241,10 @@ static void sink_read(void *arg, const struct store_result *result)
     api_answer_with_history(call, call->status, call->answer);
 }
 
-/* It may never have been begun, or may have been finished and forgotten. The answer says how far
- * back the records go and, when it was asked for, what its sink committed last, so that nobody
- * takes it for "rolled back". The history is read behind the record that was not found, for it is
- * raised before a record goes. */
+/* The transaction may never have begun, or may be finished and forgotten. So that nobody mistakes
+ * this for "rolled back", the answer says how far back the records go and, on request, what the
+ * sink committed last. We read the start of the history after the failed lookup, because it is
+ * raised before a record is removed. */
 static void answer_not_found(struct api_call *call, const struct error *error)
 {
     const char *sink = http_request_param(call->request, "sink");
@@ -296,9 +296,9 @@ bool api_param_number(struct api_call *call, const char *name, uint64_t min, uin
     return false;
 }
 
-/* ---- who asks ---- */
+/* ---- access checks ---- */
 
-/* Cut: strangers must not fill the log with what they send. */
+/* Truncates path and error, so that strangers cannot flood the log. */
 static void log_refusal(const struct api_call *call, const struct error *error)
 {
     const struct http_head *head = http_request_head(call->request);
@@ -312,7 +312,7 @@ static void log_refusal(const struct api_call *call, const struct error *error)
     free(why);
 }
 
-/* A request without a name is answered 401, so that a browser asks for one. */
+/* An anonymous request gets 401, so that a browser prompts for a login. */
 void api_refuse(struct api_call *call, const struct error *error)
 {
     bool unnamed = error->code == CHXA_E_ACCESS_DENIED && call->caller && call->caller->anonymous;
@@ -342,7 +342,7 @@ static void let_in(void *arg, int code, struct error *error)
         allowed(call, code, error);
 }
 
-/* Calls it if the caller may ask for what has that access, or answers. */
+/* Calls `then` if the caller has this access. Otherwise refuses the request. */
 static void check_access(struct api_call *call, enum api_access access, api_handler *then)
 {
     bool open = access == OPEN || access == PROXIED ||
@@ -385,7 +385,7 @@ bool api_asks_operator(struct api_call *call, int code, const struct error *erro
 
 /* ---- parameters of the route ---- */
 
-/* False: answered. */
+/* Returns false if it has answered with an error. */
 static bool read_params(struct api_call *call)
 {
     const char *known = call->route->params, *sink = http_request_param(call->request, "sink");
@@ -412,7 +412,7 @@ static bool read_params(struct api_call *call)
 
 /* ---- a JSON body ---- */
 
-/* What does not depend on the route. */
+/* Rejects unknown fields, and reads those that routes share: reason and meta. */
 static int read_fields(struct api_call *call, json_t *body, struct error *error)
 {
     const char *key;
@@ -459,7 +459,7 @@ static void body_read(struct http_request *request, void *arg, int code, const c
 static void read_body(struct api_call *call)
 {
     const struct api_route *route = call->route;
-    /* JSON may spell each byte of it as \u00XX. */
+    /* JSON may escape each byte of meta as \u00XX. */
     size_t meta_bytes =
         chxa_has_word(route->fields, "meta", strncmp) ? 6 * call->api->config->meta_bytes_max : 0;
     if (route->body_bytes)
@@ -503,14 +503,14 @@ static void dispatch(struct api_call *call)
         check_access(call, route->access, read_body);
 }
 
-/* /v1/…, /v2/…: this API's, now or later. */
+/* /v1/…, /v2/… are reserved for current and future versions of this API. */
 static bool is_versioned(const char *path)
 {
     return path[0] == '/' && path[1] == 'v' && path[2] >= '0' && path[2] <= '9';
 }
 
-/* "/" is ClickHouse's, but a browser gets our page. Every browser asks for text/html first; so does Java's HttpURLConnection,
- * which then goes on with image/gif, and is the client of some drivers. */
+/* "/" belongs to ClickHouse, but a browser gets our page. Browsers list text/html first in Accept.
+ * So does Java's HttpURLConnection, which some drivers use; we recognise it by image/gif. */
 static bool wants_page(const struct http_request *request)
 {
     const struct http_head *head = http_request_head(request);
@@ -546,7 +546,7 @@ void api_handle(struct http_request *request, void *arg)
             buf_printf(&allowed, "%s%s", allowed.len ? ", " : "", routes[i].method);
     }
     if (found) {
-        /* one character too many keeps it invalid */
+        /* An overlong id is left empty, so it stays invalid. */
         memcpy(call->xid, xid, strlen(xid) <= CHXA_XID_BYTES_MAX ? strlen(xid) + 1 : 0);
         dispatch(call);
     } else if (allowed.len == 0 && !is_versioned(path)) {

@@ -30,43 +30,42 @@
 #include <string.h>
 #include <strings.h>
 
-/* Of a statement in front of its rows, decoded; ClickHouse's own max_query_size is 256 KiB. */
+/* Limit for a decoded statement, without its rows. ClickHouse's max_query_size is 256 KiB. */
 #define STATEMENT_BYTES_MAX ((size_t)1024 * 1024)
-/* Of the body as it comes, while its statement is looked for: frames that hold nothing are no way to
- * fill our memory. */
+/* Limit for the raw body while we look for the statement, so empty frames cannot fill memory. */
 #define RAW_BYTES_MAX ((size_t)4 * 1024 * 1024)
-/* Taken from the decoder at a time. */
+/* Bytes to decode at a time. */
 #define SNIFF_BYTES ((size_t)16 * 1024)
-/* Of a proxied request, and of its answer. */
+/* Applies to a proxied request and to its answer. */
 #define HEADERS_MAX 256u
 
 enum proxy_state { PROXY_SNIFFING, PROXY_WRITING, PROXY_FORWARDING };
 
 struct proxy {
     struct api_call *call;
-    struct api *api;              /* call's */
-    struct http_request *request; /* call's */
+    struct api *api;              /* same as call->api */
+    struct http_request *request; /* same as call->request */
     enum proxy_state state;
-    struct write_request in; /* the body, in each of them */
+    struct write_request in; /* the body; used in every state */
 
-    /* what the request says */
+    /* from the request */
     char xid[CHXA_XID_BYTES_MAX + 1]; /* "": none was named */
-    bool implicit;                    /* … and it gets one of its own */
-    bool begun_anew;                  /* … for the second time, after one that had ended */
+    bool implicit;                    /* none was named, so an INSERT gets its own */
+    bool begun_anew;                  /* begun again, because the earlier one was rolled back */
     bool needs_txn;                   /* none was named, and an INSERT without one is refused */
     bool reads_only;                  /* forwarded with readonly=2 */
     char write_id[CHXA_XID_BYTES_MAX + 1];
-    char *query_id; /* what the answer says; owned */
+    char *query_id; /* returned in the answer; owned */
 
     /* SNIFFING */
-    struct buf raw;   /* the body as it came, while it may have to be forwarded */
+    struct buf raw;   /* the undecoded body, in case we must forward it */
     struct buf text;  /* the URL's query and the body's beginning */
-    size_t body_at;   /* where in text the body begins */
-    size_t try_again; /* text is looked at again when it is so long */
+    size_t body_at;   /* offset of the body in text */
+    size_t try_again; /* parse text again when it reaches this length */
 
     /* WRITING */
     char *statement;      /* up to the rows; owned */
-    struct error failure; /* of an implicit transaction that is rolled back */
+    struct error failure; /* why the implicit transaction is being rolled back */
 
     /* FORWARDING */
     struct ch_request *forwarded;
@@ -75,7 +74,7 @@ struct proxy {
 
 static void read_body(struct proxy *proxy);
 
-/* What was kept of the body's beginning is needed no more. */
+/* Frees the buffers used for sniffing. */
 static void forget_beginning(struct proxy *proxy)
 {
     buf_clear(&proxy->raw);
@@ -94,9 +93,9 @@ static void proxy_free(struct proxy *proxy)
     free(proxy);
 }
 
-/* ---- answers in ClickHouse's words, which its clients read ---- */
+/* ---- answers in ClickHouse's format, which its clients parse ---- */
 
-/* Our errors as ClickHouse's. */
+/* Maps our errors to ClickHouse's. */
 static const struct {
     int code;
     int number;
@@ -109,7 +108,7 @@ static const struct {
     {0, 49, "LOGICAL_ERROR"},
 };
 
-/* "Code: 27. …", "Code: 27, …": ClickHouse's own text keeps its number. 0: it has none. */
+/* Returns the number in a ClickHouse message ("Code: 27. …", "Code: 27, …"), or 0. */
 static int own_number(const char *message)
 {
     if (strncmp(message, "Code: ", 6) != 0 || !isdigit((unsigned char)message[6]))
@@ -183,7 +182,7 @@ static void answer_failure(struct proxy *proxy, struct error *error)
     error_clear(error);
 }
 
-/* ---- what is proxied, both ways as it comes ---- */
+/* ---- proxying, streamed in both directions ---- */
 
 static void answer_drained(struct http_request *request, void *arg)
 {
@@ -192,8 +191,8 @@ static void answer_drained(struct http_request *request, void *arg)
     ch_proxy_resume(proxy->forwarded);
 }
 
-/* Whose answer a link can choose: its text by a statement, its Content-Type by a setting. ClickHouse's own pages have other
- * parameters. */
+/* True if a crafted link could control the answer: its text with a statement, or its Content-Type
+ * with a setting. ClickHouse's own pages use other parameters. */
 static bool is_chosen_by_link(const struct http_head *head)
 {
     static const char names[] = "query http_response_headers session_id";
@@ -209,8 +208,8 @@ static void answer_head(void *arg, int status, const struct ch_param *from, size
     struct proxy *proxy = arg;
     struct http_field headers[HEADERS_MAX];
     size_t n = 0;
-    /* Its scripts would have the rights of this node's page, and the password that the browser keeps for it. Nor may another
-     * site's page read what that password shows. */
+    /* Scripts in such an answer would run with the rights of this node's page, and with the
+     * browser's saved password. Other sites must not read data with that password either. */
     bool is_chosen = is_chosen_by_link(http_request_head(proxy->request));
     if (is_chosen)
         headers[n++] = (struct http_field){"Content-Security-Policy", "sandbox"};
@@ -219,7 +218,7 @@ static void answer_head(void *arg, int status, const struct ch_param *from, size
             headers[n++] = (struct http_field){from[i].name, from[i].value};
     proxy->answer_status = status;
     http_request_read_on(proxy->request);
-    /* A HEAD's Content-Length speaks of a body that does not come. */
+    /* The answer to a HEAD has a Content-Length, but no body. */
     http_reply_start(proxy->request, status, headers, n, body_bytes, answer_drained, proxy);
 }
 
@@ -261,7 +260,7 @@ static void client_gone(struct http_request *request, void *arg)
         ch_request_cancel(proxy->forwarded); /* ClickHouse sees it and may stop the query */
 }
 
-/* The target without the parameters that are ours. */
+/* Returns the target without our own parameters. */
 static char *make_target(const struct http_head *head, bool reads_only)
 {
     const char *target = head->target;
@@ -282,7 +281,7 @@ static char *make_target(const struct http_head *head, bool reads_only)
     return buf_take(&out);
 }
 
-/* ClickHouse takes parameters from multipart/form-data, the statement too. */
+/* ClickHouse also reads parameters, including the statement, from multipart/form-data. */
 static bool has_form(const struct http_request *request)
 {
     static const char form[] = "multipart/form-data";
@@ -296,7 +295,7 @@ static bool reads(const struct http_request *request)
     return strcmp(method, "GET") == 0 || strcmp(method, "HEAD") == 0;
 }
 
-/* What clients ask to see that somebody is there, spelled exactly so: for /ping?query=… 18.16 runs a statement. */
+/* True for a client's health check. The match is exact: 18.16 runs the SQL in /ping?query=…. */
 static bool is_ping(const struct http_request *request)
 {
     char *target = make_target(http_request_head(request), false);
@@ -305,7 +304,7 @@ static bool is_ping(const struct http_request *request)
     return plain && reads(request) && http_request_body_bytes(request) == 0;
 }
 
-/* Why it may not go to ClickHouse; NULL: it may. */
+/* Returns why the request may not be proxied, or NULL if it may. */
 static const char *refusal(const struct proxy *proxy)
 {
     const struct http_request *request = proxy->request;
@@ -322,7 +321,7 @@ static const char *refusal(const struct proxy *proxy)
 
 #define FORWARDED_FOR "X-Forwarded-For"
 
-/* ClickHouse takes the last address for the client's, and reads one such header only. */
+/* ClickHouse reads only one X-Forwarded-For header, and treats its last address as the client's. */
 static char *make_route(const struct http_request *request)
 {
     const struct http_head *head = http_request_head(request);
@@ -353,8 +352,8 @@ static void forward(struct proxy *proxy)
         if (strncasecmp(head->headers[i].name, "X-Chxa-", 7) != 0 &&
             strcasecmp(head->headers[i].name, FORWARDED_FOR) != 0)
             headers[n++] = (struct ch_param){head->headers[i].name, head->headers[i].value};
-    /* Pages of other sites may cause these, and ClickHouse runs the statement of their URL, too. For a GET it changes nothing by
-     * itself. */
+    /* Other sites' pages can trigger HEAD and OPTIONS, and ClickHouse runs the statement in their
+     * URL too. It already treats a GET as read-only. */
     bool from_anywhere = head->n_params && (strcmp(head->method, "HEAD") == 0 ||
                                             strcmp(head->method, "OPTIONS") == 0);
     bool reads_only =
@@ -381,9 +380,9 @@ static void forward(struct proxy *proxy)
         read_body(proxy);
 }
 
-/* ---- an INSERT that is staged ---- */
+/* ---- staged INSERTs ---- */
 
-/* The coordinator's. */
+/* Answers with the coordinator's error. */
 static void answer_reply_error(struct proxy *proxy, const struct coord_reply *reply)
 {
     const struct chxa_record *record = reply->record;
@@ -405,7 +404,7 @@ static void begin_implicit(struct proxy *proxy);
 static void forgotten(void *arg, const struct coord_reply *reply)
 {
     struct proxy *proxy = arg;
-    (void)reply; /* its retention ends it */
+    (void)reply; /* on failure, retention removes the record */
     if (proxy->failure.code)
         answer_error(proxy->call, &proxy->failure);
     else
@@ -416,13 +415,13 @@ static void rolled_back(void *arg, const struct coord_reply *reply)
 {
     struct proxy *proxy = arg;
     if (reply->code || reply->pending)
-        forgotten(proxy, reply); /* the transaction's time-out ends it */
+        forgotten(proxy, reply); /* the transaction's timeout will end it */
     else
         coord_forget(proxy->api->coord, proxy->call->caller, proxy->xid, forgotten, proxy);
 }
 
-/* May the same INSERT, sent again, still succeed with what is there? Then it must stay. And a rollback
- * of what somebody else has written under this query id would be theirs to say. */
+/* True if a failed implicit transaction must be kept. Either a retry of the INSERT may still
+ * succeed with it, or somebody else wrote under this query id, and only they may roll back. */
 static bool leaves_it(const struct proxy *proxy, int code)
 {
     if (code == CHXA_E_WRITE_ID_REUSED)
@@ -430,14 +429,14 @@ static bool leaves_it(const struct proxy *proxy, int code)
     return *proxy->write_id && (!chxa_error_outcome_known(code) || chxa_error_retryable(code));
 }
 
-/* Nothing of an implicit transaction stays, not even its id, which a later INSERT may use. */
+/* Rolls back and forgets an implicit transaction, so that a later INSERT can reuse its id. */
 static void remove_implicit(struct proxy *proxy)
 {
     coord_finish(proxy->api->coord, proxy->call->caller, proxy->xid, TXN_ROLLBACK, NULL, NULL,
                  proxy->api->config->wait_ms_default, rolled_back, proxy);
 }
 
-/* It failed before it was decided. */
+/* Handles a failure before the commit decision. */
 static void implicit_failed(struct proxy *proxy, const struct coord_reply *reply)
 {
     if (leaves_it(proxy, reply->code)) {
@@ -456,7 +455,7 @@ static void committed(void *arg, const struct coord_reply *reply)
         implicit_failed(proxy, reply);
     else if (reply->code)
         answer_reply_error(proxy, reply);
-    else if (reply->pending) /* perhaps not even decided; the same INSERT again joins it */
+    else if (reply->pending) /* maybe still undecided; a retry of the INSERT joins this commit */
         api_answer_error(proxy->call, CHXA_E_CLICKHOUSE_UNKNOWN,
                          "the INSERT is still being committed, and its outcome is not known yet. "
                          "If it has a query_id, send it again to find out");
@@ -477,14 +476,14 @@ static void written(void *arg, const struct coord_reply *reply)
     else if (proxy->implicit)
         coord_finish(proxy->api->coord, proxy->call->caller, proxy->xid, TXN_COMMIT, NULL, NULL,
                      proxy->api->config->wait_ms_default, committed, proxy);
-    else if (reply->batched) /* what it left is not known yet */
+    else if (reply->batched) /* the row and byte counts are not known yet */
         answer_written(proxy, reply->replay, "X-Chxa-Batched", "true");
     else
         answer_rows(proxy, reply->replay, reply->write->rows, reply->write->bytes);
 }
 
-/* Its id comes from the query id: one that was committed before is compared with this INSERT, and answered again. One that
- * was rolled back, by its time-out say, was no INSERT. */
+/* The xid derives from the query id. If that transaction already committed, we compare its INSERT
+ * with this one and replay the answer. If it rolled back (on timeout, say), we start over. */
 static void begun(void *arg, const struct coord_reply *reply)
 {
     struct proxy *proxy = arg;
@@ -507,9 +506,9 @@ static void begin_implicit(struct proxy *proxy)
                 begun, proxy);
 }
 
-/* ---- what the request says ---- */
+/* ---- parameters and headers ---- */
 
-/* The URL's word, or the header's. */
+/* Returns the URL parameter, else the header, else NULL. Empty values count as missing. */
 static const char *named(const struct http_request *request, const char *param, const char *header)
 {
     const char *value = http_request_param(request, param);
@@ -522,9 +521,9 @@ static const char *named(const struct http_request *request, const char *param, 
 struct names {
     const char *what;
     int (*compare)(const char *, const char *, size_t);
-    const char *prefix; /* of ours */
-    const char *own;    /* all of ours, as words */
-    const char *insert; /* ClickHouse's that decide where an INSERT's rows go; likewise */
+    const char *prefix; /* our names start with this */
+    const char *own;    /* all our names, space-separated */
+    const char *insert; /* ClickHouse's names that decide where an INSERT's rows go */
 };
 static const struct names param_names = {
     "parameter",
@@ -541,8 +540,8 @@ static const struct names header_names = {
     "Content-Encoding Content-Type X-ClickHouse-Database X-ClickHouse-Query-Id",
 };
 
-/* Names of ours are those that exist, each once and with a value: a misspelt one would leave a write outside of its
- * transaction. What is said twice, ClickHouse and this server could read differently. */
+/* A name with our prefix must be known, unique and have a value: a typo would leave a write outside
+ * its transaction. Duplicates are refused because ClickHouse and we could read them differently. */
 static int check_names(const struct names *names, const struct http_field *fields, size_t n,
                        bool staged, struct error *error)
 {
@@ -586,10 +585,10 @@ static int read_names(struct proxy *proxy, struct error *error)
     if (xid)
         memcpy(proxy->xid, xid, strlen(xid) + 1);
     proxy->implicit = xid == NULL && !required && proxy->api->config->implicit_transactions;
-    /* Who says how a write is staged means a transaction. */
+    /* Any staging option implies that the client wants a transaction. */
     proxy->needs_txn = xid == NULL && !proxy->implicit && (required || write_id || views || epoch);
     if (write_id == NULL && query_id && !chxa_xid_valid(query_id)) {
-        /* ClickHouse takes any text for a query id; ours are stricter. */
+        /* ClickHouse accepts any text as a query id; write ids are stricter. */
         char hash[HASH_HEX_BYTES + 1];
         hash_of(query_id, strlen(query_id), hash);
         snprintf(proxy->write_id, sizeof proxy->write_id, "sha256:%s", hash);
@@ -600,7 +599,7 @@ static int read_names(struct proxy *proxy, struct error *error)
     return 0;
 }
 
-/* What is wrong with the INSERT, before anything is begun. */
+/* Validates the INSERT before anything is begun. */
 static int check_insert(struct proxy *proxy, struct error *error)
 {
     const char *why = coord_not_ready(proxy->api->coord);
@@ -617,7 +616,7 @@ static int check_insert(struct proxy *proxy, struct error *error)
     return code || epoch == NULL ? code : write_request_writer(&proxy->in, NULL, epoch, error);
 }
 
-/* ---- what the statement is ---- */
+/* ---- classifying the statement ---- */
 
 static const char *find_parameter(void *arg, const char *name)
 {
@@ -628,7 +627,7 @@ static const char *find_parameter(void *arg, const char *name)
     return value;
 }
 
-/* [0, len) of the text, its target written out if a parameter named it. */
+/* Copies text[0, len). If a query parameter names the target, substitutes the real name. */
 static char *make_statement(const char *text, size_t len, const struct insert_head *head)
 {
     struct buf out = {0};
@@ -645,7 +644,7 @@ static char *make_statement(const char *text, size_t len, const struct insert_he
     return buf_take(&out);
 }
 
-/* The statement is an INSERT: the first len bytes of the text. What has come of its rows begins at `rows`. */
+/* Stages the INSERT in text[0, len). The rows received so far start at offset `rows`. */
 static void stage(struct proxy *proxy, const struct insert_head *head, size_t len, size_t rows)
 {
     const char *text = buf_str(&proxy->text);
@@ -674,7 +673,8 @@ static void stage(struct proxy *proxy, const struct insert_head *head, size_t le
         begin_implicit(proxy);
 }
 
-/* Is the statement complete? The whole body is in the text when `whole`. */
+/* Stages or refuses the INSERT, or returns false if it needs more text. `whole`: the text contains
+ * the entire body. */
 static bool try_insert(struct proxy *proxy, bool whole)
 {
     struct insert_head head = {0};
@@ -701,13 +701,12 @@ static bool try_insert(struct proxy *proxy, bool whole)
     return done;
 }
 
-/* True when it was decided (the proxy may be gone). */
+/* Returns true once the request is staged, forwarded or refused. The proxy may then be freed. */
 static bool decide(struct proxy *proxy, bool whole)
 {
     if (!whole && proxy->text.len < proxy->try_again)
         return false;
-    proxy->try_again =
-        proxy->text.len + proxy->text.len / 8 + 1; /* not at every byte of a dribble */
+    proxy->try_again = proxy->text.len + proxy->text.len / 8 + 1; /* do not reparse at every byte */
     switch (insert_head_kind(buf_str(&proxy->text), proxy->text.len, whole)) {
     case INSERT_KIND_OTHER:
         forward(proxy);
@@ -731,7 +730,7 @@ static bool decide(struct proxy *proxy, bool whole)
     return true;
 }
 
-/* Decodes what has come, until it can be decided. */
+/* Decodes the bytes received so far, until the statement can be classified. */
 static void sniff(struct proxy *proxy, bool whole)
 {
     char piece[SNIFF_BYTES];
@@ -824,15 +823,15 @@ static void read_body(struct proxy *proxy)
     http_request_read(proxy->request, &handler, bytes_max, proxy);
 }
 
-/* ---- the beginning ---- */
+/* ---- entry point ---- */
 
-/* Is an INSERT in it to be staged, or refused? */
+/* True if an INSERT in this request must be staged or refused, never forwarded. */
 static bool is_staged(const struct proxy *proxy)
 {
     return *proxy->xid || proxy->implicit || proxy->needs_txn;
 }
 
-/* ClickHouse lets the caller in, or will see to that itself. */
+/* Called with the result of the login check, or directly if ClickHouse will do the check. */
 static void let_in(void *arg, int code, struct error *refusal)
 {
     struct proxy *proxy = arg;
@@ -848,14 +847,14 @@ static void let_in(void *arg, int code, struct error *refusal)
         forward(proxy);
         return;
     }
-    /* A path may be a handler with a statement of its own. */
+    /* Another path may be a ClickHouse handler with a predefined statement. */
     if (*proxy->xid && !reads(request) && strcmp(head->path, "/") != 0) {
         api_answer_error(proxy->call, CHXA_E_INVALID_REQUEST,
                          "inside a transaction, send statements to the path /");
         return;
     }
-    /* A form's statement is one of its parts. ClickHouse changes nothing for a GET; for what else is
-     * no statement of ours to read, it is told to change nothing. */
+    /* We only parse POST and PUT, and no forms, whose statement is in one of the parts. The rest is
+     * forwarded read-only. ClickHouse enforces that by itself for a GET. */
     bool posts = strcmp(head->method, "POST") == 0 || strcmp(head->method, "PUT") == 0;
     if (!posts || has_form(request)) {
         proxy->reads_only = true;
@@ -880,7 +879,7 @@ static void let_in(void *arg, int code, struct error *refusal)
 
 void api_clickhouse(struct api_call *call)
 {
-    if (call->proxy) { /* the transaction is another user's, and the caller an operator */
+    if (call->proxy) { /* second call: an operator writes to another user's transaction */
         write_request_start(&call->proxy->in, written, call->proxy);
         return;
     }
@@ -900,7 +899,7 @@ void api_clickhouse(struct api_call *call)
         error_clear(&error);
         return;
     }
-    if (head->n_headers >= HEADERS_MAX) { /* the one with the user's name might be left out */
+    if (head->n_headers >= HEADERS_MAX) { /* forwarding could drop the header that names the user */
         api_answer_code(call, CHXA_E_HEADERS_TOO_LARGE);
         return;
     }

@@ -22,7 +22,8 @@ static json_int_t age(int64_t now_ms, int64_t since_ms)
     return now_ms > since_ms ? now_ms - since_ms : 0;
 }
 
-/* Of rows that it refused, ClickHouse says what was in them. Why a commit is blocked, everybody may know. */
+/* Finds ClickHouse's message in the reason, because it may quote rejected rows. The reason for a
+ * blocked commit is public. */
 static const char *find_rows(const struct chxa_record *record)
 {
     bool commits = record->state == CHXA_PREPARED || record->state == CHXA_COMMITTING ||
@@ -90,7 +91,7 @@ static void answer_page(void *arg, const struct store_result *result)
 
 /* ---- the request ---- */
 
-/* "Prepared,Committing" → bits. False: a name is none. */
+/* "Prepared,Committing" → bits. Returns false for an unknown state. */
 static bool read_states(const char *text, unsigned *ret_states)
 {
     while (text && *text) {
@@ -106,7 +107,7 @@ static bool read_states(const char *text, unsigned *ret_states)
     return true;
 }
 
-/* False: nothing can have all of these. */
+/* Returns false if the filters contradict each other. */
 static bool narrow(struct store_filter *filter, bool in_doubt, bool blocked)
 {
     unsigned all = filter->states ? filter->states : ~0u;
@@ -117,13 +118,14 @@ static bool narrow(struct store_filter *filter, bool in_doubt, bool blocked)
     if (in_doubt || blocked || filter->states)
         filter->states = all;
     filter->blocked = blocked;
-    /* Those in the index of unfinished ones are found fast. */
+    /* The index of unfinished records is faster. */
     if (filter->states && (filter->states & ~UNFINISHED) == 0)
         filter->unfinished = true;
     return all != 0;
 }
 
-/* What no id has in it would find nothing, and is a mistake. star: one at the end stands for the rest of the name. */
+/* Rejects text that no id can contain: it would match nothing, so it must be a mistake. `star`
+ * allows a trailing wildcard. */
 static bool check_name(struct api_call *call, const char *param, bool star)
 {
     const char *text = http_request_param(call->request, param);
@@ -160,7 +162,7 @@ void api_list(struct api_call *call)
         .sink = http_request_param(request, "sink"),
         .after = http_request_param(request, "page"),
         .unfinished = unfinished != 0,
-        .skip_unreadable = true, /* fsck tells of them */
+        .skip_unreadable = true, /* fsck reports them */
         .limit = limit,
         .created_before_ms = older_than_ms ? clock_wall_ms() - (int64_t)older_than_ms : 0,
     };

@@ -83,7 +83,7 @@ static void lost_cleared(void *arg, int code, const struct error *error, size_t 
                                   "removed", (json_int_t)n));
 }
 
-/* The parameter, or NULL: answered. */
+/* Returns the parameter `name`, or answers with an error and returns NULL. */
 static const char *lost_name(struct api_call *call)
 {
     const char *name = http_request_param(call->request, "name");

@@ -30,20 +30,20 @@
 struct visit {
     struct api_call *call;
     struct page page;
-    void (*read)(struct visit *visit);              /* the transactions */
-    void (*put)(struct buf *, const struct page *); /* NULL: a form's */
-    size_t peers;         /* asked whether they are ready, and not answered yet */
-    bool is_read;         /* all else is known */
-    struct error failure; /* what is answered instead of the page */
-    size_t asked;         /* of the store or the coordinator, and not answered yet */
+    void (*read)(struct visit *visit);              /* reads the transactions */
+    void (*put)(struct buf *, const struct page *); /* NULL for a form */
+    size_t peers;                                   /* pending readiness checks */
+    bool is_read;                                   /* everything but the peers has been read */
+    struct error failure;                           /* sent instead of the page */
+    size_t asked;                                   /* pending store or coordinator requests */
 
-    /* a form's */
+    /* for a form */
     struct http_head form; /* its fields are the params */
     enum page_action action;
     const char *reason;
 };
 
-/* A question whose answer belongs to one thing. */
+/* A pending request about one node, sink or transaction. */
 struct question {
     struct visit *visit;
     json_t *about;
@@ -62,7 +62,7 @@ void api_answer_page(struct api_call *call, int status, const struct http_field 
                      size_t n_more, const struct buf *text)
 {
     struct http_field headers[8] = {
-        /* Nothing but our own style and forms, whatever else may have got into the page. */
+        /* Allow only our own style and forms, even if something is injected into the page. */
         {"Content-Security-Policy", "default-src 'none'; style-src 'self'; form-action 'self'; "
                                     "base-uri 'none'; frame-ancestors 'none'"},
         {"X-Content-Type-Options", "nosniff"},
@@ -117,14 +117,14 @@ static void go_on(struct visit *visit)
         api_answer_error(visit->call, visit->failure.code, "%s", error_message(&visit->failure));
         visit_free(visit);
     } else if (visit->put == page_put_overview && !coord_not_ready(visit->call->api->coord)) {
-        /* Of a node that stops meanwhile, the store may be gone. */
+        /* If the node began to stop meanwhile, its store may be gone. */
         coord_disks(visit->call->api->coord, put_page, visit);
     } else {
         put_page(visit, NULL, 0);
     }
 }
 
-/* Something cannot be read. An overview is shown all the same, without the transactions; another page is not. */
+/* Handles a failed read. The overview is still shown, without transactions; other pages fail. */
 static void fail(struct visit *visit, int code, const char *message)
 {
     struct page *page = &visit->page;
@@ -145,7 +145,7 @@ static void sinks_known(struct visit *visit)
     go_on(visit);
 }
 
-/* What could not be read is not said. */
+/* A sink that cannot be read stays null. */
 static void sink_came(void *arg, const struct store_result *result)
 {
     struct question *question = arg;
@@ -218,7 +218,7 @@ static void read_list(struct visit *visit)
         .blocked = strcmp(visit->page.show, "blocked") == 0,
         .sink = is_sink ? visit->page.xid : NULL,
         .unfinished = true,
-        .skip_unreadable = true, /* fsck tells of them */
+        .skip_unreadable = true, /* fsck reports them */
         .after = http_request_param(request, "page"),
         .limit = PAGE_RECORDS,
     };
@@ -241,7 +241,7 @@ static void read_one(struct visit *visit)
     coord_get(visit->call->api->coord, visit->page.xid, got, visit);
 }
 
-/* ---- nodes, with which every page begins ---- */
+/* ---- nodes: every page reads them first ---- */
 
 static void peer_told(void *arg, bool was_asked, const char *why)
 {
@@ -315,7 +315,7 @@ static void visit_start(struct api_call *call, void (*read)(struct visit *),
     visit->put = put;
     if (put == page_put_overview)
         visit->page.show = show ? show : "doubt";
-    if (coord_not_ready(call->api->coord)) /* an overview, of this node only */
+    if (coord_not_ready(call->api->coord)) /* show an overview of this node only */
         coord_disks(call->api->coord, put_page, visit);
     else
         store_nodes(coord_store(call->api->coord), nodes_came, visit);
@@ -328,7 +328,7 @@ void api_page(struct api_call *call)
     const char *xid = http_request_param(call->request, "xid");
     if (xid == NULL) {
         visit_start(call, read_list, page_put_overview);
-    } else if (!chxa_xid_valid(xid)) { /* of the search field */
+    } else if (!chxa_xid_valid(xid)) { /* typed into the search field */
         api_answer_code(call, CHXA_E_INVALID_XID);
     } else {
         char *place = mem_printf("/ui/transactions/%s", xid);
@@ -385,7 +385,7 @@ static void ended(void *arg, const struct coord_reply *reply)
         : reply->pending
             ? mem_printf("%s%s%s; it continues by itself", state, *reason ? "; " : "", reason)
             : mem_strdup(state);
-    /* Of what was rolled back already, nothing is given up (advice_given_up). */
+    /* A transaction that was already rolling back gives up no rows (advice_given_up). */
     bool is_new = reply->code == 0 && !advice_is(question->about, "Aborting");
     json_t *now = is_new ? chxa_record_to_json(record, CHXA_SHOWN_TOTALS) : NULL;
     json_object_update(question->about, now);
@@ -420,7 +420,8 @@ static void end_one(struct visit *visit, json_t *record)
                      reason, NULL, wait_ms, ended, question);
 }
 
-/* All that were named are read. What the page would not offer is not done: the form may be an old one. */
+/* Runs after all the form's transactions are read. The form may be stale, so we skip any action
+ * that the page would no longer offer. */
 static void form_read(struct visit *visit)
 {
     json_t *record;
@@ -470,7 +471,7 @@ static void read_named(struct visit *visit)
     }
 }
 
-/* False: *error is set. */
+/* Returns false and sets *error if the form is invalid. */
 static bool read_form(struct visit *visit, const char *body, struct error *error)
 {
     char *target = mem_printf("/?%s", body);

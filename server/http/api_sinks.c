@@ -11,7 +11,7 @@
 #include <string.h>
 
 #define OPEN_MAX         1000u /* open transactions in one answer */
-#define CONFLICTS_MAX    5u    /* a sink that somebody uses all the time cannot be forgotten */
+#define CONFLICTS_MAX    5u    /* a sink in constant use cannot be forgotten */
 #define PAGE_DEFAULT     100u
 #define PAGE_MAX         1000u
 #define RECOVER_LIST_MAX 10000u
@@ -37,7 +37,7 @@ json_t *api_sink_json(const char *name, const struct store_sink *sink)
 
 /* ---- list ---- */
 
-/* Forgotten, or never used: nobody asks for its name. */
+/* True if the sink was forgotten or never used. Lists omit such sinks. */
 static bool is_unused(const struct store_sink *sink)
 {
     return sink->forgotten_age_ms ||
@@ -69,11 +69,11 @@ void api_sinks(struct api_call *call)
 
 /* ---- get, forget ---- */
 
-/* The sink is read, then what it has open is listed; and if that is nothing, it can be forgotten as it was read: a transaction
- * that begins meanwhile changes it. */
+/* We read the sink, then list its open transactions. If there are none, it can be forgotten, but
+ * only if it is unchanged: a transaction that begins meanwhile changes the sink. */
 struct sink_look {
     struct api_call *call;
-    struct store_sink seen; /* its numbers */
+    struct store_sink seen; /* only the numeric fields */
     bool forgets;
     unsigned conflicts;
 };
@@ -99,7 +99,7 @@ static void forgotten(void *arg, const struct store_result *result)
     struct sink_look *look = arg;
     struct api_call *call = look->call;
     if (result->code == CHXA_E_STORE_CONFLICT && ++look->conflicts < CONFLICTS_MAX) {
-        read_sink(look); /* it was used, or forgotten by the same request */
+        read_sink(look); /* it was used meanwhile, or a duplicate request forgot it */
         return;
     }
     if (result->code == CHXA_E_STORE_CONFLICT) {
@@ -114,7 +114,7 @@ static void forgotten(void *arg, const struct store_result *result)
     free(look);
 }
 
-/* Something is open. Takes over the sink with what it has open. */
+/* Refuses to forget a sink with open transactions. Takes ownership of `sink`, which lists them. */
 static void refuse(struct api_call *call, json_t *sink)
 {
     json_t *open = json_object_get(sink, "open");
@@ -268,7 +268,7 @@ static void sink_recovered(void *arg, const struct coord_sink_reply *reply)
     api_answer_with_history(call, pending ? 202 : 200, answer);
 }
 
-/* The ids point into the JSON value. seen: those of both lists, with the name of theirs. */
+/* The ids point into the JSON value. `seen` maps each id of both lists to its list's name. */
 static size_t read_list(const json_t *body, const char *name, json_t *seen, const char **ids,
                         struct error *error)
 {
@@ -293,7 +293,7 @@ static size_t read_list(const json_t *body, const char *name, json_t *seen, cons
     return n;
 }
 
-/* ids: room for both lists. */
+/* `ids` must have room for both lists. */
 static void read_recover(const json_t *body, struct coord_sink_recover *params, const char **ids,
                          struct error *error)
 {

@@ -69,7 +69,7 @@ void api_rollback(struct api_call *call)
 
 /* ---- get, forget ---- */
 
-/* Until the prepare its owner alone knows the writes. */
+/* Until the prepare, only the owner knows the writes. */
 enum chxa_shown api_shown(const struct api *api, const struct chxa_record *record)
 {
     bool knows = record->state != CHXA_INITIALIZED || !record->has_writes ||

@@ -18,7 +18,7 @@ static void written(void *arg, const struct coord_reply *reply)
         api_answer_reply(call, reply, false);
         return;
     }
-    if (reply->batched) { /* no more is known of it yet than that it was taken */
+    if (reply->batched) { /* only received so far: there are no row or part counts yet */
         api_answer_json(call, 200,
                         json_pack("{s:s, s:s, s:b, s:I, s:b}", "xid", call->xid, "write_id",
                                   reply->batched, "batched", true, "body_bytes",

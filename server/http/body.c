@@ -24,7 +24,7 @@ static bool is_control(unsigned char c)
     return (c < 0x20 && c != '\t') || c == 0x7f;
 }
 
-/* A digit of the size, or a byte of the extensions behind it. */
+/* Consumes one digit of the size, or one byte of the extensions after it. */
 static const char *chunk_size(struct http_body *body, unsigned char c)
 {
     int value = chxa_hex_value((char)c);
@@ -86,7 +86,7 @@ static const char *chunk_byte(struct http_body *body, unsigned char c)
     return is_control(c) || (first && strchr(" \t:", c)) ? "a trailer is malformed" : NULL;
 }
 
-/* Takes content: what is left of the chunk or of the body, as far as it is there. */
+/* Consumes up to len bytes of the current chunk or body. */
 static size_t take(struct http_body *body, size_t len)
 {
     size_t take_bytes = len < body->remaining ? len : (size_t)body->remaining;

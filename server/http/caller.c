@@ -12,7 +12,7 @@
 
 /* ---- name and password ---- */
 
-/* ClickHouse reads the names of URL parameters without regard to case, too. */
+/* Ignores case, as ClickHouse does even for URL parameters. */
 static int count_fields(const struct http_field *fields, size_t n, const char *name,
                         const char **ret_value)
 {
@@ -23,7 +23,7 @@ static int count_fields(const struct http_field *fields, size_t n, const char *n
     return found;
 }
 
-/* Of a base64 digit; 64: it is none. */
+/* Returns the value of a base64 digit, or 64 if c is not one. */
 static unsigned digit_value(char c)
 {
     static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
@@ -31,7 +31,7 @@ static unsigned digit_value(char c)
     return at ? (unsigned)(at - digits) : 64;
 }
 
-/* "name:password" of "Basic …", for the caller to free; NULL: it is none. */
+/* Decodes "Basic …" to "name:password", which the caller frees. Returns NULL if malformed. */
 static char *decode_basic(const char *value)
 {
     if (strncasecmp(value, "Basic ", 6) != 0)
@@ -62,7 +62,8 @@ static const char *host_of(const char *url)
     return slashes ? slashes + 3 : url;
 }
 
-/* An attacker's DNS can point a name of theirs to this machine. So only addresses, localhost and our own name count. */
+/* An attacker can point their own DNS name at this machine. So we trust only IP addresses,
+ * localhost and our own name. */
 static bool is_own_host(const char *host, const struct config *config)
 {
     const char *own = host_of(config->advertise);
@@ -72,7 +73,7 @@ static bool is_own_host(const char *host, const struct config *config)
            (len == own_len && strncasecmp(host, own, len) == 0);
 }
 
-/* With a password the host's name does not matter, because a browser sends a password only to the host that it belongs to. */
+/* With a password, any host name is fine: a browser sends a saved password only to its host. */
 static int check_origin(const struct http_request *request, const struct config *config,
                         bool has_password, struct error *error)
 {
@@ -94,7 +95,7 @@ static int check_origin(const struct http_request *request, const struct config 
                      origin ? origin : "another origin");
 }
 
-/* ---- all of it ---- */
+/* ---- entry point ---- */
 
 int caller_read(const struct http_request *request, const struct config *config,
                 struct access *access, struct access_caller **ret_caller, struct error *error)
@@ -107,7 +108,7 @@ int caller_read(const struct http_request *request, const struct config *config,
                  count_fields(head->params, head->n_params, "user", &user) > 1 ||
                  count_fields(head->params, head->n_params, "password", &password) > 1;
     if (basic && strcmp(basic, "never") == 0)
-        basic = NULL; /* ClickHouse's own web pages say so, lest the browser adds one */
+        basic = NULL; /* ClickHouse's web pages send this to stop the browser adding a login */
     if (twice || (basic != NULL) + (name || key) + (user || password) > 1)
         return error_set(error, CHXA_E_INVALID_REQUEST,
                          "give user and password once: as Authorization, as X-ClickHouse-User and "

@@ -32,8 +32,8 @@ static void conn_send_tls(struct http_conn *conn);
 
 static void conn_timer_fired(uv_timer_t *timer);
 
-/* The timer runs for the nearer deadline. One that is due too early is left running and looks
- * again when it fires, so that moving a deadline with every byte costs nothing. */
+/* Sets the timer for the nearer deadline. A timer that is due too early keeps running and rechecks
+ * when it fires, so moving a deadline on every byte costs nothing. */
 static void conn_timer_update(struct http_conn *conn)
 {
     uint64_t due = conn->input_deadline_ms;
@@ -78,7 +78,7 @@ static void conn_set_state(struct http_conn *conn, enum conn_state state)
     case CONN_LINGER:
         conn_input_within(conn, HTTP_LINGER_MS);
         break;
-    case CONN_BODY: /* conn_update sets it whenever the handler wants bytes */
+    case CONN_BODY: /* conn_update sets the deadline whenever the handler wants bytes */
     case CONN_WAIT:
     case CONN_CLOSED:
         conn_input_within(conn, 0);
@@ -110,8 +110,8 @@ static void conn_handle_closed(uv_handle_t *handle)
         conn_free(conn);
 }
 
-/* Says in TLS that all was sent. Without that the client must take its answer for cut short, so
- * this is for connections that end in good order. */
+/* Sends TLS close_notify, but only on a clean close. Without it, the client must assume that the
+ * answer was truncated. */
 static void conn_end_tls(struct http_conn *conn)
 {
     if (conn->ssl == NULL || conn->failed)
@@ -162,7 +162,7 @@ void conn_kick(struct http_conn *conn)
     uv_close((uv_handle_t *)&conn->kick, conn_kicked);
 }
 
-/* ---- out ---- */
+/* ---- output ---- */
 
 struct conn_out {
     uv_write_t req;
@@ -179,11 +179,11 @@ static void conn_write_progress(struct http_conn *conn)
     conn_timer_update(conn);
 }
 
-/* True (and the request is gone) when the answer is given whole and written. */
+/* If the answer is complete and written, frees the request and returns true. */
 static bool conn_answered(struct http_conn *conn)
 {
     struct http_request *request = conn->request;
-    if (conn->writes || conn->state == CONN_LINGER || /* what TLS says last */
+    if (conn->writes || conn->state == CONN_LINGER || /* the write was TLS's closing alert */
         (request && (!request->replied || request->piecewise)))
         return false;
     conn->request = NULL;
@@ -216,7 +216,7 @@ static void conn_written(uv_write_t *req, int status)
         conn_advance(conn);
 }
 
-/* Puts bytes on the wire as they are. */
+/* Sends raw bytes, bypassing TLS. */
 static void conn_send(struct http_conn *conn, const void *data, size_t len, const void *more,
                       size_t more_len)
 {
@@ -264,7 +264,7 @@ void conn_write(struct http_conn *conn, const void *data, size_t len, const void
     }
 }
 
-/* Answers what never became a request, then closes. Clears the error. */
+/* Answers with an error when there is no valid request, then closes. Clears the error. */
 static void conn_refuse(struct http_conn *conn, struct error *error)
 {
     static const struct http_field retry = {"Retry-After", "1"};
@@ -290,7 +290,7 @@ bool conn_keeps_alive(const struct http_conn *conn)
         return false;
     if (conn->body.done)
         return true;
-    /* A client that was not told to continue may send its body or not: no way to know. */
+    /* Without a 100 Continue, we cannot know whether the client will send its body. */
     if (request->head.expect_continue && !request->continue_sent)
         return false;
     return request->reads_on || conn->body.framing != HTTP_FRAMING_LENGTH ||
@@ -307,8 +307,8 @@ void conn_replied(struct http_conn *conn)
 
 void conn_reply_over(struct http_conn *conn, bool whole)
 {
-    /* Of an answer that only the connection's end ends, the client must not take this for it. From any other, it gets what there
-     * is: ClickHouse's last words say why. */
+    /* If only the close marks the answer's end, reset, so that a truncated answer does not look
+     * complete. Otherwise send what we have: ClickHouse's last bytes say what failed. */
     if (!whole && conn->request->reply_chunked && conn->request->head.minor == 0)
         conn->failed = conn->reset = true;
     conn->close_after = conn->close_after || !whole;
@@ -323,8 +323,8 @@ static void conn_shut(uv_shutdown_t *req, int status)
     free(req);
 }
 
-/* RFC 9112 section 9.6: closing with bytes unread would reset the connection and may take the
- * answer from the client. So: shut our side, read what still comes (bounded), then close. */
+/* RFC 9112 section 9.6: closing with unread bytes resets the connection, and the client may lose
+ * the answer. So we shut down our side, read a bounded amount, then close. */
 static void conn_linger(struct http_conn *conn)
 {
     uv_shutdown_t *shut = mem_alloc(sizeof *shut);
@@ -337,7 +337,7 @@ static void conn_linger(struct http_conn *conn)
     conn_set_state(conn, CONN_LINGER);
 }
 
-/* The answer is written and the body is over, or will not be waited for. */
+/* Called after the answer is written, and the body has ended or been abandoned. */
 static void conn_next(struct http_conn *conn)
 {
     assert(conn->request == NULL && conn->writes == 0);
@@ -374,7 +374,7 @@ static void conn_abort_body(struct http_conn *conn, int code)
     request_body_abort(conn->request, code);
 }
 
-/* ---- in ---- */
+/* ---- input ---- */
 
 static void conn_dispatch(struct http_conn *conn)
 {
@@ -479,8 +479,8 @@ static size_t conn_input_linger(struct http_conn *conn, size_t len)
     return len;
 }
 
-/* Gives bytes to whoever the state says, until a turn is owed or nobody wants them. Returns how
- * many were used. */
+/* Dispatches bytes by state, until a kick is pending or nobody wants more. Returns the number of
+ * bytes consumed. */
 static size_t conn_input(struct http_conn *conn, const char *data, size_t len)
 {
     size_t used = 0;
@@ -510,7 +510,7 @@ static size_t conn_input(struct http_conn *conn, const char *data, size_t len)
     return used;
 }
 
-/* Tells the handler the end of its body when nothing is left to deliver. */
+/* Reports the end of the body to the handler, once all of it is delivered. */
 static void conn_body_progress(struct http_conn *conn)
 {
     struct http_request *request = conn->request;
@@ -523,14 +523,14 @@ static void conn_body_progress(struct http_conn *conn)
         request_body_end(request);
 }
 
-/* Goes on as far as there are bytes and takers. */
+/* Processes buffered input for as long as somebody consumes it. */
 static void conn_advance(struct http_conn *conn)
 {
     if (conn->failed) {
         conn_close(conn);
         return;
     }
-    /* a piecewise reply whose last piece had been written before its end was said */
+    /* A streamed reply's last piece may have been written before http_reply_end. */
     if (conn->request && conn->request->replied)
         conn_answered(conn);
     if (conn->state == CONN_CLOSED)
@@ -575,7 +575,7 @@ static bool conn_wants_bytes(const struct http_conn *conn)
         return rest == 0;
     case CONN_BODY:
         return rest == 0 && request->reading && !request->paused;
-    case CONN_WAIT: /* for the next request, and to see that the client went away */
+    case CONN_WAIT: /* read the next request, and detect a disconnect */
         return rest < HTTP_READ_HEAD_BYTES && !conn->close_after;
     case CONN_CLOSED:
         break;
@@ -587,10 +587,10 @@ static size_t conn_read_bytes(const struct http_conn *conn)
 {
     switch (conn->state) {
     case CONN_BODY:
-    case CONN_DRAIN: /* never behind the end of a body whose length is known */
+    case CONN_DRAIN: /* do not read past a body of known length */
         if (conn->body.framing != HTTP_FRAMING_LENGTH)
             return HTTP_READ_CHUNK_BYTES;
-        size_t more = conn->ssl ? TLS_RECORD_BYTES : 0; /* what is behind it in its last record */
+        size_t more = conn->ssl ? TLS_RECORD_BYTES : 0; /* the rest of its last TLS record */
         return conn->body.remaining + more < HTTP_READ_BYTES ? (size_t)conn->body.remaining + more
                                                              : HTTP_READ_BYTES;
     case CONN_LINGER:
@@ -603,7 +603,7 @@ static size_t conn_read_bytes(const struct http_conn *conn)
     return HTTP_READ_HEAD_BYTES;
 }
 
-/* The buffer is the server's: libuv reads into it and calls conn_read at once. */
+/* Connections share the server's buffer: libuv fills it and calls conn_read at once. */
 static void conn_allocate(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
 {
     struct http_conn *conn = handle->data;
@@ -644,7 +644,7 @@ static void conn_take(struct http_conn *conn, const char *data, size_t len)
         buf_append(&conn->rest, data + used, len - used);
     }
     if (conn->state == CONN_BODY)
-        conn->input_deadline_ms = 0; /* conn_update begins to count again */
+        conn->input_deadline_ms = 0; /* conn_update restarts the timeout */
     conn_advance(conn);
 }
 
@@ -658,7 +658,7 @@ static void conn_refuse_surplus(struct http_conn *conn)
     conn_refuse(conn, &error);
 }
 
-/* Answers as the client speaks: it would not understand TLS. Nothing that it sent is used. */
+/* Refuses plain HTTP on a TLS port, in plain text so the client can read it. Ignores the input. */
 static void conn_refuse_plain(struct http_conn *conn)
 {
     struct error error = {0};
@@ -676,7 +676,7 @@ static void conn_take_tls(struct http_conn *conn, const char *data, size_t len)
     bool shaken = tls_is_shaken(conn->ssl);
     enum tls_input input = tls_decrypt(conn->server->tls, conn->ssl, data, len, &plain, &plain_len);
     if (tls_output(conn->server->tls)->len && ++conn->tls_replies > HTTP_TLS_REPLIES_MAX)
-        input = TLS_FAILED; /* it asks for new keys all the time, and does not read */
+        input = TLS_FAILED; /* the client keeps requesting new keys without reading */
     conn_send_tls(conn);
     if (!shaken && tls_is_shaken(conn->ssl)) {
         conn_input_within(conn, conn->server->config->http_keep_alive_ms);
@@ -687,7 +687,7 @@ static void conn_take_tls(struct http_conn *conn, const char *data, size_t len)
     conn_take(conn, plain, plain_len);
     if (input != TLS_FAILED || conn->state == CONN_CLOSED)
         return;
-    if (conn->state == CONN_HEAD) /* so that the client gets to read why */
+    if (conn->state == CONN_HEAD) /* let the client read the TLS alert */
         conn_give_up_input(conn);
     else
         conn_close(conn);
@@ -716,7 +716,7 @@ void conn_update(struct http_conn *conn)
     if (conn->state == CONN_CLOSED)
         return;
     bool wants = conn_wants_bytes(conn);
-    if (wants && conn->ended) { /* the end comes on a later turn, as it does from the socket */
+    if (wants && conn->ended) { /* report TLS's EOF on a later turn, like a socket's */
         conn_kick(conn);
         wants = false;
     }
@@ -786,17 +786,17 @@ static void conn_timer_fired(uv_timer_t *timer)
     conn_timer_update(conn);
 }
 
-/* ---- the beginning ---- */
+/* ---- accepting ---- */
 
 static void conn_take_address(struct http_conn *conn)
 {
-    static const char mapped[] = "::ffff:"; /* IPv4, on a socket for both */
+    static const char mapped[] = "::ffff:"; /* IPv4 on a dual-stack socket */
     struct sockaddr_storage address;
     int len = sizeof address;
     char text[INET6_ADDRSTRLEN];
     if (uv_tcp_getpeername(&conn->tcp, (struct sockaddr *)&address, &len) < 0 ||
         uv_ip_name((const struct sockaddr *)&address, text, sizeof text) < 0)
-        return; /* gone already */
+        return; /* already disconnected */
     bool four = strncmp(text, mapped, sizeof mapped - 1) == 0 && strchr(text, '.');
     snprintf(conn->address, sizeof conn->address, "%s", text + (four ? sizeof mapped - 1 : 0));
 }
@@ -814,7 +814,7 @@ void conn_accept(struct http_server *server)
         conn->next->prev = conn;
     server->conns = conn;
     server->n_conns++;
-    /* So many that not even a refusal is sent? */
+    /* Far over the limit, we close without sending a refusal. */
     bool is_flood = server->n_conns > server->config->http_connections_max + HTTP_REFUSALS_MAX;
     if (uv_accept((uv_stream_t *)&server->listener, (uv_stream_t *)&conn->tcp) < 0 || is_flood) {
         conn_close(conn);
@@ -823,7 +823,7 @@ void conn_accept(struct http_server *server)
     uv_tcp_nodelay(&conn->tcp, 1);
     conn_take_address(conn);
     conn_set_state(conn, CONN_HEAD);
-    /* Requests whose client has disconnected count, too: reconnecting must not get around the limit. */
+    /* Count requests whose client has disconnected, so reconnecting cannot bypass the limit. */
     conn->surplus = server->n_conns + request_orphans() > server->config->http_connections_max;
     if (server->tls) {
         conn->ssl = tls_accept(server->tls);

@@ -103,9 +103,9 @@ int http_head_scan(struct http_head_scan *scan, const struct config *limits, con
     return 0;
 }
 
-/* ---- the parse: what the scan lets through has sound line ends and a request line of three words ---- */
+/* ---- parsing: the scan guarantees valid line ends and a three-word request line ---- */
 
-/* Ends the text in front of the mark; what stands behind it, or NULL. */
+/* Terminates the text at the mark. Returns the text after the mark, or NULL if it is missing. */
 static char *cut(char *text, const char *mark)
 {
     char *at = strstr(text, mark);

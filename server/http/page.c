@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define WRITES_SHOWN 100u /* of a transaction */
+#define WRITES_SHOWN 100u /* per transaction */
 #define PARTS_SHOWN  200u
 #define META_SHOWN   100u /* members */
 #define META_DEPTH   8u
@@ -49,7 +49,7 @@ static void put_head(struct buf *out, const char *node, const char *title)
              title, node);
 }
 
-/* The line on top: where this is, when, and a way to any transaction. */
+/* The header bar: node, time, and a search field for transactions. */
 static void put_top(struct buf *out, const struct page *page)
 {
     html_put(out,
@@ -70,7 +70,7 @@ static void put_foot(struct buf *out)
 
 /* ---- pieces ---- */
 
-/* A text of advice.h, whose lines that begin with "chxa " are commands. */
+/* Renders a text from advice.h. Lines that begin with "chxa " are commands. */
 static void put_advice(struct buf *out, const char *text)
 {
     bool in_text = false;
@@ -103,7 +103,7 @@ static void put_tables(struct buf *out, const json_t *record)
 static void put_size(struct buf *out, const json_t *record)
 {
     int64_t rows = member_number(record, "rows"), bytes = member_number(record, "bytes");
-    if (rows == 0 && bytes > 0) /* of tables that keep none themselves */
+    if (rows == 0 && bytes > 0) /* the tables store no rows; only their views do */
         html_put(out, "%s of views' rows", SIZE(bytes));
     else if (json_object_get(record, "rows"))
         html_put(out, "%s%s row%s, %s", member_true(record, "more_rows") ? "at least " : "",
@@ -122,7 +122,7 @@ static bool owner_is_down(const json_t *record)
     return json_is_false(json_object_get(record, "owner_live"));
 }
 
-/* What kind of trouble: the class of its colours. */
+/* Returns the CSS class for the record's severity. */
 static const char *kind_of(const json_t *record)
 {
     if (member_true(record, "blocked") || owner_is_down(record) ||
@@ -131,13 +131,13 @@ static const char *kind_of(const json_t *record)
     return member_true(record, "in_doubt") ? "doubt" : "calm";
 }
 
-/* Its address comes from that node's configuration, by way of the store: "javascript:…" is none. */
+/* A node's URL comes from its configuration, via the store. Never link to "javascript:…". */
 static bool is_web(const char *url)
 {
     return strncmp(url, "http://", 7) == 0 || strncmp(url, "https://", 8) == 0;
 }
 
-/* Another node's page of the same transaction; of several, its list. */
+/* Links to the transaction's page on its owner, or to the owner's list for a group. */
 static void put_owner_link(struct buf *out, const json_t *record)
 {
     const char *url = member_text(record, "owner_url");
@@ -156,12 +156,12 @@ static void put_state(struct buf *out, const json_t *record)
              owner_is_down(record) ? ", node down" : "");
 }
 
-/* ---- what may be done ---- */
+/* ---- actions ---- */
 
-/* What each does, for its button and what is behind that. */
+/* The texts for each action's button and confirmation form. */
 static const struct {
     const char *name, *button, *question;
-    bool loses; /* rows */
+    bool loses; /* the action loses rows */
     const char *effect;
 } actions[] = {
     [PAGE_COMMIT] =
@@ -227,7 +227,7 @@ static char *title_of(const json_t *records, enum page_action action)
     return mem_printf("%s %zu transactions", actions[action].question, n);
 }
 
-/* Opens to say what it does, and to ask for the reason. */
+/* A button that expands to explain the action and ask for a reason. */
 static void put_action(struct buf *out, const json_t *records, enum page_action action)
 {
     char *title = title_of(records, action);
@@ -249,7 +249,7 @@ static void put_action(struct buf *out, const json_t *records, enum page_action 
     free(title);
 }
 
-/* What may be done to a record, or to its members. What loses rows does not stand beside the cure. */
+/* Buttons for a record or a group. Actions that lose rows are kept apart from the safe ones. */
 static void put_buttons(struct buf *out, const struct page *page, json_t *record)
 {
     json_t *members = json_object_get(record, "members");
@@ -272,7 +272,7 @@ static void put_why(struct buf *out, const struct page *page, const json_t *reco
     const char *why = member_text(record, "why"), *next = member_text(record, "next");
     if (*why)
         html_put(out, "<p class=\"why\"><b>Why:</b> %s</p>\n", why);
-    /* What a commit waits for, only its owner knows. */
+    /* Only the owner knows what a commit is waiting for. */
     if (member_true(record, "in_doubt") && !is_here(page, record) && !owner_is_down(record)) {
         html_put(out, "<p>Its owner knows more, and can end it: ");
         put_owner_link(out, record);
@@ -299,7 +299,7 @@ static void put_members(struct buf *out, const json_t *members)
     html_put(out, "</ul>\n</details>\n");
 }
 
-/* A transaction, or several that are alike. */
+/* One transaction, or a group of similar ones. */
 static void put_entry(struct buf *out, const struct page *page, json_t *record)
 {
     json_t *members = json_object_get(record, "members");
@@ -352,7 +352,7 @@ static void put_list(struct buf *out, const struct page *page)
 
 /* ---- nodes, disks ---- */
 
-/* Of this page's records: what waits for that node. See advice_node_down. */
+/* Sums up this page's records that wait for the node. See advice_node_down. */
 static json_t *waiting_for(const struct page *page, const char *node, int64_t *ret_changed_ms)
 {
     int64_t n = 0, rows = 0, longest_ms = 0;
@@ -399,7 +399,7 @@ static void put_node(struct buf *out, const struct page *page, const json_t *nod
         html_put(out, " · %s%s in doubt", COUNT(member_number(waiting, "in_doubt")),
                  page->is_whole ? "" : " or more");
     html_put(out, "</p>\n");
-    if (why && !is_this) /* of this one it stands on top */
+    if (why && !is_this) /* this node's trouble is at the top of the page */
         html_put(out, "<p><b>Why:</b> %s</p>\n", why);
     if (!is_live) {
         char *next = advice_node_down(waiting);
@@ -499,7 +499,7 @@ void page_put_overview(struct buf *out, const struct page *page)
     put_foot(out);
 }
 
-/* ---- committed up to here, this one up to there ---- */
+/* ---- a sink's progress ---- */
 
 /* {"topic": {"0": 17}} as {"topic.0": "17"}. */
 static void flatten(json_t *into, const char *path, const json_t *value, size_t depth)
@@ -538,7 +538,7 @@ static void put_meta_row(struct buf *out, const char *name, json_t *const *colum
     html_put(out, "</tr>\n");
 }
 
-/* The sink's last commit, and the records, which are its. */
+/* Shows the sink's last commit next to the page's records, which belong to that sink. */
 static void put_progress(struct buf *out, const struct page *page, const json_t *sink)
 {
     const json_t *checkpoint = json_object_get(sink, "checkpoint");
@@ -605,7 +605,7 @@ void page_put_sink(struct buf *out, const struct page *page)
 
 /* ---- one transaction ---- */
 
-/* A line of the timeline. time_ms 0: it has not happened, or nobody knows when. */
+/* A line of the timeline. time_ms is 0 if the event has not happened or its time is unknown. */
 static void put_event(struct buf *out, const char *kind, int64_t time_ms, const char *title)
 {
     html_put(out, "<li class=\"%s\"><time>%s</time> <b>%s</b> ", kind, time_ms ? TIME(time_ms) : "",
@@ -667,7 +667,6 @@ static void put_end(struct buf *out, const struct page *page, const json_t *reco
     if (*reason)
         html_put(out, "(%s)", reason);
     html_put(out, "</li>\n");
-    /* What is under way, or why it is not: tries, the last error, the next try. */
     int64_t tries = member_number(record, "tries"),
             next_ms = member_number(record, "next_try_ms") - page->now_ms;
     if (tries == 0)
@@ -769,7 +768,7 @@ void page_put_transaction(struct buf *out, const struct page *page)
     put_foot(out);
 }
 
-/* ---- ending ---- */
+/* ---- results and errors ---- */
 
 void page_put_results(struct buf *out, const struct page *page, enum page_action action)
 {

@@ -13,7 +13,7 @@
 #include <strings.h>
 #include <time.h>
 
-/* Of our own answers, and of ClickHouse's. */
+/* Reason phrases for our own answers and ClickHouse's. */
 static const char phrases[] =
     "200 OK\n201 Created\n202 Accepted\n204 No Content\n303 See Other\n307 Temporary Redirect\n"
     "400 Bad Request\n401 Unauthorized\n403 Forbidden\n404 Not Found\n405 Method Not Allowed\n"
@@ -22,7 +22,7 @@ static const char phrases[] =
     "421 Misdirected Request\n422 Unprocessable Content\n431 Request Header Fields Too Large\n"
     "500 Internal Server Error\n501 Not Implemented\n503 Service Unavailable\n";
 
-/* A status without a phrase has none (RFC 9112 section 4). */
+/* An unlisted status gets an empty phrase (RFC 9112 section 4). */
 static void put_status(struct buf *out, int status)
 {
     char number[16];
@@ -45,7 +45,7 @@ static void put_date(struct buf *out)
                tm.tm_sec);
 }
 
-/* Neither what is ours to say, nor what would be no header. */
+/* False for headers that we generate ourselves, and for malformed ones. */
 static bool is_sent(const struct http_reply *reply, const struct http_field *header)
 {
     static const char ours[] = "Content-Length Transfer-Encoding Connection Keep-Alive Date";
@@ -90,7 +90,7 @@ void http_reply_head(struct buf *out, const struct http_reply *reply)
 
 json_t *http_error_json(const struct error *error)
 {
-    /* ClickHouse may quote bytes that are no UTF-8. */
+    /* ClickHouse may quote invalid UTF-8. */
     char *message = chxa_text_repair(error_message(error), SIZE_MAX);
     json_t *json =
         json_pack("{s:{s:s, s:s, s:b, s:s}}", "error", "code", chxa_error_name(error->code),

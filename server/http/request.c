@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Whose connection has closed. */
+/* Requests whose connection has closed. */
 static size_t n_orphans;
 
 struct http_request *request_new(struct http_conn *conn, struct http_head *head)
@@ -38,7 +38,7 @@ void request_free(struct http_request *request)
     free(request);
 }
 
-/* ---- turns of an orphan: nobody else calls it back ---- */
+/* ---- orphans: without a connection, they schedule their own callbacks ---- */
 
 static void request_deferred(uv_handle_t *handle)
 {
@@ -63,8 +63,7 @@ static void request_deferred(uv_handle_t *handle)
         request_free(request);
 }
 
-/* A close callback is libuv's way to be called on a later turn; it needs no handle that outlives
- * the server. */
+/* A close callback runs on a later turn, and needs no handle that outlives the server. */
 static void request_defer(struct http_request *request)
 {
     if (request->deferred)
@@ -235,11 +234,11 @@ void http_request_collect(struct http_request *request, size_t bytes_max,
 
 /* ---- answer ---- */
 
-/* The head, and what becomes of the connection. */
+/* Builds the head, and decides whether the connection stays open. */
 static void reply_head(struct http_request *request, struct http_reply *reply, struct buf *out)
 {
     struct http_conn *conn = request->conn;
-    /* 411: what follows may be the body that the client meant; it must not be read as requests. */
+    /* After a 411, the client's body may follow. It must not be parsed as requests. */
     if (!conn_keeps_alive(conn) || reply->status == 411)
         conn->close_after = true;
     reply->keep_alive = !conn->close_after;
@@ -276,7 +275,7 @@ void http_request_reply(struct http_request *request, int status, const struct h
     conn_replied(conn);
 }
 
-/* ---- an answer in pieces ---- */
+/* ---- streamed answers ---- */
 
 void http_reply_start(struct http_request *request, int status, const struct http_field *headers,
                       size_t n_headers, int64_t body_bytes,
@@ -292,7 +291,7 @@ void http_reply_start(struct http_request *request, int status, const struct htt
     struct http_conn *conn = request->conn;
     if (conn == NULL)
         return;
-    bool old = request->head.minor == 0; /* HTTP/1.0 knows no chunks */
+    bool old = request->head.minor == 0; /* HTTP/1.0 has no chunked encoding */
     if (request->reply_chunked && old)
         conn->close_after = true;
     struct http_reply reply = {

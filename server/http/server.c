@@ -38,7 +38,7 @@ static char *address_text(uv_tcp_t *tcp)
     if (uv_tcp_getsockname(tcp, (struct sockaddr *)&address, &len) < 0 ||
         uv_ip_name((const struct sockaddr *)&address, host, sizeof host) < 0)
         return mem_strdup("");
-    /* The port stands at the same place in both kinds. */
+    /* The port has the same offset in IPv4 and IPv6 addresses. */
     int port = ntohs(((const struct sockaddr_in *)&address)->sin_port);
     return mem_printf(address.ss_family == AF_INET6 ? "[%s]:%d" : "%s:%d", host, port);
 }
@@ -62,7 +62,7 @@ static void server_handle_closed(uv_handle_t *handle)
         server_free(server);
 }
 
-/* The stop timer is the last handle: it is closed when nobody is left to be timed. */
+/* The stop timer is the last handle. It is closed when no connections are left. */
 static void server_close_timer(struct http_server *server)
 {
     if (server->stopping && server->n_conns == 0 && !server->finished) {
@@ -151,7 +151,7 @@ static void server_stop_expired(uv_timer_t *timer)
 {
     struct http_server *server = timer->data;
     for (struct http_conn *conn = server->conns, *next; conn; conn = next) {
-        next = conn->next; /* closing frees nothing before a later turn */
+        next = conn->next; /* conn_close only frees on a later turn */
         conn_close(conn);
     }
 }

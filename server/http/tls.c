@@ -25,15 +25,15 @@
 
 struct tls {
     const struct config *config;
-    SSL_CTX *context; /* of new connections; each holds a reference to its own */
+    SSL_CTX *context; /* for new connections; existing ones keep a reference to theirs */
     BIO_METHOD *method;
     const char *in;
     size_t in_len;
     struct buf out;
-    char *plain; /* plain_bytes */
+    char *plain; /* decrypted input; capacity plain_bytes */
     size_t plain_bytes;
     /* a reload */
-    uv_work_t work; /* the worker's while loading: next and error too */
+    uv_work_t work; /* while loading, the worker owns this, next and error */
     bool loading, again;
     SSL_CTX *next;
     struct error error;
@@ -61,7 +61,7 @@ static const char *reason_text(unsigned long number)
 static int file_wrong(const char *key, const char *path, struct error *error)
 {
     error_set(error, CHXA_E_INVALID_REQUEST, "%s = \"%s\": cannot use it: %s", key, path,
-              reason_text(ERR_peek_error())); /* the first is the cause */
+              reason_text(ERR_peek_error())); /* the first error is the cause */
     ERR_clear_error();
     return CHXA_E_INVALID_REQUEST;
 }
@@ -86,8 +86,8 @@ static int context_load(const struct config *config, SSL_CTX **ret_context, stru
     SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
     SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_CIPHER_SERVER_PREFERENCE);
     SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
-    /* Clients keep their sessions themselves, in tickets. A new context has new keys for these, so
-     * that after a reload every client proves itself again. */
+    /* Clients keep their sessions in tickets. A new context has new ticket keys, so every client
+     * must authenticate again after a reload. */
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_session_id_context(context, (const unsigned char *)"chxad", 5);
     SSL_CTX_set_default_passwd_cb(context, no_passphrase);
@@ -105,7 +105,7 @@ static int context_load(const struct config *config, SSL_CTX **ret_context, stru
     return code;
 }
 
-/* Other nodes and clients are sent to this node's URL, and look for its host in the certificate. */
+/* Clients and other nodes connect to our URL, and check its host against the certificate. */
 static void check_host(const struct config *config, X509 *certificate)
 {
     const char *url = *config->advertise ? config->advertise : config->listen;
@@ -183,7 +183,7 @@ bool tls_reload(struct tls *tls, uv_loop_t *loop, void (*done)(void *arg), void 
     return true;
 }
 
-/* ---- the bytes ---- */
+/* ---- encrypting and decrypting ---- */
 
 static int wire_read(BIO *bio, char *to, int room)
 {

@@ -11,10 +11,10 @@
 #include <string.h>
 #include <strings.h>
 
-/* Decoded at a time. */
+/* Bytes to decode at a time. */
 #define FEED_BYTES ((size_t)64 * 1024)
 
-/* ---- the body in clear ---- */
+/* ---- decoding the body ---- */
 
 int write_request_open(struct write_request *in, struct api_call *call, struct error *error)
 {
@@ -59,7 +59,7 @@ int write_request_decode(struct write_request *in, char *to, size_t room, size_t
 {
     struct budget *budget = in->call->api->budget;
     int code = body_decoder_take(in->decoder, to, room, ret_len, error);
-    /* Counted when it is there: one step of one body at a time may be over the limit. */
+    /* Charged after allocation, so one step of one body at a time may exceed the limit. */
     size_t bytes = memory_of(in);
     if (code || budget_hold(budget, &in->held, bytes))
         return code;
@@ -81,7 +81,7 @@ static void fail(struct write_request *in, int code, struct error *error)
     error_clear(error);
 }
 
-/* Nothing more comes. Was it all? */
+/* The body has ended: checks that it is complete. */
 static void end_rows(struct write_request *in)
 {
     struct error error = {0};
@@ -89,7 +89,7 @@ static void end_rows(struct write_request *in)
     int code = body_decoder_end(in->decoder, needed, &error);
     if (code == 0 && needed && http_request_header(in->call->request, "Content-Length") == NULL &&
         http_request_header(in->call->request, "Transfer-Encoding") == NULL)
-        /* nobody can tell a whole body from one that was cut short */
+        /* without either header, we cannot detect a truncated body */
         code = error_set(&error, CHXA_E_LENGTH_REQUIRED, "%s",
                          chxa_error_text(CHXA_E_LENGTH_REQUIRED));
     if (code) {
@@ -100,7 +100,7 @@ static void end_rows(struct write_request *in)
     coord_write_end(in->write);
 }
 
-/* Gives one piece. False: there is none now. */
+/* Passes one piece to the coordinator. Returns false if none is available. */
 static bool feed_piece(struct write_request *in)
 {
     char piece[FEED_BYTES];
@@ -120,7 +120,7 @@ static bool feed_piece(struct write_request *in)
     return len > 0;
 }
 
-/* Rows that came with the statement, then the decoder's, then more of the body. */
+/* Feeds the rows that came with the statement, then the decoder's output, then reads more. */
 static void feed(struct write_request *in)
 {
     while (in->wanted && !in->ended && feed_piece(in))
@@ -139,11 +139,11 @@ static void feed(struct write_request *in)
     }
 }
 
-/* The coordinator wants rows, or no more of them for now. */
+/* Flow control: the coordinator resumes or pauses the rows. */
 static void flow(void *arg, bool want)
 {
     struct write_request *in = arg;
-    bool feeding = in->wanted; /* it says stop from inside coord_write_data */
+    bool feeding = in->wanted; /* a pause comes from inside coord_write_data */
     in->wanted = want;
     if (want && !feeding)
         feed(in);
@@ -185,8 +185,8 @@ static void client_gone(struct http_request *request, void *arg)
 
 /* ---- names and settings ---- */
 
-/* URL parameters that ClickHouse's HTTP interface takes for itself: the node speaks for itself, in its own session, and asks
- * for no progress. */
+/* Parameters of ClickHouse's HTTP interface. We do not forward them: the node uses its own login
+ * and session, and wants no progress reports. */
 static const char http_parameters[] =
     "query database user password quota_key role session_id session_timeout session_check "
     "close_session query_id default_format compress decompress stacktrace client_protocol_version "
@@ -194,7 +194,7 @@ static const char http_parameters[] =
     "network_zstd_compression_level send_progress_in_http_headers "
     "http_headers_progress_interval_ms add_http_cors_header readonly";
 
-/* ClickHouse's settings are words; anything else is a typing error or an attack. */
+/* Setting names are identifiers; anything else is a typo or an attack. */
 static bool is_word(const char *name)
 {
     size_t len = strlen(name);
@@ -202,7 +202,7 @@ static bool is_word(const char *name)
            strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") == len;
 }
 
-/* The other parameters go along as settings, or as parameters of an INSERT … SELECT. */
+/* Forwards the other URL parameters as settings, or as parameters of an INSERT … SELECT. */
 static int read_settings(struct write_request *in, const char *own, struct error *error)
 {
     const struct http_head *head = http_request_head(in->call->request);
@@ -213,11 +213,11 @@ static int read_settings(struct write_request *in, const char *own, struct error
         if (chxa_has_word(http_parameters, name, strncmp) || chxa_has_word(own, name, strncmp) ||
             chxa_has_word(CALLER_PARAMS, name, strncasecmp) || insert_setting_refused(name) ||
             (insert_setting_reads(name) && !in->call->caller->is_node))
-            continue; /* the last: overridden, for this INSERT is staged on the node's terms */
+            continue; /* restricted settings are dropped: the node controls a staged INSERT */
         if (strncmp(name, "param_", 6) == 0 && !has_parameters)
-            continue; /* 18.16 knows none */
+            continue; /* 18.16 has no query parameters */
         if (!is_word(name) || n == WRITE_SETTINGS_MAX ||
-            chxa_has_word(http_parameters, name, strncasecmp)) /* ClickHouse knows no case there */
+            chxa_has_word(http_parameters, name, strncasecmp)) /* ClickHouse ignores their case */
             return error_set(error, CHXA_E_INVALID_REQUEST, "%.100s is not a setting for an INSERT",
                              name);
         in->settings[n++] = (struct ch_param){name, head->params[i].value};
