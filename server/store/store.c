@@ -61,7 +61,7 @@ void store_post(struct store *store, struct store_mail *mail)
     else
         store->mail_head = mail;
     store->mail_tail = mail;
-    /* Inside the lock: the handle is closed only when this mail has been taken out. */
+    /* Send under the lock: the handle cannot be closed until this mail is dequeued. */
     uv_async_send(&store->wake);
     uv_mutex_unlock(&store->mail_mutex);
 }
@@ -126,7 +126,7 @@ void store_impl_closed(struct store *store)
 {
     assert(store->closing && !store->impl_closed);
     store->impl_closed = true;
-    uv_async_send(&store->wake); /* store_check_closed in a turn of its own */
+    uv_async_send(&store->wake); /* runs store_check_closed on a later turn */
 }
 
 void store_close(struct store *store, void (*on_closed)(void *arg), void *arg)
@@ -281,7 +281,7 @@ static struct store_op *op_new_for(struct store *store, enum store_op_kind kind,
 static int op_take_record(struct store_op *op, const struct chxa_record *record, bool fenced)
 {
     if (!chxa_name_valid(record->owner))
-        return CHXA_E_INVALID_RECORD; /* it names a folder of the index */
+        return CHXA_E_INVALID_RECORD; /* the owner names a folder of the index */
     struct chxa_record aged = *record;
     if (!store_state_unfinished(record->state) && record->finished_age_ms == 0)
         aged.finished_age_ms = store_age_ms(op->store);
@@ -396,7 +396,7 @@ void store_sink_forget(struct store *store, const char *sink, const struct store
     op->sink = mem_strdup(sink);
     op->seen = (struct store_sink){
         .epoch = seen->epoch, .begun = seen->begun, .forgotten_age_ms = seen->forgotten_age_ms};
-    op->forget_age_ms = store_age_ms(store) + 1; /* 0 would be: not forgotten */
+    op->forget_age_ms = store_age_ms(store) + 1; /* 0 means not forgotten */
     op_start(op, chxa_xid_valid(sink) ? 0 : CHXA_E_INVALID_REQUEST);
 }
 

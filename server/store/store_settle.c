@@ -32,10 +32,9 @@ struct store_settle {
     struct store_settle *next; /* in store->settles */
     struct store *store;
     enum store_op_kind kind;
-    struct chxa_record
-        record;   /* remove: its xid and version; sink_raise: its sink, sink_epoch and user */
-    char *writes; /* cas */
-    bool fenced;  /* cas */
+    struct chxa_record record; /* remove uses xid, version; sink_raise: sink, sink_epoch, user */
+    char *writes;              /* cas */
+    bool fenced;               /* cas */
     uint64_t deadline_ms;
     uint64_t wait_ms;
     bool sent;
@@ -51,7 +50,7 @@ struct store_settle {
 static void attempt(struct store_settle *settle);
 static void read_back(struct store_settle *settle);
 
-/* ---- ends ---- */
+/* ---- finishing ---- */
 
 static void settle_closed(uv_handle_t *timer)
 {
@@ -132,7 +131,7 @@ void store_settle_cancel_all(struct store *store)
 
 /* ---- reading back ---- */
 
-/* The record exists: is our change in it? */
+/* The record exists: checks whether it contains our change. */
 static void compare(struct store_settle *settle, const struct store_result *result)
 {
     const struct chxa_record *record = result->record;
@@ -147,7 +146,7 @@ static void compare(struct store_settle *settle, const struct store_result *resu
         if (op_is_ours)
             deliver(settle, 0, result);
         else if (moved && settle->sent && result->version > settle->record.version + 1)
-            deliver(settle, CHXA_E_STORE_UNKNOWN, NULL); /* ours may have been one of several */
+            deliver(settle, CHXA_E_STORE_UNKNOWN, NULL); /* ours may have been overwritten since */
         else if (moved)
             deliver(settle, CHXA_E_STORE_CONFLICT, result);
         else
@@ -201,7 +200,7 @@ static void attempt_done(void *arg, const struct store_result *result)
     } else if (conflict && settle->kind == STORE_OP_REMOVE) {
         deliver(settle, result->code, result);
     } else if (conflict && !settle->store->closing) {
-        wait_then(settle, read_back); /* somebody's, or an earlier attempt of ours */
+        wait_then(settle, read_back); /* the conflict may be with our own earlier attempt */
     } else {
         deliver(settle, result->code, result);
     }

@@ -42,7 +42,7 @@ struct store_sink store_sink_copy(const struct store_sink *sink)
     return copy;
 }
 
-/* ---- what a change does ---- */
+/* ---- applying a change ---- */
 
 bool store_op_has_sink(const struct store_op *op)
 {
@@ -69,7 +69,7 @@ static bool is_newer(const struct store_checkpoint *checkpoint, const struct sto
     if (last->xid == NULL)
         return true;
     if (strcmp(checkpoint->xid, last->xid) == 0)
-        return false; /* it is there */
+        return false; /* already recorded */
     if (checkpoint->epoch != last->epoch)
         return checkpoint->epoch > last->epoch;
     return checkpoint->number >= last->number;
@@ -137,7 +137,7 @@ enum store_sink_change store_sink_apply(const struct store_op *op, struct store_
     return changed ? SINK_CHANGED : SINK_SAME;
 }
 
-/* ---- the text ---- */
+/* ---- encoding ---- */
 
 char *store_sink_encode(const struct store_sink *sink)
 {

@@ -37,7 +37,7 @@
 #define LOCK_RETRY_MS   250u
 #define STUCK_RETRY_MS  1000u
 #define GROUP_MAX       1000u
-#define GROUP_BYTES_MAX (1024u * 1024) /* one that is larger goes alone */
+#define GROUP_BYTES_MAX (1024u * 1024) /* a larger request runs alone */
 
 enum sqlite_stmt_id {
     STMT_BEGIN_READ,
@@ -87,7 +87,7 @@ static const char *const sqlite_sql[STMT_COUNT] = {
     [STMT_SINK_PUT] = "INSERT INTO sinks (sink, entry) VALUES (?1, ?2) "
                       "ON CONFLICT (sink) DO UPDATE SET entry = ?2",
     [STMT_SINK_REMOVE] = "DELETE FROM sinks WHERE sink = ?1",
-    /* As large as a change may be that is not unusual: where it has room, they have. */
+    /* The dummy change is as large as any ordinary one: if it fits on the disk, they do too. */
     [STMT_TOUCH] = "INSERT INTO meta (name, value) VALUES ('touched', zeroblob(65536)) "
                    "ON CONFLICT (name) DO UPDATE SET value = zeroblob(65536)",
 };
@@ -105,17 +105,17 @@ struct sqlite_store {
     const char *path;
     struct sqlite_lister *lister;
     uv_thread_t thread;
-    struct store_mail exited; /* the thread's last word */
+    struct store_mail exited; /* posted when the thread exits */
 
     struct sqlite_queue queue;
 
-    /* The writer thread's, once it runs. */
+    /* Owned by the writer thread once it runs. */
     sqlite3 *db;
     sqlite3_stmt *stmts[STMT_COUNT];
     char *lock_path;
     int lock_fd;    /* -1: not held */
-    uint64_t epoch; /* the one taken with the lock */
-    bool stuck;     /* the last change failed for a reason of SQLite's */
+    uint64_t epoch; /* taken with the lock */
+    bool stuck;     /* the last change failed with an SQLite error */
     int said_read;  /* see sqlite_read_failed */
 };
 
@@ -149,7 +149,7 @@ static int run_simple(struct sqlite_store *store, enum sqlite_stmt_id id)
     return stmt_run(stmt_use(store, id));
 }
 
-/* Ends the transaction that is open, if one is. */
+/* Rolls back the open transaction, if any. */
 static void undo(struct sqlite_store *store)
 {
     if (!sqlite3_get_autocommit(store->db))
@@ -246,7 +246,7 @@ static int apply_sink_get(struct sqlite_store *store, struct store_op *op)
     return sink_read(store, op->sink, &op->ret_sink);
 }
 
-/* Of a change that is its sink's alone. */
+/* For changes that only affect a sink. */
 static int apply_nothing(struct sqlite_store *store, struct store_op *op)
 {
     (void)store, (void)op;
@@ -320,7 +320,7 @@ static bool node_is_live(struct sqlite_store *store, const char *name)
     int fd = open(path, O_RDWR | O_CLOEXEC);
     free(path);
     if (fd < 0)
-        return errno != ENOENT; /* it may be */
+        return errno != ENOENT; /* if in doubt, assume it is live */
     struct flock query = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
     bool live = fcntl(fd, F_OFD_GETLK, &query) == 0 && query.l_type != F_UNLCK;
     close(fd);
@@ -368,7 +368,7 @@ static int (*const apply_table[])(struct sqlite_store *, struct store_op *) = {
     [STORE_OP_ABANDON] = apply_abandon,
 };
 
-/* The sink of a change is read before it, and written after it. */
+/* Reads the sink before the change, and writes it afterwards. */
 static int apply(struct sqlite_store *store, struct store_op *op)
 {
     if (!store_op_has_sink(op))
@@ -400,7 +400,7 @@ static void event_run(struct store_mail *mail)
     free(event);
 }
 
-/* Takes detail. */
+/* Takes ownership of detail. */
 static void event_post(struct sqlite_store *store, enum store_event what, char *detail)
 {
     struct sqlite_event *event = mem_alloc(sizeof *event);
@@ -412,7 +412,7 @@ static void event_post(struct sqlite_store *store, enum store_event what, char *
     store_post(&store->base, &event->mail);
 }
 
-/* Right behind the failure. Busy is no trouble: another process is at it. */
+/* Call right after the failure. SQLITE_BUSY is harmless: another process is using the file. */
 static void group_failed(struct sqlite_store *store, bool change)
 {
     if (!change)
@@ -431,7 +431,7 @@ static void change_worked(struct sqlite_store *store)
     event_post(store, STORE_WORKS, mem_strdup(store->path));
 }
 
-/* True when fd is still the file at path: not deleted and made anew since it was opened. */
+/* True if fd is still the file at path, which may have been deleted and recreated. */
 static bool lock_file_is_current(int fd, const char *path)
 {
     struct stat opened, named;
@@ -439,7 +439,7 @@ static bool lock_file_is_current(int fd, const char *path)
            opened.st_dev == named.st_dev;
 }
 
-/* The locked descriptor, or -1 and *ret_errno (EAGAIN: somebody else has it). */
+/* Returns the locked descriptor, or -1 and sets *ret_errno (EAGAIN: somebody else has the lock). */
 static int lock_file_take(const char *path, int *ret_errno)
 {
     int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0644);
@@ -522,7 +522,7 @@ static void lock_try(struct sqlite_store *store)
 
 /* ---- the writer thread ---- */
 
-/* Nothing of it is done, except where change_code says that it may be. */
+/* Rolls back and fails the group. No change took effect, unless change_code is UNKNOWN. */
 static void group_undo(struct sqlite_store *store, struct store_op *group, int change_code)
 {
     undo(store);
@@ -551,7 +551,7 @@ static void group_fenced(struct sqlite_store *store, struct store_op *group, uin
                           (unsigned long long)store->epoch));
 }
 
-/* False: SQLite failed at one of them. */
+/* Returns false if SQLite failed on a request. */
 static bool group_apply(struct sqlite_store *store, struct store_op *group)
 {
     uint64_t now_ms = clock_monotonic_ms();
@@ -566,7 +566,7 @@ static bool group_apply(struct sqlite_store *store, struct store_op *group)
 
 static void group_run(struct sqlite_store *store, struct store_op *group);
 
-/* One of them cannot be run, which must not be the others' loss. */
+/* Reruns each request alone, so that one bad request does not fail the others. */
 static void group_run_singly(struct sqlite_store *store, struct store_op *group)
 {
     undo(store);
@@ -619,7 +619,7 @@ static void group_run(struct sqlite_store *store, struct store_op *group)
     }
 }
 
-/* Nobody may ask for a change for long: does one go through again? */
+/* Tests whether changes work again, because the next real one may not come for a long time. */
 static void try_change(struct sqlite_store *store)
 {
     int rc = run_simple(store, STMT_BEGIN_WRITE);
@@ -632,7 +632,7 @@ static void try_change(struct sqlite_store *store)
     undo(store);
 }
 
-/* Under the mutex: what waits, as much as one transaction takes; all of it at a stop. */
+/* Dequeues as many requests as fit in one transaction, or all when stopping. Needs the mutex. */
 static struct store_op *group_take(struct sqlite_queue *queue)
 {
     struct store_op *group = queue->head, **end = &queue->head;
@@ -650,7 +650,7 @@ static struct store_op *group_take(struct sqlite_queue *queue)
     return group;
 }
 
-/* What waits, or NULL at a stop or when it is time to try the lock, or a change, again. */
+/* Waits for a group. May return NULL when stopping, or when the lock or a change is due a retry. */
 static struct store_op *group_wait(struct sqlite_store *store, bool *ret_stop)
 {
     struct sqlite_queue *queue = &store->queue;
@@ -754,7 +754,7 @@ static void writer_exited(struct store_mail *mail)
 {
     struct sqlite_store *store =
         (struct sqlite_store *)((char *)mail - offsetof(struct sqlite_store, exited));
-    uv_thread_join(&store->thread); /* it has nothing left to do */
+    uv_thread_join(&store->thread); /* the thread is already exiting */
     store_impl_closed(&store->base);
 }
 
@@ -776,7 +776,7 @@ static const struct store_impl sqlite_impl = {sqlite_start, sqlite_close, sqlite
 
 /* ---- opening (the loop's thread, before the writer exists) ---- */
 
-/* Switching a new file to WAL needs it alone for a moment, and does not use the busy handler. */
+/* Switching a new file to WAL briefly needs exclusive access, and ignores the busy handler. */
 static int set_wal(sqlite3 *db)
 {
     int rc = SQLITE_BUSY;

@@ -41,7 +41,7 @@ struct sqlite_lister {
     uv_thread_t thread;
     struct sqlite_queue queue;
 
-    const char *path; /* the store's */
+    const char *path; /* owned by the store */
     sqlite3 *db;
     sqlite3_stmt *stmts[LIST_STMTS];
     int said; /* see sqlite_read_failed */
@@ -49,7 +49,7 @@ struct sqlite_lister {
 
 /* ---- a page ---- */
 
-/* "<ms>:<xid>". False: it is none. */
+/* Parses "<ms>:<xid>". Returns false if malformed. */
 static bool token_read(const char *token, int64_t *ret_ms, const char **ret_xid)
 {
     char *end;
@@ -59,8 +59,8 @@ static bool token_read(const char *token, int64_t *ret_ms, const char **ret_xid)
     return errno == 0 && end != token && *end == ':' && chxa_xid_valid(*ret_xid);
 }
 
-/* Ready to step, or NULL: the token is none. after_xid: rows up to it, of the token's own
- * millisecond, were seen. */
+/* Returns a bound statement, or NULL if the page token is invalid. Earlier pages covered the rows
+ * up to *ret_after_xid within the token's millisecond. */
 static sqlite3_stmt *list_stmt(struct sqlite_lister *lister, const struct store_op *op,
                                int64_t *ret_after_ms, const char **ret_after_xid)
 {
@@ -85,7 +85,7 @@ static sqlite3_stmt *list_stmt(struct sqlite_lister *lister, const struct store_
     return stmt;
 }
 
-/* Adds the row's record if it is wanted. */
+/* Adds the row's record if it matches the filter. */
 static int row_take(struct store_op *op, sqlite3_stmt *stmt)
 {
     const char *text = (const char *)sqlite3_column_text(stmt, 2);
@@ -98,14 +98,14 @@ static int row_take(struct store_op *op, sqlite3_stmt *stmt)
         record.xid =
             op->filter.xids_only ? mem_strdup((const char *)sqlite3_column_text(stmt, 0)) : NULL;
     record.version = sqlite3_column_int64(stmt, 1);
-    bool id_only = record.owner == NULL; /* only its id is wanted */
+    bool id_only = record.owner == NULL; /* unreadable, but only its id is needed */
     if (record.xid && (id_only || store_filter_matches(&op->filter, &record)))
         store_op_add_record(op, &record);
     chxa_record_clear(&record);
     return 0;
 }
 
-/* rc: of the last step. */
+/* rc: the result of the last sqlite3_step. */
 static int page_end(struct sqlite_lister *lister, sqlite3_stmt *stmt, int code, int rc)
 {
     sqlite3_reset(stmt);
@@ -123,7 +123,7 @@ static int list_page(struct sqlite_lister *lister, struct store_op *op)
     sqlite3_stmt *stmt = list_stmt(lister, op, &after_ms, &after_xid);
     if (stmt == NULL)
         return CHXA_E_INVALID_REQUEST;
-    char *last = NULL; /* xid of the last row that was looked at */
+    char *last = NULL; /* xid of the last row scanned */
     int code = 0, rc;
     size_t n_seen = 0;
     while (code == 0 && (rc = sqlite3_step(stmt)) == SQLITE_ROW) {
@@ -132,7 +132,7 @@ static int list_page(struct sqlite_lister *lister, struct store_op *op)
         if (after_xid && ms == after_ms && strcmp(xid, after_xid) <= 0)
             continue;
         if (!op->filter.finished_before_age_ms && !store_has_prefix(xid, op->filter.prefix)) {
-            rc = SQLITE_DONE; /* behind the last that has it */
+            rc = SQLITE_DONE; /* past the last xid with the prefix */
             break;
         }
         if (op->ret.n_records == op->filter.limit || n_seen == STORE_LIST_SCAN_MAX) {
@@ -190,7 +190,7 @@ static int sinks_page(struct sqlite_lister *lister, struct store_op *op)
 
 /* ---- the thread ---- */
 
-/* NULL: there is none, and will be none. */
+/* Waits for a request. Returns NULL once the queue is stopped and empty. */
 static struct store_op *next_op(struct sqlite_queue *queue, bool *ret_stop)
 {
     uv_mutex_lock(&queue->mutex);

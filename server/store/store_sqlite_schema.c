@@ -29,11 +29,11 @@ static const char sqlite_schema[] =
     " unfinished INTEGER NOT NULL, owner TEXT NOT NULL, record TEXT NOT NULL);"
     "CREATE INDEX txns_open ON txns (owner, xid) WHERE unfinished;"
     "CREATE INDEX txns_open_all ON txns (xid) WHERE unfinished;"
-    /* All of a transaction's in one row. */
+    /* One row holds all of a transaction's writes. */
     "CREATE TABLE writes (xid TEXT PRIMARY KEY NOT NULL, body TEXT NOT NULL);"
-    /* An entry's text is store_sink.h's. */
+    /* store_sink.h defines the format of an entry. */
     "CREATE TABLE sinks (sink TEXT PRIMARY KEY NOT NULL, entry TEXT NOT NULL);"
-    /* Asked by the retention alone; the expression, so that no process can forget to keep it. */
+    /* Used only by retention. It indexes an expression, so no process can forget to update it. */
     "CREATE INDEX txns_finished ON txns (" SQLITE_FINISHED_AGE ", xid) WHERE NOT unfinished;"
     "INSERT INTO meta VALUES ('id', lower(hex(randomblob(8))));";
 
@@ -54,7 +54,7 @@ int sqlite_fail(sqlite3 *db, const char *path, struct error *error)
     return error_set(error, CHXA_E_STORE_UNAVAILABLE, "%s: %s", path, sqlite3_errmsg(db));
 }
 
-/* Inside BEGIN IMMEDIATE, so that two processes that start together make it once. */
+/* Runs inside BEGIN IMMEDIATE, so two processes that start together create the schema once. */
 static int schema_create(sqlite3 *db, const char *path, const char *cluster, struct error *error)
 {
     int64_t n_tables = 0;

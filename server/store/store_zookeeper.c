@@ -144,7 +144,7 @@ static bool server_resolves(const char *server)
     return rc == 0;
 }
 
-/* The hosts that have an address now; the library would ask for the others all the time. */
+/* Returns the hosts that resolve now. The library would keep looking up the others. */
 static char *hosts_that_resolve(const char *hosts)
 {
     struct buf good = {0};
@@ -192,7 +192,7 @@ static void close_body(void *arg)
     /* Pending calls usually complete at once. zookeeper_close would drop and leak them. */
     for (unsigned ms = 0; ms < CLOSE_WAIT_MS && atomic_load(&job->handle->n_out); ms += 5)
         usleep(5000);
-    zookeeper_close(job->zh); /* completes every call that is left; may take seconds */
+    zookeeper_close(job->zh); /* completes the remaining calls; may take seconds */
     store_post(&job->zk->base, &job->mail);
 }
 
@@ -200,7 +200,7 @@ static void close_finished(struct store_mail *mail)
 {
     struct zk_job *job = (struct zk_job *)mail;
     struct zk_store *zk = job->zk;
-    /* Its events and completions were posted before this, so nothing refers to it any more. */
+    /* The handle's events and completions were posted earlier, so no mail refers to it now. */
     zk_calls_abandoned(zk, job->handle);
     free(job->handle);
     job_end(job);
@@ -225,7 +225,7 @@ static void session_connected(struct zk_store *zk)
 
 static void session_disconnected(struct zk_store *zk)
 {
-    zk->attempt++; /* steps on their way are void */
+    zk->attempt++; /* invalidates the steps in flight */
     if (zk->lost_since_ms == 0)
         zk->lost_since_ms = clock_monotonic_ms();
     lost(zk, "the connection to ZooKeeper is lost");
@@ -259,7 +259,7 @@ static void handle_event(struct store_mail *mail)
     }
 }
 
-/* The current handle is closed in its thread, another one is opened after a while. */
+/* Closes the current handle on a thread, and opens a new one after reopen_ms. */
 static void session_drop(struct zk_store *zk, uint64_t reopen_ms)
 {
     struct zk_handle *handle = zk->handle;
@@ -315,7 +315,7 @@ static void session_open(struct zk_store *zk)
     job_start(job, open_body, open_finished);
 }
 
-/* Without a connection for so long, the session is gone and the addresses may have changed. */
+/* After this long offline, the session has expired and the addresses may have changed. */
 static bool session_is_stale(const struct zk_store *zk)
 {
     uint64_t limit_ms = zk->base.config->session_timeout_ms * 2;
@@ -334,7 +334,7 @@ static void retry_fired(uv_timer_t *timer)
         return; /* being opened */
     } else if (handle->connected) {
         if (!zk->base.ready && zk->wait_session)
-            lock_look(zk); /* costs a read; a create that is refused is a write, too */
+            lock_look(zk); /* only a read; even a refused create would cost a write */
         else if (!zk->base.ready)
             lock_begin(zk);
     } else if (session_is_stale(zk)) {
@@ -349,7 +349,7 @@ void zk_fenced(struct zk_store *zk, uint64_t generation)
 {
     if (zk->handle == NULL || zk->handle->generation != generation || zk->base.closing)
         return;
-    /* Answers come in order and epochs only grow: what is still out will be refused as well. */
+    /* Answers come in order and epochs only grow, so the changes in flight will be refused too. */
     zk_runs_cancel(zk, CHXA_E_STORE_CONFLICT);
     lost(zk, "another process now runs as this node");
     session_drop(zk, REOPEN_MS);
@@ -382,9 +382,9 @@ static void lock_held(struct zk_store *zk, uint64_t epoch)
     ready(zk);
 }
 
-/* ---- the lock is there: whose? ---- */
+/* ---- finding the holder of an existing lock ---- */
 
-/* The epoch that stands in a lock tells whose it is: each was taken once. */
+/* The epoch in a lock identifies its holder, because each epoch is taken only once. */
 static void lock_is_foreign(struct zk_store *zk, uint64_t epoch, const char *url, int64_t session)
 {
     uint64_t now_ms = clock_monotonic_ms();
@@ -393,7 +393,7 @@ static void lock_is_foreign(struct zk_store *zk, uint64_t epoch, const char *url
         zk->wait_since_ms = now_ms;
     }
     uint64_t may_live_ms = zk->base.config->session_timeout_ms * 5 / 4 + 1000;
-    bool ours_before = epoch == zk->lock_epoch; /* an earlier session's */
+    bool ours_before = epoch == zk->lock_epoch; /* held by our previous session */
     if (!ours_before && now_ms - zk->wait_since_ms > may_live_ms) {
         char *detail = mem_printf("another process holds the lock of node %s:%s, session %" PRIx64,
                                   zk->base.config->node, url, (uint64_t)session);
@@ -418,7 +418,7 @@ static void lock_looked(struct zk_call *call)
     char *url;
     uint64_t epoch = strtoull(call->data, &url, 10);
     if (call->ephemeral_owner == zk->handle->session_id && epoch > 0)
-        lock_held(zk, epoch); /* our multi went through, its answer was lost */
+        lock_held(zk, epoch); /* our multi succeeded, but its answer was lost */
     else
         lock_is_foreign(zk, epoch, url, call->ephemeral_owner);
 }
@@ -471,7 +471,7 @@ static void epoch_read(struct zk_call *call)
     if (call->rc == ZOK) {
         lock_take(zk, call->version);
     } else if (call->rc == ZNONODE) {
-        /* With its folder of the index, which the first create would make otherwise. */
+        /* Also create the node's index folder, so that the first create does not have to. */
         zk_call_create(step(zk, NULL), zk_path(zk, "open", zk->base.config->node), "");
         zk_call_create(step(zk, epoch_made), zk_path(zk, "epochs", zk->base.config->node),
                        zk->base.url);
@@ -489,7 +489,7 @@ static void lock_read_epoch(struct zk_store *zk)
 
 static void tree_made(struct zk_call *call)
 {
-    if (call->rc == ZOK || call->rc == ZNODEEXISTS) /* all of it was made at once */
+    if (call->rc == ZOK || call->rc == ZNODEEXISTS) /* one multi creates all the folders */
         lock_read_epoch(call->zk);
     else
         step_failed(call, "make the folders");
@@ -518,7 +518,7 @@ static void base_looked(struct zk_call *call)
 static void folder_made(struct zk_call *call)
 {
     struct zk_store *zk = call->zk;
-    /* ZNOAUTH: the server may refuse to make a parent that exists; then the rest will show. */
+    /* The server may answer ZNOAUTH for an existing parent. A missing one fails a later step. */
     if (call->rc != ZOK && call->rc != ZNODEEXISTS && call->rc != ZNOAUTH) {
         zk->attempt++;
         step_failed(call, "make the cluster's folder");
@@ -573,7 +573,7 @@ static void zk_close(struct store *base)
     zk_runs_cancel(zk, CHXA_E_STORE_UNKNOWN);
     uv_close((uv_handle_t *)&zk->retry_timer, timer_closed);
     uv_close((uv_handle_t *)&zk->run_timer, timer_closed);
-    if (zk->handle && zk->handle->zh) /* one that is being opened is closed by open_finished */
+    if (zk->handle && zk->handle->zh) /* open_finished closes a handle that is still opening */
         session_drop(zk, 0);
 }
 
@@ -589,7 +589,7 @@ static void zk_destroy(struct store *base)
 
 static const struct store_impl zk_impl = {zk_start, zk_close, zk_destroy};
 
-/* "host:port,…" of "host[:port],…/path". */
+/* Turns "host[:port],…/path" into "host:port,…". */
 static char *hosts_of(const char *location)
 {
     struct buf hosts = {0};

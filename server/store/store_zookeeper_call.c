@@ -92,7 +92,7 @@ void zk_calls_abandoned(struct zk_store *zk, const struct zk_handle *handle)
         }
         call->rc = ZCLOSING;
         zk_call_arrived(call);
-        call = LIST_FIRST(&zk->calls); /* others may have gone with it */
+        call = LIST_FIRST(&zk->calls); /* other calls may have been freed with it */
     }
 }
 
@@ -135,7 +135,7 @@ static void call_decode(struct zk_call *call)
         call->decoded = chxa_writes_decode(call->data, call->data_bytes, &call->record.writes,
                                            &call->record.n_writes);
     } else {
-        return; /* text, or the head of writes in pieces */
+        return; /* plain text, or the header of writes stored in pieces */
     }
     free(call->data);
     call->data = NULL;
@@ -172,7 +172,7 @@ static void completed_strings(int rc, const struct String_vector *strings, const
 
 /* ---- making calls ---- */
 
-/* The handle to use, or NULL: the connection is not there, or not the one that the run began on. */
+/* Returns the handle, or NULL if it is disconnected or the run began on another one. */
 static zhandle_t *call_handle(struct zk_call *call)
 {
     struct zk_handle *handle = call->zk->handle;
@@ -185,7 +185,7 @@ static zhandle_t *call_handle(struct zk_call *call)
     return handle->zh;
 }
 
-/* On a failure nothing was sent, and the library does not complete it. */
+/* On failure, nothing was sent, and the library will not complete the call. */
 static void call_made(struct zk_call *call, int rc)
 {
     if (rc == ZOK)
@@ -212,7 +212,7 @@ void zk_call_children(struct zk_call *call, char *path)
     free(path);
 }
 
-/* The ACL of what we create: with a password, only clients that have it. */
+/* The ACL for new znodes. If a password is set, only clients that know it have access. */
 static const struct ACL_vector *created_acl(const struct zk_store *zk)
 {
     return *zk->base.config->zookeeper_auth ? &ZOO_CREATOR_ALL_ACL : &ZOO_OPEN_ACL_UNSAFE;
@@ -247,7 +247,7 @@ void zk_call_unsent(struct zk_call *call)
     call_made(call, ZINVALIDSTATE);
 }
 
-/* ---- what the server answers ---- */
+/* ---- result codes ---- */
 
 bool zk_rc_unknown(int rc)
 {
@@ -352,7 +352,7 @@ void zk_run_start(struct zk_store *zk, struct store_op *op)
     run->generation = zk->generation;
     run->op = op;
     TAILQ_INSERT_TAIL(&zk->runs, run, link);
-    run->n_calls++; /* not freed while it starts */
+    run->n_calls++; /* keeps the run alive while it starts */
     run_table[op->kind](run);
     run->n_calls--;
     zk_run_release(run);

@@ -17,12 +17,12 @@
 
 #define OP_EPOCH  0 /* the first operation of every multi */
 #define OP_RECORD 1
-#define OP_INDEX  2 /* of a create */
+#define OP_INDEX  2 /* in a create */
 #define OP_PIECE  2
 
 /* ---- shared ---- */
 
-/* A version that a znode cannot have never matches; -1 would match any. */
+/* Maps an impossible version to one that never matches; -1 would match any. */
 static int32_t version_of(int64_t version)
 {
     return version < 0 || version > INT32_MAX ? INT32_MAX : (int32_t)version;
@@ -45,7 +45,7 @@ static void multi_end_index(struct zk_run *run, struct zk_multi *multi)
         zk_multi_delete(multi, zk_path_open(run->zk, run->op->owner, run->op->xid), -1);
 }
 
-/* With the operation on the change's sink; zk_sink_ready was true. */
+/* Adds the sink's operation and sends the multi. zk_sink_ready must have returned true. */
 static void multi_send_with_sink(struct zk_run *run, struct zk_multi *multi,
                                  void (*done)(struct zk_call *call))
 {
@@ -54,8 +54,8 @@ static void multi_send_with_sink(struct zk_run *run, struct zk_multi *multi,
     zk_change_send(call, multi, true);
 }
 
-/* True when that ended the run: lost, never sent, or fenced; or when it goes on because its sink
- * has moved. Otherwise the answer is known. */
+/* Returns true if the run has ended (answer lost, never sent, or fenced), or is retrying because
+ * its sink changed. Otherwise the outcome is known, and the caller handles it. */
 static bool multi_ended(struct zk_run *run, const struct zk_call *call)
 {
     run->sent = false;
@@ -90,7 +90,7 @@ static bool index_refused(struct zk_run *run, const struct zk_call *call,
     return true;
 }
 
-/* What a refused check or set of the record means. */
+/* Maps a refused check or set of the record to our error code. */
 static int record_code(int rc)
 {
     switch (rc) {
@@ -128,11 +128,11 @@ static void create_sent(struct zk_call *call)
         zk_run_finish(run, 0);
     } else if (call->failed == OP_RECORD && call->rc == ZNODEEXISTS) {
         zk_get_for(run, CHXA_E_STORE_CONFLICT, create_again);
-    } else if (call->failed == OP_INDEX && call->rc == ZNONODE) { /* the owner's first */
+    } else if (call->failed == OP_INDEX && call->rc == ZNONODE) { /* no index folder yet */
         zk_call_create(zk_call_new(run->zk, run, owner_folder_made),
                        zk_path(run->zk, "open", run->op->owner), "");
     } else if (call->failed == OP_INDEX && call->rc == ZNODEEXISTS) {
-        run->indexed = true; /* left over; it becomes ours */
+        run->indexed = true; /* reuse the leftover index entry */
         create_again(run);
     } else {
         zk_run_finish(run, CHXA_E_STORE_UNAVAILABLE);
@@ -199,7 +199,7 @@ static void piece_sent(struct zk_call *call)
 {
     struct zk_run *run = call->run;
     if (!call->unsent && zk_rc_unknown(call->rc)) {
-        /* a piece alone means nothing: known not done */
+        /* a piece alone has no effect: not done */
         zk_run_finish(run, CHXA_E_STORE_UNAVAILABLE);
     } else if (multi_ended(run, call)) {
         return;
@@ -240,8 +240,8 @@ void zk_cas(struct zk_run *run)
 }
 
 /* ---- abandon ----
- * A cas that besides makes the owner's lock and removes it again, which proves that nobody holds
- * it, and sets the owner's epoch entry, which raises its epoch. */
+ * A cas that also creates and deletes the owner's lock, to prove that nobody holds it. It also sets
+ * the owner's epoch znode, which raises the epoch. */
 
 #define OP_LOCK        2
 #define OP_OWNER_EPOCH 4
@@ -257,7 +257,7 @@ static void abandon_sent(struct zk_call *call)
     } else if (call->failed == OP_LOCK && call->rc == ZNODEEXISTS) {
         zk_run_finish(run, CHXA_E_OWNER_ALIVE);
     } else if (call->failed == OP_OWNER_EPOCH) {
-        again(run, zk_abandon); /* it moved since it was read */
+        again(run, zk_abandon); /* the epoch changed after we read it */
     } else {
         zk_run_finish(run, record_code(call->rc));
     }
@@ -302,7 +302,7 @@ void zk_abandon(struct zk_run *run)
 }
 
 /* ---- remove ----
- * Look at the record, list its children, delete all of it. */
+ * Reads the record, lists its children, then deletes the children and the record. */
 
 static void remove_sent(struct zk_call *call)
 {
@@ -315,7 +315,7 @@ static void remove_sent(struct zk_call *call)
     } else if (call->failed == OP_RECORD) {
         zk_run_finish(run, record_code(call->rc));
     } else if (call->rc == ZNONODE || call->rc == ZNOTEMPTY || call->rc == ZBADVERSION) {
-        again(run, zk_remove); /* it moved between look and delete */
+        again(run, zk_remove); /* the record changed after we read it */
     } else {
         zk_run_finish(run, CHXA_E_STORE_UNAVAILABLE);
     }
@@ -330,7 +330,7 @@ static void remove_listed(struct zk_call *call)
         return;
     }
     struct zk_multi *multi = multi_with_record(run);
-    for (size_t i = 0; i < call->n_names && i < ZK_CHILDREN_MAX; i++) /* more are not ours */
+    for (size_t i = 0; i < call->n_names && i < ZK_CHILDREN_MAX; i++) /* we never create more */
         zk_multi_delete(multi, zk_path_child(run->zk, op->xid, call->names[i]), -1);
     zk_multi_delete(multi, zk_path_txn(run->zk, op->xid), version_of(op->version));
     if (store_state_unfinished(op->state))

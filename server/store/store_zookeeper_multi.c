@@ -33,8 +33,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define OP_BYTES         64u           /* of an operation besides path and data, generously */
-#define BUNDLE_BYTES_MAX (256u * 1024) /* far below the 1 MiB that a stock server takes */
+#define OP_BYTES         64u           /* generous overhead per operation, besides path and data */
+#define BUNDLE_BYTES_MAX (256u * 1024) /* far below the server's default limit of 1 MiB */
 #define BUNDLE_MAX       64u           /* changes in one multi */
 
 /* ---- multis ---- */
@@ -73,7 +73,7 @@ void zk_multi_create(struct zk_multi *multi, char *path, const char *data, size_
                      int flags)
 {
     zoo_create_op_init(multi_add(multi, path, data_bytes), path, data, (int)data_bytes, NULL, flags,
-                       NULL, 0); /* zk_call_ops says who may use it */
+                       NULL, 0); /* zk_call_ops sets the ACL */
 }
 
 void zk_multi_set(struct zk_multi *multi, char *path, const char *data, size_t data_bytes,
@@ -92,7 +92,7 @@ void zk_multi_check(struct zk_multi *multi, char *path, int32_t version)
     zoo_check_op_init(multi_add(multi, path, 0), path, version);
 }
 
-/* ---- the session's own ---- */
+/* ---- multis for session setup ---- */
 
 void zk_call_multi(struct zk_call *call, struct zk_multi *multi)
 {
@@ -100,7 +100,7 @@ void zk_call_multi(struct zk_call *call, struct zk_multi *multi)
     zk_multi_free(multi);
 }
 
-/* ---- changes that share one ---- */
+/* ---- bundles ---- */
 
 struct zk_bundle {
     size_t n_changes;
@@ -193,7 +193,7 @@ void zk_change_send(struct zk_call *call, struct zk_multi *multi, bool decides)
 
 /* ---- the answer ---- */
 
-/* Refused with a multi in which it was not to blame: nothing of it was done. */
+/* Requeues a change that did not cause its bundle's refusal. None of it was applied. */
 static void change_again(struct zk_call *change, uint64_t group, struct zk_changes *ret_again)
 {
     change->group = group;
@@ -217,7 +217,7 @@ static void bundle_answered(struct zk_call *call)
     struct zk_changes again = TAILQ_HEAD_INITIALIZER(again);
     bool refused = call->rc != ZOK && !call->unsent && !zk_rc_unknown(call->rc);
     bool to_one = refused && bundle->n_changes > 1 && call->failed != 0;
-    uint64_t group = zk->n_groups + 1; /* the first new one; where none is to blame, one for each */
+    uint64_t group = zk->n_groups + 1; /* first new group; one per change if none is blamed */
     if (!call->unsent)
         call->handle->n_multis--;
     zk->collecting = true;
@@ -234,7 +234,7 @@ static void bundle_answered(struct zk_call *call)
             change_answered(change, call, blamed ? call->failed - at + 1 : call->failed);
         at += n;
     }
-    TAILQ_CONCAT(&again, &zk->changes, change_link); /* before those that came later */
+    TAILQ_CONCAT(&again, &zk->changes, change_link); /* retries go ahead of newer changes */
     TAILQ_CONCAT(&zk->changes, &again, change_link);
     zk->collecting = false;
     free(bundle);

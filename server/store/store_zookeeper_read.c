@@ -22,11 +22,11 @@
  * meanwhile. */
 
 struct zk_get {
-    int code;    /* the answer when the record is there */
-    bool synced; /* or it is only taken if it is ours and unfinished */
+    int code;    /* the result if the record exists */
+    bool synced; /* if false, accept only our own unfinished record */
     void (*gone)(struct zk_run *run);
     struct chxa_record record;
-    struct buf writes; /* in pieces: those that were read */
+    struct buf writes; /* the pieces read so far */
     size_t writes_bytes, piece;
 };
 
@@ -168,30 +168,30 @@ void zk_get(struct zk_run *run)
 }
 
 /* ---- list ----
- * Folders are walked in order: one owner's index, every owner's index, or the 256 buckets. A
- * folder's names are read, then their records, a window at a time, in order. The page token is
- * "<folder>:<xid>", the last record looked at, or "<folder>:~" behind an empty folder. */
+ * Walks folders in order: one owner's index, every owner's index, or the 256 buckets. Reads a
+ * folder's names, then their records in order, a window at a time. The page token is
+ * "<folder>:<xid>" for the last record scanned, or "<folder>:~" after an empty folder. */
 
 struct zk_list {
-    const char *root; /* the folders are below it */
+    const char *root; /* the parent of the folders */
     char **folders;
     size_t n_folders;
     size_t next_folder;
-    char *after_folder; /* from the page token, or NULL; then the last that was seen */
+    char *after_folder; /* from the page token, or NULL; later the last one scanned */
     char *after_xid;
     size_t n_seen;
 
-    char **names; /* of the folder before the next one */
+    char **names; /* in the current folder (next_folder - 1) */
     size_t n_names;
-    size_t next; /* the first that was not looked at */
+    size_t next; /* the first name not yet scanned */
 
     size_t n_flying;
     int failed;
     size_t n_window;
-    struct chxa_record records[ZK_WINDOW]; /* without an xid: it is gone */
+    struct chxa_record records[ZK_WINDOW]; /* xid is NULL if removed or skipped */
 };
 
-#define FOLDER_END "~" /* behind every xid */
+#define FOLDER_END "~" /* sorts after every xid */
 
 static void list_step(struct zk_run *run);
 
@@ -242,7 +242,7 @@ static void list_record_got(struct zk_call *call)
         call->record = (struct chxa_record){0};
     } else if (call->rc == ZNONODE ||
                (call->decoded == CHXA_E_INVALID_RECORD && run->op->filter.skip_unreadable)) {
-        /* gone since it was listed is fine */
+        /* skip it: removed since the listing, or unreadable */
     } else if (list->failed == 0) {
         list->failed = call->rc == ZOK ? call->decoded : CHXA_E_STORE_UNAVAILABLE;
     }
@@ -305,7 +305,7 @@ static void folder_got(struct zk_call *call)
 
 /* ---- the walk ---- */
 
-/* A page that costs too much ends early: it may be short, though more follow. */
+/* An expensive page ends early, so a short page is not always the last. */
 static bool list_page_full(const struct zk_run *run)
 {
     const struct store_op *op = run->op;
@@ -391,14 +391,14 @@ void zk_list(struct zk_run *run)
 }
 
 /* ---- nodes ----
- * All that ever were have an epoch. Then each one's epoch is read, and who is live. */
+ * Every node that ever ran has an epoch znode. Lists and reads those, then lists the live nodes. */
 
 static void nodes_part_got(struct zk_call *call)
 {
     struct zk_run *run = call->run;
     if (call->rc != ZOK && call->rc != ZNONODE)
         zk_run_finish(run, CHXA_E_STORE_UNAVAILABLE);
-    else if (run->piece++ == run->op->ret.n_nodes) /* and the live ones */
+    else if (run->piece++ == run->op->ret.n_nodes) /* one per node, plus the live list */
         zk_run_finish(run, 0);
 }
 

@@ -27,26 +27,26 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SINKS_MAX 4096u /* remembered */
+#define SINKS_MAX 4096u /* cache entries */
 #define KNOWN_MS  (STORE_SINK_KEPT_MS / 6)
 
 struct zk_sink {
-    TAILQ_ENTRY(zk_sink) link; /* in zk->sinks, last used last */
+    TAILQ_ENTRY(zk_sink) link; /* in zk->sinks, least recently used first */
     struct zk_store *zk;
     char *name;
     bool known;
     uint64_t known_ms; /* monotonic */
     bool busy;
-    size_t n_calls;  /* that point to it */
+    size_t n_calls;  /* calls that point to this entry */
     int32_t version; /* when known; -1: there is no entry */
     int32_t next_version;
     struct store_sink sink;
-    /* What the multi under way makes of it. */
+    /* The new value, if the multi in flight succeeds. */
     struct store_sink next;
     TAILQ_HEAD(, zk_run) waiting;
 };
 
-/* ---- the memory ---- */
+/* ---- the cache ---- */
 
 static int by_name(const void *a, const void *b)
 {
@@ -108,7 +108,7 @@ void zk_sinks_free(struct zk_store *zk)
         sink_free(TAILQ_FIRST(&zk->sinks));
 }
 
-/* ---- what came back ---- */
+/* ---- answers ---- */
 
 static void sink_know(struct zk_sink *sink, int32_t version, struct store_sink *now)
 {
@@ -129,7 +129,7 @@ static void sink_was_read(struct zk_sink *sink, struct zk_call *call)
         sink_know(sink, call->rc == ZOK ? call->version : -1, &now);
 }
 
-/* The multi may have changed the entry, or the entry was not what we thought. */
+/* True if the multi may have changed the entry, or the cached entry was stale. */
 static bool multi_moved_it(const struct zk_call *call)
 {
     if (call->unsent || call->rc == ZOK)
@@ -137,11 +137,11 @@ static bool multi_moved_it(const struct zk_call *call)
     return zk_rc_unknown(call->rc) || call->failed == call->run->sink_op;
 }
 
-/* Comes before the call's done, and also when nobody waits for that any more. */
+/* Runs before the call's `done`, even if the run was already answered. */
 void zk_sink_arrived(struct zk_call *call)
 {
     struct zk_sink *sink = call->sink;
-    /* Of an older session only the waiting matters. */
+    /* An older session's result is not cached, but still wakes the waiting runs. */
     bool current = call->handle && call->handle == sink->zk->handle;
     if (call->multi == NULL) {
         sink->known = false;
@@ -155,10 +155,10 @@ void zk_sink_arrived(struct zk_call *call)
     assert(sink->n_calls > 0);
     sink->n_calls--;
     if (call->multi && !call->sets_sink)
-        return; /* it only checked */
+        return; /* the multi only checked the version */
     store_sink_clear(&sink->next);
     sink->busy = false;
-    TAILQ_HEAD(, zk_run) runs; /* that waited for it */
+    TAILQ_HEAD(, zk_run) runs;
     TAILQ_INIT(&runs);
     TAILQ_CONCAT(&runs, &sink->waiting, sink_link);
     struct zk_run *run;
@@ -271,7 +271,7 @@ bool zk_sink_refused(struct zk_run *run, const struct zk_call *call)
     if (call->rc == ZOK || run->sink_op == 0 || call->failed != run->sink_op)
         return false;
     if (call->rc == ZBADVERSION || call->rc == ZNODEEXISTS || call->rc == ZNONODE)
-        run->sink_then(run); /* it is read again first */
+        run->sink_then(run); /* rereads the entry first */
     else
         zk_run_finish(run, CHXA_E_STORE_UNAVAILABLE);
     return true;
@@ -317,7 +317,7 @@ static void entries_named(struct zk_call *call)
     const struct store_filter *filter = &op->filter;
     if (call->rc == ZOK)
         op->ret.sinks = mem_array(filter->limit, sizeof *op->ret.sinks);
-    for (size_t i = 0; i < call->n_names && op->ret.next == NULL; i++) { /* they are sorted */
+    for (size_t i = 0; i < call->n_names && op->ret.next == NULL; i++) { /* the names are sorted */
         const char *name = call->names[i];
         if (!store_has_prefix(name, filter->prefix) || !chxa_xid_valid(name) ||
             (filter->after && strcmp(name, filter->after) <= 0))
