@@ -36,7 +36,7 @@ static uint64_t machine_us(clockid_t clock)
 
 #define LOOK_US 20000u
 
-/* Two threads that look at once read the same. */
+/* Needs no lock: concurrent threads read the same values. */
 static void look_at_file(void)
 {
     static _Atomic uint64_t looked_us;

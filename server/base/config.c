@@ -17,14 +17,13 @@
 
 #define PASSWORD_BYTES_MAX 4096u
 #define PROBLEMS_BYTES_MAX (64u << 10)
-#define PROBLEM_BYTES_MAX  (8u << 10) /* so that the first always fits */
+#define PROBLEM_BYTES_MAX  (8u << 10) /* so the first problem always fits */
 
-/* A load under way. */
 struct loader {
     struct config *config;
     struct buf problems;
     struct buf warnings;
-    unsigned line; /* of the file, while it is read */
+    unsigned line; /* the current line of the file */
 };
 
 static void problem(struct loader *loader, const char *format, ...)
@@ -36,7 +35,7 @@ static void problem(struct loader *loader, const char *format, ...)
     char *text = mem_vprintf(format, args);
     va_end(args);
     text[strnlen(text, PROBLEM_BYTES_MAX)] = '\0';
-    /* values are quoted as they are, but one problem is one line */
+    /* Values are quoted verbatim, but each problem must stay on one line. */
     for (char *at = text; *at; at++)
         if ((unsigned char)*at < 0x20 || *at == 0x7f)
             *at = '?';
@@ -50,7 +49,7 @@ static void set_defaults(struct config *config)
     for (size_t i = 0; i < config_n_rows; i++) {
         const struct config_row *row = &config_rows[i];
         void *member = config_member(config, row);
-        if (row->kind == KIND_TEXT) /* the default of node is none, which no check lets pass */
+        if (row->kind == KIND_TEXT) /* unchecked: node's empty default would fail its check */
             *(char **)member = mem_strdup(row->default_text);
         else if (row->kind == KIND_UINT)
             *(uint64_t *)member = row->default_number;
@@ -89,7 +88,7 @@ static size_t edit_distance(const char *a, const char *b)
     return row[n];
 }
 
-/* The known key that is least far from name, or NULL when none is near. */
+/* Returns the key most similar to name, or NULL if none is close. */
 static const char *closest_key(const char *name)
 {
     const char *closest = NULL;
@@ -146,7 +145,6 @@ static void take_pair(struct loader *loader, const char *where, const char *name
     }
 }
 
-/* Without blanks around it. */
 static char *trim(char *text)
 {
     text += strspn(text, " \t\r\n");
@@ -159,7 +157,7 @@ static char *trim(char *text)
 
 static void take_line(struct loader *loader, char *line)
 {
-    /* A comment stands first or behind a blank. */
+    /* A comment starts at the beginning of the line or after whitespace. */
     for (char *at = line; (at = strpbrk(at, "#;")) != NULL; at++)
         if (at == line || at[-1] == ' ' || at[-1] == '\t')
             *at = '\0';
@@ -199,7 +197,7 @@ static void read_file(struct loader *loader)
 static void set_from_flag(struct loader *loader, const char *name, const char *value)
 {
     const struct config_row *row = row_of(name);
-    assert(row != NULL); /* the caller looked */
+    assert(row != NULL); /* the caller checked */
     char *allowed = config_set(loader->config, row, value);
     if (allowed)
         problem(loader, "--%s \"%.1000s\": must be %s", name, value, allowed);
@@ -208,7 +206,7 @@ static void set_from_flag(struct loader *loader, const char *name, const char *v
     free(allowed);
 }
 
-/* One of --help, --version, --check-config: sets the action. The weightier one wins. */
+/* Sets the action for --help, --version or --check-config. The highest priority wins. */
 static bool take_action(struct config *config, const char *arg)
 {
     enum config_action action =
@@ -221,8 +219,8 @@ static bool take_action(struct config *config, const char *arg)
     return action != CONFIG_RUN;
 }
 
-/* Walks the flags: first pass (set == false) takes --config and the actions, the second sets keys,
- * so that flags win over the file wherever --config stands. */
+/* The first pass (set == false) reads --config and the actions. The second sets the keys, so flags
+ * override the file wherever --config appears. */
 static void read_flags(struct loader *loader, int argc, char *const argv[], bool set)
 {
     for (int i = 1; i < argc; i++) {
@@ -264,9 +262,9 @@ static void read_flags(struct loader *loader, int argc, char *const argv[], bool
     }
 }
 
-/* ---- what holds between keys ---- */
+/* ---- rules that span keys ---- */
 
-/* The one line of the file that the key names, as *ret_secret. False: there is none. */
+/* Reads a one-line file into *ret_secret. Returns false if there is no usable file. */
 static bool read_secret(struct loader *loader, const char *key, const char *path, char **ret_secret)
 {
     if (*path == '\0')

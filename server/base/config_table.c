@@ -66,13 +66,13 @@ static bool is_port(const char *text)
     return strlen(text) <= 5 && chxa_number(text, 0, 65535, &port);
 }
 
-/* What stands behind the host at the beginning of text: a name, an IPv4 address, an IPv6 one in brackets. NULL: there is none. */
+/* Skips a leading host: a name, IPv4 address or [IPv6] address. Returns NULL if there is none. */
 static const char *behind_host(const char *text)
 {
     const char *end = text;
     if (*text == '[') {
         end += 1 + strspn(text + 1, "0123456789abcdefABCDEF:.");
-        bool is_local = end > text + 1 && *end == '%'; /* then the interface is behind it */
+        bool is_local = end > text + 1 && *end == '%'; /* an interface name follows */
         while (is_local && (isalnum((unsigned char)*end) || (*end && strchr("_.-%", *end))))
             end++;
         return end > text + 1 && *end == ']' ? end + 1 : NULL;
@@ -111,7 +111,7 @@ static const char *config_check_base_url_or_none(const char *value)
 
 static const char *config_check_path_or_none(const char *value)
 {
-    (void)value; /* opened when all is read */
+    (void)value; /* the file is opened after all settings are read */
     return NULL;
 }
 
@@ -125,7 +125,7 @@ static bool is_zookeeper(const char *value)
         comma = strchr(at, ',');
         if (comma)
             *comma = '\0';
-        const char *port = strrchr(at, ':'); /* without one it is 2181 */
+        const char *port = strrchr(at, ':'); /* defaults to 2181 */
         good = port ? is_address(at) && port[1 + strspn(port + 1, "0")] : made_of(at, 255, "_.-");
     }
     free(list);
@@ -153,7 +153,7 @@ void *config_member(const struct config *config, const struct config_row *row)
     return (char *)(uintptr_t)config + row->offset;
 }
 
-/* Sets the member, or says (for the caller to free) what would be allowed. */
+/* Sets the member and returns NULL, or describes the allowed values. The caller frees the text. */
 char *config_set(struct config *config, const struct config_row *row, const char *value)
 {
     void *member = config_member(config, row);

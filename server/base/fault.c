@@ -33,13 +33,13 @@ struct fault {
 
 static struct fault faults[FAULTS_MAX];
 static size_t n_faults;
-static char *faults_text; /* what they were read from */
-static char *running;     /* the step that runs, until its first effect starts */
+static char *faults_text; /* the text that `faults` was parsed from */
+static char *running;     /* the current step, until its first effect starts */
 static uint64_t slow_ms;
 
 static const char *const place_names[] = {"before", "sent", "after"};
 
-/* A fault that is misspelt must not pass for a run without one. */
+/* Aborts, so that a misspelt fault does not silently give a fault-free run. */
 static void refuse(const char *text)
 {
     fprintf(stderr, "CHXA_FAULT: \"%s\" is not understood\n", text);
@@ -126,7 +126,7 @@ static void trace(const char *first, const char *second)
     close(fd);
 }
 
-/* A visit of that kind there; true at the one that the fault waits for. */
+/* Counts a matching visit. Returns true on the fault's nth one. */
 static bool fires(struct fault *fault, const char *step, enum fault_place place, enum kind kind)
 {
     if (fault->kind != kind || fault->place != place || strcmp(fault->step, step) != 0)
@@ -207,7 +207,7 @@ uint64_t fault_slow_ms(void)
 
 #else
 
-/* ISO C wants something in a translation unit. */
+/* ISO C forbids an empty translation unit. */
 typedef int fault_points_are_compiled_out;
 
 #endif

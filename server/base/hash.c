@@ -17,7 +17,7 @@
 #define MAC_TAG_BYTES 16u
 
 struct hash {
-    EVP_MD_CTX *digest; /* SHA-256, or */
+    EVP_MD_CTX *digest; /* SHA-256; NULL if mac is used */
     EVP_MAC_CTX *mac;
     unsigned char key[2 * MAC_KEY_BYTES];
 };
@@ -27,7 +27,7 @@ static EVP_MAC *poly1305;
 static void require(int ok)
 {
     if (ok != 1)
-        abort(); /* what is used of libcrypto here fails only without memory */
+        abort(); /* these libcrypto calls only fail when out of memory */
 }
 
 static void fetch_poly1305(void)

@@ -29,8 +29,8 @@ bool log_enabled(enum log_level level)
     return (int)level >= threshold;
 }
 
-/* Control characters become blanks, bytes that are no UTF-8 question marks: what others sent must
- * not forge a line or break the reader. */
+/* Replaces control characters with spaces, and invalid UTF-8 with question marks. Untrusted input
+ * must not forge a line or break a log parser. */
 static void make_printable(char *line, size_t len)
 {
     for (size_t i = 0; i < len;) {
@@ -43,7 +43,7 @@ static void make_printable(char *line, size_t len)
     }
 }
 
-/* What printf writes, but with quotes and backslashes escaped in the values that stand in quotes. */
+/* Like printf, but escapes quotes and backslashes inside quoted values. */
 static void add_fields(struct buf *text, const char *format, va_list args)
 {
     bool quoted = false;

@@ -50,7 +50,7 @@ struct series {
     char *a, *b; /* "" where there is no label */
     double gauge;
     uint64_t counter;
-    struct histogram *histogram; /* of histograms only */
+    struct histogram *histogram; /* histograms only */
 };
 
 static struct family {
@@ -95,7 +95,7 @@ static struct series *series_of(enum metric metric, const char *a, const char *b
     struct series *series = find(&families[metric], a, b);
     if (series)
         return series;
-    if (families[metric].n + 1 >= METRICS_SERIES_MAX) { /* the last one is the rest's */
+    if (families[metric].n + 1 >= METRICS_SERIES_MAX) { /* the last series takes the overflow */
         a = *a ? "other" : a;
         b = *b ? "other" : b;
         series = find(&families[metric], a, b);
@@ -200,7 +200,7 @@ static void put_escaped(struct buf *out, const char *value)
     }
 }
 
-/* name_suffix{a="…",b="…",le="…"} and a blank */
+/* Writes name_suffix{a="…",b="…",le="…"} and a space. */
 static void put_name(struct buf *out, const struct row *row, const char *suffix,
                      const struct series *series, const char *le)
 {
@@ -277,7 +277,7 @@ static unsigned open_files(void)
     for (struct dirent *entry; (entry = readdir(folder)) != NULL;)
         count += entry->d_name[0] != '.';
     closedir(folder);
-    return count - 1; /* without the one that looked */
+    return count - 1; /* exclude opendir's own descriptor */
 }
 
 void metrics_render(struct buf *out)
@@ -289,7 +289,7 @@ void metrics_render(struct buf *out)
         collectors[i].collect(collectors[i].arg);
     for (unsigned metric = 0; metric < METRIC_COUNT; metric++) {
         const struct row *row = &table[metric];
-        if (*row->label_a == '\0') /* shown from the start, so that a rate has a beginning */
+        if (*row->label_a == '\0') /* export from the start, so that rates have a baseline */
             series_of((enum metric)metric, NULL, NULL);
         put_family(out, (enum metric)metric);
     }

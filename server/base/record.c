@@ -19,7 +19,7 @@
 
 #define FORMAT 1
 
-#define RECORD_TEXT_MAX     (960u << 10) /* with its paths below the 1 MiB of a request to ZooKeeper */
+#define RECORD_TEXT_MAX     (960u << 10) /* leaves room for paths in a 1 MiB ZooKeeper request */
 #define NAME_BYTES_MAX      1024u
 #define PART_NAME_BYTES_MAX 255u /* one file name */
 #define URL_BYTES_MAX       2048u
@@ -43,7 +43,7 @@ enum kind {
     KIND_NAME,
     KIND_SCHEMA,
     KIND_PART_NAME,
-    KIND_PARTITION, /* the last that is a text of its own */
+    KIND_PARTITION, /* the last kind that is an allocated string */
     KIND_HASH,
     KIND_NUMBER,
     KIND_TIME,
@@ -149,7 +149,7 @@ void chxa_record_clear(struct chxa_record *record)
     *record = (struct chxa_record){0};
 }
 
-/* NULL for none. */
+/* Returns NULL if n is 0. */
 static void *copy_array(const void *from, size_t n, size_t bytes)
 {
     return n ? memcpy(mem_array(n, bytes), from, n * bytes) : NULL;
@@ -170,7 +170,7 @@ void chxa_record_copy(const struct chxa_record *from, struct chxa_record *ret)
 
 /* ---- totals ---- */
 
-/* Sums stop at the largest number that a record may have: totals are for people. */
+/* Saturates at the largest number a record can hold. Totals are only for display. */
 static uint64_t add(uint64_t a, uint64_t b)
 {
     return b > INT64_MAX || a > INT64_MAX - b ? INT64_MAX : a + b;
@@ -226,7 +226,7 @@ void chxa_record_sum(struct chxa_record *record, const struct chxa_record *whole
     record->total_parts = sum.parts;
 }
 
-/* ---- parts that were given up ---- */
+/* ---- discarded parts ---- */
 
 static int range_compare(const void *left, const void *right)
 {
@@ -247,7 +247,8 @@ static int number_compare(const void *left, const void *right)
     return (a > b) - (a < b);
 }
 
-/* A range goes on as long as none of the record's other parts is in between: numbers of other transactions do no harm there. */
+/* A range extends until the record's next kept part. It may include other transactions' part
+ * numbers, which is harmless. */
 void chxa_record_set_discarded(struct chxa_record *record, const struct chxa_record *whole,
                                const uint64_t *numbers, size_t n_numbers)
 {
@@ -278,24 +279,24 @@ void chxa_record_set_discarded(struct chxa_record *record, const struct chxa_rec
     record->n_discarded = n_ranges;
 }
 
-/* ---- what is well-formed ---- */
+/* ---- validation ---- */
 
 #define LETTERS_AND_DIGITS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 
-/* Only characters that a file name of ClickHouse's has; may be empty. */
+/* Allows only the characters of ClickHouse's part names. The text may be empty. */
 static bool is_part_text(const char *text)
 {
     size_t len = strnlen(text, PART_NAME_BYTES_MAX + 1);
     return len <= PART_NAME_BYTES_MAX && strspn(text, LETTERS_AND_DIGITS "_-") == len;
 }
 
-/* UTF-8, without an end in the middle. */
+/* Valid UTF-8, with no truncated character. */
 static bool is_utf8(const char *text, size_t bytes_max)
 {
     return strnlen(text, bytes_max + 1) <= bytes_max && chxa_utf8_valid(text);
 }
 
-/* Visible ASCII: goes into a header line or a log line as it is. */
+/* Visible ASCII, which needs no escaping in a header or a log line. */
 static bool is_visible(const char *text, size_t bytes_max)
 {
     size_t len = strnlen(text, bytes_max + 1), i = 0;
@@ -304,7 +305,7 @@ static bool is_visible(const char *text, size_t bytes_max)
     return len > 0 && len <= bytes_max && i == len;
 }
 
-/* Only whether it is JSON; the text itself is what is kept, so large integers stay exact. */
+/* Only validates. We store the original text, so large integers stay exact. */
 static bool is_json(const char *text)
 {
     json_t *value =
@@ -350,7 +351,7 @@ static bool is_good(const struct field *field, const void *object)
     switch (field->kind) {
     case KIND_HASH:
         return is_hash(value);
-    case KIND_NUMBER: /* what jansson and every other reader can hold */
+    case KIND_NUMBER: /* must fit the integers of jansson and other readers */
     case KIND_TIME:
         return *(const uint64_t *)value <= INT64_MAX;
     case KIND_DISK:
@@ -374,7 +375,7 @@ static bool are_good(const struct field *field, const void *object)
     return field->name == NULL;
 }
 
-/* Ascending, and none touches the next. */
+/* The ranges must ascend and not overlap. */
 static bool is_discarded(const struct chxa_range *ranges, size_t n_ranges)
 {
     for (size_t i = 0; i < n_ranges; i++)
@@ -389,7 +390,7 @@ static bool record_is_good(const struct chxa_record *record)
     return are_good(record_fields, record) && is_discarded(record->discarded, record->n_discarded);
 }
 
-/* An absolute path that no ".." leads out of. */
+/* An absolute path without ".." components. */
 static bool is_root(const char *path)
 {
     if (path == NULL || !is_utf8(path, ROOT_BYTES_MAX) || path[0] != '/' || path[1] == '\0')
@@ -438,7 +439,7 @@ static json_t *text_to_json(const char *text)
     return text ? json_string(text) : json_null();
 }
 
-/* What a person reads must not be able to stop a commit from being recorded: it is repaired and cut. */
+/* Repairs and truncates the reason: a bad message must not stop a commit from being recorded. */
 static json_t *reason_to_json(const char *reason)
 {
     char *good = reason ? chxa_text_repair(reason, REASON_BYTES_MAX) : NULL;
@@ -494,7 +495,7 @@ static void put_shown(json_t *json, const struct field *field, const void *objec
             json_object_set_new(json, field->shown, field_to_json(field, object));
 }
 
-/* ---- the store's text ---- */
+/* ---- the stored format ---- */
 
 /* Frees the value. */
 static char *dump(json_t *json)
@@ -543,7 +544,7 @@ static json_t *write_to_json(const struct chxa_write *write)
     return json;
 }
 
-/* A JSON array, one write after the other: a large transaction's would take much memory at once. */
+/* Encodes a JSON array one write at a time, to save memory in a large transaction. */
 int chxa_writes_encode(const struct chxa_write *writes, size_t n_writes, char **ret_text)
 {
     struct buf text = {.bytes_max = CHXA_WRITES_TEXT_MAX};
@@ -560,7 +561,7 @@ int chxa_writes_encode(const struct chxa_write *writes, size_t n_writes, char **
     return good ? 0 : CHXA_E_INVALID_RECORD;
 }
 
-/* False: it is of another type, or cannot be held. What is held is checked later. */
+/* Returns false if the value has the wrong type or does not fit. It is validated later. */
 static bool read_field(const struct field *field, const json_t *json, void *object)
 {
     void *value = value_at(field, object);
@@ -606,7 +607,7 @@ static bool read_fields(const struct field *field, const json_t *json, void *obj
     return true;
 }
 
-/* The array of that name; false: there is none, or a longer one. */
+/* Returns false if the array is missing or longer than n_max. */
 static bool read_array(const json_t *json, const char *name, size_t n_max, const json_t **ret_array)
 {
     *ret_array = json_object_get(json, name);
@@ -743,7 +744,7 @@ static void put_total(json_t *json, const char *name, uint64_t total)
     json_object_set_new(json, name, json_integer((json_int_t)total));
 }
 
-/* Of the writes, when they are there. */
+/* Sums the writes if they are loaded; otherwise uses the stored totals. */
 static void put_totals(json_t *json, const struct chxa_record *record)
 {
     bool has = record->n_writes > 0;
