@@ -68,7 +68,7 @@ static void notify_systemd(const char *state)
 static void collect_metrics(void *arg)
 {
     struct daemon *daemon = arg;
-    if (!daemon->stopping) /* else the HTTP server may be gone: a request can outlive it */
+    if (!daemon->stopping) /* when stopping, this request may outlive the HTTP server */
         metrics_set(METRIC_http_connections, (double)http_server_connections(daemon->http), NULL);
     metrics_set(METRIC_body_memory_bytes, (double)daemon->body_memory.bytes, NULL);
 }
@@ -249,8 +249,8 @@ int main(int argc, char *argv[])
         return 1;
     catch_signals(&daemon);
 
-    /* Nothing calls back before the loop runs, so the API may be given its coordinator after the
-     * socket is bound (its URL is part of the coordinator's configuration). */
+    /* No callback fires before the loop runs, so the API can get its coordinator after the socket
+     * is bound. The coordinator needs the socket's URL. */
     struct error error = {0};
     if (start_client(&daemon, &error) != 0 || start_http(&daemon, &error) != 0)
         goto failed;
