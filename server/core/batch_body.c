@@ -7,10 +7,10 @@
 #include <string.h>
 
 enum shape {
-    SHAPE_TABS,  /* a line is a row; a backslash takes the newline behind it along */
-    SHAPE_CSV,   /* likewise, outside quotes */
+    SHAPE_TABS,  /* one row per line; a backslash escapes a newline */
+    SHAPE_CSV,   /* one row per line, except inside quotes */
     SHAPE_JSON,  /* objects, with white space or commas between them */
-    SHAPE_BYTES, /* rows say themselves where they end */
+    SHAPE_BYTES, /* rows are self-delimiting */
 };
 
 static const struct {
@@ -98,7 +98,7 @@ static bool quotes_closed(const char *data, size_t len, char other)
         char c = data[i];
         if (open) {
             if (c == open && i + 1 < len && data[i + 1] == open)
-                i++; /* two of them are one of the field's own */
+                i++; /* a doubled quote is a literal one */
             else if (c == open)
                 open = '\0';
         } else if (c == ',' || c == '\n' || c == '\r') {
@@ -162,9 +162,9 @@ static bool objects_join(const char *data, size_t len)
     return depth == 0 && !in_string;
 }
 
-/* ---- what newer servers find out by themselves ---- */
+/* ---- byte order marks and headers, which newer servers detect ---- */
 
-static const char mark[] = "\xEF\xBB\xBF"; /* left out at the beginning of an INSERT only */
+static const char mark[] = "\xEF\xBB\xBF"; /* skipped only at the start of an INSERT */
 
 static bool has_mark(const char *data, size_t len)
 {

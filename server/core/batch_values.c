@@ -29,7 +29,7 @@ static const struct {
     {"UUID", {.kind = VALUES_UUID}},
 };
 
-/* "Name(…)": what is in the brackets. */
+/* Narrows "Name(…)" to the text in parentheses. */
 static bool unwrap(const char **type, size_t *len, const char *name)
 {
     size_t head = strlen(name);
@@ -41,7 +41,7 @@ static bool unwrap(const char **type, size_t *len, const char *name)
     return true;
 }
 
-/* Up to 99; the digits are taken off. */
+/* Consumes a number up to 99. */
 static unsigned read_small(const char **text, size_t *len)
 {
     unsigned number = 0;
@@ -75,7 +75,7 @@ struct values_type values_type_of(const char *type, size_t len)
             found = plain_types[i].type;
     if (unwrap(&type, &len, "Decimal")) {
         found = decimal_of(type, len);
-    } else if (unwrap(&type, &len, "DateTime")) { /* of a time zone */
+    } else if (unwrap(&type, &len, "DateTime")) { /* with a time zone */
         found.kind = VALUES_TIME;
     } else if (unwrap(&type, &len, "DateTime64")) {
         found.kind = VALUES_TIME;
@@ -163,12 +163,12 @@ static bool take_float(struct reader *reader)
     return take_digits(reader) > 0;
 }
 
-/* Behind its first quote. Only escapes that every server reads. */
+/* Consumes a string after its opening quote. Accepts only escapes that every server supports. */
 static bool take_text(struct reader *reader)
 {
     while (reader->at < reader->end) {
         char c = *reader->at++;
-        if (c == '\'' && !take(reader, '\'')) /* two of them are one of the text's own */
+        if (c == '\'' && !take(reader, '\'')) /* a doubled quote is a literal one */
             return true;
         if (c == '\\' && (reader->at == reader->end || *reader->at == '\0' ||
                           strchr("\\'\"nrtbf0", *reader->at++) == NULL))
@@ -177,7 +177,7 @@ static bool take_text(struct reader *reader)
     return false;
 }
 
-/* As many digits, and from low to high. */
+/* Consumes exactly `digits` digits, whose value must be between low and high. */
 static bool take_number(struct reader *reader, size_t digits, unsigned low, unsigned high)
 {
     unsigned number = 0;
@@ -269,7 +269,7 @@ bool values_join(const struct values_type *types, size_t n, const char *data, si
         skip_blanks(&reader);
         if (reader.at == reader.end)
             return true;
-        /* ClickHouse wants no comma between rows, and two bodies have none. */
+        /* The comma between rows is optional, so joined bodies need none. */
         take(&reader, ',');
         skip_blanks(&reader);
     } while (true);
