@@ -96,6 +96,10 @@ static int context_load(const struct config *config, SSL_CTX **ret_context, stru
         code = file_wrong("tls_certificate", config->tls_certificate, error);
     else if (SSL_CTX_use_PrivateKey_file(context, config->tls_key, SSL_FILETYPE_PEM) != 1)
         code = file_wrong("tls_key", config->tls_key, error);
+    else if (SSL_CTX_get0_certificate(context) == NULL) /* OpenSSL has a slot for each key type */
+        code = error_set(error, CHXA_E_INVALID_REQUEST,
+                         "tls_key = \"%s\": the key does not belong to tls_certificate",
+                         config->tls_key);
     else if (*config->tls_client_ca)
         code = clients_need_certificate(context, config->tls_client_ca, error);
     if (code)

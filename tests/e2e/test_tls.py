@@ -143,6 +143,10 @@ class TestClients:
         files[1].write_text("rubbish")
         node.process.send_signal(signal.SIGHUP)
         until(lambda: said("still using the old one"))
+        subprocess.run(["openssl", "genpkey", "-algorithm", "ed448", "-out", files[1]], check=True)  # of another type
+        node.process.send_signal(signal.SIGHUP)
+        until(lambda: said("does not belong to tls_certificate") or node.process.poll())
+        assert node.process.poll() is None
         assert SecureClient(node.url, other.context()).request("GET", "/healthz").status == 200
 
         kept.send(rows(0, 1000)[2000:])  # in the middle of its body all the time
