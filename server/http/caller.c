@@ -128,7 +128,8 @@ int caller_read(const struct http_request *request, const struct config *config,
     }
     if (from.password == NULL)
         from.password = "";
-    int code = check_origin(request, config, *from.password != '\0', error);
+    bool is_checked = config->access != CONFIG_ACCESS_NONE; /* or a page could invent a password */
+    int code = check_origin(request, config, is_checked && *from.password, error);
     if (code == 0)
         code = access_caller_new(access, &from, ret_caller, error);
     if (pair)

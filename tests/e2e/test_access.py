@@ -487,6 +487,12 @@ def test_a_name_that_points_to_this_machine_is_no_origin(node, xid):
     Client(node.url, headers={**page, **basic("alice")}).begin(xid + "a").ok(201)
 
 
+def test_an_unchecked_password_proves_nothing(guarded, start_node, xid):
+    node = start_node(guarded, "sqlite", access="none")
+    page = {"Host": "evil.example", "Origin": "http://evil.example", "X-ClickHouse-Key": "any"}
+    Client(node.url, headers=page).begin(xid).fails("ACCESS_DENIED")
+
+
 def test_the_nodes_own_name_is_one(guarded, start_node, xid):
     """The whole of it: its beginning may be somebody else's domain."""
     node = start_node(guarded, "sqlite", advertise="http://node.example.com:8124")
