@@ -88,8 +88,9 @@ static const char *const sqlite_sql[STMT_COUNT] = {
                       "ON CONFLICT (sink) DO UPDATE SET entry = ?2",
     [STMT_SINK_REMOVE] = "DELETE FROM sinks WHERE sink = ?1",
     /* The dummy change is as large as any ordinary one: if it fits on the disk, they do too. */
-    [STMT_TOUCH] = "INSERT INTO meta (name, value) VALUES ('touched', zeroblob(65536)) "
-                   "ON CONFLICT (name) DO UPDATE SET value = zeroblob(65536)",
+    /* The bytes are random because SQLite skips pages that do not change. */
+    [STMT_TOUCH] = "INSERT INTO meta (name, value) VALUES ('touched', randomblob(65536)) "
+                   "ON CONFLICT (name) DO UPDATE SET value = excluded.value",
 };
 
 struct sqlite_event {
@@ -322,7 +323,7 @@ static bool node_is_live(struct sqlite_store *store, const char *name)
     if (fd < 0)
         return errno != ENOENT; /* if in doubt, assume it is live */
     struct flock query = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
-    bool live = fcntl(fd, F_OFD_GETLK, &query) == 0 && query.l_type != F_UNLCK;
+    bool live = fcntl(fd, F_OFD_GETLK, &query) != 0 || query.l_type != F_UNLCK;
     close(fd);
     return live;
 }
@@ -582,6 +583,7 @@ static void group_run_singly(struct sqlite_store *store, struct store_op *group)
 static void group_run(struct sqlite_store *store, struct store_op *group)
 {
     bool change = group_has_change(group);
+    int rows_before = store->db ? sqlite3_total_changes(store->db) : 0;
     uint64_t epoch = store->epoch;
     if (store->lock_fd < 0 ||
         run_simple(store, change ? STMT_BEGIN_WRITE : STMT_BEGIN_READ) != SQLITE_OK ||
@@ -609,7 +611,7 @@ static void group_run(struct sqlite_store *store, struct store_op *group)
         group_undo(store, group, CHXA_E_STORE_UNKNOWN);
         return;
     }
-    if (change)
+    if (sqlite3_total_changes(store->db) != rows_before) /* a conflict writes nothing */
         change_worked(store);
     group->commits = change;
     while (group) {

@@ -384,17 +384,20 @@ def test_a_store_that_takes_no_changes(engine, table, folder, store_name):
     client = Client(node.start().url)
     try:
         prepared(client, table, "x")
-        size = (home / "chxa.db-wal").stat().st_size
-        _, hard = resource.prlimit(node.process.pid, resource.RLIMIT_FSIZE, (size, resource.RLIM_INFINITY))
-        answer = client.begin("y")
-        while answer.status == 201:  # the file had room left
+        for _ in range(2):  # the second probe must write, too
+            size = (home / "chxa.db-wal").stat().st_size
+            _, hard = resource.prlimit(node.process.pid, resource.RLIMIT_FSIZE, (size, resource.RLIM_INFINITY))
             answer = client.begin(f"y{next(_numbers)}")
-        assert answer.status == 503 and "the store accepts no changes: " in answer.error["message"], answer
-        assert f"{home}/chxa.db" in why_not_ready(node, "the store accepts no changes: ")
-        assert client.get("x").ok()["state"] == "Prepared"
-        assert "the store accepts no changes" in node.log_tail(40)
-        resource.prlimit(node.process.pid, resource.RLIMIT_FSIZE, (hard, hard))
-        until(lambda: client.request("GET", "/readyz").status == 200, node.log_tail)
+            while answer.status == 201:  # the file had room left
+                answer = client.begin(f"y{next(_numbers)}")
+            assert answer.status == 503 and "the store accepts no changes: " in answer.error["message"], answer
+            assert f"{home}/chxa.db" in why_not_ready(node, "the store accepts no changes: ")
+            assert client.get("x").ok()["state"] == "Prepared"
+            time.sleep(2.5)  # the node probes the disk meanwhile
+            assert client.request("GET", "/readyz").status == 503
+            assert "the store accepts no changes" in node.log_tail(40)
+            resource.prlimit(node.process.pid, resource.RLIMIT_FSIZE, (hard, hard))
+            until(lambda: client.request("GET", "/readyz").status == 200, node.log_tail)
         client.commit("x").ok()
         assert engine.count(table) == 2
     finally:
