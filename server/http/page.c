@@ -551,8 +551,10 @@ static void put_progress(struct buf *out, const struct page *page, const json_t 
         html_put(out, "Committed up to<br><small>%s, %s ago</small>",
                  member_text(checkpoint, "xid"),
                  DURATION(page->now_ms - member_number(checkpoint, "committed_ms")));
-    else
+    else if (json_is_object(sink))
         html_put(out, "Nothing is committed yet");
+    else
+        html_put(out, "Cannot read the last commit: reload the page");
     html_put(out, "</th>");
     for (size_t i = 0; i < n; i++) {
         const json_t *record = i ? json_array_get(page->records, i - 1) : checkpoint;
