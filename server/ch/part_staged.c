@@ -360,7 +360,8 @@ int staged_clone(const char *root, const char *xid, const struct chxa_part *part
 
 static int remove_record(const char *root, const char *xid, struct error *error)
 {
-    int staged, result = dirs_open_staged(root, xid, false, &staged, error);
+    int staged = -1;
+    int result = dirs_open_staged(root, xid, false, &staged, error);
     if (result == 0 && staged >= 0 && unlinkat(staged, RECORD_FILE, 0) != 0 && errno != ENOENT)
         result = dirs_failed(error, errno, "remove a transaction's record under", root, NULL);
     dirs_close(&staged);

@@ -66,7 +66,7 @@ static void answered(void *arg, const struct ch_answer *answer)
         const char *body = answer->body;
         bool by_target = strncmp(body, "0\t1\t", 4) == 0;
         caps->views_fire_by_name = strncmp(body, "1\t0\t", 4) == 0;
-        caps->views_reread_table = strcmp(body + strcspn(body, "\n") - 2, "\t1\n") != 0;
+        caps->views_reread_table = strstr(body, "\t1\n") == NULL;
         if (!by_target && !caps->views_fire_by_name)
             caps->views_trouble = mem_strdup("they fire in an unknown way");
     }
