@@ -326,11 +326,19 @@ static void tell_of_others(struct round *round, unsigned last)
 /* False if the error says nothing about an earlier attempt: no node looked at the transaction. */
 static bool settles(const struct chxa_error *error)
 {
-    int code = error->code;
-    bool from_node =
-        code > CHXA_ERR_UNREACHABLE && code != CHXA_ERR_NO_MEMORY && code != CHXA_ERR_CANCELLED;
-    return from_node && !error->retryable && code != CHXA_ERR_UNAUTHENTICATED &&
-           code != CHXA_ERR_ACCESS_DENIED && code != CHXA_ERR_NOT_OWNER;
+    switch (error->code) {
+    case CHXA_ERR_UNAUTHENTICATED:
+    case CHXA_ERR_ACCESS_DENIED:
+    case CHXA_ERR_ROUTE_NOT_FOUND:
+    case CHXA_ERR_METHOD_NOT_ALLOWED:
+    case CHXA_ERR_NOT_OWNER:
+    case CHXA_ERR_INVALID_RECORD:
+    case CHXA_ERR_NO_MEMORY:
+    case CHXA_ERR_CANCELLED:
+        return false;
+    default: /* the library's own codes begin at UNREACHABLE */
+        return error->code > CHXA_ERR_UNREACHABLE && !error->retryable;
+    }
 }
 
 static void judge_whole(struct round *round)

@@ -176,6 +176,7 @@ START_TEST(lost_and_then_refused)
         ANSWERS(409, FAILS("SCHEMA_CHANGED", "false", "known")), /* only this one settles it */
         ANSWERS(401, FAILS("UNAUTHENTICATED", "false", "known")),
         ANSWERS(403, FAILS("ACCESS_DENIED", "false", "known")),
+        ANSWERS(500, FAILS("INVALID_RECORD", "false", "known")),
         ANSWERS(401, "who?"),
         ANSWERS(404, "Not here"),
         ANSWERS(307, ""),
