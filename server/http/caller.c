@@ -73,7 +73,7 @@ static bool is_own_host(const char *host, const struct config *config)
            (len == own_len && strncasecmp(host, own, len) == 0);
 }
 
-/* With a password, any host name is fine: a browser sends a saved password only to its host. */
+/* With a checked password, any host name is fine: a browser sends it only to its own host. */
 static int check_origin(const struct http_request *request, const struct config *config,
                         bool has_password, struct error *error)
 {

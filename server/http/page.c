@@ -589,8 +589,8 @@ void page_put_sink(struct buf *out, const struct page *page)
     put_head(out, page->node, page->xid);
     put_top(out, page);
     html_put(out, "<section>\n<h2>Sink %s</h2>\n<p class=\"facts\">epoch %s · %s%s open</p>\n",
-             page->xid, COUNT(member_number(sink, "epoch")), COUNT(n),
-             page->next ? " or more" : "");
+             page->xid, json_is_object(sink) ? COUNT(member_number(sink, "epoch")) : "unknown",
+             COUNT(n), page->next ? " or more" : "");
     put_progress(out, page, sink);
     if (n > OPEN_SHOWN)
         html_put(out, "<p>The table shows the first %s.</p>\n", COUNT(OPEN_SHOWN));

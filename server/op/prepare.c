@@ -292,11 +292,11 @@ static void throw_away(struct prepare *prepare, const struct chxa_target *target
 /* Rows that may have been promised are not deleted. The file "syncing" fails every prepare. */
 static void leave_to_operator(struct op *op)
 {
+    log_error("hazard: cannot prepare again: see operations.md before you roll back",
+              "xid=%s cause=\"%s\"", op->xid, error_message(&op->work_error));
     error_set(&op->work_error, CHXA_E_PARTS_LOST,
               "cannot prepare again: an fsync failed or was interrupted. The rows stay staged: see "
               "operations.md before you roll back");
-    log_error("hazard: cannot prepare again, because an fsync failed or was interrupted", "xid=%s",
-              op->xid);
 }
 
 /* Worker thread. The record's writes do not change, because new writes are refused. */

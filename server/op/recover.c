@@ -444,7 +444,7 @@ static void unread_clear(struct recover *recover)
     recover->n_unread = 0;
 }
 
-/* A read error stops recovery until it passes: the file may be all that is left of a prepare. */
+/* A read error normally makes recovery wait: the file may be all that is left of a prepare. */
 static void journals_work(struct op *op)
 {
     struct recover *recover = (struct recover *)op;
@@ -461,8 +461,11 @@ static void journals_work(struct op *op)
         if (text) /* the record alone: its writes were just read */
             unread->noted = mem_strndup(text, strcspn(text, "\n"));
         free(text);
-        if (op->coord->history.rebooted) /* "resume" rolls the transaction back anyway */
+        if (op->work_code && op->coord->history.rebooted) { /* "resume" rolls it back anyway */
+            log_warn("cannot read a file after the reboot", "error=\"%s\"",
+                     error_message(&op->work_error));
             op->work_code = 0;
+        }
     }
 }
 
