@@ -6,6 +6,8 @@ import time
 import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from clickhouse_http import ask
 from fixtures import sqlite as store_name
 from rest import Client, read_response, until
@@ -29,6 +31,7 @@ def pieces(total):
         yield piece
 
 
+@pytest.mark.memory
 def test_sixty_four_bodies_wait_for_memory(engine, start_node, store_name, xid):
     """Half of them at each interface, all at once, in memory for seventeen."""
     most = 16 * MB
