@@ -19,6 +19,7 @@
 
 #define CHUNK_BYTES   16384u /* fits most checksums.txt files */
 #define ENTRIES_BYTES 16384u /* lists a part's folder in one call */
+#define SECTOR_BYTES  512
 #define NEW_FILE      "new~"
 #define DEPTH_MAX     16u /* a part has projections and their files: two levels */
 
@@ -289,13 +290,15 @@ int dirs_read_file(int dir, const char *name, size_t bytes_max, struct buf *ret_
     char chunk[CHUNK_BYTES];
     int result = 0;
     ssize_t got;
-    do { /* a short read is not the end: the next one may report a bad page */
+    /* Linux ends a read early before a bad sector, and reports the error at the next read. So only
+     * a read that ends inside a sector proves the end of the file. */
+    do {
         got = read(fd, chunk, sizeof chunk);
         if (got < 0)
             result = -errno;
         else if (!buf_append(&content, chunk, (size_t)got))
             result = -EFBIG;
-    } while (got > 0 && result == 0);
+    } while (got > 0 && got % SECTOR_BYTES == 0 && result == 0);
     close(fd);
     if (result == 0)
         *ret_content = content;

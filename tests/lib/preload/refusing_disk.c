@@ -8,7 +8,7 @@
  *
  * The size of the file that REFUSING_DISK_COUNTDOWN names is a countdown. Each call that opens,
  * lists or changes a directory entry takes one byte off, and the call that takes the last one fails
- * with EIO. A read counts, too, and returns half a file first, as Linux does before a bad page.
+ * with EIO. A read counts, too, and ends after one sector, as if the next one were bad.
  *
  * tests/fault/test_disk_errors.py
  */
@@ -104,11 +104,9 @@ int openat(int dir, const char *name, int flags, ...)
 
 ssize_t read(int fd, void *to, size_t bytes)
 {
-    struct stat status;
-    if (!getenv("REFUSING_DISK_COUNTDOWN") || !is_staged_file(fd, "") || fstat(fd, &status) != 0)
+    if (!getenv("REFUSING_DISK_COUNTDOWN") || !is_staged_file(fd, ""))
         return syscall(SYS_read, fd, to, bytes);
-    size_t half = (size_t)status.st_size / 2 + 1;
-    return COUNTED(read, "", fd, to, half < bytes ? half : bytes);
+    return COUNTED(read, "", fd, to, bytes < 512 ? bytes : 512);
 }
 
 int statx(int dir, const char *name, int flags, unsigned mask, struct statx *status)
