@@ -282,15 +282,20 @@ static bool read_folder(struct restore *restore, char **ret_text)
 {
     struct op *op = &restore->op;
     bool any = false;
-    int failure = 0; /* the caller reports an unknown xid */
+    int failure = 0;
     for (size_t i = 0; op->work_code == 0 && *ret_text == NULL && i < op->coord->n_roots; i++) {
         bool there = false;
         op->work_code = staged_record(op->coord->roots[i], true, restore->name, ret_text, &there,
                                       &op->work_error);
-        if (restore->xid == NULL)
-            restore->xid = staging_folder_xid(op->coord->roots[i], true, restore->name, &failure);
+        if (restore->xid ==
+            NULL) /* a long xid is inside the folder, which may be restored already */
+            restore->xid = staging_folder_xid(op->coord->roots[i], there, restore->name, &failure);
         any = any || there;
     }
+    if (failure && op->work_code == 0)
+        op->work_code =
+            error_set(&op->work_error, CHXA_E_IO_FAILED, "cannot read the xid in %s: %s",
+                      restore->name, strerror(-failure));
     return any;
 }
 
