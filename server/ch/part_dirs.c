@@ -173,6 +173,15 @@ int dirs_open_folder(const char *root, bool in_lost, const char *name, int *ret_
     return number;
 }
 
+int dirs_folder_failed(struct error *error, int number, const char *what, const char *root,
+                       bool in_lost, const char *name)
+{
+    char *area = mem_printf("%s/" STAGING_AREA "%s", root, in_lost ? "/" STAGING_LOST : "");
+    int code = dirs_failed(error, number, what, area, name);
+    free(area);
+    return code;
+}
+
 int dirs_rename(int from_dir, const char *from, int to_dir, const char *to)
 {
     check_component(from);

@@ -70,6 +70,9 @@ int dirs_need_staged(const char *root, const char *xid, int *ret_fd, struct erro
 int dirs_open_area(const char *root, bool in_lost, int *ret_fd);
 /* Likewise for a folder in that area. */
 int dirs_open_folder(const char *root, bool in_lost, const char *name, int *ret_folder);
+/* Like dirs_failed, with the full path of such a folder. */
+int dirs_folder_failed(struct error *error, int number, const char *what, const char *root,
+                       bool in_lost, const char *name);
 
 /* Renames without replacing an existing entry. 0 or negative errno. */
 int dirs_rename(int from_dir, const char *from, int to_dir, const char *to);

@@ -20,15 +20,6 @@
 
 #define RECORD_BYTES_MAX (1u << 30)
 
-static int folder_failed(struct error *error, int number, const char *what, const char *root,
-                         bool in_lost, const char *name)
-{
-    char *area = mem_printf("%s/" STAGING_AREA "%s", root, in_lost ? "/" STAGING_LOST : "");
-    int code = dirs_failed(error, number, what, area, name);
-    free(area);
-    return code;
-}
-
 /* ---- setting aside ---- */
 
 static int set_aside(int area, const char *name)
@@ -55,7 +46,7 @@ int staged_set_aside(const char *root, const char *name, struct error *error)
     dirs_close(&area);
     if (number == 0 || number == -ENOENT)
         return 0;
-    return folder_failed(error, number, "set aside", root, false, name);
+    return dirs_folder_failed(error, number, "set aside", root, false, name);
 }
 
 /* ---- the record ---- */
@@ -97,7 +88,7 @@ int staged_record(const char *root, bool in_lost, const char *name, char **ret_t
     dirs_close(&folder);
     if (number == -ENOENT)
         number = 0;
-    return folder_failed(error, number, "read the record in", root, in_lost, name);
+    return dirs_folder_failed(error, number, "read the record in", root, in_lost, name);
 }
 
 int staged_look(const char *root, bool in_lost, const char *name, const struct chxa_record *record,
@@ -121,7 +112,7 @@ int staged_look(const char *root, bool in_lost, const char *name, const struct c
         }
     staging_journal_clear(&journal);
     dirs_close(&folder);
-    return folder_failed(error, number, "look into", root, in_lost, name);
+    return dirs_folder_failed(error, number, "look into", root, in_lost, name);
 }
 
 /* ---- putting back ---- */
@@ -148,5 +139,5 @@ int staged_put_back(const char *root, const char *name, const char *xid, const c
     dirs_close(&lost);
     dirs_close(&area);
     dirs_close(&folder);
-    return folder_failed(error, number, "put back", root, true, name);
+    return dirs_folder_failed(error, number, "put back", root, true, name);
 }

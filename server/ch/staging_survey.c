@@ -91,10 +91,8 @@ static int folder_look(struct staging_folder *folder, int dir, const char *name)
 /* Ends the listing with an error that names the entry, unless number is 0. */
 static int entry_failed(struct surveying *surveying, int number, const char *name)
 {
-    char *area = mem_printf("%s/" STAGING_AREA "%s", surveying->root,
-                            surveying->in_lost ? "/" STAGING_LOST : "");
-    surveying->code = dirs_failed(surveying->error, number, "look into", area, name);
-    free(area);
+    surveying->code = dirs_folder_failed(surveying->error, number, "look into", surveying->root,
+                                         surveying->in_lost, name);
     return surveying->code != 0;
 }
 

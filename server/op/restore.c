@@ -287,8 +287,8 @@ static bool read_folder(struct restore *restore, char **ret_text)
         bool there = false;
         op->work_code = staged_record(op->coord->roots[i], true, restore->name, ret_text, &there,
                                       &op->work_error);
-        if (restore->xid ==
-            NULL) /* a long xid is inside the folder, which may be restored already */
+        /* A long xid is inside the folder, which may be restored already. */
+        if (restore->xid == NULL)
             restore->xid = staging_folder_xid(op->coord->roots[i], there, restore->name, &failure);
         any = any || there;
     }
@@ -323,8 +323,10 @@ static void read_work(struct op *op)
     struct restore *restore = (struct restore *)op;
     char *text = NULL;
     restore->gone = !read_folder(restore, &text);
-    if (op->work_code)
+    if (op->work_code) {
+        free(text);
         return;
+    }
     if (restore->gone && restore->xid) { /* perhaps restored already; try that xid first */
         char *other = mem_printf("%s" AGAIN, restore->xid);
         free(restore->xid);
