@@ -102,6 +102,27 @@ def test_killed_and_stopped(node, engine):
     assert engine.count(table) == 0 and not engine.staged()
 
 
+@pytest.mark.parametrize("store_name", ["sqlite"])
+def test_killed_while_it_prepares_again(node, engine, store):
+    """The store has lost a prepare. The promised rows stay until the operator decides."""
+    table, client = staged(node, engine, "x")
+    file, copy = store.partition(":")[2], sqlite3.connect(":memory:")
+    sqlite3.connect(file).backup(copy)
+    client.prepare("x").ok()
+    node.server.stop()
+    node.start()  # a newer epoch on the disk shows that the store was set back
+    node.server.stop()
+    copy.backup(sqlite3.connect(file))
+    node.order.write_text("kill")
+    node.server.spawn()
+    client = node.killed()
+    assert "cannot prepare again" in client.prepare("x").fails("PARTS_LOST").error["message"]
+    [marker] = [path for root in engine.roots() for path in root.glob("chxa/t-x/syncing")]
+    marker.unlink()
+    client.commit("x").ok()
+    assert engine.count(table) == ROWS
+
+
 @pytest.mark.big
 @pytest.mark.parametrize("store_name", ["sqlite"])
 @pytest.mark.parametrize("replicated", [False, True])
