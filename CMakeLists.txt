@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# One library per layer (base <- core <- store, ch <- op <- http <- main), so that a wrong include or a
+# One library per layer (see server/server.cmake), so that a wrong include or a
 # dependency that points upwards fails to link; tests mirror the tree.
 cmake_minimum_required(VERSION 3.20)
 project(chxa VERSION 0.1.0 LANGUAGES C)

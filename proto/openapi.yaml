@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # The /v1 interface of chxad. The prose is in PROTOCOL.md. tests/lint/openapi validates this file and holds it to
-# server/http/routes.def (paths and methods) and states.def.
+# server/api/routes.def (paths and methods) and states.def.
 openapi: 3.0.3
 info:
   title: chxa

@@ -9,12 +9,12 @@
  * be resumed. A second signal exits at once, which is safe, as is kill -9. SIGHUP reloads the TLS
  * certificate.
  */
+#include "api/api.h"
 #include "base/clock.h"
 #include "base/config.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
-#include "http/api.h"
 
 #include <jansson.h>
 #include <signal.h>

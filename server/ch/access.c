@@ -17,7 +17,7 @@
 #include "base/mem.h"
 #include "base/record.h"
 #include "ch/ch_ask.h"
-#include "ch/sql.h"
+#include "sql/sql.h"
 
 #include <stdlib.h>
 #include <string.h>

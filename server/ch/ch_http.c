@@ -29,9 +29,9 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "ch/ch_response.h"
-#include "ch/sql.h"
 #include "proto/socket.h"
 #include "proto/text.h"
+#include "sql/sql.h"
 
 #include <assert.h>
 #include <curl/curl.h>

@@ -7,8 +7,8 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
-#include "ch/part_files.h"
-#include "ch/sql.h"
+#include "sql/sql.h"
+#include "staging/part_files.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -9,8 +9,8 @@
 #ifndef CHXA_CH_REPLICA_H
 #define CHXA_CH_REPLICA_H
 
-#include "ch/staging_journal.h"
 #include "ch/table.h"
+#include "staging/staging_journal.h"
 
 /* This server's replica of a table. */
 struct replica {
@@ -51,7 +51,7 @@ void replica_lists_load(struct ch_client *client, const struct replica *replica,
 bool replica_lists_whole(const struct replica_lists *now, const struct replica_counts *then,
                          bool early);
 
-/* ---- marked parts, by their unique hash (ch/part_mark.h) ---- */
+/* ---- marked parts, by their unique hash (staging/part_mark.h) ---- */
 
 struct replica_trace {
     const char *hash; /* borrowed */

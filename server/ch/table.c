@@ -15,10 +15,10 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
-#include "ch/sql.h"
-#include "ch/table_engine.h"
 #include "ch/table_schema.h"
 #include "proto/member.h"
+#include "sql/sql.h"
+#include "sql/table_engine.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -5,7 +5,7 @@
 #include "ch/table.h"
 
 #include "base/mem.h"
-#include "ch/sql.h"
+#include "sql/sql.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -17,10 +17,10 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
-#include "ch/sql.h"
 #include "ch/table.h"
-#include "ch/table_engine.h"
 #include "proto/member.h"
+#include "sql/sql.h"
+#include "sql/table_engine.h"
 
 #include <assert.h>
 #include <ctype.h>

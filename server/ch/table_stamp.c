@@ -5,7 +5,7 @@
 #include "ch/table_stamp.h"
 
 #include "base/buf.h"
-#include "ch/sql.h"
+#include "sql/sql.h"
 
 #include <string.h>
 #include <sys/stat.h>

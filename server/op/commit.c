@@ -31,8 +31,8 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "ch/part_mark.h"
-#include "ch/sql.h"
+#include "sql/sql.h"
+#include "staging/part_mark.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -25,7 +25,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "ch/sql.h"
+#include "sql/sql.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -10,7 +10,7 @@
  *   rolled back  The part is back in detached/. 18.16 deletes it within 30 seconds (error 244).
  * So a replica only gets clones. The staged part is kept until its clone is certainly attached.
  *
- * On newer servers, a mark gives each staged part a unique hash (ch/part_mark.h), and ZooKeeper's
+ * On newer servers, a mark gives each staged part a unique hash (staging/part_mark.h), and ZooKeeper's
  * lists (ch/replica.h) show whether that hash was ever published. The journal records their length
  * when the part is sent, so we can tell whether they are still complete. 18.16 has no such hash.
  * There we ask ZooKeeper for the name that the clone had in the table.

@@ -22,9 +22,9 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "ch/sql.h"
 #include "ch/table_schema.h"
 #include "proto/text.h"
+#include "sql/sql.h"
 
 #include <stdlib.h>
 #include <string.h>

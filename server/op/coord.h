@@ -17,8 +17,8 @@
 
 #include "base/error.h"
 #include "ch/access.h"
-#include "ch/scratch.h"
 #include "core/txn_state.h"
+#include "scratch/scratch.h"
 #include "store/store.h"
 
 #include <stdbool.h>

@@ -13,8 +13,8 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
-#include "ch/sql.h"
-#include "ch/staging_survey.h"
+#include "sql/sql.h"
+#include "staging/staging_survey.h"
 
 #include <errno.h>
 #include <stdatomic.h>

@@ -18,12 +18,12 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "ch/mirror.h"
-#include "ch/sql.h"
-#include "ch/staging_lock.h"
-#include "ch/staging_survey.h"
-#include "ch/view_probe.h"
 #include "proto/text.h"
+#include "scratch/mirror.h"
+#include "scratch/view_probe.h"
+#include "sql/sql.h"
+#include "staging/staging_lock.h"
+#include "staging/staging_survey.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -26,8 +26,8 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "ch/part_files.h"
 #include "proto/text.h"
+#include "staging/part_files.h"
 #include "store/store_settle.h"
 
 #include <stdlib.h>

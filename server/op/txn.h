@@ -10,11 +10,11 @@
 #define CHXA_OP_TXN_H
 
 #include "base/config.h"
-#include "ch/staging_lock.h"
 #include "ch/table.h"
-#include "ch/view_graph.h"
 #include "op/coord.h"
 #include "op/step.h"
+#include "scratch/view_graph.h"
+#include "staging/staging_lock.h"
 
 #include <sys/queue.h>
 
@@ -59,7 +59,7 @@ struct txn {
     struct coord *coord;
     /* .xid is always set. .state is UNKNOWN until loaded, or if there is no record. While our
      * transaction is Initialized, its writes are only here and in its journal
-     * (ch/staging_journal.h), not in the store. */
+     * (staging/staging_journal.h), not in the store. */
     struct chxa_record record;
     bool loaded, loading;
     bool stale;   /* the store may differ, as after a lost answer: reread before the next request */
@@ -123,7 +123,7 @@ struct coord {
     struct ch_caps caps;
     char **roots; /* the roots of all known disks */
     size_t n_roots;
-    int *locks; /* one staging area lock per root, see ch/staging_lock.h */
+    int *locks; /* one staging area lock per root, see staging/staging_lock.h */
     size_t n_locks;
     uint64_t noted_epoch; /* the last epoch written to those lock files */
     struct staging_history history;

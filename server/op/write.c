@@ -11,7 +11,7 @@
  * journal later goes missing (a lost disk, a manual cleanup), we know that writes were lost, and do
  * not mistake the transaction for an empty one.
  *
- * If the table has materialized views, the INSERT goes into a mirror (ch/mirror.h) of the table and
+ * If the table has materialized views, the INSERT goes into a mirror (scratch/mirror.h) of the table and
  * the views' targets. Each table's parts are staged separately, and recorded in one journal line.
  *
  * With `batch`, a small body is buffered and joined with others (batch.h). A body that is too large
@@ -31,10 +31,10 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
-#include "ch/insert_head.h"
-#include "ch/mirror.h"
-#include "core/batch_body.h"
-#include "core/batch_values.h"
+#include "format/batch_body.h"
+#include "format/batch_values.h"
+#include "scratch/mirror.h"
+#include "sql/insert_head.h"
 
 #include <stddef.h>
 #include <stdlib.h>

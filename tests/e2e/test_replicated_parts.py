@@ -2,7 +2,7 @@
 """What a commit leaves in a replicated table is what was written: whatever ALTERs the table has seen, however equal the rows.
 
 ClickHouse looks at two things in a part that it is given: which ALTERs the part has seen, and whether one with the same
-content came before (server/ch/part_mark.h).
+content came before (server/staging/part_mark.h).
 """
 import pytest
 import servers

@@ -4,8 +4,8 @@
  * byte chooses the format; the input is cut in half at the first NUL.
  */
 #include "base/buf.h"
-#include "core/batch_body.h"
-#include "core/batch_values.h"
+#include "format/batch_body.h"
+#include "format/batch_values.h"
 #include "fuzz/target.h"
 
 static const char *const formats[] = {"TSV", "TSKV", "CSV", "JSONEachRow", "RowBinary", "Values"};

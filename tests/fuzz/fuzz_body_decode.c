@@ -5,8 +5,8 @@
  * own blocks are put right first: else nothing would ever get past them.
  */
 #include "base/buf.h"
-#include "ch/body_decode.h"
-#include "ch/city_hash.h"
+#include "format/body_decode.h"
+#include "format/city_hash.h"
 #include "fuzz/target.h"
 
 #define CHOICES         3u

@@ -4,8 +4,8 @@
  * same statement on another target, with the same columns.
  */
 #include "base/mem.h"
-#include "ch/insert_head.h"
 #include "fuzz/target.h"
+#include "sql/insert_head.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -6,10 +6,10 @@
  */
 #include "base/buf.h"
 #include "base/bytes.h"
-#include "ch/part_checksums.h"
-#include "ch/part_dirs.h"
 #include "fuzz/folder.h"
 #include "fuzz/target.h"
+#include "staging/part_checksums.h"
+#include "staging/part_dirs.h"
 
 #define ADDED "minmax_added.idx"
 

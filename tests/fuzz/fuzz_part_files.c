@@ -3,10 +3,10 @@
  * Fuzz target of what is read from a part's directory: its name, by both syntaxes; count.txt; and where an old-syntax part has none,
  * the types of columns.txt and the sizes of checksums.txt. The input up to the first NUL is the text, what follows the latter.
  */
-#include "ch/part_dirs.h"
-#include "ch/part_files.h"
 #include "fuzz/folder.h"
 #include "fuzz/target.h"
+#include "staging/part_dirs.h"
+#include "staging/part_files.h"
 
 #include <stdio.h>
 #include <unistd.h>

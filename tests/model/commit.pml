@@ -119,7 +119,7 @@ bool late_writes[2];      /* … that came with it */
 bool late_valid;          /* its epoch still is the newest */
 
 byte lock = NOBODY;       /* the node's ephemeral lock */
-byte flock = NOBODY;      /* <root>/chxa/owner: ch/staging_lock.c */
+byte flock = NOBODY;      /* <root>/chxa/owner: staging/staging_lock.c */
 
 /* ---- the disk ---- */
 
@@ -183,7 +183,7 @@ mtype = {
     ABORT_DECIDE, ABORT_CLEAR, ABORT_RECORD, ABORT_RELOAD
 };
 
-/* ch/part_files.h */
+/* staging/part_files.h */
 #define TODO_RENAME 1
 #define TODO_ATTACH 2
 #define TODO_DONE   3
@@ -414,7 +414,7 @@ inline all_staged(me) /* op/prepare.c: drain, limits, check, sync */
     assert(!N.recorded[1] || place[1] == STAGED)
 }
 
-/* ---- what is left to do: part_todo in ch/part_places.c ---- */
+/* ---- what is left to do: part_todo in staging/part_places.c ---- */
 
 #define to_do(i) (N.todo[i] != 0 && N.todo[i] != TODO_DONE)
 #ifdef NO_SENT
@@ -852,7 +852,7 @@ end:
 #endif
         i = 0;
         N.unsure = false }
-    /* look, verify: ch/part_places.c asks for the staged part and the journal, then lists the table's folder, then detached/:
+    /* look, verify: staging/part_places.c asks for the staged part and the journal, then lists the table's folder, then detached/:
      * while no ALTER of ours runs, a part can only go from the one to the other */
     :: d_step { N.at == LOOK ->
         for (i : 0 .. 1) {

@@ -3,8 +3,8 @@
  * Requests, quoting and rewritten INSERTs on a real server (CHXA_TEST_CLICKHOUSE). The same suite
  * for every version; nothing here asks which one it is.
  */
-#include "ch/insert_head.h"
 #include "ch_lab.h"
+#include "sql/insert_head.h"
 
 #include <signal.h>
 #include <sys/resource.h>

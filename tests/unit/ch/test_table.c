@@ -4,9 +4,9 @@
  */
 #include "base/mem.h"
 #include "ch/table.h"
-#include "ch/table_engine.h"
 #include "ch/table_schema.h"
 #include "lib/suite.h"
+#include "sql/table_engine.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -6,7 +6,7 @@
 #include "lib/suite.h"
 #include "op/txn.h"
 #include "unit/base/record_fixture.h"
-#include "unit/ch/part_lab.h"
+#include "unit/staging/part_lab.h"
 
 #define FOLDER "t-" XID
 

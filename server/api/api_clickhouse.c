@@ -1,0 +1,914 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * ClickHouse's own HTTP interface, at "/". An INSERT that names a transaction (or, with
+ * implicit_transactions, any INSERT) is staged; everything else is proxied to ClickHouse. The start
+ * of the statement decides. It may be in the URL or in the body, which may be compressed:
+ *
+ *   SNIFFING ──an INSERT──> WRITING ──> answered as ClickHouse would
+ *      └──anything else──> FORWARDING ──> ClickHouse's own answer
+ *
+ * An INSERT with a transaction of its own (implicit) is also begun, committed, and rolled back when
+ * it fails:
+ *
+ *   begin ──> write ──> commit ──> answered
+ *     │          └──failed──> rollback ──> answered with the write's error
+ *     └──Committed before, by the same query id──> compare ──> answered again, or refused
+ */
+#include "api/caller.h"
+#include "api/write_request.h"
+#include "base/clock.h"
+#include "base/hash.h"
+#include "base/mem.h"
+#include "base/metrics.h"
+#include "http/reply.h"
+#include "sql/insert_head.h"
+#include "sql/sql.h"
+
+#include <ctype.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+/* Limit for a decoded statement, without its rows. ClickHouse's max_query_size is 256 KiB. */
+#define STATEMENT_BYTES_MAX ((size_t)1024 * 1024)
+/* Limit for the raw body while we look for the statement, so empty frames cannot fill memory. */
+#define RAW_BYTES_MAX ((size_t)4 * 1024 * 1024)
+/* Bytes to decode at a time. */
+#define SNIFF_BYTES ((size_t)16 * 1024)
+/* Applies to a proxied request and to its answer. */
+#define HEADERS_MAX 256u
+
+enum proxy_state { PROXY_SNIFFING, PROXY_WRITING, PROXY_FORWARDING };
+
+struct proxy {
+    struct api_call *call;
+    struct api *api;              /* same as call->api */
+    struct http_request *request; /* same as call->request */
+    enum proxy_state state;
+    struct write_request in; /* the body; used in every state */
+
+    /* from the request */
+    char xid[CHXA_XID_BYTES_MAX + 1]; /* "": none was named */
+    bool implicit;                    /* none was named, so an INSERT gets its own */
+    bool begun_anew;                  /* begun again, because the earlier one was rolled back */
+    bool needs_txn;                   /* none was named, and an INSERT without one is refused */
+    bool reads_only;                  /* forwarded with readonly=2 */
+    char write_id[CHXA_XID_BYTES_MAX + 1];
+    char *query_id; /* returned in the answer; owned */
+
+    /* SNIFFING */
+    struct buf raw;   /* the undecoded body, in case we must forward it */
+    struct buf text;  /* the URL's query and the body's beginning */
+    size_t body_at;   /* offset of the body in text */
+    size_t try_again; /* parse text again when it reaches this length */
+
+    /* WRITING */
+    char *statement;      /* up to the rows; owned */
+    struct error failure; /* why the implicit transaction is being rolled back */
+
+    /* FORWARDING */
+    struct ch_request *forwarded;
+    int answer_status; /* 0: no head yet */
+};
+
+static void read_body(struct proxy *proxy);
+
+/* Frees the buffers used for sniffing. */
+static void forget_beginning(struct proxy *proxy)
+{
+    buf_clear(&proxy->raw);
+    buf_clear(&proxy->text);
+    proxy->in.beside = 0;
+    write_request_count(&proxy->in);
+}
+
+static void proxy_free(struct proxy *proxy)
+{
+    buf_clear(&proxy->raw);
+    buf_clear(&proxy->text);
+    error_clear(&proxy->failure);
+    free(proxy->statement);
+    free(proxy->query_id);
+    free(proxy);
+}
+
+/* ---- answers in ClickHouse's format, which its clients parse ---- */
+
+/* Maps our errors to ClickHouse's. */
+static const struct {
+    int code;
+    int number;
+    const char *name;
+} exceptions[] = {
+#define CHXA_ERROR(number, name, http, xa, retry, outcome, text, ch_number, ch_name)               \
+    {-(number), ch_number, #ch_name},
+#include "proto/errors.def"
+#undef CHXA_ERROR
+    {0, 49, "LOGICAL_ERROR"},
+};
+
+/* Returns the number in a ClickHouse message ("Code: 27. …", "Code: 27, …"), or 0. */
+static int own_number(const char *message)
+{
+    if (strncmp(message, "Code: ", 6) != 0 || !isdigit((unsigned char)message[6]))
+        return 0;
+    long number = strtol(message + 6, NULL, 10);
+    return number > 0 && number < 100000 ? (int)number : 0;
+}
+
+/* Frees the proxy. */
+static void answer(struct proxy *proxy, int status, const struct http_field *headers,
+                   size_t n_headers, const char *text)
+{
+    http_request_on_gone(proxy->request, NULL, NULL);
+    write_request_close(&proxy->in);
+    api_answer(proxy->call, status, headers, n_headers, "text/plain; charset=UTF-8", text,
+               strlen(text));
+    proxy_free(proxy);
+}
+
+/* An empty 200, with one header that tells what was written. */
+static void answer_written(struct proxy *proxy, bool replay, const char *name, const char *value)
+{
+    if (proxy->query_id == NULL)
+        proxy->query_id = mem_strdup(*proxy->write_id ? proxy->write_id : proxy->xid);
+    const struct http_field headers[] = {{"X-ClickHouse-Query-Id", proxy->query_id},
+                                         {"X-Chxa-Transaction", proxy->xid},
+                                         {name, value},
+                                         {"X-Chxa-Replay", "true"}};
+    answer(proxy, 200, headers, replay ? 4 : 3, "");
+}
+
+static void answer_rows(struct proxy *proxy, bool replay, uint64_t rows, uint64_t bytes)
+{
+    char summary[256];
+    snprintf(summary, sizeof summary,
+             "{\"read_rows\":\"%" PRIu64 "\",\"read_bytes\":\"%" PRIu64
+             "\",\"written_rows\":\"%" PRIu64 "\",\"written_bytes\":\"%" PRIu64
+             "\",\"total_rows_to_read\":\"0\",\"result_rows\":\"%" PRIu64
+             "\",\"result_bytes\":\"%" PRIu64 "\"}",
+             rows, bytes, rows, bytes, rows, bytes);
+    answer_written(proxy, replay, "X-ClickHouse-Summary", summary);
+}
+
+/* "Code: N. DB::Exception: …" */
+static void answer_error(struct api_call *call, const struct error *error)
+{
+    struct proxy *proxy = call->proxy;
+    const char *message = error_message(error);
+    size_t i = 0;
+    while (exceptions[i].code && exceptions[i].code != error->code)
+        i++;
+    int own = error->code == CHXA_E_CLICKHOUSE_REJECTED ? own_number(message) : 0;
+    int number = own ? own : exceptions[i].number;
+    char *text = own ? mem_printf("%s\n", message)
+                     : mem_printf("Code: %d. DB::Exception: %s. (%s) (version chxa %s)\n", number,
+                                  message, exceptions[i].name, CHXA_VERSION);
+    char number_text[16];
+    snprintf(number_text, sizeof number_text, "%d", number);
+    const struct http_field headers[] = {{"X-ClickHouse-Query-Id", proxy->query_id},
+                                         {"X-ClickHouse-Exception-Code", number_text},
+                                         {"X-Chxa-Error", chxa_error_name(error->code)},
+                                         {"Retry-After", "1"}};
+    answer(proxy, chxa_error_http(error->code), headers, chxa_error_retryable(error->code) ? 4 : 3,
+           text);
+    free(text);
+}
+
+static void answer_failure(struct proxy *proxy, struct error *error)
+{
+    api_answer_error(proxy->call, error->code, "%s", error_message(error));
+    error_clear(error);
+}
+
+/* ---- proxying, streamed in both directions ---- */
+
+static void answer_drained(struct http_request *request, void *arg)
+{
+    struct proxy *proxy = arg;
+    (void)request;
+    ch_proxy_resume(proxy->forwarded);
+}
+
+/* True if a crafted link could control the answer: its text with a statement, or its Content-Type
+ * with a setting. ClickHouse's own pages use other parameters. */
+static bool is_chosen_by_link(const struct http_head *head)
+{
+    static const char names[] = "query http_response_headers session_id";
+    for (size_t i = 0; i < head->n_params; i++)
+        if (chxa_has_word(names, head->params[i].name, strncasecmp))
+            return true;
+    return false;
+}
+
+static void answer_head(void *arg, int status, const struct ch_param *from, size_t n_from,
+                        int64_t body_bytes)
+{
+    struct proxy *proxy = arg;
+    struct http_field headers[HEADERS_MAX];
+    size_t n = 0;
+    /* Scripts in such an answer would run with the rights of this node's page, and with the
+     * browser's saved password. Other sites must not read data with that password either. */
+    bool is_chosen = is_chosen_by_link(http_request_head(proxy->request));
+    if (is_chosen)
+        headers[n++] = (struct http_field){"Content-Security-Policy", "sandbox"};
+    for (size_t i = 0; i < n_from && n < HEADERS_MAX; i++)
+        if (!is_chosen || strcasecmp(from[i].name, "Access-Control-Allow-Credentials") != 0)
+            headers[n++] = (struct http_field){from[i].name, from[i].value};
+    proxy->answer_status = status;
+    http_request_read_on(proxy->request);
+    /* The answer to a HEAD has a Content-Length, but no body. */
+    http_reply_start(proxy->request, status, headers, n, body_bytes, answer_drained, proxy);
+}
+
+static bool answer_data(void *arg, const void *data, size_t len)
+{
+    struct proxy *proxy = arg;
+    return http_reply_data(proxy->request, data, len);
+}
+
+static void body_drained(void *arg)
+{
+    struct proxy *proxy = arg;
+    if (proxy->in.reading && !proxy->in.body_over)
+        http_request_resume(proxy->request);
+}
+
+static void answer_end(void *arg, const struct ch_answer *end)
+{
+    struct proxy *proxy = arg;
+    struct api_call *call = proxy->call;
+    if (proxy->answer_status == 0) {
+        api_answer_error(call, end->code, "%s", error_message(end->error));
+        return;
+    }
+    http_request_on_gone(proxy->request, NULL, NULL);
+    metrics_http(call->route->pattern, proxy->answer_status,
+                 clock_monotonic_us() - call->started_us);
+    http_reply_end(proxy->request, end->code == 0);
+    write_request_close(&proxy->in);
+    proxy_free(proxy);
+    api_call_free(call);
+}
+
+static void client_gone(struct http_request *request, void *arg)
+{
+    struct proxy *proxy = arg;
+    (void)request;
+    if (proxy->forwarded)
+        ch_request_cancel(proxy->forwarded); /* ClickHouse sees it and may stop the query */
+}
+
+/* Returns the target without our own parameters. */
+static char *make_target(const struct http_head *head, bool reads_only)
+{
+    const char *target = head->target;
+    size_t path = strcspn(target, "?"), n = 0;
+    struct buf out = {0};
+    buf_append(&out, target, path);
+    if (reads_only)
+        buf_puts(&out, "?readonly=2");
+    for (const char *pair = target + path; *pair;) {
+        size_t len = strcspn(++pair, "&");
+        const char *name = len ? head->params[n++].name : ""; /* decoded */
+        if (strncmp(name, "chxa_", 5) != 0 && !(reads_only && strcmp(name, "readonly") == 0)) {
+            buf_puts(&out, out.len == path ? "?" : "&");
+            buf_append(&out, pair, len);
+        }
+        pair += len;
+    }
+    return buf_take(&out);
+}
+
+/* ClickHouse also reads parameters, including the statement, from multipart/form-data. */
+static bool has_form(const struct http_request *request)
+{
+    static const char form[] = "multipart/form-data";
+    const char *type = http_request_header(request, "Content-Type");
+    return type && strncasecmp(type, form, sizeof form - 1) == 0;
+}
+
+static bool reads(const struct http_request *request)
+{
+    const char *method = http_request_head(request)->method;
+    return strcmp(method, "GET") == 0 || strcmp(method, "HEAD") == 0;
+}
+
+/* True for a client's health check. The match is exact: 18.16 runs the SQL in /ping?query=…. */
+static bool is_ping(const struct http_request *request)
+{
+    char *target = make_target(http_request_head(request), false);
+    bool plain = strcmp(target, "/ping") == 0 || strcmp(target, "/") == 0;
+    free(target);
+    return plain && reads(request) && http_request_body_bytes(request) == 0;
+}
+
+/* Returns why the request may not be proxied, or NULL if it may. */
+static const char *refusal(const struct proxy *proxy)
+{
+    const struct http_request *request = proxy->request;
+    if (proxy->api->config->proxy == API_PROXY_NONE && !is_ping(request))
+        return *proxy->xid ? "inside a transaction only INSERTs are allowed here (proxy = none)"
+                           : "only INSERTs with a transaction (chxa_txn) are allowed here "
+                             "(proxy = none)";
+    /* 18.16 lets a form's parameter override the URL's. */
+    if (proxy->api->config->proxy == API_PROXY_READS && has_form(request))
+        return "multipart forms are not allowed here, because they could change data "
+               "(proxy = reads)";
+    return NULL;
+}
+
+#define FORWARDED_FOR "X-Forwarded-For"
+
+/* ClickHouse reads only one X-Forwarded-For header, and treats its last address as the client's. */
+static char *make_route(const struct http_request *request)
+{
+    const struct http_head *head = http_request_head(request);
+    struct buf route = {0};
+    for (size_t i = 0; i < head->n_headers; i++)
+        if (strcasecmp(head->headers[i].name, FORWARDED_FOR) == 0)
+            buf_printf(&route, "%s, ", head->headers[i].value);
+    buf_puts(&route, http_request_address(request));
+    return buf_take(&route);
+}
+
+static void forward(struct proxy *proxy)
+{
+    static const struct ch_proxy_handler handler = {answer_head, answer_data, body_drained};
+    struct http_request *request = proxy->request;
+    const struct http_head *head = http_request_head(request);
+    const char *why = refusal(proxy);
+    struct ch_param headers[HEADERS_MAX];
+    size_t n = 0;
+    proxy->state = PROXY_FORWARDING;
+    if (why) {
+        api_answer_error(proxy->call, CHXA_E_METHOD_NOT_ALLOWED, "%s", why);
+        return;
+    }
+    char *route = make_route(request);
+    headers[n++] = (struct ch_param){FORWARDED_FOR, route};
+    for (size_t i = 0; i < head->n_headers && n < HEADERS_MAX; i++)
+        if (strncasecmp(head->headers[i].name, "X-Chxa-", 7) != 0 &&
+            strcasecmp(head->headers[i].name, FORWARDED_FOR) != 0)
+            headers[n++] = (struct ch_param){head->headers[i].name, head->headers[i].value};
+    /* Other sites' pages can trigger HEAD and OPTIONS, and ClickHouse runs the statement in their
+     * URL too. It already treats a GET as read-only. */
+    bool from_anywhere = head->n_params && (strcmp(head->method, "HEAD") == 0 ||
+                                            strcmp(head->method, "OPTIONS") == 0);
+    bool reads_only =
+        (proxy->api->config->proxy == API_PROXY_READS || proxy->reads_only || from_anywhere) &&
+        strcmp(head->method, "GET") != 0 && !is_ping(request);
+    char *target = make_target(head, reads_only);
+    struct ch_proxy_request to = {
+        .method = head->method,
+        .target = target,
+        .headers = headers,
+        .n_headers = n,
+        .body_bytes = http_request_body_bytes(request),
+    };
+    http_request_on_gone(request, client_gone, proxy);
+    proxy->forwarded = ch_proxy(proxy->api->clickhouse, &to, &handler, answer_end, proxy);
+    free(target);
+    free(route);
+    if (proxy->raw.len)
+        ch_upload_write(proxy->forwarded, proxy->raw.data, proxy->raw.len);
+    forget_beginning(proxy);
+    if (proxy->in.body_over)
+        ch_upload_end(proxy->forwarded);
+    else if (to.body_bytes != 0 && !proxy->in.reading)
+        read_body(proxy);
+}
+
+/* ---- staged INSERTs ---- */
+
+/* Answers with the coordinator's error. */
+static void answer_reply_error(struct proxy *proxy, const struct coord_reply *reply)
+{
+    const struct chxa_record *record = reply->record;
+    struct error error = {0};
+    if (reply->code == CHXA_E_NOT_OWNER && record && record->owner_url)
+        error_set(&error, reply->code, "transaction %s is owned by node %s: write at %s",
+                  proxy->xid, record->owner, record->owner_url);
+    else if (reply->code == CHXA_E_WRITE_ID_REUSED && proxy->implicit)
+        error_set(&error, reply->code,
+                  "another INSERT had the query id %s (transaction %s); nothing of this one "
+                  "was inserted: give each INSERT a query id of its own",
+                  proxy->write_id, proxy->xid);
+    answer_error(proxy->call, error.code ? &error : reply->error);
+    error_clear(&error);
+}
+
+static void begin_implicit(struct proxy *proxy);
+
+static void forgotten(void *arg, const struct coord_reply *reply)
+{
+    struct proxy *proxy = arg;
+    (void)reply; /* on failure, retention removes the record */
+    if (proxy->failure.code)
+        answer_error(proxy->call, &proxy->failure);
+    else
+        begin_implicit(proxy);
+}
+
+static void rolled_back(void *arg, const struct coord_reply *reply)
+{
+    struct proxy *proxy = arg;
+    if (reply->code || reply->pending)
+        forgotten(proxy, reply); /* the transaction's timeout will end it */
+    else
+        coord_forget(proxy->api->coord, proxy->call->caller, proxy->xid, forgotten, proxy);
+}
+
+/* True if a failed implicit transaction must be kept. Either a retry of the INSERT may still
+ * succeed with it, or somebody else wrote under this query id, and only they may roll back. */
+static bool leaves_it(const struct proxy *proxy, int code)
+{
+    if (code == CHXA_E_WRITE_ID_REUSED)
+        return true;
+    return *proxy->write_id && (!chxa_error_outcome_known(code) || chxa_error_retryable(code));
+}
+
+/* Rolls back and forgets an implicit transaction, so that a later INSERT can reuse its id. */
+static void remove_implicit(struct proxy *proxy)
+{
+    coord_finish(proxy->api->coord, proxy->call->caller, proxy->xid, TXN_ROLLBACK, NULL, NULL,
+                 proxy->api->config->wait_ms_default, rolled_back, proxy);
+}
+
+/* Handles a failure before the commit decision. */
+static void implicit_failed(struct proxy *proxy, const struct coord_reply *reply)
+{
+    if (leaves_it(proxy, reply->code)) {
+        answer_reply_error(proxy, reply);
+        return;
+    }
+    error_set(&proxy->failure, reply->code, "%s", error_message(reply->error));
+    remove_implicit(proxy);
+}
+
+static void committed(void *arg, const struct coord_reply *reply)
+{
+    struct proxy *proxy = arg;
+    const struct chxa_record *record = reply->record;
+    if (reply->code && record && record->state == CHXA_INITIALIZED)
+        implicit_failed(proxy, reply);
+    else if (reply->code)
+        answer_reply_error(proxy, reply);
+    else if (reply->pending) /* maybe still undecided; a retry of the INSERT joins this commit */
+        api_answer_error(proxy->call, CHXA_E_CLICKHOUSE_UNKNOWN,
+                         "the INSERT is still being committed, and its outcome is not known yet. "
+                         "If it has a query_id, send it again to find out");
+    else
+        answer_rows(proxy, reply->replay, chxa_record_totals(record).rows,
+                    chxa_record_totals(record).bytes);
+}
+
+static void written(void *arg, const struct coord_reply *reply)
+{
+    struct proxy *proxy = arg;
+    if (api_asks_operator(proxy->call, reply->code, reply->error))
+        return;
+    if (reply->code && proxy->implicit)
+        implicit_failed(proxy, reply);
+    else if (reply->code)
+        answer_reply_error(proxy, reply);
+    else if (proxy->implicit)
+        coord_finish(proxy->api->coord, proxy->call->caller, proxy->xid, TXN_COMMIT, NULL, NULL,
+                     proxy->api->config->wait_ms_default, committed, proxy);
+    else if (reply->batched) /* the row and byte counts are not known yet */
+        answer_written(proxy, reply->replay, "X-Chxa-Batched", "true");
+    else
+        answer_rows(proxy, reply->replay, reply->write->rows, reply->write->bytes);
+}
+
+/* The xid derives from the query id. If that transaction already committed, we compare its INSERT
+ * with this one and replay the answer. If it rolled back (on timeout, say), we start over. */
+static void begun(void *arg, const struct coord_reply *reply)
+{
+    struct proxy *proxy = arg;
+    enum chxa_state state = reply->record ? reply->record->state : CHXA_UNKNOWN;
+    bool is_there = reply->code == CHXA_E_WRONG_STATE;
+    if (reply->code == 0 || (is_there && (state == CHXA_COMMITTED || state == CHXA_COMMITTING))) {
+        write_request_start(&proxy->in, written, proxy);
+    } else if (is_there && (state == CHXA_ABORTED || state == CHXA_ABORTING) &&
+               !proxy->begun_anew) {
+        proxy->begun_anew = true;
+        remove_implicit(proxy);
+    } else {
+        answer_reply_error(proxy, reply);
+    }
+}
+
+static void begin_implicit(struct proxy *proxy)
+{
+    coord_begin(proxy->api->coord, proxy->xid, &(struct coord_begin){.caller = proxy->call->caller},
+                begun, proxy);
+}
+
+/* ---- parameters and headers ---- */
+
+/* Returns the URL parameter, else the header, else NULL. Empty values count as missing. */
+static const char *named(const struct http_request *request, const char *param, const char *header)
+{
+    const char *value = http_request_param(request, param);
+    if (value == NULL || *value == '\0')
+        value = http_request_header(request, header);
+    return value && *value ? value : NULL;
+}
+
+/* URL parameters, or headers. */
+struct names {
+    const char *what;
+    int (*compare)(const char *, const char *, size_t);
+    const char *prefix; /* our names start with this */
+    const char *own;    /* all our names, space-separated */
+    const char *insert; /* ClickHouse's names that decide where an INSERT's rows go */
+};
+static const struct names param_names = {
+    "parameter",
+    strncmp,
+    "chxa_",
+    "chxa_txn chxa_txn_required chxa_write_id chxa_views chxa_epoch",
+    "query query_id database decompress",
+};
+static const struct names header_names = {
+    "header",
+    strncasecmp,
+    "X-Chxa-",
+    "X-Chxa-Transaction X-Chxa-Transaction-Required X-Chxa-Write-Id X-Chxa-Views X-Chxa-Epoch",
+    "Content-Encoding Content-Type X-ClickHouse-Database X-ClickHouse-Query-Id",
+};
+
+/* A name with our prefix must be known, unique and have a value: a typo would leave a write outside
+ * its transaction. Duplicates are refused because ClickHouse and we could read them differently. */
+static int check_names(const struct names *names, const struct http_field *fields, size_t n,
+                       bool staged, struct error *error)
+{
+    for (size_t i = 0; i < n; i++) {
+        const char *name = fields[i].name;
+        bool own = strncasecmp(name, names->prefix, strlen(names->prefix)) == 0;
+        if (own && !chxa_has_word(names->own, name, names->compare))
+            return error_set(error, CHXA_E_INVALID_REQUEST, "%.100s is not a %s of chxad", name,
+                             names->what);
+        if (own && *fields[i].value == '\0')
+            return error_set(error, CHXA_E_INVALID_REQUEST, "%.100s is empty", name);
+        if (!own && !(staged && chxa_has_word(names->insert, name, names->compare)))
+            continue;
+        for (size_t j = 0; j < i; j++)
+            if (names->compare(fields[j].name, name, strlen(name) + 1) == 0)
+                return error_set(error, CHXA_E_INVALID_REQUEST, "%.100s is given twice", name);
+    }
+    return 0;
+}
+
+static int read_names(struct proxy *proxy, struct error *error)
+{
+    struct http_request *request = proxy->request;
+    const char *xid = named(request, "chxa_txn", "X-Chxa-Transaction");
+    const char *required = named(request, "chxa_txn_required", "X-Chxa-Transaction-Required");
+    const char *write_id = named(request, "chxa_write_id", "X-Chxa-Write-Id");
+    const char *views = named(request, "chxa_views", "X-Chxa-Views");
+    const char *epoch = named(request, "chxa_epoch", "X-Chxa-Epoch");
+    const char *query_id = named(request, "query_id", "X-ClickHouse-Query-Id");
+    const char *in_header = http_request_header(request, "X-Chxa-Transaction");
+    if (in_header && *in_header && strcmp(xid, in_header) != 0)
+        return error_set(error, CHXA_E_INVALID_REQUEST,
+                         "chxa_txn and X-Chxa-Transaction name different transactions");
+    if (xid && !chxa_xid_valid(xid))
+        return error_set(error, CHXA_E_INVALID_XID, "%s", chxa_error_text(CHXA_E_INVALID_XID));
+    if (required && strcmp(required, "1") != 0)
+        return error_set(error, CHXA_E_INVALID_REQUEST, "chxa_txn_required may only be 1");
+    if (write_id && !chxa_xid_valid(write_id))
+        return error_set(error, CHXA_E_INVALID_REQUEST,
+                         "chxa_write_id must be 1-280 characters of A-Z a-z 0-9 . _ : -");
+    if (xid)
+        memcpy(proxy->xid, xid, strlen(xid) + 1);
+    proxy->implicit = xid == NULL && !required && proxy->api->config->implicit_transactions;
+    /* Any staging option implies that the client wants a transaction. */
+    proxy->needs_txn = xid == NULL && !proxy->implicit && (required || write_id || views || epoch);
+    if (write_id == NULL && query_id && !chxa_xid_valid(query_id)) {
+        /* ClickHouse accepts any text as a query id; write ids are stricter. */
+        char hash[HASH_HEX_BYTES + 1];
+        hash_of(query_id, strlen(query_id), hash);
+        snprintf(proxy->write_id, sizeof proxy->write_id, "sha256:%s", hash);
+    } else if (write_id || query_id) {
+        snprintf(proxy->write_id, sizeof proxy->write_id, "%s", write_id ? write_id : query_id);
+    }
+    proxy->query_id = mem_strdup(query_id);
+    return 0;
+}
+
+/* Validates the INSERT before anything is begun. */
+static int check_insert(struct proxy *proxy, struct error *error)
+{
+    const char *why = coord_not_ready(proxy->api->coord);
+    if (proxy->needs_txn)
+        return error_set(
+            error, CHXA_E_INVALID_REQUEST,
+            "this INSERT requires a transaction, but names none (chxa_txn); nothing was inserted");
+    if (why)
+        return error_set(error, CHXA_E_NOT_READY, "%s", why);
+    int code = write_request_name(
+        &proxy->in, proxy->xid, proxy->statement, *proxy->write_id ? proxy->write_id : NULL,
+        named(proxy->request, "chxa_views", "X-Chxa-Views"), param_names.own, error);
+    const char *epoch = named(proxy->request, "chxa_epoch", "X-Chxa-Epoch");
+    return code || epoch == NULL ? code : write_request_writer(&proxy->in, NULL, epoch, error);
+}
+
+/* ---- classifying the statement ---- */
+
+static const char *find_parameter(void *arg, const char *name)
+{
+    struct proxy *proxy = arg;
+    char *param = mem_printf("param_%s", name);
+    const char *value = http_request_param(proxy->request, param);
+    free(param);
+    return value;
+}
+
+/* Copies text[0, len). If a query parameter names the target, substitutes the real name. */
+static char *make_statement(const char *text, size_t len, const struct insert_head *head)
+{
+    struct buf out = {0};
+    size_t done = 0;
+    if (memchr(text + head->target_begin, '{', head->target_end - head->target_begin)) {
+        buf_append(&out, text, head->target_begin);
+        if (head->database)
+            sql_table(&out, head->database, head->table);
+        else
+            sql_identifier(&out, head->table);
+        done = head->target_end;
+    }
+    buf_append(&out, text + done, len - done);
+    return buf_take(&out);
+}
+
+/* Stages the INSERT in text[0, len). The rows received so far start at offset `rows`. */
+static void stage(struct proxy *proxy, const struct insert_head *head, size_t len, size_t rows)
+{
+    const char *text = buf_str(&proxy->text);
+    struct error error = {0};
+    proxy->state = PROXY_WRITING;
+    proxy->statement = make_statement(text, len < head->end ? len : head->end, head);
+    if (rows < proxy->text.len)
+        buf_append(&proxy->in.rows, text + rows, proxy->text.len - rows);
+    forget_beginning(proxy);
+    if (proxy->in.reading && !proxy->in.body_over)
+        http_request_pause(proxy->request); /* until the coordinator wants rows */
+    if (check_insert(proxy, &error)) {
+        answer_failure(proxy, &error);
+        return;
+    }
+    if (!proxy->implicit) {
+        write_request_start(&proxy->in, written, proxy);
+        return;
+    }
+    char *made = *proxy->write_id ? NULL : coord_op_id(proxy->api->coord);
+    int bytes = snprintf(proxy->xid, sizeof proxy->xid, "insert:%s", made ? made : proxy->write_id);
+    free(made);
+    if (bytes >= (int)sizeof proxy->xid)
+        api_answer_error(proxy->call, CHXA_E_INVALID_REQUEST, "the query id is too long");
+    else
+        begin_implicit(proxy);
+}
+
+/* Stages or refuses the INSERT, or returns false if it needs more text. `whole`: the text contains
+ * the entire body. */
+static bool try_insert(struct proxy *proxy, bool whole)
+{
+    struct insert_head head = {0};
+    struct error error = {0};
+    const char *text = buf_str(&proxy->text);
+    size_t len = proxy->text.len, in_url = proxy->body_at ? proxy->body_at - 1 : 0;
+    bool done = true;
+    if (in_url && insert_head_parse_with(text, in_url, find_parameter, proxy, &head, &error) == 0) {
+        stage(proxy, &head, in_url, proxy->body_at);
+        insert_head_clear(&head);
+        return true;
+    }
+    error_clear(&error);
+    int code = insert_head_parse_with(text, len, find_parameter, proxy, &head, &error);
+    if (code == 0 && (whole || (head.source != INSERT_SELECT && head.data_begin < len)))
+        stage(proxy, &head, head.data_begin,
+              head.end == len ? insert_head_rows(text, len, &head) : len);
+    else if (whole)
+        answer_failure(proxy, &error);
+    else
+        done = false;
+    insert_head_clear(&head);
+    error_clear(&error);
+    return done;
+}
+
+/* Returns true once the request is staged, forwarded or refused. The proxy may then be freed. */
+static bool decide(struct proxy *proxy, bool whole)
+{
+    if (!whole && proxy->text.len < proxy->try_again)
+        return false;
+    proxy->try_again = proxy->text.len + proxy->text.len / 8 + 1; /* do not reparse at every byte */
+    switch (insert_head_kind(buf_str(&proxy->text), proxy->text.len, whole)) {
+    case INSERT_KIND_OTHER:
+        forward(proxy);
+        return true;
+    case INSERT_KIND_INSERT:
+        if (try_insert(proxy, whole))
+            return true;
+        break;
+    case INSERT_KIND_UNREADABLE:
+        api_answer_error(proxy->call, CHXA_E_INVALID_QUERY,
+                         "chxad does not know this kind of statement: inside a transaction it "
+                         "forwards only statements that cannot insert rows");
+        return true;
+    case INSERT_KIND_UNDECIDED:
+        break;
+    }
+    if (proxy->text.len < STATEMENT_BYTES_MAX)
+        return false;
+    api_answer_error(proxy->call, CHXA_E_INVALID_QUERY,
+                     "the first MiB of the body does not contain the whole head of the statement");
+    return true;
+}
+
+/* Decodes the bytes received so far, until the statement can be classified. */
+static void sniff(struct proxy *proxy, bool whole)
+{
+    char piece[SNIFF_BYTES];
+    struct error error = {0};
+    size_t len = 0;
+    int code;
+    proxy->in.beside = proxy->raw.cap + proxy->text.cap;
+    while ((code = write_request_decode(&proxy->in, piece, sizeof piece, &len, &error)) == 0 &&
+           len) {
+        buf_append(&proxy->text, piece, len);
+        proxy->in.beside = proxy->raw.cap + proxy->text.cap;
+        if (decide(proxy, false))
+            return;
+    }
+    if (code == 0 && whole)
+        code = body_decoder_end(proxy->in.decoder, false, &error);
+    if (code)
+        answer_failure(proxy, &error);
+    else if (whole)
+        decide(proxy, true);
+}
+
+/* ---- the body ---- */
+
+static void body_data(struct http_request *request, void *arg, const char *data, size_t len)
+{
+    struct proxy *proxy = arg;
+    switch (proxy->state) {
+    case PROXY_SNIFFING:
+        if (!buf_append(&proxy->raw, data, len)) {
+            api_answer_error(proxy->call, CHXA_E_INVALID_QUERY,
+                             "the first 4 MiB of the body do not contain a statement");
+            return;
+        }
+        body_decoder_put(proxy->in.decoder, data, len);
+        sniff(proxy, false);
+        break;
+    case PROXY_WRITING:
+        write_request_body.on_data(request, &proxy->in, data, len);
+        break;
+    case PROXY_FORWARDING:
+        if (!ch_upload_write(proxy->forwarded, data, len))
+            http_request_pause(request);
+        break;
+    }
+}
+
+static void body_end(struct http_request *request, void *arg)
+{
+    struct proxy *proxy = arg;
+    proxy->in.body_over = true;
+    switch (proxy->state) {
+    case PROXY_SNIFFING:
+        sniff(proxy, true);
+        break;
+    case PROXY_WRITING:
+        write_request_body.on_end(request, &proxy->in);
+        break;
+    case PROXY_FORWARDING:
+        ch_upload_end(proxy->forwarded);
+        break;
+    }
+}
+
+static void body_abort(struct http_request *request, void *arg, int code)
+{
+    struct proxy *proxy = arg;
+    switch (proxy->state) {
+    case PROXY_SNIFFING:
+        api_answer_code(proxy->call, code);
+        break;
+    case PROXY_WRITING:
+        write_request_body.on_abort(request, &proxy->in, code);
+        break;
+    case PROXY_FORWARDING:
+        ch_request_cancel(proxy->forwarded);
+        break;
+    }
+}
+
+static void read_body(struct proxy *proxy)
+{
+    static const struct http_body_handler handler = {body_data, body_end, body_abort};
+    if (proxy->in.reading) {
+        http_request_resume(proxy->request);
+        return;
+    }
+    proxy->in.reading = true;
+    uint64_t bytes_max = proxy->state == PROXY_FORWARDING ? 0 : proxy->api->config->body_bytes_max;
+    http_request_read(proxy->request, &handler, bytes_max, proxy);
+}
+
+/* ---- entry point ---- */
+
+/* True if an INSERT in this request must be staged or refused, never forwarded. */
+static bool is_staged(const struct proxy *proxy)
+{
+    return *proxy->xid || proxy->implicit || proxy->needs_txn;
+}
+
+/* Called with the result of the login check, or directly if ClickHouse will do the check. */
+static void let_in(void *arg, int code, struct error *refusal)
+{
+    struct proxy *proxy = arg;
+    struct http_request *request = proxy->request;
+    const struct http_head *head = http_request_head(request);
+    const char *query = http_request_param(request, "query");
+    struct error error = {0};
+    if (code) {
+        api_refuse(proxy->call, refusal);
+        return;
+    }
+    if (!is_staged(proxy)) {
+        forward(proxy);
+        return;
+    }
+    /* Another path may be a ClickHouse handler with a predefined statement. */
+    if (*proxy->xid && !reads(request) && strcmp(head->path, "/") != 0) {
+        api_answer_error(proxy->call, CHXA_E_INVALID_REQUEST,
+                         "inside a transaction, send statements to the path /");
+        return;
+    }
+    /* We only parse POST and PUT, and no forms, whose statement is in one of the parts. The rest is
+     * forwarded read-only. ClickHouse enforces that by itself for a GET. */
+    bool posts = strcmp(head->method, "POST") == 0 || strcmp(head->method, "PUT") == 0;
+    if (!posts || has_form(request)) {
+        proxy->reads_only = true;
+        forward(proxy);
+        return;
+    }
+    if (write_request_open(&proxy->in, proxy->call, &error)) {
+        answer_failure(proxy, &error);
+        return;
+    }
+    if (query && *query) {
+        buf_printf(&proxy->text, "%s\n", query);
+        proxy->body_at = proxy->text.len;
+    }
+    if (http_request_body_bytes(request) == 0) {
+        proxy->in.body_over = true;
+        decide(proxy, true);
+    } else if (proxy->body_at == 0 || !decide(proxy, false)) {
+        read_body(proxy);
+    }
+}
+
+void api_clickhouse(struct api_call *call)
+{
+    if (call->proxy) { /* second call: an operator writes to another user's transaction */
+        write_request_start(&call->proxy->in, written, call->proxy);
+        return;
+    }
+    struct proxy *proxy = mem_alloc(sizeof *proxy);
+    const struct http_head *head = http_request_head(call->request);
+    struct error error = {0};
+    call->proxy = proxy;
+    call->fail = answer_error;
+    proxy->call = call;
+    proxy->api = call->api;
+    proxy->request = call->request;
+    proxy->raw.bytes_max = RAW_BYTES_MAX;
+    bool open = call->route->access == OPEN && is_ping(call->request);
+    if (!open &&
+        caller_read(call->request, call->api->config, call->api->access, &call->caller, &error)) {
+        api_refuse(call, &error);
+        error_clear(&error);
+        return;
+    }
+    if (head->n_headers >= HEADERS_MAX) { /* forwarding could drop the header that names the user */
+        api_answer_code(call, CHXA_E_HEADERS_TOO_LARGE);
+        return;
+    }
+    int code = read_names(proxy, &error);
+    bool staged = is_staged(proxy);
+    if (code || check_names(&param_names, head->params, head->n_params, staged, &error) ||
+        check_names(&header_names, head->headers, head->n_headers, staged, &error))
+        answer_failure(proxy, &error);
+    else if (open || (staged ? access_enter(call->caller, let_in, proxy)
+                             : access_proxy(call->caller, let_in, proxy)))
+        let_in(proxy, 0, NULL);
+}

@@ -1,0 +1,529 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The web page: GET /ui/…, which is also what a browser gets at "/". This file collects the data;
+ * page.c writes the HTML.
+ *
+ *   nodes ──┬──> transactions ──> what their sinks committed last ──┬──> disks ──> the page
+ *           └──> whether they are ready ────────────────────────────┘
+ *
+ * An operator ends transactions with a form (POST /ui/end):
+ *
+ *   nodes ──> the transactions named ──> each is ended ──> the results
+ *
+ * However many transactions there are, a page has at most PAGE_RECORDS of them.
+ */
+#include "api/api_private.h"
+#include "api/page.h"
+#include "api/peer.h"
+#include "base/clock.h"
+#include "base/mem.h"
+#include "proto/advice.h"
+#include "proto/member.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define PAGE_RECORDS   512u
+#define PEERS_MAX      16u
+#define FORM_BYTES_MAX ((size_t)256 * 1024)
+
+struct visit {
+    struct api_call *call;
+    struct page page;
+    void (*read)(struct visit *visit);              /* reads the transactions */
+    void (*put)(struct buf *, const struct page *); /* NULL for a form */
+    size_t peers;                                   /* pending readiness checks */
+    bool is_read;                                   /* everything but the peers has been read */
+    struct error failure;                           /* sent instead of the page */
+    size_t asked;                                   /* pending store or coordinator requests */
+
+    /* for a form */
+    struct http_head form; /* its fields are the params */
+    enum page_action action;
+    const char *reason;
+};
+
+/* A pending request about one node, sink or transaction. */
+struct question {
+    struct visit *visit;
+    json_t *about;
+};
+
+static struct question *question_new(struct visit *visit, json_t *about)
+{
+    struct question *question = mem_alloc(sizeof *question);
+    *question = (struct question){visit, about};
+    return question;
+}
+
+/* ---- answering ---- */
+
+void api_answer_page(struct api_call *call, int status, const struct http_field *more,
+                     size_t n_more, const struct buf *text)
+{
+    struct http_field headers[8] = {
+        /* Allow only our own style and forms, even if something is injected into the page. */
+        {"Content-Security-Policy", "default-src 'none'; style-src 'self'; form-action 'self'; "
+                                    "base-uri 'none'; frame-ancestors 'none'"},
+        {"X-Content-Type-Options", "nosniff"},
+        /* Not "no-referrer": a form would then have no Origin. */
+        {"Referrer-Policy", "same-origin"},
+        {"Cache-Control", "no-store"},
+        {"Vary", "Accept"},
+    };
+    for (size_t i = 0; i < n_more; i++)
+        headers[5 + i] = more[i];
+    api_answer(call, status, headers, 5 + n_more, "text/html; charset=utf-8", buf_str(text),
+               text->len);
+}
+
+static void visit_free(struct visit *visit)
+{
+    page_clear(&visit->page);
+    http_head_clear(&visit->form);
+    error_clear(&visit->failure);
+    free(visit);
+}
+
+static void put_page(void *arg, const struct coord_disk *disks, size_t n_disks)
+{
+    struct visit *visit = arg;
+    struct buf text = {0};
+    visit->page.disks = disks;
+    visit->page.n_disks = n_disks;
+    coord_stats(visit->call->api->coord, &visit->page.stats);
+    visit->put(&text, &visit->page);
+    api_answer_page(visit->call, 200, NULL, 0, &text);
+    buf_clear(&text);
+    visit_free(visit);
+}
+
+/* ---- sinks ---- */
+
+static void give_advice(struct visit *visit)
+{
+    struct page *page = &visit->page;
+    json_t *record;
+    size_t i;
+    json_array_foreach (page->records, i, record)
+        advice_add(record, page->live, json_object_get(page->sinks, member_text(record, "sink")));
+}
+
+static void go_on(struct visit *visit)
+{
+    if (!visit->is_read || visit->peers)
+        return;
+    if (visit->failure.code) {
+        api_answer_error(visit->call, visit->failure.code, "%s", error_message(&visit->failure));
+        visit_free(visit);
+    } else if (visit->put == page_put_overview && !coord_not_ready(visit->call->api->coord)) {
+        /* If the node began to stop meanwhile, its store may be gone. */
+        coord_disks(visit->call->api->coord, put_page, visit);
+    } else {
+        put_page(visit, NULL, 0);
+    }
+}
+
+/* Handles a failed read. The overview is still shown, without transactions; other pages fail. */
+static void fail(struct visit *visit, int code, const char *message)
+{
+    struct page *page = &visit->page;
+    if (visit->put != page_put_overview || code == CHXA_E_INVALID_REQUEST)
+        error_set(&visit->failure, code, "%s", message);
+    else if (page->trouble == NULL)
+        page->trouble = mem_printf("The transactions cannot be read now: %s", message);
+    json_decref(page->records);
+    page->records = NULL;
+    visit->is_read = true;
+    go_on(visit);
+}
+
+static void sinks_known(struct visit *visit)
+{
+    give_advice(visit);
+    visit->is_read = true;
+    go_on(visit);
+}
+
+/* A sink that cannot be read stays null. */
+static void sink_came(void *arg, const struct store_result *result)
+{
+    struct question *question = arg;
+    struct visit *visit = question->visit;
+    const char *name = json_string_value(question->about);
+    if (result->code == 0)
+        json_object_set_new(visit->page.sinks, name, api_sink_json(name, result->sink));
+    json_decref(question->about);
+    free(question);
+    if (--visit->asked == 0)
+        sinks_known(visit);
+}
+
+static void ask_sink(struct visit *visit, const char *name)
+{
+    if (*name == '\0' || json_object_get(visit->page.sinks, name))
+        return;
+    json_object_set_new(visit->page.sinks, name, json_null());
+    visit->asked++;
+    store_sink_get(coord_store(visit->call->api->coord), name, sink_came,
+                   question_new(visit, json_string(name)));
+}
+
+static void ask_sinks(struct visit *visit)
+{
+    const json_t *record;
+    size_t i;
+    visit->page.sinks = json_object();
+    if (visit->put == page_put_sink)
+        ask_sink(visit, visit->page.xid);
+    json_array_foreach (visit->page.records, i, record)
+        if (advice_in_doubt(record) || visit->put == page_put_transaction)
+            ask_sink(visit, member_text(record, "sink"));
+    if (visit->asked == 0)
+        sinks_known(visit);
+}
+
+/* ---- transactions ---- */
+
+static void add_record(struct visit *visit, const struct chxa_record *record, enum chxa_shown shown)
+{
+    json_array_append_new(visit->page.records, api_record_json(visit->call, record, shown));
+}
+
+static void listed(void *arg, const struct store_result *result)
+{
+    struct visit *visit = arg;
+    if (result->code) {
+        fail(visit, result->code, chxa_error_text(result->code));
+        return;
+    }
+    for (size_t i = 0; i < result->n_records; i++) {
+        coord_tell_reason(visit->call->api->coord, &result->records[i]);
+        add_record(visit, &result->records[i], CHXA_SHOWN_LISTED);
+    }
+    visit->page.next = mem_strdup(result->next);
+    visit->page.is_whole = strcmp(visit->page.show, "doubt") == 0 && result->next == NULL &&
+                           http_request_param(visit->call->request, "page") == NULL;
+    ask_sinks(visit);
+}
+
+static void read_list(struct visit *visit)
+{
+    struct http_request *request = visit->call->request;
+    bool is_sink = visit->put == page_put_sink, is_open = strcmp(visit->page.show, "open") == 0;
+    struct store_filter filter = {
+        .states = is_sink   ? 0
+                  : is_open ? 1u << CHXA_INITIALIZED
+                            : 1u << CHXA_PREPARED | 1u << CHXA_COMMITTING | 1u << CHXA_ABORTING,
+        .blocked = strcmp(visit->page.show, "blocked") == 0,
+        .sink = is_sink ? visit->page.xid : NULL,
+        .unfinished = true,
+        .skip_unreadable = true, /* fsck reports them */
+        .after = http_request_param(request, "page"),
+        .limit = PAGE_RECORDS,
+    };
+    store_list(coord_store(visit->call->api->coord), &filter, listed, visit);
+}
+
+static void got(void *arg, const struct coord_reply *reply)
+{
+    struct visit *visit = arg;
+    if (reply->code) {
+        fail(visit, reply->code, error_message(reply->error));
+        return;
+    }
+    add_record(visit, reply->record, api_shown(visit->call->api, reply->record));
+    ask_sinks(visit);
+}
+
+static void read_one(struct visit *visit)
+{
+    coord_get(visit->call->api->coord, visit->page.xid, got, visit);
+}
+
+/* ---- nodes: every page reads them first ---- */
+
+static void peer_told(void *arg, bool was_asked, const char *why)
+{
+    struct question *question = arg;
+    struct visit *visit = question->visit;
+    if (was_asked)
+        json_object_set_new(question->about, "why", why ? json_string(why) : json_null());
+    free(question);
+    visit->peers--;
+    go_on(visit);
+}
+
+static void ask_peers(struct visit *visit)
+{
+    json_t *node;
+    size_t i;
+    json_array_foreach (visit->page.nodes, i, node) {
+        if (!member_true(node, "live") || visit->peers == PEERS_MAX ||
+            strcmp(member_text(node, "node"), visit->page.node) == 0)
+            continue;
+        struct question *question = question_new(visit, node);
+        if (peer_ask_ready(ch_client_loop(visit->call->api->clickhouse), member_text(node, "url"),
+                           peer_told, question))
+            visit->peers++;
+        else
+            free(question);
+    }
+}
+
+static void nodes_came(void *arg, const struct store_result *result)
+{
+    struct visit *visit = arg;
+    struct page *page = &visit->page;
+    if (result->code) {
+        fail(visit, result->code, chxa_error_text(result->code));
+        return;
+    }
+    page->nodes = api_nodes_json(result);
+    page->live = json_object();
+    for (size_t i = 0; i < result->n_nodes; i++)
+        if (result->nodes[i].live)
+            json_object_set_new(page->live, result->nodes[i].name, json_true());
+    page->records = json_array();
+    if (visit->put == page_put_overview)
+        ask_peers(visit);
+    visit->read(visit);
+}
+
+static struct visit *visit_new(struct api_call *call)
+{
+    struct visit *visit = mem_alloc(sizeof *visit);
+    const char *why = coord_trouble(call->api->coord);
+    visit->call = call;
+    visit->page = (struct page){
+        .node = call->api->config->node,
+        .cluster = call->api->config->cluster,
+        .now_ms = clock_wall_ms(),
+        .trouble = why ? mem_printf("This node is not ready: %s", why) : NULL,
+        .show = "",
+        .xid = call->xid,
+    };
+    return visit;
+}
+
+static void visit_start(struct api_call *call, void (*read)(struct visit *),
+                        void (*put)(struct buf *, const struct page *))
+{
+    struct visit *visit = visit_new(call);
+    const char *show = http_request_param(call->request, "show");
+    visit->read = read;
+    visit->put = put;
+    if (put == page_put_overview)
+        visit->page.show = show ? show : "doubt";
+    if (coord_not_ready(call->api->coord)) /* show an overview of this node only */
+        coord_disks(call->api->coord, put_page, visit);
+    else
+        store_nodes(coord_store(call->api->coord), nodes_came, visit);
+}
+
+/* ---- pages ---- */
+
+void api_page(struct api_call *call)
+{
+    const char *xid = http_request_param(call->request, "xid");
+    if (xid == NULL) {
+        visit_start(call, read_list, page_put_overview);
+    } else if (!chxa_xid_valid(xid)) { /* typed into the search field */
+        api_answer_code(call, CHXA_E_INVALID_XID);
+    } else {
+        char *place = mem_printf("/ui/transactions/%s", xid);
+        struct http_field header = {"Location", place};
+        api_answer(call, 303, &header, 1, NULL, "", 0);
+        free(place);
+    }
+}
+
+void api_page_transaction(struct api_call *call)
+{
+    visit_start(call, read_one, page_put_transaction);
+}
+
+void api_page_sink(struct api_call *call)
+{
+    visit_start(call, read_list, page_put_sink);
+}
+
+void api_page_style(struct api_call *call)
+{
+    static const struct http_field headers[] = {{"Cache-Control", "max-age=3600"},
+                                                {"X-Content-Type-Options", "nosniff"}};
+    api_answer(call, 200, headers, 2, "text/css; charset=utf-8", page_style, strlen(page_style));
+}
+
+/* ---- the form ---- */
+
+static void put_form(struct visit *visit)
+{
+    struct buf text = {0};
+    page_put_results(&text, &visit->page, visit->action);
+    api_answer_page(visit->call, 200, NULL, 0, &text);
+    buf_clear(&text);
+    visit_free(visit);
+}
+
+static void set_result(json_t *record, bool done, const char *result)
+{
+    json_object_set_new(record, "done", json_boolean(done));
+    json_object_set_new(record, "result", json_string(result));
+}
+
+static void ended(void *arg, const struct coord_reply *reply)
+{
+    struct question *question = arg;
+    struct visit *visit = question->visit;
+    const struct chxa_record *record = reply->record;
+    const char *state = record ? chxa_state_name(record->state) : "",
+               *reason = record && record->reason ? record->reason : "";
+    char *text =
+        reply->code
+            ? mem_printf("%s: %s", chxa_error_name(reply->code), error_message(reply->error))
+        : reply->pending
+            ? mem_printf("%s%s%s; it continues by itself", state, *reason ? "; " : "", reason)
+            : mem_strdup(state);
+    /* A transaction that was already rolling back gives up no rows (advice_given_up). */
+    bool is_new = reply->code == 0 && !advice_is(question->about, "Aborting");
+    json_t *now = is_new ? chxa_record_to_json(record, CHXA_SHOWN_TOTALS) : NULL;
+    json_object_update(question->about, now);
+    json_decref(now);
+    set_result(question->about, reply->code == 0, text);
+    free(text);
+    free(question);
+    if (--visit->asked == 0)
+        put_form(visit);
+}
+
+static void end_one(struct visit *visit, json_t *record)
+{
+    static const enum coord_resolve resolves[PAGE_ACTIONS] = {
+        [PAGE_RETRY] = COORD_RESOLVE_RETRY,
+        [PAGE_CONVERT] = COORD_RESOLVE_CONVERT,
+        [PAGE_DISCARD] = COORD_RESOLVE_DISCARD,
+    };
+    struct coord *coord = visit->call->api->coord;
+    struct access_caller *caller = visit->call->caller;
+    uint64_t wait_ms = visit->call->api->config->wait_ms_default;
+    const char *xid = member_text(record, "xid"), *reason = visit->reason;
+    struct question *question = question_new(visit, record);
+    visit->asked++;
+    if (visit->action == PAGE_ABANDON)
+        coord_abandon(coord, caller, xid, reason, ended, question);
+    else if (resolves[visit->action])
+        coord_resolve(coord, caller, xid, resolves[visit->action], reason, wait_ms, ended,
+                      question);
+    else
+        coord_finish(coord, caller, xid, visit->action == PAGE_COMMIT ? TXN_COMMIT : TXN_ROLLBACK,
+                     reason, NULL, wait_ms, ended, question);
+}
+
+/* Runs after all the form's transactions are read. The form may be stale, so we skip any action
+ * that the page would no longer offer. */
+static void form_read(struct visit *visit)
+{
+    json_t *record;
+    size_t i;
+    give_advice(visit);
+    json_array_foreach (visit->page.records, i, record) {
+        if (json_object_get(record, "result"))
+            continue;
+        if (page_allows(&visit->page, record, visit->action))
+            end_one(visit, record);
+        else
+            set_result(
+                record, false,
+                "nothing was done: the transaction's state, or its node, does not allow this");
+    }
+    if (visit->asked == 0)
+        put_form(visit);
+}
+
+static void form_got(void *arg, const struct coord_reply *reply)
+{
+    struct question *question = arg;
+    struct visit *visit = question->visit;
+    const char *xid = json_string_value(question->about);
+    if (reply->code == 0) {
+        add_record(visit, reply->record, CHXA_SHOWN_TOTALS);
+    } else {
+        json_t *record = json_pack("{s:s}", "xid", xid);
+        set_result(record, false, error_message(reply->error));
+        json_array_append_new(visit->page.records, record);
+    }
+    json_decref(question->about);
+    free(question);
+    if (--visit->asked == 0)
+        form_read(visit);
+}
+
+static void read_named(struct visit *visit)
+{
+    const struct http_head *form = &visit->form;
+    for (size_t i = 0; i < form->n_params; i++) {
+        if (strcmp(form->params[i].name, "xid") != 0)
+            continue;
+        visit->asked++;
+        coord_get(visit->call->api->coord, form->params[i].value, form_got,
+                  question_new(visit, json_string(form->params[i].value)));
+    }
+}
+
+/* Returns false and sets *error if the form is invalid. */
+static bool read_form(struct visit *visit, const char *body, struct error *error)
+{
+    char *target = mem_printf("/?%s", body);
+    const char *action = "";
+    size_t n = 0;
+    visit->form.target = target;
+    int code = http_target_decode(&visit->form, error);
+    visit->form.target = NULL;
+    free(target);
+    for (size_t i = 0; code == 0 && i < visit->form.n_params; i++) {
+        const struct http_field *field = &visit->form.params[i];
+        if (strcmp(field->name, "action") == 0)
+            action = field->value;
+        else if (strcmp(field->name, "reason") == 0)
+            visit->reason = field->value;
+        else if (strcmp(field->name, "xid") != 0)
+            code = error_set(error, CHXA_E_INVALID_REQUEST, "unknown field %.100s", field->name);
+        else if (!chxa_xid_valid(field->value) || ++n > PAGE_RECORDS)
+            code = error_set(error, CHXA_E_INVALID_XID, "%s", chxa_error_text(CHXA_E_INVALID_XID));
+    }
+    while (visit->action < PAGE_ACTIONS && strcmp(page_action_name(visit->action), action) != 0)
+        visit->action++;
+    if (code == 0 && (visit->action == PAGE_ACTIONS || n == 0))
+        code = error_set(error, CHXA_E_INVALID_REQUEST,
+                         "the form has no transaction, or an unknown action");
+    if (code == 0 && (visit->reason == NULL || !chxa_reason_valid(visit->reason)))
+        code = error_set(error, CHXA_E_INVALID_REQUEST,
+                         "give a reason in one line, of at most %u bytes", CHXA_REASON_BYTES_MAX);
+    return code == 0;
+}
+
+static void form_came(struct http_request *request, void *arg, int code, const char *body,
+                      size_t len)
+{
+    struct api_call *call = arg;
+    struct error error = {0};
+    struct visit *visit = visit_new(call);
+    (void)request;
+    if (code == 0 && strlen(body) != len)
+        code = CHXA_E_INVALID_REQUEST;
+    if (code == 0 && read_form(visit, body, &error)) {
+        visit->read = read_named;
+        store_nodes(coord_store(call->api->coord), nodes_came, visit);
+        return;
+    }
+    visit_free(visit);
+    api_answer_error(call, code ? code : error.code, "%s",
+                     code ? chxa_error_text(code) : error_message(&error));
+    error_clear(&error);
+}
+
+void api_page_end(struct api_call *call)
+{
+    http_request_collect(call->request, FORM_BYTES_MAX, form_came, call);
+}

@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * /v1/transactions/{xid}: begin, get, prepare, commit, rollback, forget.
+ */
+#include "api/api_private.h"
+
+#include <string.h>
+
+/* ---- begin ---- */
+
+static void begun(void *arg, const struct coord_reply *reply)
+{
+    struct api_call *call = arg;
+    call->status = reply->replay ? 200 : 201;
+    api_answer_reply(call, reply, false);
+}
+
+void api_begin(struct api_call *call)
+{
+    const json_t *timeout_ms = json_object_get(call->body, "timeout_ms");
+    const json_t *sink = json_object_get(call->body, "sink");
+    const json_t *epoch = json_object_get(call->body, "epoch");
+    const json_t *batch = json_object_get(call->body, "batch");
+    const struct coord_begin begin = {
+        .timeout_ms = json_integer_value(timeout_ms),
+        .sink = json_string_value(sink),
+        .epoch = (uint64_t)json_integer_value(epoch),
+        .batch = json_is_true(batch),
+        .meta = call->meta,
+        .caller = call->caller,
+    };
+    const char *wrong = NULL;
+    if (timeout_ms && begin.timeout_ms < 1)
+        wrong = "timeout_ms must be a whole number above 0";
+    else if (sink && !json_is_null(sink) && !chxa_xid_valid(begin.sink))
+        wrong = "sink must be 1-280 characters of A-Z a-z 0-9 . _ : -";
+    else if (epoch && (!json_is_integer(epoch) || json_integer_value(epoch) < 0))
+        wrong = "epoch must be a whole number";
+    else if (batch && !json_is_boolean(batch))
+        wrong = "batch must be true or false";
+    if (wrong)
+        api_answer_error(call, CHXA_E_INVALID_REQUEST, "%s", wrong);
+    else
+        coord_begin(call->api->coord, call->xid, &begin, begun, call);
+}
+
+/* ---- prepare, commit, rollback ---- */
+
+static void finish(struct api_call *call, enum txn_event event)
+{
+    coord_finish(call->api->coord, call->caller, call->xid, event, call->reason, call->meta,
+                 call->wait_ms, api_answered, call);
+}
+
+void api_prepare(struct api_call *call)
+{
+    finish(call, TXN_PREPARE);
+}
+
+void api_commit(struct api_call *call)
+{
+    finish(call, TXN_COMMIT);
+}
+
+void api_rollback(struct api_call *call)
+{
+    finish(call, TXN_ROLLBACK);
+}
+
+/* ---- get, forget ---- */
+
+/* Until the prepare, only the owner knows the writes. */
+enum chxa_shown api_shown(const struct api *api, const struct chxa_record *record)
+{
+    bool knows = record->state != CHXA_INITIALIZED || !record->has_writes ||
+                 strcmp(record->owner, api->config->node) == 0;
+    return knows ? CHXA_SHOWN_WHOLE : CHXA_SHOWN_LISTED;
+}
+
+static void got(void *arg, const struct coord_reply *reply)
+{
+    struct api_call *call = arg;
+    if (reply->code) {
+        api_answer_reply(call, reply, false);
+        return;
+    }
+    api_answer_json(call, 200,
+                    api_record_json(call, reply->record, api_shown(call->api, reply->record)));
+}
+
+void api_get(struct api_call *call)
+{
+    coord_get(call->api->coord, call->xid, got, call);
+}
+
+void api_forget(struct api_call *call)
+{
+    coord_forget(call->api->coord, call->caller, call->xid, api_answered, call);
+}

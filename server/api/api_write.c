@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * POST /v1/transactions/{xid}/writes: one INSERT, its statement in the URL and its rows in the
+ * body.
+ */
+#include "api/write_request.h"
+#include "base/mem.h"
+
+#include <stdlib.h>
+
+static void written(void *arg, const struct coord_reply *reply)
+{
+    struct write_request *in = arg;
+    struct api_call *call = in->call;
+    write_request_close(in);
+    free(in);
+    if (reply->code) {
+        api_answer_reply(call, reply, false);
+        return;
+    }
+    if (reply->batched) { /* only received so far: there are no row or part counts yet */
+        api_answer_json(call, 200,
+                        json_pack("{s:s, s:s, s:b, s:I, s:b}", "xid", call->xid, "write_id",
+                                  reply->batched, "batched", true, "body_bytes",
+                                  (json_int_t)reply->body_bytes, "replay", reply->replay));
+        return;
+    }
+    json_t *json = chxa_write_to_json(reply->write);
+    json_object_set_new(json, "xid", json_string(call->xid));
+    json_object_set_new(json, "replay", json_boolean(reply->replay));
+    api_answer_json(call, 200, json);
+}
+
+void api_write(struct api_call *call)
+{
+    struct http_request *request = call->request;
+    const char *query = http_request_param(request, "query");
+    const char *epoch = http_request_param(request, "epoch");
+    struct error error = {0};
+    if (query == NULL) {
+        api_answer_error(call, CHXA_E_INVALID_REQUEST,
+                         "the parameter query is missing: it contains the INSERT");
+        return;
+    }
+    struct write_request *in = mem_alloc(sizeof *in);
+    int code = write_request_open(in, call, &error);
+    if (code == 0)
+        code = write_request_name(in, call->xid, query, http_request_param(request, "write_id"),
+                                  http_request_param(request, "views"), "write_id views sink epoch",
+                                  &error);
+    if (code == 0 && epoch)
+        code = write_request_writer(in, http_request_param(request, "sink"), epoch, &error);
+    if (code == 0) {
+        write_request_start(in, written, in);
+        return;
+    }
+    write_request_close(in);
+    free(in);
+    api_answer_error(call, code, "%s", error_message(&error));
+    error_clear(&error);
+}

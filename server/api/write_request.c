@@ -1,0 +1,285 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See write_request.h.
+ */
+#include "api/write_request.h"
+
+#include "api/caller.h"
+#include "base/metrics.h"
+#include "sql/insert_head.h"
+
+#include <string.h>
+#include <strings.h>
+
+/* Bytes to decode at a time. */
+#define FEED_BYTES ((size_t)64 * 1024)
+
+/* ---- decoding the body ---- */
+
+int write_request_open(struct write_request *in, struct api_call *call, struct error *error)
+{
+    struct http_request *request = call->request;
+    const char *native = http_request_param(request, "decompress");
+    bool blocks = native && *native && strcmp(native, "0") != 0;
+    enum body_coding coding;
+    in->call = call;
+    if (!body_coding_of(http_request_header(request, "Content-Encoding"), &coding))
+        return error_set(error, CHXA_E_UNSUPPORTED_ENCODING,
+                         "Content-Encoding must be one of gzip, deflate, zstd, lz4 and br");
+    if (blocks && coding != BODY_CLEAR)
+        return error_set(error, CHXA_E_UNSUPPORTED_ENCODING,
+                         "decompress=1 together with a Content-Encoding is not supported");
+    in->clear = !blocks && coding == BODY_CLEAR;
+    in->decoder = body_decoder_new(blocks ? BODY_NATIVE : coding);
+    return 0;
+}
+
+void write_request_close(struct write_request *in)
+{
+    body_decoder_free(in->decoder);
+    buf_clear(&in->rows);
+    if (in->call)
+        budget_give(in->call->api->budget, in->held);
+}
+
+static size_t memory_of(const struct write_request *in)
+{
+    return (in->decoder ? body_decoder_memory(in->decoder) : 0) + in->rows.cap + in->beside;
+}
+
+void write_request_count(struct write_request *in)
+{
+    size_t bytes = memory_of(in);
+    if (bytes < in->held)
+        budget_hold(in->call->api->budget, &in->held, bytes);
+}
+
+int write_request_decode(struct write_request *in, char *to, size_t room, size_t *ret_len,
+                         struct error *error)
+{
+    struct budget *budget = in->call->api->budget;
+    int code = body_decoder_take(in->decoder, to, room, ret_len, error);
+    /* Charged after allocation, so one step of one body at a time may exceed the limit. */
+    size_t bytes = memory_of(in);
+    if (code || budget_hold(budget, &in->held, bytes))
+        return code;
+    metrics_count(METRIC_body_memory_short_total, 1, "refused", NULL);
+    if (bytes > budget->bytes_max)
+        return error_set(error, CHXA_E_UNSUPPORTED_ENCODING,
+                         "decompressing the body needs %zu bytes, more than body_memory_bytes_max",
+                         bytes);
+    return error_set(error, CHXA_E_BUSY,
+                     "running requests use all of body_memory_bytes_max: try again");
+}
+
+/* ---- to the coordinator ---- */
+
+static void fail(struct write_request *in, int code, struct error *error)
+{
+    in->ended = true;
+    coord_write_fail(in->write, code, error_message(error));
+    error_clear(error);
+}
+
+/* The body has ended: checks that it is complete. */
+static void end_rows(struct write_request *in)
+{
+    struct error error = {0};
+    bool needed = coord_write_needs_body(in->write);
+    int code = body_decoder_end(in->decoder, needed, &error);
+    if (code == 0 && needed && http_request_header(in->call->request, "Content-Length") == NULL &&
+        http_request_header(in->call->request, "Transfer-Encoding") == NULL)
+        /* without either header, we cannot detect a truncated body */
+        code = error_set(&error, CHXA_E_LENGTH_REQUIRED, "%s",
+                         chxa_error_text(CHXA_E_LENGTH_REQUIRED));
+    if (code) {
+        fail(in, code, &error);
+        return;
+    }
+    in->ended = true;
+    coord_write_end(in->write);
+}
+
+/* Passes one piece to the coordinator. Returns false if none is available. */
+static bool feed_piece(struct write_request *in)
+{
+    char piece[FEED_BYTES];
+    struct error error = {0};
+    size_t len = in->rows.len - in->rows_at;
+    if (len) {
+        len = len < FEED_BYTES ? len : FEED_BYTES;
+        in->rows_at += len;
+        coord_write_data(in->write, in->rows.data + in->rows_at - len, len);
+        return true;
+    }
+    int code = write_request_decode(in, piece, sizeof piece, &len, &error);
+    if (code)
+        fail(in, code, &error);
+    else if (len)
+        coord_write_data(in->write, piece, len);
+    return len > 0;
+}
+
+/* Feeds the rows that came with the statement, then the decoder's output, then reads more. */
+static void feed(struct write_request *in)
+{
+    while (in->wanted && !in->ended && feed_piece(in))
+        continue;
+    if (!in->wanted || in->ended) {
+        if (in->reading && !in->body_over)
+            http_request_pause(in->call->request);
+    } else if (in->body_over) {
+        end_rows(in);
+    } else if (in->reading) {
+        http_request_resume(in->call->request);
+    } else {
+        in->reading = true;
+        http_request_read(in->call->request, &write_request_body,
+                          in->call->api->config->body_bytes_max, in);
+    }
+}
+
+/* Flow control: the coordinator resumes or pauses the rows. */
+static void flow(void *arg, bool want)
+{
+    struct write_request *in = arg;
+    bool feeding = in->wanted; /* a pause comes from inside coord_write_data */
+    in->wanted = want;
+    if (want && !feeding)
+        feed(in);
+}
+
+static void body_data(struct http_request *request, void *arg, const char *data, size_t len)
+{
+    struct write_request *in = arg;
+    (void)request;
+    if (in->clear && in->wanted && !in->ended)
+        coord_write_data(in->write, data, len);
+    else
+        body_decoder_put(in->decoder, data, len);
+    feed(in);
+}
+
+static void body_end(struct http_request *request, void *arg)
+{
+    struct write_request *in = arg;
+    (void)request;
+    in->body_over = true;
+    feed(in);
+}
+
+static void body_abort(struct http_request *request, void *arg, int code)
+{
+    struct write_request *in = arg;
+    (void)request;
+    if (in->write)
+        coord_write_fail(in->write, code, chxa_error_text(code));
+}
+
+const struct http_body_handler write_request_body = {body_data, body_end, body_abort};
+
+static void client_gone(struct http_request *request, void *arg)
+{
+    body_abort(request, arg, CHXA_E_BODY_TRUNCATED);
+}
+
+/* ---- names and settings ---- */
+
+/* Parameters of ClickHouse's HTTP interface. We do not forward them: the node uses its own login
+ * and session, and wants no progress reports. */
+static const char http_parameters[] =
+    "query database user password quota_key role session_id session_timeout session_check "
+    "close_session query_id default_format compress decompress stacktrace client_protocol_version "
+    "enable_http_compression http_zlib_compression_level network_compression_method "
+    "network_zstd_compression_level send_progress_in_http_headers "
+    "http_headers_progress_interval_ms add_http_cors_header readonly";
+
+/* Setting names are identifiers; anything else is a typo or an attack. */
+static bool is_word(const char *name)
+{
+    size_t len = strlen(name);
+    return len > 0 && len < 100 &&
+           strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") == len;
+}
+
+/* Forwards the other URL parameters as settings, or as parameters of an INSERT … SELECT. */
+static int read_settings(struct write_request *in, const char *own, struct error *error)
+{
+    const struct http_head *head = http_request_head(in->call->request);
+    bool has_parameters = strchr(in->params.query, '{') != NULL;
+    size_t n = 0;
+    for (size_t i = 0; i < head->n_params; i++) {
+        const char *name = head->params[i].name;
+        if (chxa_has_word(http_parameters, name, strncmp) || chxa_has_word(own, name, strncmp) ||
+            chxa_has_word(CALLER_PARAMS, name, strncasecmp) || insert_setting_refused(name) ||
+            (insert_setting_reads(name) && !in->call->caller->is_node))
+            continue; /* restricted settings are dropped: the node controls a staged INSERT */
+        if (strncmp(name, "param_", 6) == 0 && !has_parameters)
+            continue; /* 18.16 has no query parameters */
+        if (!is_word(name) || n == WRITE_SETTINGS_MAX ||
+            chxa_has_word(http_parameters, name, strncasecmp)) /* ClickHouse ignores their case */
+            return error_set(error, CHXA_E_INVALID_REQUEST, "%.100s is not a setting for an INSERT",
+                             name);
+        in->settings[n++] = (struct ch_param){name, head->params[i].value};
+    }
+    in->params.settings = in->settings;
+    in->params.n_settings = n;
+    return 0;
+}
+
+int write_request_name(struct write_request *in, const char *xid, const char *query,
+                       const char *write_id, const char *views, const char *own,
+                       struct error *error)
+{
+    const char *database = http_request_param(in->call->request, "database");
+    int64_t body_bytes = http_request_body_bytes(in->call->request);
+    if (database == NULL || *database == '\0')
+        database = http_request_header(in->call->request, "X-ClickHouse-Database");
+    if (write_id && !chxa_xid_valid(write_id))
+        return error_set(error, CHXA_E_INVALID_REQUEST,
+                         "a write's id must be 1-280 characters of A-Z a-z 0-9 . _ : -");
+    bool skip_views = views && strcmp(views, "skip") == 0;
+    if (views && !skip_views && strcmp(views, "apply") != 0)
+        return error_set(error, CHXA_E_INVALID_REQUEST, "views must be apply or skip");
+    in->params = (struct coord_write_params){
+        .xid = xid,
+        .query = query,
+        .write_id = write_id,
+        .database = database,
+        .skip_views = skip_views,
+        .caller = in->call->caller,
+        .body_bytes = in->clear && body_bytes > 0 ? (uint64_t)body_bytes : 0,
+        .flow = flow,
+    };
+    return read_settings(in, own, error);
+}
+
+int write_request_writer(struct write_request *in, const char *sink, const char *epoch,
+                         struct error *error)
+{
+    if (!chxa_number(epoch, 0, INT64_MAX, &in->writer.epoch))
+        return error_set(error, CHXA_E_INVALID_REQUEST, "a write's epoch must be a whole number");
+    in->writer.sink = sink;
+    in->params.writer = &in->writer;
+    return 0;
+}
+
+/* ---- the INSERT ---- */
+
+static void written(void *arg, const struct coord_reply *reply)
+{
+    struct write_request *in = arg;
+    in->write = NULL;
+    in->ended = true;
+    http_request_on_gone(in->call->request, NULL, NULL);
+    in->done(in->arg, reply);
+}
+
+void write_request_start(struct write_request *in, coord_cb *done, void *arg)
+{
+    in->done = done;
+    in->arg = arg;
+    in->ended = false;
+    http_request_on_gone(in->call->request, client_gone, in);
+    in->write = coord_write_start(in->call->api->coord, &in->params, written, in);
+}

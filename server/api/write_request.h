@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The only entry point for rows. It decodes a request body, checks that it is complete, and feeds
+ * it to the coordinator as one INSERT. /v1/transactions/{xid}/writes (api_write.c) and ClickHouse's
+ * own interface (api_clickhouse.c) both use it. They differ in where the names come from and in the
+ * format of the answer.
+ *
+ * A body is complete only if both the HTTP framing and the compression end properly.
+ *
+ * Threads: the loop's.
+ */
+#ifndef CHXA_HTTP_WRITE_REQUEST_H
+#define CHXA_HTTP_WRITE_REQUEST_H
+
+#include "api/api_private.h"
+#include "base/buf.h"
+#include "format/body_decode.h"
+
+#define WRITE_SETTINGS_MAX 100u
+
+/* The caller owns it, and starts with it zeroed. */
+struct write_request {
+    struct api_call *call;
+    bool reading;   /* http_request_read was called */
+    bool body_over; /* the end of the body has arrived */
+
+    struct body_decoder *decoder;
+    bool clear;      /* not compressed: rows bypass the decoder */
+    struct buf rows; /* rows that arrived with the statement */
+    size_t rows_at;
+    size_t beside; /* memory that the caller holds for this body */
+    size_t held;   /* budget reserved for decoder, rows and beside */
+
+    struct coord_write_params params;
+    struct coord_writer writer; /* params may point to it */
+    struct ch_param settings[WRITE_SETTINGS_MAX];
+    struct coord_write *write;
+    bool wanted; /* the coordinator is ready for rows */
+    bool ended;  /* the write has ended or failed: feed no more rows */
+    coord_cb *done;
+    void *arg;
+};
+
+/* Sets up the decoder for the body's compression. 0 or UNSUPPORTED_ENCODING. */
+int write_request_open(struct write_request *in, struct api_call *call, struct error *error);
+/* Frees the members and releases the budget. */
+void write_request_close(struct write_request *in);
+
+/* Decodes up to `room` bytes before the start, to find a statement in the body. *ret_len 0: more
+ * input is needed. BUSY: the budget is used up. UNSUPPORTED_ENCODING: the input is invalid, or
+ * needs more than the whole budget. */
+int write_request_decode(struct write_request *in, char *to, size_t room, size_t *ret_len,
+                         struct error *error);
+/* Releases budget after memory use has shrunk. */
+void write_request_count(struct write_request *in);
+
+/* Describes the write. xid, query and write_id (may be NULL) must live until the start. views:
+ * "apply", "skip" or NULL. own: the endpoint's own URL parameters, separated by spaces; the others
+ * are treated as settings. 0 or INVALID_REQUEST. */
+int write_request_name(struct write_request *in, const char *xid, const char *query,
+                       const char *write_id, const char *views, const char *own,
+                       struct error *error);
+/* Sets coord_write_params.writer; call it after write_request_name. sink may be NULL, and must live
+ * until the start. 0 or INVALID_REQUEST. */
+int write_request_writer(struct write_request *in, const char *sink, const char *epoch,
+                         struct error *error);
+/* Starts the INSERT; done is as for coord_write_start. It may be called again after
+ * api_asks_operator, because a refused write has consumed none of the body. */
+void write_request_start(struct write_request *in, coord_cb *done, void *arg);
+/* A caller that reads the body itself forwards its callbacks here once the INSERT has started. */
+extern const struct http_body_handler write_request_body;
+
+#endif

@@ -1,0 +1,433 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See mirror.h. All statements are built first, then run in sequence. Next the graph is reloaded,
+ * because a copy is useless if its original was altered meanwhile. That check is reliable:
+ * ClickHouse changes a table's structure and its ALTER count together, and the count only grows.
+ * Finally a query fetches the directories of the copies.
+ */
+#include "scratch/mirror.h"
+
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "sql/sql.h"
+#include "sql/view_text.h"
+#include "staging/part_dirs.h"
+
+#include <errno.h>
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct statement {
+    char *sql;
+    const struct view *view; /* the view that it copies, or NULL */
+};
+
+struct making {
+    struct mirror_params params;
+    struct scratch *copies;
+    mirror_cb *done;
+    void *arg;
+    struct statement *statements;
+    size_t n_statements, at, n_sent;
+    struct error refusal; /* why ClickHouse refused a copy; the cause may be an ALTER */
+    int refusal_number;
+};
+
+#define CH_UNKNOWN_TABLE    60
+#define CH_UNKNOWN_DATABASE 81
+#define CH_READONLY         164
+#define CH_ACCESS_DENIED    497
+
+/* ---- names ---- */
+
+/* Returns the database's index in the graph, in order of first use. For NULL, returns the count. */
+static size_t number_of(const struct view_graph *graph, const char *database)
+{
+    const char **seen = mem_array(graph->n_tables + graph->n_views + 1, sizeof *seen);
+    size_t n = 0, found = SIZE_MAX;
+    for (size_t i = 0; i < graph->n_tables + graph->n_views && found == SIZE_MAX; i++) {
+        const char *name = i < graph->n_tables ? graph->tables[i].database
+                                               : graph->views[i - graph->n_tables].database;
+        size_t j = 0;
+        while (j < n && strcmp(seen[j], name) != 0)
+            j++;
+        if (j == n)
+            seen[n++] = name;
+        if (database && strcmp(name, database) == 0)
+            found = j;
+    }
+    free(seen);
+    return database ? found : n;
+}
+
+size_t mirror_databases(const struct view_graph *graph)
+{
+    return number_of(graph, NULL);
+}
+
+/* Without views the names need not be kept, so the copy goes into the scratch database. */
+char *mirror_database(const struct view_graph *graph, const char *database, const char *name,
+                      size_t i)
+{
+    return graph->n_views == 0 ? mem_strdup(database)
+           : i                 ? mem_printf("%s_%s_%zu", database, name, i)
+                               : mem_printf("%s_%s", database, name);
+}
+
+/* <database>_<name of a scratch table>[_<number>] */
+bool mirror_owns(const char *database, const char *name)
+{
+    size_t len = strlen(database);
+    return strncmp(name, database, len) == 0 && name[len] == '_' && scratch_owns(name + len + 1);
+}
+
+/* ---- leftovers of dropped mirrors ---- */
+
+struct sweeping {
+    const char *database, *databases;
+};
+
+static int sweep_entry(void *arg, int dir, const struct dirent64 *entry)
+{
+    const struct sweeping *sweeping = arg;
+    char *name = mem_strndup(entry->d_name, strcspn(entry->d_name, "."));
+    char *line = mem_printf("\n%s\n", name), *lines = mem_printf("\n%s", sweeping->databases);
+    bool leftover = mirror_owns(sweeping->database, name) && strstr(lines, line) == NULL;
+    free(name);
+    free(line);
+    free(lines);
+    return leftover ? dirs_remove_tree(dir, entry->d_name) : 0;
+}
+
+int mirror_sweep(const char *root, const char *database, const char *databases, struct error *error)
+{
+    static const char *const folders[] = {"data", "metadata"};
+    struct sweeping sweeping = {database, databases};
+    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
+        int dir = dirs_open_below(root, folders[i]);
+        if (dir == -ENOENT || dir == -ENOTDIR)
+            continue;
+        int code = dir < 0 ? dir : dirs_each(dir, sweep_entry, &sweeping);
+        if (code)
+            return dirs_failed(error, code, "remove leftovers in", root, folders[i]);
+    }
+    return 0;
+}
+
+/* ---- the statements ---- */
+
+static char *copy_of(const struct making *making, const char *database)
+{
+    const struct mirror_params *params = &making->params;
+    return mirror_database(params->graph, params->database, params->name,
+                           number_of(params->graph, database));
+}
+
+static void add_statement(struct making *making, struct buf *sql, const struct view *view)
+{
+    making->statements[making->n_statements++] =
+        (struct statement){.sql = buf_take(sql), .view = view};
+}
+
+static void add_table(struct making *making, size_t i)
+{
+    struct buf sql = {0};
+    const struct view_graph *graph = making->params.graph;
+    const struct ch_table *table = &graph->tables[i];
+    struct scratch *copy = &making->copies[i];
+    copy->database = copy_of(making, table->database);
+    copy->name = mem_strdup(graph->n_views ? table->table : making->params.name);
+    copy->old_syntax = table->old_syntax;
+    copy->metadata_version = table->metadata_version;
+    ch_table_scratch_ddl(table, copy->database, copy->name, &sql);
+    add_statement(making, &sql, NULL);
+    /* An old-syntax table cannot have the settings that disable merges. STOP MERGES lasts until
+     * ClickHouse restarts; a merge after that costs a retry of the write (scratch_list). */
+    if (table->old_syntax) {
+        sql_put(&sql, "SYSTEM STOP MERGES %t", copy->database, copy->name);
+        add_statement(making, &sql, NULL);
+    }
+}
+
+static void add_view(struct making *making, const struct view *view)
+{
+    struct buf sql = {0};
+    const struct scratch *target = &making->copies[view->target];
+    char *database = copy_of(making, view->database);
+    char *from_database = copy_of(making, view->from_database);
+    size_t reads;
+    sql_put(&sql, "CREATE MATERIALIZED VIEW %t TO %t AS ", database, view->name, target->database,
+            target->name);
+    view_text_move(view->definition + view->select, view->from_database, view->from_table,
+                   from_database, &sql, &reads);
+    add_statement(making, &sql, view);
+    free(database);
+    free(from_database);
+}
+
+/* ---- the end ---- */
+
+static void making_end(struct making *making, int code, struct error *error, struct view_graph *now)
+{
+    making->done(making->arg, code, error, now);
+    for (size_t i = 0; i < making->n_statements; i++)
+        free(making->statements[i].sql);
+    free(making->statements);
+    error_clear(&making->refusal);
+    free(making);
+}
+
+/* ---- the copies' directories ---- */
+
+/* Reads the copy's directories from the row. Fails if they are not on the original's disks. */
+static int read_paths(const json_t *row, const struct ch_table *table, struct scratch *copy,
+                      struct error *error)
+{
+    const json_t *paths = json_array_get(row, 2);
+    copy->paths = mem_array(table->n_disks, sizeof *copy->paths);
+    for (size_t i = 0; i < table->n_disks; i++) {
+        const char *path = json_string_value(json_array_get(paths, i));
+        const char *root = table->disks[i].root;
+        size_t len = strlen(root);
+        if (path == NULL || json_array_size(paths) != table->n_disks ||
+            strncmp(path, root, len) != 0 || (path[len] != '/' && len > 1))
+            return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                             "rows for %s.%s cannot be staged: its copy is on other disks. Name a "
+                             "storage_policy in the table's SETTINGS",
+                             table->database, table->table);
+        copy->paths[copy->n_paths++] = ch_path_clean(path);
+    }
+    return 0;
+}
+
+static const json_t *row_of(const json_t *rows, const struct scratch *copy)
+{
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        if (strcmp(json_string_value(json_array_get(row, 0)), copy->database) == 0 &&
+            strcmp(json_string_value(json_array_get(row, 1)), copy->name) == 0)
+            return row;
+    }
+    return NULL;
+}
+
+static int read_copies(struct making *making, const json_t *rows, struct error *error)
+{
+    const struct view_graph *graph = making->params.graph;
+    for (size_t i = 0; i < graph->n_tables; i++) {
+        const struct ch_table *table = &graph->tables[i];
+        const json_t *row = row_of(rows, &making->copies[i]);
+        if (row == NULL)
+            return error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                             "the copy of %s.%s was dropped by somebody: try again",
+                             table->database, table->table);
+        if (read_paths(row, table, &making->copies[i], error))
+            return error->code;
+    }
+    return 0;
+}
+
+static void paths_answered(void *arg, const struct ch_answer *answer)
+{
+    struct making *making = arg;
+    struct error error = {0};
+    int code = answer->code;
+    if (code) {
+        error_move(&error, answer->error);
+    } else {
+        json_t *root = json_loadb(answer->body, answer->body_bytes, JSON_ALLOW_NUL, NULL);
+        code = read_copies(making, json_object_get(root, "data"), &error);
+        json_decref(root);
+    }
+    making_end(making, code, &error, NULL);
+    error_clear(&error);
+}
+
+static void ask_paths(struct making *making)
+{
+    const struct mirror_params *params = &making->params;
+    const struct view_graph *graph = params->graph;
+    struct buf sql = {0};
+    sql_put(&sql, "SELECT database, name, %s FROM system.tables WHERE database IN (",
+            making->params.caps->has_data_paths ? "data_paths" : "[data_path]");
+    for (size_t i = 0; i < mirror_databases(making->params.graph); i++) {
+        char *database = mirror_database(graph, params->database, params->name, i);
+        sql_put(&sql, i ? ", %q" : "%q", database);
+        free(database);
+    }
+    if (graph->n_views == 0)
+        sql_put(&sql, ") AND name IN (%q", params->name);
+    buf_puts(&sql, ") FORMAT JSONCompact");
+    ch_ask_tables(making->params.client, buf_str(&sql), making->params.timeout_ms, paths_answered,
+                  making);
+    buf_clear(&sql);
+}
+
+/* ---- checking that the originals are unchanged ---- */
+
+/* Checks that rows staged for `before` are compatible with `now`. 0 or SCHEMA_CHANGED. */
+static int check_altered(const struct view_graph *before, const struct view_graph *now,
+                         struct error *error)
+{
+    char *why = view_graph_changed(before, now);
+    for (size_t i = 0; i < now->n_tables && why == NULL; i++) {
+        const struct ch_table *was = &before->tables[i], *is = &now->tables[i];
+        char *what = NULL;
+        if (!table_schema_compatible(was->schema, is->schema, &what))
+            why = mem_printf("the table %s.%s was altered: %s", is->database, is->table, what);
+        else if (!ch_table_same_disks(was, is))
+            why = mem_printf("the table %s.%s was moved to other disks", is->database, is->table);
+        free(what);
+    }
+    if (why)
+        error_set(error, CHXA_E_SCHEMA_CHANGED, "%s", why);
+    free(why);
+    return error->code;
+}
+
+static bool is_denied(int ch_code)
+{
+    return ch_code == CH_READONLY || ch_code == CH_ACCESS_DENIED;
+}
+
+/* Reports a refusal that was not caused by an ALTER. */
+static void tell_refusal(struct making *making, struct error *error)
+{
+    const struct ch_table *root = &making->params.graph->tables[0];
+    const struct view *view = making->statements[making->at].view;
+    const char *why = error_message(&making->refusal);
+    int number = making->refusal_number;
+    if (view)
+        view_refuse(error, root, view->database, view->name,
+                    "and ClickHouse refuses a copy of that view: ", why);
+    else if (number == CH_UNKNOWN_TABLE || number == CH_UNKNOWN_DATABASE)
+        error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "a table that rows for %s.%s go to did not exist for a moment; try again",
+                  root->database, root->table);
+    else if (making->params.graph->n_views)
+        error_set(error, CHXA_E_TARGET_HAS_VIEWS,
+                  "rows for %s.%s cannot be staged together with those of its materialized views: "
+                  "%s",
+                  root->database, root->table, why);
+    else if (is_denied(number))
+        error_move(error, &making->refusal);
+    else
+        error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                  "rows for %s.%s cannot be staged, ClickHouse refuses an empty copy of it: %s",
+                  root->database, root->table, why);
+}
+
+static void graph_loaded(void *arg, int code, struct error *error, struct view_graph *now)
+{
+    struct making *making = arg;
+    const struct view_graph *graph = making->params.graph;
+    bool same = code == 0 && strcmp(now->shape, graph->shape) == 0;
+    if (same && making->refusal.code == 0) {
+        ask_paths(making);
+        return;
+    }
+    if (same)
+        tell_refusal(making, error);
+    if (code == 0 && !same && check_altered(graph, now, error) == 0)
+        making_end(making, 0, error, now);
+    else
+        making_end(making, error->code, error, NULL);
+}
+
+static void table_loaded(void *arg, int code, struct error *error, struct ch_table *table)
+{
+    struct making *making = arg;
+    const struct mirror_params *params = &making->params;
+    if (code) {
+        making_end(making, code, error, NULL);
+    } else if (params->graph->n_views == 0) {
+        struct view_graph *now = view_graph_alone(table);
+        graph_loaded(making, 0, error, now);
+        view_graph_release(now);
+    } else {
+        view_graph_load(params->client, params->tables, params->caps, table, params->graph,
+                        params->timeout_ms, graph_loaded, making);
+    }
+}
+
+/* ---- running ---- */
+
+static void run_statement(struct making *making);
+
+static void answered(void *arg, const struct ch_answer *answer)
+{
+    struct making *making = arg;
+    const struct mirror_params *params = &making->params;
+    const struct ch_table *root = &params->graph->tables[0];
+    bool rejected = answer->code == CHXA_E_CLICKHOUSE_REJECTED;
+    bool no_database = answer->ch_code == CH_UNKNOWN_DATABASE;
+    *params->running = NULL;
+    /* Nothing was created, so skip the DROP. An account that may not CREATE may not DROP either,
+     * and the entry would stay in the pool forever. */
+    if (making->n_sent == 1 &&
+        (answer->code == CHXA_E_CLICKHOUSE_UNAVAILABLE || is_denied(answer->ch_code)))
+        mem_replace(params->query_id, NULL);
+    if (no_database && making->at == 1 && making->n_sent == 1) {
+        making->at = 0; /* the scratch database was dropped: create it again */
+        run_statement(making);
+        return;
+    }
+    if (rejected && ch_refusal_passes(answer->ch_code)) {
+        rejected = false;
+        error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s", error_message(answer->error));
+    }
+    if (answer->code && !rejected) {
+        making_end(making, answer->error->code, answer->error, NULL);
+        return;
+    }
+    if (rejected) {
+        error_move(&making->refusal, answer->error);
+        making->refusal_number = answer->ch_code;
+    } else if (++making->at < making->n_statements) {
+        run_statement(making);
+        return;
+    }
+    table_cache_load(params->tables, params->caps, rejected ? TABLE_ANEW : TABLE_KNOWN,
+                     root->database, root->table, root->schema, params->timeout_ms, table_loaded,
+                     making);
+}
+
+static void run_statement(struct making *making)
+{
+    const struct mirror_params *params = &making->params;
+    free(*params->query_id);
+    *params->query_id = mem_printf("%s:%zu", params->name, making->n_sent++);
+    struct ch_statement statement = {
+        .sql = making->statements[making->at].sql,
+        .query_id = *params->query_id,
+        .params = params->caps->create_params,
+        .n_params = params->caps->n_create_params,
+        .timeout_ms = params->timeout_ms,
+    };
+    *params->running = ch_query(params->client, &statement, answered, making);
+}
+
+void mirror_make(const struct mirror_params *params, struct scratch *ret_copies, mirror_cb *done,
+                 void *arg)
+{
+    const struct view_graph *graph = params->graph;
+    size_t n_databases = mirror_databases(graph);
+    struct making *making = mem_alloc(sizeof *making);
+    *making = (struct making){.params = *params, .copies = ret_copies, .done = done, .arg = arg};
+    making->statements =
+        mem_array(n_databases + 2 * graph->n_tables + graph->n_views, sizeof *making->statements);
+    for (size_t i = 0; i < n_databases; i++) {
+        struct buf sql = {0};
+        char *database = mirror_database(graph, params->database, params->name, i);
+        sql_put(&sql, "CREATE DATABASE IF NOT EXISTS %i", database);
+        add_statement(making, &sql, NULL);
+        free(database);
+    }
+    for (size_t i = 0; i < graph->n_tables; i++)
+        add_table(making, i);
+    for (size_t i = 0; i < graph->n_views; i++)
+        add_view(making, &graph->views[i]);
+    making->at = graph->n_views == 0; /* skip CREATE DATABASE for the scratch database */
+    run_statement(making);
+}

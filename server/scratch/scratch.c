@@ -1,0 +1,806 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See scratch.h. The states of a table, or of a whole mirror:
+ *
+ *   CREATING ──> IDLE <──> LENT
+ *      │           │         │
+ *      └───────────┴─────────┴────> RETIRED <──> DROPPING ──> gone
+ *
+ * CREATING: mirror.c. RETIRED: until its query is gone from system.processes.
+ *
+ * Each step starts the next step, or calls entry_retire or entry_free; then it calls step_ended. An
+ * unknown outcome always leads to entry_retire, so a statement that still runs can only affect a
+ * table that is never lent again.
+ *
+ * Threads: the loop's; only scratch_list runs on a worker, on tables that are lent.
+ */
+#include "scratch/scratch.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "scratch/mirror.h"
+#include "sql/sql.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/queue.h>
+#include <sys/random.h>
+
+#define TICK_MS       250u
+#define BORROWERS_MAX 65536u
+#define RETRY_MS_MIN  250u
+#define RETRY_MS_MAX  30000u
+/* Fewest hex digits in a name of ours. One start in a million has fewer, and its leftovers stay. */
+#define HEX_MIN           12u
+#define CH_UNKNOWN_TABLE  60
+#define CH_UNKNOWN_SCHEMA 81 /* a database that does not exist */
+
+enum entry_state { ENTRY_CREATING, ENTRY_IDLE, ENTRY_LENT, ENTRY_RETIRED, ENTRY_DROPPING };
+
+struct entry {
+    TAILQ_ENTRY(entry) link;
+    struct scratch_pool *pool;
+    struct view_graph *graph; /* the originals */
+    struct scratch *tables;   /* the copies, lent to the borrower */
+    char *name;               /* unique among tables, databases and queries */
+    enum entry_state state;
+    uint64_t since_ms;  /* when it entered the state */
+    bool has_successor; /* its replacement has been started */
+    bool promised;      /* in grow: reserved for a borrower, or unavailable */
+    size_t n_dropped;   /* DROP statements completed */
+    /* Its last statement or INSERT, or NULL. A retired entry is not dropped while that runs. */
+    char *query_id;
+    uint64_t retry_at_ms; /* RETIRED: when to try dropping it */
+    uint64_t retry_ms;
+    struct ch_request *request; /* the statement that runs */
+};
+
+/* A request for a table. It also holds the result until the callback runs on a later turn. */
+struct borrower {
+    TAILQ_ENTRY(borrower) link;
+    struct view_graph *graph;
+    scratch_cb *done;
+    void *arg;
+    uint64_t deadline_ms;
+    struct error error;
+    struct scratch *scratch;
+};
+TAILQ_HEAD(borrowers, borrower);
+
+/* The state of scratch_pool_start. */
+struct starting {
+    scratch_done_cb *done; /* NULL: not starting */
+    void *arg;
+    struct ch_request *request;
+    char *names, *at; /* leftovers to drop, one per line */
+};
+
+struct scratch_pool {
+    uv_loop_t *loop;
+    struct ch_client *client;
+    struct scratch_config config; /* .database is owned */
+    char *database;
+    const struct ch_caps *caps; /* set by scratch_pool_start */
+    bool ready;
+    struct starting starting;
+    TAILQ_HEAD(entries, entry) entries; /* most recently used first */
+    struct borrowers waiting;           /* first come, first served */
+    struct borrowers answered;
+    size_t n_entries, n_waiting;
+    uint64_t name_token, name_number;
+    uv_timer_t tick;   /* reaping, deadlines */
+    uv_timer_t answer; /* runs answer_all on the next turn */
+    unsigned handles_open;
+    bool closing, deadline_passed;
+    uint64_t close_deadline_ms;
+    void (*on_closed)(void *arg);
+    void *closed_arg;
+    uint64_t created, dropped;
+};
+
+/* Called after every step. Serves waiting borrowers, and frees a closing pool once it is idle. */
+static void step_ended(struct scratch_pool *pool);
+static void try_close(struct scratch_pool *pool);
+
+/* ---- answers: on the next turn ---- */
+
+static void answer_all(uv_timer_t *timer)
+{
+    struct scratch_pool *pool = timer->data;
+    struct borrowers now = TAILQ_HEAD_INITIALIZER(now); /* callbacks may queue new answers */
+    struct borrower *borrower;
+    TAILQ_CONCAT(&now, &pool->answered, link);
+    while ((borrower = TAILQ_FIRST(&now)) != NULL) {
+        TAILQ_REMOVE(&now, borrower, link);
+        borrower->done(borrower->arg, borrower->error.code, &borrower->error, borrower->scratch);
+        view_graph_release(borrower->graph);
+        error_clear(&borrower->error);
+        free(borrower);
+    }
+    try_close(pool);
+}
+
+/* Takes the borrower off the queue, and schedules its callback. */
+static void answer(struct scratch_pool *pool, struct borrower *borrower)
+{
+    TAILQ_REMOVE(&pool->waiting, borrower, link);
+    pool->n_waiting--;
+    TAILQ_INSERT_TAIL(&pool->answered, borrower, link);
+    if (!uv_is_active((uv_handle_t *)&pool->answer))
+        uv_timer_start(&pool->answer, answer_all, 0, 0);
+}
+
+static bool same_graph(const struct view_graph *a, const struct view_graph *b)
+{
+    return a == b || strcmp(a->shape, b->shape) == 0;
+}
+
+/* Returns the first borrower that waits for this graph, or NULL. */
+static struct borrower *find_borrower(struct scratch_pool *pool, const struct view_graph *graph)
+{
+    struct borrower *borrower;
+    TAILQ_FOREACH (borrower, &pool->waiting, link)
+        if (same_graph(borrower->graph, graph))
+            break;
+    return borrower;
+}
+
+/* Fails the first borrower that waits for this graph, if any. Clears *error. */
+static void fail_borrower(struct scratch_pool *pool, const struct view_graph *graph,
+                          struct error *error)
+{
+    struct borrower *borrower = find_borrower(pool, graph);
+    assert(borrower == NULL || error->code);
+    if (borrower) {
+        /* A table may have been created, but none of the borrower's rows were sent. */
+        if (error->code == CHXA_E_CLICKHOUSE_UNKNOWN)
+            error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s", error_message(error));
+        error_move(&borrower->error, error);
+        answer(pool, borrower);
+    }
+    error_clear(error);
+}
+
+/* Makes the borrowers that wait for `from` wait for `now` instead. */
+static void move_borrowers(struct scratch_pool *pool, const struct view_graph *from,
+                           struct view_graph *now)
+{
+    struct borrower *borrower;
+    while ((borrower = find_borrower(pool, from)) != NULL) {
+        view_graph_release(borrower->graph);
+        borrower->graph = view_graph_hold(now);
+    }
+}
+
+/* ---- statements ---- */
+
+/* For simplicity, every statement gets the settings for DROP. */
+static struct ch_request *pool_query(struct scratch_pool *pool, ch_answer_cb *done, void *arg,
+                                     const char *format, ...)
+{
+    struct ch_param params[3];
+    size_t n_params = 0;
+    if (pool->caps->has_drop_sync)
+        params[n_params++] =
+            (struct ch_param){"database_atomic_wait_for_drop_and_detach_synchronously", "1"};
+    if (pool->caps->has_drop_limits) { /* scratch tables never hold data worth protecting */
+        params[n_params++] = (struct ch_param){"max_table_size_to_drop", "0"};
+        params[n_params++] = (struct ch_param){"max_partition_size_to_drop", "0"};
+    }
+    struct buf sql = {0};
+    va_list args;
+    va_start(args, format);
+    sql_vput(&sql, format, args);
+    va_end(args);
+    struct ch_statement statement = {.sql = buf_str(&sql),
+                                     .params = params,
+                                     .n_params = n_params,
+                                     .timeout_ms = pool->config.timeout_ms};
+    struct ch_request *request = ch_query(pool->client, &statement, done, arg);
+    buf_clear(&sql);
+    return request;
+}
+
+/* ---- one table ---- */
+
+static void entry_set_state(struct entry *entry, enum entry_state state)
+{
+    static const char *const names[] = {"creating", "idle", "lent", "retired", "dropping"};
+    log_debug("scratch table", "name=%s from=%s to=%s", entry->name, names[entry->state],
+              names[state]);
+    entry->state = state;
+    entry->since_ms = clock_monotonic_ms();
+}
+
+/* Frees the entry without dropping its tables. */
+static void entry_free(struct entry *entry)
+{
+    struct scratch_pool *pool = entry->pool;
+    assert(entry->request == NULL);
+    TAILQ_REMOVE(&pool->entries, entry, link);
+    pool->n_entries--;
+    for (size_t i = 0; i < entry->graph->n_tables; i++) {
+        struct scratch *table = &entry->tables[i];
+        free(table->database);
+        free(table->name);
+        mem_free_texts(table->paths, table->n_paths);
+        free(table->last.name);
+    }
+    free(entry->tables);
+    view_graph_release(entry->graph);
+    free(entry->name);
+    free(entry->query_id);
+    free(entry);
+}
+
+/* ---- dropping ---- */
+
+static void retire_again(struct entry *entry)
+{
+    entry_set_state(entry, ENTRY_RETIRED);
+    entry->retry_at_ms = clock_monotonic_ms() + entry->retry_ms;
+    entry->retry_ms = entry->retry_ms * 2 > RETRY_MS_MAX ? RETRY_MS_MAX : entry->retry_ms * 2;
+}
+
+static void drop_statement(struct entry *entry);
+
+static void dropped(void *arg, const struct ch_answer *answer)
+{
+    struct entry *entry = arg;
+    struct scratch_pool *pool = entry->pool;
+    entry->request = NULL;
+    bool gone = answer->code == 0 || answer->ch_code == CH_UNKNOWN_TABLE ||
+                answer->ch_code == CH_UNKNOWN_SCHEMA;
+    if (gone && ++entry->n_dropped < mirror_databases(entry->graph)) {
+        drop_statement(entry);
+        return;
+    }
+    if (gone) {
+        pool->dropped++;
+        entry_free(entry);
+    } else {
+        log_debug("scratch table not dropped", "name=%s error=\"%s\"", entry->name,
+                  error_message(answer->error));
+        retire_again(entry);
+    }
+    step_ended(pool);
+}
+
+static void drop_statement(struct entry *entry)
+{
+    struct scratch_pool *pool = entry->pool;
+    char *database = mirror_database(entry->graph, pool->database, entry->name, entry->n_dropped);
+    entry->request =
+        entry->graph->n_views
+            ? pool_query(pool, dropped, entry, "DROP DATABASE IF EXISTS %i", database)
+            : pool_query(pool, dropped, entry, "DROP TABLE IF EXISTS %t", database, entry->name);
+    free(database);
+}
+
+static void entry_drop(struct entry *entry)
+{
+    entry_set_state(entry, ENTRY_DROPPING);
+    entry->n_dropped = 0;
+    drop_statement(entry);
+}
+
+static void processes_seen(void *arg, const struct ch_answer *answer)
+{
+    struct entry *entry = arg;
+    struct scratch_pool *pool = entry->pool;
+    entry->request = NULL;
+    if (answer->code == 0 && strcmp(answer->body, "0\n") == 0 && !pool->deadline_passed) {
+        mem_replace(&entry->query_id, NULL);
+        entry_drop(entry);
+        return;
+    }
+    retire_again(entry);
+    step_ended(pool);
+}
+
+/* Drops a retired entry, unless its query is still running. */
+static void entry_reap(struct entry *entry)
+{
+    assert(entry->state == ENTRY_RETIRED && entry->request == NULL);
+    if (entry->query_id == NULL)
+        entry_drop(entry);
+    else
+        entry->request = pool_query(
+            entry->pool, processes_seen, entry,
+            "SELECT count() FROM system.processes WHERE query_id = %q FORMAT TSV", entry->query_id);
+}
+
+/* The entry is never lent again. It is dropped once query_id, if given, has ended. */
+static void entry_retire(struct entry *entry, const char *query_id)
+{
+    mem_replace(&entry->query_id, query_id && *query_id ? query_id : NULL);
+    entry->retry_at_ms = clock_monotonic_ms();
+    entry->retry_ms = RETRY_MS_MIN;
+    entry_set_state(entry, ENTRY_RETIRED);
+    /* A closing pool abandons the tables that it cannot drop in time. */
+    if (!entry->pool->deadline_passed && (entry->query_id == NULL || entry->pool->closing))
+        entry_reap(entry);
+}
+
+/* ---- creating ---- */
+
+static void entry_made(void *arg, int code, struct error *error, struct view_graph *now)
+{
+    struct entry *entry = arg;
+    struct scratch_pool *pool = entry->pool;
+    bool known = chxa_error_outcome_known(code) && code != CHXA_E_CANCELLED;
+    if (now)
+        move_borrowers(pool, entry->graph, now);
+    if (code || now || pool->closing) {
+        fail_borrower(pool, entry->graph, error);
+        if (entry->query_id)
+            entry_retire(entry, known ? NULL : entry->query_id);
+        else /* nothing was made */
+            entry_free(entry);
+    } else {
+        pool->created++;
+        entry_set_state(entry, ENTRY_IDLE);
+    }
+    step_ended(pool);
+}
+
+/* Starts creating a table, which then becomes ENTRY_IDLE. */
+static struct entry *entry_create(struct scratch_pool *pool, struct view_graph *graph)
+{
+    struct entry *entry = mem_alloc(sizeof *entry);
+    entry->pool = pool;
+    entry->graph = view_graph_hold(graph);
+    entry->tables = mem_array(graph->n_tables, sizeof *entry->tables);
+    entry->name = scratch_pool_name(pool);
+    entry->since_ms = clock_monotonic_ms();
+    entry->retry_ms = RETRY_MS_MIN;
+    TAILQ_INSERT_TAIL(&pool->entries, entry, link);
+    pool->n_entries++;
+    const struct mirror_params params = {
+        .client = pool->client,
+        .tables = pool->config.tables,
+        .caps = pool->caps,
+        .graph = graph,
+        .database = pool->database,
+        .name = entry->name,
+        .timeout_ms = pool->config.timeout_ms,
+        .running = &entry->request,
+        .query_id = &entry->query_id,
+    };
+    mirror_make(&params, entry->tables, entry_made, entry);
+    return entry;
+}
+
+/* ---- lending ---- */
+
+static bool has_more_parts(const struct entry *entry, size_t n)
+{
+    for (size_t i = 0; i < entry->graph->n_tables; i++)
+        if (entry->tables[i].n_parts > n)
+            return true;
+    return false;
+}
+
+/* A full table is dropped. Create its replacement early, so that no write has to wait. */
+static void make_successor(struct scratch_pool *pool, struct entry *entry)
+{
+    if (has_more_parts(entry, pool->config.parts_max * 3 / 4) && !entry->has_successor &&
+        pool->n_entries < pool->config.tables_max) {
+        entry->has_successor = true;
+        entry_create(pool, entry->graph);
+    }
+}
+
+/* Lends the most recently used table first, so that surplus tables expire. */
+static void lend(struct scratch_pool *pool)
+{
+    struct entry *entry;
+    TAILQ_FOREACH (entry, &pool->entries, link) {
+        struct borrower *borrower =
+            entry->state == ENTRY_IDLE ? find_borrower(pool, entry->graph) : NULL;
+        if (borrower == NULL)
+            continue;
+        entry_set_state(entry, ENTRY_LENT);
+        view_graph_release(entry->graph);
+        entry->graph = view_graph_hold(borrower->graph); /* it may name a newer table's folder */
+        for (size_t i = 0; i < entry->graph->n_tables; i++)
+            entry->tables[i].schema = entry->graph->tables[i].schema;
+        make_successor(pool, entry);
+        borrower->scratch = entry->tables;
+        answer(pool, borrower);
+    }
+}
+
+/* Creates tables for the first n borrowers. If the pool is full, makes room by dropping the least
+ * recently used idle table. */
+static void grow(struct scratch_pool *pool, size_t n)
+{
+    struct borrower *borrower;
+    struct entry *entry;
+    size_t leaving = 0;
+    TAILQ_FOREACH (entry, &pool->entries, link) {
+        entry->promised = entry->state != ENTRY_IDLE && entry->state != ENTRY_CREATING;
+        leaving += entry->state == ENTRY_DROPPING;
+    }
+    TAILQ_FOREACH (borrower, &pool->waiting, link) {
+        if (n-- == 0)
+            return;
+        TAILQ_FOREACH (entry, &pool->entries, link)
+            if (!entry->promised && same_graph(entry->graph, borrower->graph))
+                break;
+        if (entry == NULL && pool->n_entries < pool->config.tables_max)
+            entry = entry_create(pool, borrower->graph);
+        if (entry) {
+            entry->promised = true;
+            continue;
+        }
+        if (leaving) {
+            leaving--;
+            continue;
+        }
+        TAILQ_FOREACH_REVERSE (entry, &pool->entries, entries, link)
+            if (entry->state == ENTRY_IDLE && !entry->promised)
+                break;
+        if (entry == NULL)
+            return;
+        entry_drop(entry);
+        entry->promised = true;
+    }
+}
+
+static void step_ended(struct scratch_pool *pool)
+{
+    if (!pool->closing && pool->n_waiting) {
+        /* Serve the oldest borrower first, so that a busy target cannot monopolize the pool. */
+        grow(pool, 1);
+        lend(pool);
+        grow(pool, SIZE_MAX);
+    }
+    try_close(pool);
+}
+
+void scratch_acquire(struct scratch_pool *pool, struct view_graph *graph, scratch_cb *done,
+                     void *arg)
+{
+    struct borrower *borrower = mem_alloc(sizeof *borrower);
+    *borrower = (struct borrower){.graph = view_graph_hold(graph),
+                                  .done = done,
+                                  .arg = arg,
+                                  .deadline_ms = clock_monotonic_ms() + pool->config.timeout_ms};
+    if (pool->closing)
+        error_set(&borrower->error, CHXA_E_CANCELLED, "the node is stopping");
+    else if (!pool->ready)
+        error_set(&borrower->error, CHXA_E_NOT_READY,
+                  "the scratch tables are not ready yet: try again");
+    else if (pool->n_waiting >= BORROWERS_MAX)
+        error_set(&borrower->error, CHXA_E_BUSY,
+                  "too many writes wait for a scratch table (scratch_tables_max): try again");
+    TAILQ_INSERT_TAIL(&pool->waiting, borrower, link);
+    pool->n_waiting++;
+    if (borrower->error.code)
+        answer(pool, borrower);
+    else
+        step_ended(pool);
+}
+
+int scratch_tampered(const struct scratch *scratch, const char *did, struct error *error)
+{
+    return error_set(error, CHXA_E_IO_FAILED,
+                     "another program %s the scratch table %s.%s; none of the rows were kept: try "
+                     "again",
+                     did, scratch->database, scratch->name);
+}
+
+int scratch_list(struct scratch *scratch, struct part_list *ret_parts, struct error *error)
+{
+    struct part_list parts = {0};
+    int code = part_list_read(&scratch->last, scratch->paths, scratch->n_paths, scratch->old_syntax,
+                              &parts, error);
+    if (code == 0 && part_list_is_merged(&parts))
+        code = scratch_tampered(scratch, "merged parts of", error);
+    /* If the last part is gone, ClickHouse may have restarted its block numbers. */
+    if (code == 0 && scratch->last.name &&
+        !part_remains(&scratch->last, scratch->paths, scratch->n_paths))
+        code = scratch_tampered(scratch, "emptied", error);
+    if (code) {
+        part_list_clear(&parts);
+        return code;
+    }
+    if (parts.n_entries) {
+        free(scratch->last.name);
+        scratch->last = parts.entries[parts.n_entries - 1];
+        scratch->last.name = mem_strdup(scratch->last.name);
+    }
+    scratch->n_parts += parts.n_entries;
+    *ret_parts = parts;
+    return 0;
+}
+
+static struct entry *entry_lent(const struct scratch_pool *pool, const struct scratch *scratch)
+{
+    struct entry *entry = TAILQ_FIRST(&pool->entries);
+    while (entry && entry->tables != scratch)
+        entry = TAILQ_NEXT(entry, link);
+    assert(entry && entry->state == ENTRY_LENT);
+    return entry;
+}
+
+void scratch_release(struct scratch_pool *pool, struct scratch *scratch)
+{
+    struct entry *entry = entry_lent(pool, scratch);
+    if (pool->closing || has_more_parts(entry, pool->config.parts_max)) {
+        entry_retire(entry, NULL);
+    } else {
+        entry_set_state(entry, ENTRY_IDLE);
+        TAILQ_REMOVE(&pool->entries, entry, link);
+        TAILQ_INSERT_HEAD(&pool->entries, entry, link);
+    }
+    step_ended(pool);
+}
+
+bool scratch_is_missing(const struct scratch *scratch, const struct ch_answer *answer)
+{
+    if (answer->ch_code != CH_UNKNOWN_TABLE && answer->ch_code != CH_UNKNOWN_SCHEMA)
+        return false;
+    /* The missing table may be one that a SELECT reads. For a view's SELECT, the message names that
+     * table before the view, so ignore the rest. */
+    const char *text = error_message(answer->error), *view = strstr(text, "while pushing to view");
+    size_t len = strlen(scratch->database);
+    for (const char *at = text; (at = strstr(at, scratch->database)) != NULL; at += len)
+        if ((view == NULL || at < view) && strchr(". `'", at[len]))
+            return true;
+    return false;
+}
+
+void scratch_retire(struct scratch_pool *pool, struct scratch *scratch, const char *query_id)
+{
+    entry_retire(entry_lent(pool, scratch), query_id);
+    step_ended(pool);
+}
+
+/* ---- time ---- */
+
+/* The queue is FIFO, so it is sorted by deadline. */
+static void expire(struct scratch_pool *pool, uint64_t now)
+{
+    struct borrower *borrower;
+    while ((borrower = TAILQ_FIRST(&pool->waiting)) != NULL && borrower->deadline_ms <= now) {
+        if (pool->n_entries < pool->config.tables_max)
+            error_set(&borrower->error, CHXA_E_BUSY,
+                      "ClickHouse did not make a scratch table in time: try again");
+        else
+            error_set(&borrower->error, CHXA_E_BUSY,
+                      "no scratch table became free in time; all %zu are in use "
+                      "(scratch_tables_max): try again",
+                      pool->n_entries);
+        answer(pool, borrower);
+    }
+}
+
+static void tick(uv_timer_t *timer)
+{
+    struct scratch_pool *pool = timer->data;
+    struct entry *entry;
+    uint64_t now = clock_monotonic_ms();
+    bool cancels = pool->closing && !pool->deadline_passed && now >= pool->close_deadline_ms;
+    pool->deadline_passed = pool->deadline_passed || cancels;
+    TAILQ_FOREACH (entry, &pool->entries, link) {
+        if (cancels && entry->request)
+            ch_request_cancel(entry->request);
+        if (pool->deadline_passed)
+            continue;
+        if (entry->state == ENTRY_RETIRED && entry->request == NULL && entry->retry_at_ms <= now)
+            entry_reap(entry);
+        else if (entry->state == ENTRY_IDLE && now - entry->since_ms >= pool->config.idle_ms)
+            entry_drop(entry);
+    }
+    expire(pool, now);
+    try_close(pool);
+}
+
+/* ---- startup: create the database, drop leftovers ---- */
+
+static void start_end(struct scratch_pool *pool, struct error *error)
+{
+    struct starting ended = pool->starting;
+    pool->starting = (struct starting){0};
+    pool->ready = pool->ready || error->code == 0;
+    free(ended.names);
+    ended.done(ended.arg, error->code, error);
+    try_close(pool);
+}
+
+/* If the statement failed or the pool is closing, fails the startup and returns true. */
+static bool start_failed(struct scratch_pool *pool, const struct ch_answer *answer)
+{
+    pool->starting.request = NULL;
+    if (answer->code == 0 && pool->closing)
+        error_set(answer->error, CHXA_E_CANCELLED, "the node is stopping");
+    else if (answer->code == 0)
+        return false;
+    start_end(pool, answer->error);
+    return true;
+}
+
+/* Matches s_<hex>_<number>[_<number>]. The hex is a random 64-bit number, so it is long: a name
+ * like s_2024_01 is not ours. */
+bool scratch_owns(const char *name)
+{
+    size_t hex = strncmp(name, "s_", 2) == 0 ? strspn(name + 2, "0123456789abcdef") : 0;
+    const char *number = hex >= HEX_MIN && name[2 + hex] == '_' ? name + 3 + hex : "";
+    return *number && number[strspn(number, "0123456789_")] == '\0';
+}
+
+static void leftover_dropped(void *arg, const struct ch_answer *answer);
+
+static void drop_next_leftover(struct scratch_pool *pool)
+{
+    struct error none = {0};
+    char *name;
+    while ((name = strsep(&pool->starting.at, "\n")) != NULL) {
+        bool is_table = scratch_owns(name);
+        if (!is_table && !mirror_owns(pool->database, name))
+            continue;
+        pool->starting.request =
+            is_table ? pool_query(pool, leftover_dropped, pool, "DROP TABLE IF EXISTS %t",
+                                  pool->database, name)
+                     : pool_query(pool, leftover_dropped, pool, "DROP DATABASE IF EXISTS %i", name);
+        return;
+    }
+    start_end(pool, &none);
+}
+
+static void leftover_dropped(void *arg, const struct ch_answer *answer)
+{
+    struct scratch_pool *pool = arg;
+    pool->starting.request = NULL;
+    if (answer->code != CHXA_E_CLICKHOUSE_REJECTED) {
+        if (start_failed(pool, answer))
+            return;
+        pool->dropped++;
+    }
+    drop_next_leftover(pool);
+}
+
+static void leftovers_listed(void *arg, const struct ch_answer *answer)
+{
+    struct scratch_pool *pool = arg;
+    if (start_failed(pool, answer))
+        return;
+    pool->starting.at = pool->starting.names = mem_strdup(answer->body);
+    drop_next_leftover(pool);
+}
+
+static void database_created(void *arg, const struct ch_answer *answer)
+{
+    struct scratch_pool *pool = arg;
+    if (!start_failed(pool, answer))
+        pool->starting.request =
+            pool_query(pool, leftovers_listed, pool,
+                       "SELECT name FROM system.tables WHERE database = %q AND "
+                       "substring(name, 1, 2) = 's_' UNION ALL SELECT name FROM system.databases "
+                       "WHERE position(name, '%s_s_') = 1 FORMAT TSV",
+                       pool->database, pool->database);
+}
+
+void scratch_pool_start(struct scratch_pool *pool, const struct ch_caps *caps,
+                        scratch_done_cb *done, void *arg)
+{
+    assert(!pool->closing && pool->starting.done == NULL && TAILQ_EMPTY(&pool->entries));
+    pool->caps = caps;
+    pool->starting = (struct starting){.done = done, .arg = arg};
+    pool->starting.request = pool_query(pool, database_created, pool,
+                                        "CREATE DATABASE IF NOT EXISTS %i", pool->database);
+}
+
+/* ---- the pool ---- */
+
+int scratch_pool_new(uv_loop_t *loop, struct ch_client *client, const struct scratch_config *config,
+                     struct scratch_pool **ret_pool)
+{
+    assert(config->tables_max > 0 && config->timeout_ms > 0);
+    struct scratch_pool *pool = mem_alloc(sizeof *pool);
+    pool->loop = loop;
+    pool->client = client;
+    pool->config = *config;
+    pool->database = mem_strdup(config->database);
+    pool->config.database = pool->database;
+    if (getrandom(&pool->name_token, sizeof pool->name_token, 0) != sizeof pool->name_token)
+        abort();
+    TAILQ_INIT(&pool->entries);
+    TAILQ_INIT(&pool->waiting);
+    TAILQ_INIT(&pool->answered);
+    pool->tick.data = pool->answer.data = pool;
+    uv_timer_init(loop, &pool->tick);
+    uv_timer_init(loop, &pool->answer);
+    pool->handles_open = 2;
+    uv_timer_start(&pool->tick, tick, TICK_MS, TICK_MS);
+    *ret_pool = pool;
+    return 0;
+}
+
+static void handle_closed(uv_handle_t *handle)
+{
+    struct scratch_pool *pool = handle->data;
+    if (--pool->handles_open > 0)
+        return;
+    void (*on_closed)(void *arg) = pool->on_closed;
+    void *arg = pool->closed_arg;
+    free(pool->database);
+    free(pool);
+    if (on_closed)
+        on_closed(arg);
+}
+
+/* Frees the pool when it is closing and nothing is left to wait for. */
+static void try_close(struct scratch_pool *pool)
+{
+    struct entry *entry;
+    if (!pool->closing || pool->starting.done || !TAILQ_EMPTY(&pool->answered) ||
+        uv_is_closing((uv_handle_t *)&pool->tick))
+        return;
+    TAILQ_FOREACH (entry, &pool->entries, link) {
+        bool at_rest = entry->state == ENTRY_IDLE || entry->state == ENTRY_RETIRED;
+        if (!at_rest || entry->request || !pool->deadline_passed)
+            return;
+    }
+    while ((entry = TAILQ_FIRST(&pool->entries)) != NULL)
+        entry_free(entry);
+    uv_close((uv_handle_t *)&pool->tick, handle_closed);
+    uv_close((uv_handle_t *)&pool->answer, handle_closed);
+}
+
+void scratch_pool_close(struct scratch_pool *pool, uint64_t deadline_ms,
+                        void (*on_closed)(void *arg), void *arg)
+{
+    struct borrower *borrower;
+    struct entry *entry;
+    assert(!pool->closing);
+    pool->closing = true;
+    pool->close_deadline_ms = clock_monotonic_ms() + deadline_ms;
+    pool->on_closed = on_closed;
+    pool->closed_arg = arg;
+    while ((borrower = TAILQ_FIRST(&pool->waiting)) != NULL) {
+        error_set(&borrower->error, CHXA_E_CANCELLED, "the node is stopping");
+        answer(pool, borrower);
+    }
+    if (pool->starting.request)
+        ch_request_cancel(pool->starting.request);
+    TAILQ_FOREACH (entry, &pool->entries, link) {
+        if (entry->state == ENTRY_IDLE)
+            entry_drop(entry);
+        else if (entry->state == ENTRY_RETIRED && entry->request == NULL)
+            entry_reap(entry);
+    }
+    try_close(pool);
+}
+
+void scratch_pool_stats(const struct scratch_pool *pool, struct scratch_stats *ret_stats)
+{
+    const struct entry *entry;
+    struct scratch_stats stats = {
+        .waiting = pool->n_waiting, .created = pool->created, .dropped = pool->dropped};
+    TAILQ_FOREACH (entry, &pool->entries, link) {
+        stats.idle += entry->state == ENTRY_IDLE;
+        stats.lent += entry->state == ENTRY_LENT;
+        stats.retired += entry->state == ENTRY_RETIRED || entry->state == ENTRY_DROPPING;
+        stats.creating += entry->state == ENTRY_CREATING;
+    }
+    *ret_stats = stats;
+}
+
+bool scratch_pool_made(const struct scratch_pool *pool, const char *name)
+{
+    char *prefix = mem_printf("s_%" PRIx64 "_", pool->name_token);
+    bool ours = strncmp(name, prefix, strlen(prefix)) == 0;
+    free(prefix);
+    return ours;
+}
+
+char *scratch_pool_name(struct scratch_pool *pool)
+{
+    return mem_printf("s_%" PRIx64 "_%" PRIu64, pool->name_token, ++pool->name_number);
+}

@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The pool of scratch tables: empty copies of targets in the node's own database, lent to one write
+ * at a time. For a target with materialized views the pool lends a mirror (mirror.h), which has a
+ * copy of each table that the INSERT fills. A mirror is treated and counted as one table.
+ *
+ * These rules keep rows out of the wrong transaction:
+ *
+ *   late INSERT      A table is reused only if its INSERT got a definite answer. Otherwise it is
+ *                    retired, and dropped once that INSERT leaves system.processes. Names are never
+ *                    reused, so an even later INSERT finds no table (scratch_pool_name).
+ *   earlier INSERTs  No part leaves a table, and block numbers only grow. So an INSERT's parts are
+ *                    those after the previous highest block. The next INSERT skips the parts of a
+ *                    refused one (scratch_list).
+ *   outside changes  After a merge, TRUNCATE or ALTER, a part spans several blocks or the last part
+ *                    is gone. The write then fails, and the table is retired (scratch_list). The
+ *                    table's settings disable merges. An old-syntax table has no settings, so its
+ *                    merges are stopped only until ClickHouse restarts (mirror.c).
+ *   altered target   A copy is lent only if the target had the same structure before and after the
+ *                    copy was made. For a replicated target, the copy's structure matches its
+ *                    metadata_version (mirror.c).
+ *
+ * Scratch tables hold nothing of value. Their names begin with "s_", and all are dropped at
+ * startup. All transactions share the pool; the key is the graph's shape. Lending an idle table
+ * needs no query. A table with more than parts_max parts is dropped; its replacement is created in
+ * advance. With tables_max tables, an acquire waits up to timeout_ms for a release, then gets BUSY.
+ * An idle table is dropped after idle_ms, or (longest idle first) when another target needs room.
+ *
+ * Threads: the loop's, except for scratch_list. Callbacks run on a later turn, exactly once.
+ */
+#ifndef CHXA_CH_SCRATCH_H
+#define CHXA_CH_SCRATCH_H
+
+#include "ch/table.h"
+#include "scratch/view_graph.h"
+#include "staging/part_files.h"
+
+struct scratch_pool;
+
+struct scratch_config {
+    const char *database; /* e.g. "chxa"; created when missing */
+    struct table_cache *tables;
+    size_t tables_max;
+    uint64_t idle_ms;
+    size_t parts_max;
+    uint64_t timeout_ms; /* per statement */
+};
+
+/* One scratch table. The pool lends an array of them, in the order of the graph's tables. The write
+ * inserts into the first, and the views insert into the others. */
+struct scratch {
+    char *database;
+    char *name;
+    char **paths; /* its directory per disk, index = the target's disk index */
+    size_t n_paths;
+    bool old_syntax;
+    const char *schema;       /* the structure its parts are staged with; newer after an ALTER */
+    int64_t metadata_version; /* the target's, when it had this structure */
+    struct part_entry last;   /* the part with the highest block; no name: no parts yet */
+    size_t n_parts;           /* created so far */
+};
+
+int scratch_pool_new(uv_loop_t *loop, struct ch_client *client, const struct scratch_config *config,
+                     struct scratch_pool **ret_pool);
+/* Fails waiting acquires with CANCELLED, drops as many tables as deadline_ms allows, frees the
+ * pool, and calls on_closed. It first waits until all lent tables are back and all statements have
+ * ended (at most timeout_ms past the deadline). Close the pool before its client. */
+void scratch_pool_close(struct scratch_pool *pool, uint64_t deadline_ms,
+                        void (*on_closed)(void *arg), void *arg);
+
+/* Creates the database if missing and drops every left-over scratch table. Must succeed once before
+ * the first acquire (NOT_READY). caps must outlive the pool. Tables that cannot be dropped are
+ * left. Errors: CLICKHOUSE_*, CANCELLED. */
+typedef void scratch_done_cb(void *arg, int code, struct error *error);
+void scratch_pool_start(struct scratch_pool *pool, const struct ch_caps *caps,
+                        scratch_done_cb *done, void *arg);
+
+/* Lends copies of the graph's tables. The pool keeps its own reference to the graph. Errors:
+ * - TARGET_UNSUPPORTED, TARGET_HAS_VIEWS: ClickHouse cannot copy this table or view;
+ * - SCHEMA_CHANGED: a table no longer fits the graph (an added column is fine: the copy has it);
+ * - BUSY, CLICKHOUSE_REJECTED, CLICKHOUSE_UNAVAILABLE, TARGET_NOT_FOUND, IO_FAILED, CANCELLED,
+ *   NOT_READY. */
+typedef void scratch_cb(void *arg, int code, struct error *error, struct scratch *scratch);
+void scratch_acquire(struct scratch_pool *pool, struct view_graph *graph, scratch_cb *done,
+                     void *arg);
+
+/* Lists the parts that the last INSERT left in one lent table, sorted by block; the next call
+ * starts after them. Call it on a worker thread, after the INSERT definitely succeeded or failed.
+ * IO_FAILED: the parts cannot be determined, so retire the tables. */
+int scratch_list(struct scratch *scratch, struct part_list *ret_parts, struct error *error);
+/* Sets IO_FAILED: somebody else changed the table (`did` says how), so no rows are kept. */
+int scratch_tampered(const struct scratch *scratch, const char *did, struct error *error);
+
+/* Returns tables for reuse. Only if no INSERT was sent, or all were listed since. */
+void scratch_release(struct scratch_pool *pool, struct scratch *scratch);
+/* True if the INSERT failed because somebody dropped the table. */
+bool scratch_is_missing(const struct scratch *scratch, const struct ch_answer *answer);
+/* Returns tables in all other cases. They are never lent again, and are dropped after query_id has
+ * ended (NULL: none of our queries is running). */
+void scratch_retire(struct scratch_pool *pool, struct scratch *scratch, const char *query_id);
+
+/* Returns a new, malloc'd name for a table that the caller creates in the scratch database. Such
+ * tables are also dropped at startup. */
+char *scratch_pool_name(struct scratch_pool *pool);
+/* True if any pool, past or present, may have made a table of that name. Pure. */
+bool scratch_owns(const char *name);
+/* True if this pool made a table of that name, even if it was dropped since. */
+bool scratch_pool_made(const struct scratch_pool *pool, const char *name);
+
+struct scratch_stats {
+    size_t idle, lent, retired, creating, waiting;
+    uint64_t created, dropped;
+};
+void scratch_pool_stats(const struct scratch_pool *pool, struct scratch_stats *ret_stats);
+
+#endif

@@ -1,0 +1,494 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See view_graph.h. We walk the graph from the INSERT's table, using the answers so far. One query
+ * fetches the missing entries, and the walk restarts until none are missing. Then all tables are
+ * loaded together.
+ */
+#include "scratch/view_graph.h"
+
+#include "base/hash.h"
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "proto/member.h"
+#include "sql/sql.h"
+#include "sql/view_text.h"
+
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define VIEWS_MAX 1000u /* per graph; an error message repeats this number */
+
+/* A row of system.tables. CREATE is empty if the table is missing or hidden from our account. */
+enum definition { DATABASE, NAME, UUID, IDENTITY, CREATE, FIRES };
+
+/* A table that is being loaded. */
+struct slot {
+    struct graph_load *load;
+    size_t table; /* index into graph->tables */
+};
+
+struct graph_load {
+    struct ch_client *client;
+    struct table_cache *cache;
+    const struct ch_caps *caps;
+    uint64_t timeout_ms;
+    view_graph_cb *done;
+    void *arg;
+    struct ch_table root;
+    struct view_graph *graph;
+    json_t *definitions;
+    char **wanted; /* names to ask for: database, name, … */
+    size_t n_wanted;
+    struct slot *slots;
+    size_t n_loading;
+    bool anew; /* the walk was restarted, because a view may be dropped between two queries */
+    int code;
+    struct error error;
+};
+
+/* ---- lifetime ---- */
+
+struct view_graph *view_graph_hold(struct view_graph *graph)
+{
+    if (graph)
+        graph->holders++;
+    return graph;
+}
+
+void view_graph_release(struct view_graph *graph)
+{
+    if (graph == NULL || --graph->holders > 0)
+        return;
+    for (size_t i = 0; i < graph->n_tables; i++)
+        ch_table_clear(&graph->tables[i]);
+    for (size_t i = 0; i < graph->n_views; i++) {
+        struct view *view = &graph->views[i];
+        free(view->database);
+        free(view->name);
+        free(view->from_database);
+        free(view->from_table);
+        free(view->definition);
+        free(view->identity);
+    }
+    free(graph->tables);
+    free(graph->views);
+    free(graph->shape);
+    free(graph->stamp);
+    free(graph);
+}
+
+static void load_end(struct graph_load *load)
+{
+    load->done(load->arg, load->code, &load->error, load->code ? NULL : load->graph);
+    view_graph_release(load->graph);
+    json_decref(load->definitions);
+    mem_free_texts(load->wanted, load->n_wanted);
+    ch_table_clear(&load->root);
+    error_clear(&load->error);
+    free(load->slots);
+    free(load);
+}
+
+/* ---- the walk ---- */
+
+static const json_t *find_definition(const struct graph_load *load, const char *database,
+                                     const char *name)
+{
+    for (size_t i = 0; i < json_array_size(load->definitions); i++) {
+        const json_t *definition = json_array_get(load->definitions, i);
+        if (strcmp(member_at(definition, NAME), name) == 0 &&
+            strcmp(member_at(definition, DATABASE), database) == 0)
+            return definition;
+    }
+    return NULL;
+}
+
+static void want(struct graph_load *load, const char *database, const char *name)
+{
+    for (size_t i = 0; i < load->n_wanted; i += 2)
+        if (strcmp(load->wanted[i + 1], name) == 0 && strcmp(load->wanted[i], database) == 0)
+            return;
+    load->wanted = mem_realloc(load->wanted, (load->n_wanted + 2) * sizeof *load->wanted);
+    load->wanted[load->n_wanted++] = mem_strdup(database);
+    load->wanted[load->n_wanted++] = mem_strdup(name);
+}
+
+static size_t ensure_table(struct view_graph *graph, const char *database, const char *table)
+{
+    for (size_t i = 0; i < graph->n_tables; i++)
+        if (strcmp(graph->tables[i].table, table) == 0 &&
+            strcmp(graph->tables[i].database, database) == 0)
+            return i;
+    graph->tables = mem_grow(graph->tables, graph->n_tables, sizeof *graph->tables);
+    graph->tables[graph->n_tables] =
+        (struct ch_table){.database = mem_strdup(database), .table = mem_strdup(table)};
+    return graph->n_tables++;
+}
+
+static const struct view *find_view(const struct view_graph *graph, const char *database,
+                                    const char *name)
+{
+    for (size_t i = 0; i < graph->n_views; i++)
+        if (strcmp(graph->views[i].name, name) == 0 &&
+            strcmp(graph->views[i].database, database) == 0)
+            return &graph->views[i];
+    return NULL;
+}
+
+int view_refuse(struct error *error, const struct ch_table *table, const char *database,
+                const char *name, const char *why, const char *more)
+{
+    return error_set(
+        error, CHXA_E_TARGET_HAS_VIEWS,
+        "rows for %s.%s cannot be staged, they feed the materialized view %s.%s, %s%s; "
+        "write with views=skip to leave the views out, and insert into their targets "
+        "yourself",
+        table->database, table->table, database, name, why, more);
+}
+
+static int refuse(struct graph_load *load, const char *database, const char *name, const char *why,
+                  const char *more)
+{
+    return load->code = view_refuse(&load->error, &load->root, database, name, why, more);
+}
+
+/* If a view's SELECT reads its source twice, some servers show the second read more than the
+ * INSERT's rows. The view's copy would then see another write's rows. */
+static int check_select(struct graph_load *load, const struct view *view)
+{
+    struct buf moved = {0};
+    size_t reads;
+    bool good = view_text_move(view->definition + view->select, view->from_database,
+                               view->from_table, "m", &moved, &reads);
+    buf_clear(&moved);
+    if (!good || reads == 0)
+        return refuse(load, view->database, view->name,
+                      "whose SELECT does not name that table in a way that chxad understands", "");
+    if (reads > 1 && load->caps->views_reread_table)
+        return refuse(load, view->database, view->name,
+                      "whose SELECT reads its source more than once, which this version of "
+                      "ClickHouse does not limit to the new rows",
+                      "");
+    return 0;
+}
+
+static int add_view(struct graph_load *load, const json_t *definition, const char *from_database,
+                    const char *from_table)
+{
+    struct view_graph *graph = load->graph;
+    const char *database = member_at(definition, DATABASE), *name = member_at(definition, NAME);
+    char *to_database = NULL, *to_table = NULL;
+    size_t select;
+    if (load->caps->views_trouble)
+        return refuse(load, database, name, "and chxad could not test how this server runs views: ",
+                      load->caps->views_trouble);
+    if (graph->n_views == VIEWS_MAX)
+        return refuse(load, database, name, "and there are more than 1000 such views", "");
+    if (!view_text_read(member_at(definition, CREATE), &to_database, &to_table, &select))
+        return refuse(load, database, name, "whose definition chxad does not understand", "");
+    if (to_table == NULL) {
+        const char *uuid = member_at(definition, UUID);
+        bool none = uuid[strspn(uuid, "0-")] == '\0';
+        to_database = mem_strdup(database);
+        to_table = none ? mem_printf(".inner.%s", name) : mem_printf(".inner_id.%s", uuid);
+    }
+    graph->views = mem_grow(graph->views, graph->n_views, sizeof *graph->views);
+    struct view *view = &graph->views[graph->n_views++];
+    *view = (struct view){.database = mem_strdup(database),
+                          .name = mem_strdup(name),
+                          .from_database = mem_strdup(from_database),
+                          .from_table = mem_strdup(from_table),
+                          .definition = mem_strdup(member_at(definition, CREATE)),
+                          .select = select,
+                          .identity = mem_strdup(member_at(definition, IDENTITY)),
+                          .target = ensure_table(graph, to_database, to_table)};
+    free(to_database);
+    free(to_table);
+    return check_select(load, view);
+}
+
+/* Returns the i-th source whose rows fire views. The sources are the graph's tables or, with
+ * views_fire_by_name, the INSERT's table followed by the views. */
+static bool source_at(const struct graph_load *load, size_t i, const char **ret_database,
+                      const char **ret_name)
+{
+    const struct view_graph *graph = load->graph;
+    bool by_name = load->caps->views_fire_by_name && i > 0;
+    if (i >= (load->caps->views_fire_by_name ? graph->n_views + 1 : graph->n_tables))
+        return false;
+    *ret_database = by_name ? graph->views[i - 1].database : graph->tables[i].database;
+    *ret_name = by_name ? graph->views[i - 1].name : graph->tables[i].table;
+    return true;
+}
+
+/* Handles a view that is listed as a dependency, but is missing from system.tables. */
+static int view_hidden(struct graph_load *load, const char *database, const char *name)
+{
+    if (load->anew)
+        return refuse(load, database, name,
+                      "which chxad's ClickHouse account cannot see: GRANT SHOW TABLES ON *.* to it",
+                      "");
+    load->anew = true;
+    json_array_clear(load->definitions);
+    want(load, load->root.database, load->root.table);
+    return 0;
+}
+
+/* Builds the graph from the INSERT's table with the definitions so far. Adds the missing ones to
+ * `wanted`. */
+static int walk(struct graph_load *load)
+{
+    const char *database, *name;
+    view_graph_release(load->graph);
+    load->graph = mem_alloc(sizeof *load->graph);
+    load->graph->holders = 1;
+    ensure_table(load->graph, load->root.database, load->root.table);
+    for (size_t i = 0; source_at(load, i, &database, &name); i++) {
+        const json_t *source = find_definition(load, database, name);
+        const json_t *fires = json_array_get(source, FIRES);
+        if (source == NULL)
+            want(load, database, name);
+        for (size_t j = 0; j < json_array_size(fires); j++) {
+            const char *view_database = member_at(json_array_get(fires, j), 0);
+            const char *view_name = member_at(json_array_get(fires, j), 1);
+            const json_t *view = find_definition(load, view_database, view_name);
+            if (view == NULL)
+                want(load, view_database, view_name);
+            else if (*member_at(view, CREATE) == '\0')
+                return view_hidden(load, view_database, view_name);
+            else if (!find_view(load->graph, view_database, view_name) &&
+                     add_view(load, view, member_at(source, DATABASE), member_at(source, NAME)))
+                return load->code;
+        }
+    }
+    return 0;
+}
+
+/* ---- loading the tables ---- */
+
+static char *hex_of(struct hash *hash)
+{
+    char *hex = mem_alloc(HASH_HEX_BYTES + 1);
+    hash_final(hash, hex);
+    return hex;
+}
+
+static char *shape_of(const struct view_graph *graph)
+{
+    struct hash *hash = hash_new();
+    for (size_t i = 0; i < graph->n_tables; i++) {
+        hash_text(hash, graph->tables[i].database);
+        hash_text(hash, graph->tables[i].table);
+        hash_text(hash, graph->tables[i].shape);
+    }
+    for (size_t i = 0; i < graph->n_views; i++) {
+        hash_text(hash, graph->views[i].from_database);
+        hash_text(hash, graph->views[i].from_table);
+        hash_text(hash, graph->views[i].definition);
+    }
+    return hex_of(hash);
+}
+
+static char *stamp_of(const struct view_graph *graph)
+{
+    if (graph->n_views == 0)
+        return mem_strdup(VIEW_STAMP_NONE);
+    struct hash *hash = hash_new();
+    for (size_t i = 0; i < graph->n_views; i++) {
+        hash_text(hash, graph->views[i].definition);
+        hash_text(hash, graph->views[i].identity);
+    }
+    return hex_of(hash);
+}
+
+struct view_graph *view_graph_alone(struct ch_table *table)
+{
+    struct view_graph *graph = mem_alloc(sizeof *graph);
+    graph->holders = 1;
+    graph->tables = mem_array(1, sizeof *graph->tables);
+    graph->tables[graph->n_tables++] = *table;
+    *table = (struct ch_table){0};
+    graph->shape = shape_of(graph);
+    graph->stamp = stamp_of(graph);
+    return graph;
+}
+
+static int table_refused(struct graph_load *load, size_t table, int code, struct error *error)
+{
+    if (code == CHXA_E_TARGET_NOT_FOUND || code == CHXA_E_TARGET_UNSUPPORTED) {
+        const struct view *view = load->graph->views;
+        while (view->target != table)
+            view++;
+        return refuse(load, view->database, view->name,
+                      "whose target cannot take them: ", error_message(error));
+    }
+    error_move(&load->error, error);
+    return load->code = code;
+}
+
+static void tables_loaded(struct graph_load *load)
+{
+    if (load->code == 0) {
+        load->graph->shape = shape_of(load->graph);
+        load->graph->stamp = stamp_of(load->graph);
+    }
+    load_end(load);
+}
+
+static void table_loaded(void *arg, int code, struct error *error, struct ch_table *table)
+{
+    const struct slot *slot = arg;
+    struct graph_load *load = slot->load;
+    struct ch_table *place = &load->graph->tables[slot->table];
+    if (code && load->code == 0) {
+        table_refused(load, slot->table, code, error);
+    } else if (code == 0) {
+        ch_table_clear(place);
+        *place = *table;
+        *table = (struct ch_table){0};
+    }
+    if (--load->n_loading == 0)
+        tables_loaded(load);
+}
+
+/* The first table is already loaded. */
+static void load_tables(struct graph_load *load)
+{
+    struct view_graph *graph = load->graph;
+    size_t n = graph->n_tables - 1;
+    ch_table_clear(&graph->tables[0]);
+    ch_table_copy(&load->root, &graph->tables[0]);
+    if (n == 0) {
+        tables_loaded(load);
+        return;
+    }
+    struct ch_table_wanted *wanted = mem_array(n, sizeof *wanted);
+    load->slots = mem_array(n, sizeof *load->slots);
+    load->n_loading = n;
+    for (size_t i = 0; i < n; i++) {
+        const struct ch_table *table = &graph->tables[i + 1];
+        load->slots[i] = (struct slot){load, i + 1};
+        wanted[i] = (struct ch_table_wanted){table->database, table->table, NULL, &load->slots[i]};
+    }
+    table_cache_load_several(load->cache, load->caps, TABLE_KNOWN, wanted, n, load->timeout_ms,
+                             table_loaded);
+    free(wanted);
+}
+
+/* ---- queries ---- */
+
+static void step(struct graph_load *load);
+
+static void note_missing(struct graph_load *load)
+{
+    for (size_t i = 0; i < load->n_wanted; i += 2)
+        if (!find_definition(load, load->wanted[i], load->wanted[i + 1]))
+            json_array_append_new(load->definitions,
+                                  json_pack("[o, o, s, s, s, []]",
+                                            json_string_nocheck(load->wanted[i]),
+                                            json_string_nocheck(load->wanted[i + 1]), "", "", ""));
+}
+
+static void definitions_answered(void *arg, const struct ch_answer *answer)
+{
+    struct graph_load *load = arg;
+    load->code = answer->code;
+    if (answer->code) {
+        error_move(&load->error, answer->error);
+        load_end(load);
+        return;
+    }
+    json_t *root = json_loadb(answer->body, answer->body_bytes, JSON_ALLOW_NUL, NULL);
+    /* If two rows have the same name, the first one wins. */
+    if (json_array_extend(load->definitions, json_object_get(root, "data")))
+        load->code = error_set(&load->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                               "ClickHouse's answer about the views of %s.%s is not the JSON "
+                               "asked for",
+                               load->root.database, load->root.table);
+    json_decref(root);
+    if (load->code) {
+        load_end(load);
+        return;
+    }
+    note_missing(load);
+    mem_free_texts(load->wanted, load->n_wanted);
+    load->wanted = NULL;
+    load->n_wanted = 0;
+    step(load);
+}
+
+static void put_names(struct buf *sql, const struct graph_load *load, size_t first)
+{
+    for (size_t i = first; i < load->n_wanted; i += 2)
+        sql_put(sql, i == first ? "%q" : ", %q", load->wanted[i]);
+}
+
+static void ask(struct graph_load *load)
+{
+    struct buf sql = {0};
+    const char *uuid = load->caps->has_uuid ? "toString(uuid)" : "''";
+    const char *made = "toString(metadata_modification_time)";
+    sql_put(&sql,
+            "SELECT database, name, %s, if(match(%s, '[1-9a-f]'), %s, %s),"
+            " create_table_query, arraySort(arrayMap((d, t) -> [d, t], dependencies_database,"
+            " dependencies_table))"
+            " FROM system.tables WHERE database IN (",
+            uuid, uuid, uuid, made);
+    put_names(&sql, load, 0);
+    buf_puts(&sql, ") AND name IN (");
+    put_names(&sql, load, 1);
+    buf_puts(&sql, ") FORMAT JSONCompact");
+    ch_ask_tables(load->client, buf_str(&sql), load->timeout_ms, definitions_answered, load);
+    buf_clear(&sql);
+}
+
+static void step(struct graph_load *load)
+{
+    if (walk(load))
+        load_end(load);
+    else if (load->n_wanted)
+        ask(load);
+    else
+        load_tables(load);
+}
+
+void view_graph_load(struct ch_client *client, struct table_cache *tables,
+                     const struct ch_caps *caps, const struct ch_table *table,
+                     const struct view_graph *known, uint64_t timeout_ms, view_graph_cb *done,
+                     void *arg)
+{
+    struct graph_load *load = mem_alloc(sizeof *load);
+    load->client = client;
+    load->cache = tables;
+    load->definitions = json_array();
+    load->caps = caps;
+    load->timeout_ms = timeout_ms;
+    load->done = done;
+    load->arg = arg;
+    ch_table_copy(table, &load->root);
+    for (size_t i = 0; known && i < known->n_tables; i++)
+        want(load, known->tables[i].database, known->tables[i].table);
+    for (size_t i = 0; known && i < known->n_views; i++)
+        want(load, known->views[i].database, known->views[i].name);
+    step(load);
+}
+
+char *view_graph_changed(const struct view_graph *seen, const struct view_graph *now)
+{
+    for (size_t i = 0; i < now->n_views; i++) {
+        const struct view *view = &now->views[i];
+        const struct view *before = find_view(seen, view->database, view->name);
+        if (before == NULL || strcmp(before->identity, view->identity) != 0)
+            return mem_printf("the materialized view %s.%s was created", view->database,
+                              view->name);
+        if (strcmp(before->definition, view->definition) != 0)
+            return mem_printf("the materialized view %s.%s was altered", view->database,
+                              view->name);
+    }
+    for (size_t i = 0; i < seen->n_views; i++)
+        if (find_view(now, seen->views[i].database, seen->views[i].name) == NULL)
+            return mem_printf("the materialized view %s.%s was dropped", seen->views[i].database,
+                              seen->views[i].name);
+    return NULL;
+}

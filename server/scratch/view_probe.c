@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See view_probe.h. We insert one row into a table that stores nothing, so a view that rereads the
+ * table sees either that row or none. The row passes through one view into a table. Two more views
+ * follow: one reads from the first view, the other from its target.
+ */
+#include "scratch/view_probe.h"
+
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "sql/sql.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* %s: the database, quoted. */
+static const char *const statements[] = {
+    "CREATE DATABASE %s",
+    "CREATE TABLE %s.source (n UInt64) ENGINE = Null",
+    "CREATE TABLE %s.target (n UInt64) ENGINE = Memory",
+    "CREATE MATERIALIZED VIEW %s.view TO %s.target AS"
+    " SELECT (SELECT count() FROM %s.source) AS n FROM %s.source",
+    "CREATE MATERIALIZED VIEW %s.by_name ENGINE = Memory AS SELECT n FROM %s.view",
+    "CREATE MATERIALIZED VIEW %s.by_target ENGINE = Memory AS SELECT n FROM %s.target",
+    "INSERT INTO %s.source SELECT 1",
+    "SELECT (SELECT count() FROM %s.by_name), (SELECT count() FROM %s.by_target),"
+    " (SELECT sum(n) FROM %s.target) FORMAT TSV",
+    "DROP DATABASE IF EXISTS %s",
+};
+#define N_STATEMENTS (sizeof statements / sizeof statements[0])
+#define ANSWER       (N_STATEMENTS - 2)
+#define DROP         (N_STATEMENTS - 1)
+
+struct probe {
+    struct ch_client *client;
+    char *database; /* quoted */
+    uint64_t timeout_ms;
+    struct ch_caps *caps;
+    view_probe_cb *done;
+    void *arg;
+    size_t at;
+};
+
+static void run(struct probe *probe);
+
+static void probe_end(struct probe *probe, int code, struct error *error)
+{
+    probe->done(probe->arg, code, error);
+    free(probe->database);
+    free(probe);
+}
+
+static void answered(void *arg, const struct ch_answer *answer)
+{
+    struct probe *probe = arg;
+    bool passes = answer->code && ch_refusal_passes(answer->ch_code);
+    if (passes || (answer->code && answer->code != CHXA_E_CLICKHOUSE_REJECTED)) {
+        probe_end(probe, passes ? CHXA_E_CLICKHOUSE_UNAVAILABLE : answer->code, answer->error);
+        return;
+    }
+    struct ch_caps *caps = probe->caps;
+    if (answer->code && caps->views_trouble == NULL) {
+        caps->views_trouble = mem_strdup(error_message(answer->error));
+    } else if (probe->at == ANSWER && answer->code == 0) {
+        /* Row counts: by_name, by_target, and the view's second read of its source. */
+        const char *body = answer->body;
+        bool by_target = strncmp(body, "0\t1\t", 4) == 0;
+        caps->views_fire_by_name = strncmp(body, "1\t0\t", 4) == 0;
+        caps->views_reread_table = strstr(body, "\t1\n") == NULL;
+        if (!by_target && !caps->views_fire_by_name)
+            caps->views_trouble = mem_strdup("they fire in an unknown way");
+    }
+    if (probe->at == DROP) {
+        struct error none = {0};
+        probe_end(probe, 0, &none);
+        return;
+    }
+    probe->at = answer->code ? DROP : probe->at + 1;
+    run(probe);
+}
+
+static void run(struct probe *probe)
+{
+    struct buf sql = {0};
+    const char *from = statements[probe->at], *at;
+    for (; (at = strstr(from, "%s")) != NULL; from = at + 2) {
+        buf_append(&sql, from, (size_t)(at - from));
+        buf_puts(&sql, probe->database);
+    }
+    buf_puts(&sql, from);
+    struct ch_statement statement = {.sql = buf_str(&sql), .timeout_ms = probe->timeout_ms};
+    ch_query(probe->client, &statement, answered, probe);
+    buf_clear(&sql);
+}
+
+void view_probe(struct ch_client *client, const char *database, uint64_t timeout_ms,
+                struct ch_caps *caps, view_probe_cb *done, void *arg)
+{
+    struct buf quoted = {0};
+    sql_identifier(&quoted, database);
+    struct probe *probe = mem_alloc(sizeof *probe);
+    *probe = (struct probe){client, buf_take(&quoted), timeout_ms, caps, done, arg, 0};
+    run(probe);
+}

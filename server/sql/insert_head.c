@@ -1,0 +1,667 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See insert_head.h. There is one function per grammar rule, in the order below. Each consumes
+ * tokens, and returns 0 or sets the error.
+ *
+ *   [WITH …] INSERT INTO [TABLE] target [( columns )] [SETTINGS …]
+ *          { VALUES … | FORMAT x … | [(] SELECT or WITH … [)] }
+ */
+#include "sql/insert_head.h"
+
+#include "base/mem.h"
+#include "sql/insert_lexer.h"
+#include "sql/sql.h"
+
+#include <assert.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Bytes of the text shown in an error. */
+#define EXCERPT_BYTES_MAX 24u
+
+/* A name ending in * is a prefix. */
+static const char *const settings_refused[] = {
+    /* The answer would come before the rows are in the table, or through another queue. */
+    "async_insert*",
+    "wait_for_async_insert",
+    "wait_end_of_query",
+    "buffer_size",
+    /* Rows could be dropped as duplicates. */
+    "insert_deduplication_token",
+    "insert_deduplicate",
+    "deduplicate_insert*",
+    /* The write would succeed although a view's rows are missing. */
+    "materialized_views_ignore_errors",
+    /* A timeout or a lost connection could end a block. Only the body's end may end the INSERT. */
+    "input_format_max_block_wait_ms",
+    "input_format_connection_handling",
+    /* The node decides how many parts a write makes. */
+    "max_insert_block_size*",
+    "min_insert_block_size_*",
+    /* Parts in an open ClickHouse transaction cannot be linked. */
+    "implicit_transaction",
+    /* ClickHouse would parse the statement with a different grammar than we did. */
+    "dialect",
+    /* These could set any of the above, indirectly or after FORMAT X. */
+    "profile",
+    "compatibility",
+    "allow_settings_after_format_in_insert",
+    NULL,
+};
+
+bool insert_setting_refused(const char *name)
+{
+    /* A limit could end the query early, and only some of the rows would be inserted. */
+    if (strstr(name, "_overflow_mode"))
+        return true;
+    for (const char *const *refused = settings_refused; *refused; refused++) {
+        size_t len = strlen(*refused);
+        bool prefix = (*refused)[len - 1] == '*';
+        if (prefix ? strncmp(name, *refused, len - 1) == 0 : strcmp(name, *refused) == 0)
+            return true;
+    }
+    return false;
+}
+
+bool insert_setting_reads(const char *name)
+{
+    /* Rows in VALUES may contain subqueries, and a format schema may come from a query. */
+    static const char *const settings[] = {"input_format_values_interpret_expressions",
+                                           "input_format_values_deduce_templates_of_expressions",
+                                           "format_schema_source",
+                                           "additional_table_filters",
+                                           "additional_result_filter",
+                                           NULL};
+    for (const char *const *setting = settings; *setting; setting++)
+        if (strcmp(name, *setting) == 0)
+            return true;
+    return false;
+}
+
+struct parse {
+    struct insert_lexer lexer;
+    struct insert_head *head;
+    struct error *error;
+    struct token token;          /* current */
+    insert_parameter *parameter; /* or NULL */
+    void *parameter_arg;
+};
+
+static void advance(struct parse *parse)
+{
+    parse->token = insert_lexer_next(&parse->lexer);
+}
+
+static bool at_word(const struct parse *parse, const char *word)
+{
+    return token_is_word(&parse->lexer, &parse->token, word);
+}
+
+static bool at_char(const struct parse *parse, char c)
+{
+    return token_is_char(&parse->lexer, &parse->token, c);
+}
+
+static int syntax_error(struct parse *parse, const char *expected)
+{
+    const struct insert_lexer *lexer = &parse->lexer;
+    const struct token *token = &parse->token;
+    char excerpt[EXCERPT_BYTES_MAX + 1];
+    size_t len = lexer->len - token->begin;
+
+    if (lexer->problem)
+        return error_set(parse->error, CHXA_E_INVALID_QUERY,
+                         "%s at byte %zu of the statement (expected %s)", lexer->problem,
+                         token->begin + 1, expected);
+    if (token->kind == TOKEN_END)
+        return error_set(parse->error, CHXA_E_INVALID_QUERY,
+                         "the statement ends where %s is expected", expected);
+    if (len > EXCERPT_BYTES_MAX)
+        len = EXCERPT_BYTES_MAX;
+    for (size_t i = 0; i < len; i++) {
+        unsigned char c = (unsigned char)lexer->text[token->begin + i];
+        excerpt[i] = c < ' ' || c > '~' ? ' ' : (char)c;
+    }
+    excerpt[len] = '\0';
+    return error_set(parse->error, CHXA_E_INVALID_QUERY,
+                     "expected %s at byte %zu of the statement, before: %s", expected,
+                     token->begin + 1, excerpt);
+}
+
+/* Skips from an opening bracket past its closing one, which ends at *ret_end. */
+static int skip_brackets(struct parse *parse, size_t *ret_end)
+{
+    size_t depth = 0;
+    do {
+        if (parse->token.kind == TOKEN_END || parse->token.kind == TOKEN_ERROR ||
+            at_char(parse, ';'))
+            return syntax_error(parse, "a closing bracket");
+        if (at_char(parse, '(') || at_char(parse, '[') || at_char(parse, '{'))
+            depth++;
+        if (at_char(parse, ')') || at_char(parse, ']') || at_char(parse, '}'))
+            depth--;
+        *ret_end = parse->token.end;
+        advance(parse);
+    } while (depth > 0);
+    return 0;
+}
+
+/* Parses {name:Identifier}, and stops on the closing bracket. */
+static int parse_parameter(struct parse *parse, char **ret_value)
+{
+    size_t begin = parse->token.begin;
+    advance(parse);
+    char *name = token_name(&parse->lexer, &parse->token);
+    if (name)
+        advance(parse);
+    bool sound = name && at_char(parse, ':');
+    advance(parse);
+    sound = sound && at_word(parse, "Identifier");
+    advance(parse);
+    const char *value = sound && at_char(parse, '}') && parse->parameter
+                            ? parse->parameter(parse->parameter_arg, name)
+                            : NULL;
+    int code = 0;
+    if (!sound || !at_char(parse, '}'))
+        code = error_set(parse->error, CHXA_E_INVALID_QUERY,
+                         "expected {name:Identifier} at byte %zu of the statement", begin + 1);
+    else if (value == NULL || *value == '\0')
+        code = error_set(
+            parse->error, CHXA_E_INVALID_QUERY,
+            "the target is the query parameter %.100s (at byte %zu of the statement), "
+            "which has no value: add the URL parameter param_%.100s, or write the table's name",
+            name, begin + 1, name);
+    else
+        *ret_value = mem_strdup(value);
+    free(name);
+    return code;
+}
+
+/* Parses a name or, if `parameters` is set, a query parameter. Stops on its last token. */
+static int parse_name(struct parse *parse, const char *expected, bool parameters, char **ret_name)
+{
+    if (at_char(parse, '{') && parameters)
+        return parse_parameter(parse, ret_name);
+    if (at_char(parse, '{'))
+        return error_set(parse->error, CHXA_E_INVALID_QUERY,
+                         "expected %s, found a query parameter (at byte %zu of the statement): "
+                         "write the value itself",
+                         expected, parse->token.begin + 1);
+    if (parse->token.kind == TOKEN_ERROR)
+        return syntax_error(parse, expected);
+    char *name = token_name(&parse->lexer, &parse->token);
+    if (!name) {
+        if (parse->token.kind != TOKEN_QUOTED)
+            parse->lexer.problem = NULL;
+        return syntax_error(parse, expected);
+    }
+    *ret_name = name;
+    return 0;
+}
+
+/* [TABLE] name[.name] */
+static int parse_target(struct parse *parse)
+{
+    struct insert_head *head = parse->head;
+
+    if (at_word(parse, "TABLE"))
+        advance(parse);
+    if (at_word(parse, "FUNCTION"))
+        return error_set(
+            parse->error, CHXA_E_TARGET_UNSUPPORTED,
+            "a transaction cannot insert into a table function: insert into the table itself");
+    head->target_begin = parse->token.begin;
+    int code = parse_name(parse, "the name of a table", true, &head->table);
+    if (code)
+        return code;
+    head->target_end = parse->token.end;
+    advance(parse);
+    if (at_char(parse, '.')) {
+        advance(parse);
+        head->database = head->table;
+        head->table = NULL;
+        code = parse_name(parse, "the name of a table", true, &head->table);
+        if (code)
+            return code;
+        head->target_end = parse->token.end;
+        advance(parse);
+    }
+    if (at_char(parse, '.'))
+        return syntax_error(parse, "a name of at most two parts: database.table");
+    return 0;
+}
+
+/* True if the query of an INSERT … SELECT begins at the current token. "(SELECT" opens a query,
+ * unless it is a column list whose first column has that name. */
+static bool at_query(const struct parse *parse)
+{
+    if (at_word(parse, "SELECT") || at_word(parse, "WITH"))
+        return true;
+    struct parse copy = *parse;
+    bool bracket = false;
+    while (at_char(&copy, '(')) {
+        bracket = true;
+        advance(&copy);
+    }
+    if (!bracket || !(at_word(&copy, "SELECT") || at_word(&copy, "WITH") || at_word(&copy, "FROM")))
+        return false;
+    advance(&copy);
+    return !at_char(&copy, ',') && !at_char(&copy, ')') && !at_char(&copy, '.') &&
+           copy.token.kind != TOKEN_END && copy.token.kind != TOKEN_ERROR;
+}
+
+/* The current token is the name of a setting. */
+static int check_setting(struct parse *parse)
+{
+    char *name = NULL;
+    int code = parse_name(parse, "the name of a setting", false, &name);
+    if (code == 0 && insert_setting_refused(name))
+        code = error_set(
+            parse->error, CHXA_E_SETTING_REFUSED,
+            "the setting %s cannot be changed inside a transaction (at byte %zu of the statement)",
+            name, parse->token.begin + 1);
+    if (code == 0)
+        parse->head->reads |= insert_setting_reads(name);
+    free(name);
+    return code;
+}
+
+/* Parses "= value" of a setting before the source. Newer servers read a bare name as `= 1`. */
+static int parse_setting_value(struct parse *parse)
+{
+    if (!at_char(parse, '='))
+        return 0;
+    do
+        advance(parse);
+    while (at_char(parse, '-') || at_char(parse, '+') || at_char(parse, '.'));
+    if (at_char(parse, '[') || at_char(parse, '(') || at_char(parse, '{'))
+        return skip_brackets(parse, &(size_t){0});
+    if (parse->token.kind == TOKEN_END || parse->token.kind == TOKEN_ERROR ||
+        parse->token.kind == TOKEN_CHAR)
+        return syntax_error(parse, "the value of a setting");
+    advance(parse);
+    return 0;
+}
+
+/* SETTINGS name [= value], … before the source. */
+static int parse_settings(struct parse *parse)
+{
+    do {
+        advance(parse);
+        int code = check_setting(parse);
+        if (code)
+            return code;
+        advance(parse);
+        while (at_char(parse, '.')) {
+            /* A custom setting: a.b. */
+            advance(parse);
+            advance(parse);
+        }
+        code = parse_setting_value(parse);
+        if (code)
+            return code;
+    } while (at_char(parse, ','));
+    return 0;
+}
+
+/* Only whitespace and comments may follow a `;`. */
+static int parse_end(struct parse *parse)
+{
+    while (at_char(parse, ';'))
+        advance(parse);
+    if (parse->token.kind != TOKEN_END)
+        return syntax_error(parse, "the end: one statement at a time");
+    return 0;
+}
+
+/* True if `SETTINGS name =` follows the format name (the current token) on the same line. Servers
+ * before 22.4 read that as settings, newer ones as data. */
+static bool settings_behind_format(const struct parse *parse)
+{
+    struct parse copy = *parse;
+    advance(&copy);
+    bool follow = at_word(&copy, "SETTINGS") && memchr(parse->lexer.text + parse->token.end, '\n',
+                                                       copy.token.begin - parse->token.end) == NULL;
+    advance(&copy);
+    advance(&copy);
+    return follow && at_char(&copy, '=');
+}
+
+/* Parses FORMAT x. The rest is data, except a `;` directly after the name. ClickHouse refuses that
+ * `;`, so we drop it if nothing follows. */
+static int parse_format(struct parse *parse)
+{
+    struct insert_head *head = parse->head;
+    struct insert_lexer *lexer = &parse->lexer;
+
+    advance(parse);
+    int code = parse_name(parse, "the name of a format", false, &head->format);
+    if (code)
+        return code;
+    if (settings_behind_format(parse))
+        return error_set(parse->error, CHXA_E_SETTING_REFUSED, "write SETTINGS before FORMAT");
+    head->source = INSERT_FORMAT;
+    head->data_begin = parse->token.end;
+    if (lexer->pos < lexer->len && lexer->text[lexer->pos] == ';') {
+        advance(parse);
+        code = parse_end(parse);
+        if (code)
+            return code;
+        head->end = head->data_begin;
+    }
+    return 0;
+}
+
+/* Parses VALUES, whose rows may continue in the body. Refuses only a second statement. Text that we
+ * cannot tokenize (a string that continues in the body) is left to ClickHouse. */
+static int parse_values(struct parse *parse)
+{
+    parse->head->source = INSERT_VALUES;
+    parse->head->data_begin = parse->token.end;
+    do
+        advance(parse);
+    while (parse->token.kind != TOKEN_END && parse->token.kind != TOKEN_ERROR &&
+           !at_char(parse, ';'));
+    return at_char(parse, ';') ? parse_end(parse) : 0;
+}
+
+struct query_scan {
+    size_t depth;          /* bracket depth */
+    size_t settings_depth; /* depth of the current SETTINGS clause; SIZE_MAX: none */
+    bool has_input;        /* input(…) was seen: the rows come in the body */
+};
+
+static bool ends_settings(const struct parse *parse)
+{
+    return at_word(parse, "FORMAT") || at_word(parse, "UNION") || at_word(parse, "INTERSECT") ||
+           at_word(parse, "EXCEPT") || at_word(parse, "SELECT");
+}
+
+/* True if `name =` or a bare name follows the current token. This distinguishes a SETTINGS clause
+ * from a column called settings. */
+static bool setting_follows(const struct parse *parse)
+{
+    struct parse copy = *parse;
+    advance(&copy);
+    /* The lexer reads a name in typographic quotes as a string; check_setting refuses it. */
+    if (copy.token.kind != TOKEN_WORD && copy.token.kind != TOKEN_QUOTED &&
+        copy.token.kind != TOKEN_STRING)
+        return false;
+    advance(&copy);
+    return at_char(&copy, '=') || at_char(&copy, ',') || at_char(&copy, ')') ||
+           at_char(&copy, ';') || copy.token.kind == TOKEN_END || ends_settings(&copy);
+}
+
+/* Takes one token of a query; looks for settings at any depth. */
+static int scan_query_token(struct parse *parse, struct query_scan *scan)
+{
+    bool name_next = false;
+
+    if (parse->token.kind == TOKEN_ERROR || parse->token.kind == TOKEN_END || at_char(parse, ';'))
+        return syntax_error(parse, scan->depth ? "a closing bracket" : "a query");
+    if (at_char(parse, '(') || at_char(parse, '[') || at_char(parse, '{')) {
+        scan->depth++;
+    } else if (at_char(parse, ')') || at_char(parse, ']') || at_char(parse, '}')) {
+        if (scan->depth == 0)
+            return syntax_error(parse, "a query with balanced brackets");
+        scan->depth--;
+        if (scan->settings_depth != SIZE_MAX && scan->depth < scan->settings_depth)
+            scan->settings_depth = SIZE_MAX;
+    } else if (at_char(parse, ',')) {
+        name_next = scan->depth == scan->settings_depth && setting_follows(parse);
+    } else if (at_word(parse, "SETTINGS") && setting_follows(parse)) {
+        scan->settings_depth = scan->depth;
+        name_next = true;
+    } else if (at_word(parse, "INPUT")) {
+        struct token next = insert_lexer_peek(&parse->lexer);
+        scan->has_input = scan->has_input || token_is_char(&parse->lexer, &next, '(');
+    } else if (ends_settings(parse)) {
+        scan->settings_depth = SIZE_MAX;
+    }
+    advance(parse);
+    return name_next ? check_setting(parse) : 0;
+}
+
+/* True at PARALLEL WITH and a second statement, which newer servers run alongside the first. Does
+ * not match a column of that name, as in GROUP BY parallel WITH TOTALS. */
+static bool at_second_statement(const struct parse *parse)
+{
+    static const char *const modifiers[] = {"TOTALS", "ROLLUP", "CUBE", "FILL", "TIES", NULL};
+    if (!at_word(parse, "PARALLEL"))
+        return false;
+    struct parse copy = *parse;
+    advance(&copy);
+    if (!at_word(&copy, "WITH"))
+        return false;
+    advance(&copy);
+    for (const char *const *modifier = modifiers; *modifier; modifier++)
+        if (at_word(&copy, *modifier))
+            return false;
+    return true;
+}
+
+/* Parses SELECT … to the end of the text or, if it uses input(…), to FORMAT x. */
+static int parse_query(struct parse *parse)
+{
+    struct query_scan scan = {.settings_depth = SIZE_MAX};
+
+    parse->head->source = INSERT_SELECT;
+    parse->head->reads = true;
+    parse->head->data_begin = parse->lexer.len;
+    while (scan.depth > 0 || (!at_char(parse, ';') && parse->token.kind != TOKEN_END)) {
+        if (at_second_statement(parse))
+            return syntax_error(parse, "the end: one statement at a time");
+        if (scan.depth == 0 && scan.has_input && at_word(parse, "FORMAT"))
+            return parse_format(parse);
+        int code = scan_query_token(parse, &scan);
+        if (code)
+            return code;
+    }
+    return at_char(parse, ';') ? parse_end(parse) : 0;
+}
+
+/* WITH … before the INSERT, which newer servers read. */
+static int parse_leading_with(struct parse *parse)
+{
+    struct query_scan scan = {.settings_depth = SIZE_MAX};
+    do {
+        int code = scan_query_token(parse, &scan);
+        if (code)
+            return code;
+    } while (scan.depth > 0 || !at_word(parse, "INSERT"));
+    return 0;
+}
+
+static int parse_insert(struct parse *parse)
+{
+    advance(parse);
+    if (at_word(parse, "WITH")) {
+        int code = parse_leading_with(parse);
+        if (code)
+            return code;
+        parse->head->reads = true;
+    }
+    if (!at_word(parse, "INSERT"))
+        return syntax_error(parse, "INSERT");
+    advance(parse);
+    if (!at_word(parse, "INTO"))
+        return syntax_error(parse, "INTO");
+    advance(parse);
+    int code = parse_target(parse);
+    if (code)
+        return code;
+    if (at_char(parse, '(') && !at_query(parse)) {
+        code = skip_brackets(parse, &(size_t){0});
+        if (code)
+            return code;
+    }
+    if (at_word(parse, "PARTITION"))
+        return syntax_error(parse, "FORMAT, VALUES or SELECT (PARTITION BY is for functions)");
+    if (at_word(parse, "SETTINGS")) {
+        code = parse_settings(parse);
+        if (code)
+            return code;
+    }
+    parse->head->source_begin = parse->token.begin;
+    if (at_word(parse, "VALUES"))
+        return parse_values(parse);
+    if (at_word(parse, "FORMAT"))
+        return parse_format(parse);
+    if (at_word(parse, "FROM"))
+        return syntax_error(parse, "the rows in the body: FROM INFILE is for clickhouse-client");
+    if (at_query(parse))
+        return parse_query(parse);
+    return syntax_error(parse, "FORMAT, VALUES or SELECT");
+}
+
+int insert_head_parse(const char *text, size_t len, struct insert_head *ret_head,
+                      struct error *error)
+{
+    return insert_head_parse_with(text, len, NULL, NULL, ret_head, error);
+}
+
+int insert_head_parse_with(const char *text, size_t len, insert_parameter *parameter, void *arg,
+                           struct insert_head *ret_head, struct error *error)
+{
+    struct insert_head head = {.end = len};
+    struct parse parse = {
+        .lexer = {.text = text, .len = len},
+        .head = &head,
+        .error = error,
+        .parameter = parameter,
+        .parameter_arg = arg,
+    };
+    int code = parse_insert(&parse);
+    if (code) {
+        insert_head_clear(&head);
+        return code;
+    }
+    assert(head.table && head.target_begin < head.target_end && head.target_end <= head.data_begin);
+    assert(head.data_begin <= len && head.end <= len);
+    *ret_head = head;
+    return 0;
+}
+
+/* True if the first token rules out an INSERT, because no other statement can follow it. */
+static bool at_reading(const struct parse *parse)
+{
+    static const char *const words[] = {"SELECT", "EXPLAIN", "SHOW",  "DESCRIBE",
+                                        "DESC",   "EXISTS",  "CHECK", NULL};
+    for (const char *const *word = words; *word; word++)
+        if (at_word(parse, *word))
+            return true;
+    return at_char(parse, '(');
+}
+
+/* True if more text could change the current token. */
+static bool is_cut(const struct parse *parse)
+{
+    const struct insert_lexer *lexer = &parse->lexer;
+    const struct token *token = &parse->token;
+    if (token->kind == TOKEN_END || token->kind == TOKEN_ERROR || token->end == lexer->len)
+        return true; /* e.g. an unclosed quote or comment, or invalid text */
+    /* It may be the start of a multi-byte UTF-8 space. */
+    return (unsigned char)lexer->text[token->begin] >= 0x80 && lexer->len - token->begin < 4;
+}
+
+/* Looks for INSERT INTO after a WITH, or after DDL that may have a parallel statement. Searches to
+ * the end, because any earlier word, even SELECT, may be a name. */
+static enum insert_kind find_insert(struct parse *parse, bool whole)
+{
+    bool inserts = false; /* the previous token was INSERT */
+    for (;;) {
+        advance(parse);
+        if (!whole && is_cut(parse))
+            return INSERT_KIND_UNDECIDED;
+        if (parse->token.kind == TOKEN_ERROR)
+            return INSERT_KIND_UNREADABLE;
+        if (parse->token.kind == TOKEN_END)
+            return INSERT_KIND_OTHER;
+        if (inserts && at_word(parse, "INTO"))
+            return INSERT_KIND_INSERT;
+        inserts = at_word(parse, "INSERT");
+    }
+}
+
+enum insert_kind insert_head_kind(const char *text, size_t len, bool whole)
+{
+    struct parse parse = {.lexer = {.text = text, .len = len}};
+    advance(&parse);
+    if (!whole && is_cut(&parse))
+        return INSERT_KIND_UNDECIDED;
+    if (at_word(&parse, "INSERT"))
+        return INSERT_KIND_INSERT;
+    if (parse.token.kind == TOKEN_END || at_reading(&parse))
+        return INSERT_KIND_OTHER;
+    /* For example, whitespace or a comment that only some servers recognize. */
+    if (parse.token.kind != TOKEN_WORD)
+        return INSERT_KIND_UNREADABLE;
+    return find_insert(&parse, whole);
+}
+
+void insert_head_clear(struct insert_head *head)
+{
+    if (!head)
+        return;
+    free(head->database);
+    free(head->table);
+    free(head->format);
+    *head = (struct insert_head){0};
+}
+
+bool insert_head_columns(const char *text, size_t len, const struct insert_head *head,
+                         char ***ret_columns, size_t *ret_n)
+{
+    struct insert_lexer lexer = {.text = text, .len = len, .pos = head->target_end};
+    struct token token = insert_lexer_next(&lexer);
+    char **columns = NULL, *name;
+    size_t n = 0;
+    bool good = true;
+    *ret_columns = NULL;
+    *ret_n = 0;
+    if (!token_is_char(&lexer, &token, '('))
+        return true;
+    do {
+        token = insert_lexer_next(&lexer);
+        good = (name = token_name(&lexer, &token)) != NULL;
+        if (good) {
+            columns = mem_realloc(columns, (n + 1) * sizeof *columns);
+            columns[n++] = name;
+            token = insert_lexer_next(&lexer);
+        }
+    } while (good && token_is_char(&lexer, &token, ','));
+    if (good && token_is_char(&lexer, &token, ')')) {
+        *ret_columns = columns;
+        *ret_n = n;
+        return true;
+    }
+    mem_free_texts(columns, n);
+    return false;
+}
+
+size_t insert_head_rows(const char *text, size_t len, const struct insert_head *head)
+{
+    size_t at = head->data_begin;
+    assert(at <= len);
+    if (head->source != INSERT_FORMAT)
+        return at;
+    while (at < len && (text[at] == ' ' || text[at] == '\t' || text[at] == '\f'))
+        at++;
+    if (at < len && text[at] == '\r')
+        at++;
+    if (at < len && text[at] == '\n')
+        at++;
+    return at;
+}
+
+void insert_head_rewrite(const char *text, size_t len, const struct insert_head *head,
+                         const char *database, const char *table, struct buf *out)
+{
+    size_t end = head->end < len ? head->end : len;
+    assert(head->target_end <= end);
+    buf_append(out, text, head->target_begin);
+    /* `INSERT INTO"t"` has no space before the name; our backtick does not need one either. */
+    sql_table(out, database, table);
+    buf_append(out, text + head->target_end, end - head->target_end);
+}

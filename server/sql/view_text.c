@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See view_text.h.
+ */
+#include "sql/view_text.h"
+
+#include "sql/insert_lexer.h"
+#include "sql/sql.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* A token that cannot be read as a name does not match. */
+static bool token_names(const struct insert_lexer *lexer, const struct token *token,
+                        const char *name)
+{
+    struct insert_lexer copy = *lexer;
+    char *text = token_name(&copy, token);
+    bool same = text && strcmp(text, name) == 0;
+    free(text);
+    return same;
+}
+
+/* `database` . `table`, or a table alone, which leaves the database NULL. */
+static bool read_names(struct insert_lexer *lexer, char **ret_database, char **ret_table)
+{
+    struct token token = insert_lexer_next(lexer);
+    *ret_database = NULL;
+    *ret_table = token_name(lexer, &token);
+    token = insert_lexer_peek(lexer);
+    if (*ret_table && token_is_char(lexer, &token, '.')) {
+        insert_lexer_next(lexer);
+        token = insert_lexer_next(lexer);
+        *ret_database = *ret_table;
+        *ret_table = token_name(lexer, &token);
+    }
+    return *ret_table != NULL;
+}
+
+/* Takes the next token if it is that word. */
+static bool take_word(struct insert_lexer *lexer, const char *word)
+{
+    struct token token = insert_lexer_peek(lexer);
+    if (!token_is_word(lexer, &token, word))
+        return false;
+    insert_lexer_next(lexer);
+    return true;
+}
+
+/* Skips past the first AS outside parentheses. */
+static bool skip_to_select(struct insert_lexer *lexer)
+{
+    size_t depth = 0;
+    for (;;) {
+        struct token token = insert_lexer_next(lexer);
+        if (token.kind == TOKEN_END || token.kind == TOKEN_ERROR)
+            return false;
+        if (token_is_char(lexer, &token, '('))
+            depth++;
+        else if (token_is_char(lexer, &token, ')') && depth)
+            depth--;
+        else if (depth == 0 && token_is_word(lexer, &token, "AS"))
+            return true;
+    }
+}
+
+bool view_text_read(const char *create, char **ret_database, char **ret_table, size_t *ret_select)
+{
+    struct insert_lexer lexer = {.text = create, .len = strlen(create)};
+    char *database = NULL, *name = NULL, *to_database = NULL, *to_table = NULL;
+    bool good = take_word(&lexer, "CREATE") && take_word(&lexer, "MATERIALIZED") &&
+                take_word(&lexer, "VIEW") && read_names(&lexer, &database, &name);
+    free(database);
+    free(name);
+    if (good && take_word(&lexer, "TO"))
+        good = read_names(&lexer, &to_database, &to_table) && to_database;
+    if (!good || !skip_to_select(&lexer)) {
+        free(to_database);
+        free(to_table);
+        return false;
+    }
+    *ret_database = to_database;
+    *ret_table = to_table;
+    *ret_select = lexer.pos + strspn(create + lexer.pos, " \n");
+    return true;
+}
+
+bool view_text_move(const char *select, const char *database, const char *table, const char *mirror,
+                    struct buf *out, size_t *ret_reads)
+{
+    struct insert_lexer lexer = {.text = select, .len = strlen(select)};
+    struct token before = {0}, token = insert_lexer_next(&lexer);
+    size_t done = 0;
+    *ret_reads = 0;
+    while (token.kind != TOKEN_END && token.kind != TOKEN_ERROR) {
+        struct insert_lexer ahead = lexer;
+        struct token dot = insert_lexer_next(&ahead), name = insert_lexer_next(&ahead);
+        struct token behind = insert_lexer_next(&ahead);
+        if (token_is_char(&lexer, &dot, '.') && !token_is_char(&lexer, &before, '.') &&
+            token_names(&lexer, &token, database) && token_names(&lexer, &name, table)) {
+            buf_append(out, select + done, token.begin - done);
+            sql_identifier(out, mirror);
+            done = token.end;
+            *ret_reads += !token_is_char(&lexer, &behind, '.');
+        }
+        before = token;
+        token = insert_lexer_next(&lexer);
+    }
+    buf_puts(out, select + done);
+    return token.kind == TOKEN_END;
+}

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads and extends a part's checksums.txt, which lists the size and hash of each file.
+ *
+ * The first line has the format version. The content follows, either plain (version 3) or in native
+ * compression blocks (version 4, body_decode.c). It holds the number of files, and for each file
+ * its name, size, hash and a "compressed" byte. If that is set, the uncompressed size and hash
+ * follow. Numbers are varints, hashes 16 bytes. A projection is one entry. A file is hashed in
+ * pieces of 2048 bytes, each seeded with the previous hash.
+ *
+ * The input is not trusted: damage gives -EBADMSG.
+ *
+ * Threads: any worker; reading blocks.
+ */
+#ifndef CHXA_CH_PART_CHECKSUMS_H
+#define CHXA_CH_PART_CHECKSUMS_H
+
+#include "base/buf.h"
+#include "format/city_hash.h"
+
+#include <stddef.h>
+#include <stdint.h>
+
+#define PART_PIECE_BYTES 2048u
+#define PART_HASH_BYTES  32u /* in hex */
+
+struct part_checksum {
+    const char *name; /* points into content; not NUL-terminated */
+    size_t name_len;
+    uint64_t bytes;
+    struct city_hash hash;
+    uint64_t plain_bytes; /* uncompressed size; 0: the file is not compressed */
+};
+
+struct part_checksums {
+    struct buf content;
+    size_t head_bytes; /* length of the file count at the start of content */
+    struct part_checksum *files;
+    size_t n_files;
+};
+
+/* 0, -EBADMSG, or another negative errno. Clear the result even after an error. */
+int part_checksums_read(int dir, struct part_checksums *ret_checksums);
+void part_checksums_clear(struct part_checksums *checksums);
+
+/* NULL if the file is not listed. */
+const struct part_checksum *part_checksums_find(const struct part_checksums *checksums,
+                                                const char *name);
+
+/* Builds a checksums.txt (version 3) with one more file. */
+void part_checksums_add(const struct part_checksums *checksums, const char *name, uint64_t bytes,
+                        struct city_hash hash, struct buf *ret_text);
+
+/* ClickHouse's hash of a whole part: system.parts.hash_of_all_files. */
+void part_checksums_total(const struct part_checksums *checksums,
+                          char ret_hex[PART_HASH_BYTES + 1]);
+
+#endif
