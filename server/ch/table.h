@@ -175,8 +175,4 @@ bool table_schema_may_name(const char *schema, const char *name, size_t len);
  * name or type has escaped characters. */
 const char *table_schema_type(const char *schema, const char *column, size_t *ret_len);
 
-/* Pure. Removes Replicated and its two string arguments from system.tables.engine_full. Returns
- * malloc'd text, or NULL if the clause cannot be parsed. */
-char *table_engine_plain(const char *engine_full);
-
 #endif

@@ -6,7 +6,6 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
-#include "ch/table.h"
 
 #include <ctype.h>
 #include <string.h>

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Parses and rebuilds the engine clause, system.tables.engine_full. Pure; any thread. Internal to
- * the table files; table_engine_plain is in table.h.
+ * Parses and rebuilds the engine clause, system.tables.engine_full. Pure; any thread.
  *
  * The scanner respects quotes and parentheses. So a user's comment, name or string that looks like
  * a keyword never appears at the top level.
@@ -20,6 +19,10 @@ const char *table_text_element(const char *p, const char *end);
 const char *table_text_behind(const char *p, const char *end, const char *word);
 /* Returns a malloc'd copy of [p, end) without surrounding spaces. */
 char *table_text_trimmed(const char *p, const char *end);
+
+/* Removes Replicated and its two string arguments from system.tables.engine_full. Returns
+ * malloc'd text, or NULL if the clause cannot be parsed. */
+char *table_engine_plain(const char *engine_full);
 
 /* Returns the engine's name, and its arguments without parentheses ("" if none), both malloc'd.
  * False if the text cannot be parsed. */
