@@ -41,6 +41,8 @@ enum {
     CH_UNKNOWN_TABLE = 60,
     CH_UNKNOWN_DATABASE = 81,
     CH_READONLY = 164,
+    CH_QUOTA_EXCEEDED = 201,
+    CH_TOO_MANY_PARTS = 252,
     CH_DATABASE_ACCESS_DENIED = 291,
     CH_ACCESS_DENIED = 497,
 };
@@ -259,6 +261,9 @@ static int read_refusal(const struct question *question, const char *user,
     case CH_UNKNOWN_TABLE:
     case CH_UNKNOWN_DATABASE:
         return error_set(error, CHXA_E_TARGET_NOT_FOUND, "%s", text);
+    case CH_QUOTA_EXCEEDED:
+    case CH_TOO_MANY_PARTS: /* ClickHouse refuses even an INSERT without rows */
+        return error_set(error, CHXA_E_BUSY, "ClickHouse is overloaded: try again. %s", text);
     }
     if (answer->code == CHXA_E_CLICKHOUSE_REJECTED && !ch_refusal_passes(answer->ch_code))
         return error_set(error, CHXA_E_CLICKHOUSE_REJECTED, "%s", text);

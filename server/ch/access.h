@@ -68,8 +68,8 @@ struct access_caller *access_hold(struct access_caller *caller);
 void access_release(struct access_caller *caller);
 
 /* code 0: allowed. UNAUTHENTICATED: the login failed. ACCESS_DENIED: the message names the missing
- * grant. TARGET_NOT_FOUND, CLICKHOUSE_REJECTED, CLICKHOUSE_UNAVAILABLE, NOT_READY: the check itself
- * failed. The error may be moved out. */
+ * grant. TARGET_NOT_FOUND, CLICKHOUSE_REJECTED, CLICKHOUSE_UNAVAILABLE, BUSY, NOT_READY: the check
+ * itself failed. The error may be moved out. */
 typedef void access_cb(void *arg, int code, struct error *error);
 
 /* Each check returns true, without calling done, if the caller is already known to be allowed.

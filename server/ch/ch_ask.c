@@ -7,6 +7,9 @@
 #include "base/mem.h"
 
 #include <stdlib.h>
+#include <string.h>
+
+#define CH_MEMORY_LIMIT_EXCEEDED 241
 
 /* With 150 tables, and five clients constantly creating and dropping more, two queries in three
  * failed. */
@@ -31,8 +34,19 @@ static bool has_code(const int *codes, size_t n_codes, int code)
 
 bool ch_refusal_passes(int ch_code)
 {
-    /* Timeout, memory, too many queries, sockets (2), memory limit, disk space, cancelled. */
-    static const int codes[] = {159, 173, 202, 209, 210, 241, 243, 394};
+    /* Timeout, memory, too many queries, sockets (2), memory limit, disk space, cancelled, no
+     * thread, lock timeout, processor overloaded. */
+    static const int codes[] = {159, 173, 202, 209, 210, 241, 243, 394, 439, 473, 745};
+    return has_code(codes, sizeof codes / sizeof codes[0], ch_code);
+}
+
+bool ch_is_overloaded(int ch_code, const char *message)
+{
+    /* Memory, quota, too many queries, disk space, cancelled (as by a shutdown), no thread, lock
+     * timeout, processor overloaded. */
+    static const int codes[] = {173, 201, 202, 243, 394, 439, 473, 745};
+    if (ch_code == CH_MEMORY_LIMIT_EXCEEDED) /* of the server or the user, not of this query */
+        return !strstr(message, "(for query)") && !strstr(message, "Query memory limit");
     return has_code(codes, sizeof codes / sizeof codes[0], ch_code);
 }
 

@@ -14,6 +14,9 @@
 
 /* True for a transient exception, caused by the server's state and not by the statement. */
 bool ch_refusal_passes(int ch_code);
+/* The same for a client's INSERT, which may exceed limits of its own (time, memory) again and
+ * again: true only if other load caused the exception. */
+bool ch_is_overloaded(int ch_code, const char *message);
 
 /* ch_query for a SELECT from system.tables; retries if a concurrent DROP made it fail. timeout_ms
  * applies to each attempt. The error is CLICKHOUSE_UNAVAILABLE, which clients retry, if all

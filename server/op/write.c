@@ -31,6 +31,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
+#include "ch/ch_ask.h"
 #include "format/batch_body.h"
 #include "format/batch_values.h"
 #include "scratch/mirror.h"
@@ -973,6 +974,9 @@ static void inserted(void *arg, const struct ch_answer *answer)
         op_fail(op, CHXA_E_CLICKHOUSE_REJECTED, "ClickHouse answered before all rows were sent");
     } else if (answer->code == CHXA_E_CLICKHOUSE_REJECTED) {
         error_move(&op->error, answer->error);
+        if (ch_is_overloaded(answer->ch_code, error_message(&op->error)))
+            error_set(&op->error, CHXA_E_BUSY, "ClickHouse is overloaded: try again. %s",
+                      error_message(&op->error));
         op_blocking(op, look_work, looked);
     } else {
         op_next_or_end(op, answer->code, answer->error);
