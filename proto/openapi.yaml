@@ -594,6 +594,12 @@ components:
             Join small writes into few INSERTs. The node answers each write when it has the body, before ClickHouse has
             read it. If an INSERT fails or the node restarts before the prepare, the transaction can only be rolled back
             (ROLLBACK_ONLY).
+        quorum:
+          type: integer
+          minimum: 0
+          maximum: 1000
+          default: 0
+          description: The commit succeeds only when this many replicas of each table have the rows. 0 or 1 waits for none.
     Prepare:
       type: object
       additionalProperties: false
@@ -677,6 +683,9 @@ components:
           description: >-
             As in Begin. A batch is listed among the writes, and counted in rows, bytes and parts, when its INSERT has
             ended.
+        quorum:
+          allOf: [{$ref: "#/components/schemas/Count"}]
+          description: The largest `quorum` of the begin and the commits. A write's `insert_quorum` applies besides.
         meta:
           nullable: true
           description: The meta of the begin or the prepare.

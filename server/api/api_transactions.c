@@ -21,11 +21,13 @@ void api_begin(struct api_call *call)
     const json_t *sink = json_object_get(call->body, "sink");
     const json_t *epoch = json_object_get(call->body, "epoch");
     const json_t *batch = json_object_get(call->body, "batch");
+    const json_t *quorum = json_object_get(call->body, "quorum");
     const struct coord_begin begin = {
         .timeout_ms = json_integer_value(timeout_ms),
         .sink = json_string_value(sink),
         .epoch = (uint64_t)json_integer_value(epoch),
         .batch = json_is_true(batch),
+        .quorum = (uint64_t)json_integer_value(quorum),
         .meta = call->meta,
         .caller = call->caller,
     };
@@ -38,6 +40,8 @@ void api_begin(struct api_call *call)
         wrong = "epoch must be a whole number";
     else if (batch && !json_is_boolean(batch))
         wrong = "batch must be true or false";
+    else if (quorum && (!json_is_integer(quorum) || begin.quorum > COORD_QUORUM_MAX))
+        wrong = "quorum must be a whole number from 0 to 1000";
     if (wrong)
         api_answer_error(call, CHXA_E_INVALID_REQUEST, "%s", wrong);
     else

@@ -278,6 +278,18 @@ static bool refuse_other_writer(struct waiter *waiter)
     return true;
 }
 
+/* A repeated begin changes nothing, so it must not seem to grant a larger quorum. */
+static bool refuse_other_quorum(struct waiter *waiter)
+{
+    const struct txn *txn = waiter->txn;
+    if (waiter->begin.quorum <= 1 || waiter->begin.quorum <= txn->record.quorum)
+        return false;
+    waiter_answer_error(waiter, CHXA_E_WRONG_STATE,
+                        "begin is not possible: transaction %s was begun with quorum %llu",
+                        txn_xid(txn), (unsigned long long)txn->record.quorum);
+    return true;
+}
+
 /* Applies an operator's action to a decided or blocked commit. */
 static void answer_resolve(struct waiter *waiter)
 {
@@ -404,7 +416,7 @@ static bool answer_waiter(struct waiter *waiter)
     }
     struct txn_cell cell = txn_next(txn->record.state, waiter->event);
     if (waiter->event == TXN_BEGIN && cell.verdict == TXN_REPLAY && !waiter->started &&
-        refuse_other_writer(waiter))
+        (refuse_other_writer(waiter) || refuse_other_quorum(waiter)))
         return true;
     switch (cell.verdict) {
     case TXN_GO:
@@ -597,6 +609,7 @@ void coord_begin(struct coord *coord, const char *xid, const struct coord_begin 
         .sink_epoch = params->epoch,
         .meta = mem_strdup(params->meta),
         .batch = params->batch,
+        .quorum = params->quorum,
     };
     /* A begin skips the read: if the xid exists, the create returns its record. */
     struct txn *txn = waiter->txn;
