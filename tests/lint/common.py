@@ -9,14 +9,15 @@ import sys
 class Lint:
     def __init__(self):
         self.root = os.path.abspath(sys.argv[1] if len(sys.argv) > 1 else ".")
+        self.only = sys.argv[2:]
         self.problems = []
 
     def files(self, *endings, under=("",)):
-        """Paths, relative to the root, of the files that git knows or would add."""
+        """Paths, relative to the root, of the files that git knows or would add; or of those given."""
         listing = subprocess.run(
             ["git", "-C", self.root, "ls-files", "-z", "--cached", "--others", "--exclude-standard"],
             check=True, capture_output=True).stdout.decode()
-        for path in sorted(set(listing.split("\0"))):
+        for path in sorted(set(self.only or listing.split("\0"))):
             if path.endswith(endings) and path.startswith(tuple(under)) and self.exists(path):
                 yield path
 
