@@ -324,6 +324,8 @@ CONFIG_26 = """<clickhouse>
   {for_replicas}<listen_host>127.0.0.1</listen_host>{settings}
   <logger><log>{folder}/engine.log</log></logger>
   <timezone>UTC</timezone>
+  <!-- A server's default. The engine in the library has 0; a test that needs that says so in its table's SETTINGS. -->
+  <merge_tree><old_parts_lifetime>480</old_parts_lifetime></merge_tree>
   <storage_configuration>
     <disks>
       <first><path>{folder}/disk1/</path></first>
