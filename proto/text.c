@@ -101,6 +101,11 @@ bool chxa_has_word(const char *words, const char *word,
     return false;
 }
 
+const char *chxa_dashes(const char *id)
+{
+    return id[0] == '-' ? "-- " : "";
+}
+
 bool chxa_reason_valid(const char *reason)
 {
     size_t len = strlen(reason);

@@ -22,6 +22,10 @@ bool chxa_name_valid(const char *name);
 #define CHXA_TAIL_RESTORED  ":restored"
 #define CHXA_TAIL_CONVERTED ":converted"
 
+/* What a suggested command needs before an id, which must be its last word: "-- " if the tool
+ * would take the id for an option, else "". */
+const char *chxa_dashes(const char *id);
+
 /* True if the first len bytes (possibly none) can start a valid xid. */
 bool chxa_xid_begins(const char *text, size_t len);
 
