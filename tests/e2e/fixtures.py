@@ -15,6 +15,7 @@ import time
 import pytest
 
 import servers
+from pairs import pytest_collection_modifyitems  # noqa: F401
 from rest import Client
 from tables import Engine
 
