@@ -88,6 +88,11 @@ paths:
       tags: [transactions]
       operationId: beginTransaction
       summary: Begin; the node that serves this becomes the owner
+      parameters:
+        - name: X-Chxa-Retention
+          in: header
+          description: With a sink. Its checkpoint answers for this transaction, so the record is kept for `sink_retention_ms` only.
+          schema: {type: string, enum: [checkpoint]}
       requestBody:
         required: false
         content: {application/json: {schema: {$ref: "#/components/schemas/Begin"}}}
@@ -790,8 +795,10 @@ components:
           allOf: [{$ref: "#/components/schemas/Count"}]
           description: Length of the request's body.
         time_ms: {$ref: "#/components/schemas/UnixMs"}
+        part_count: {$ref: "#/components/schemas/Count"}
         parts:
           type: array
+          description: Empty once the transaction has finished normally; `part_count` stays.
           items: {$ref: "#/components/schemas/Part"}
     View:
       type: string
@@ -1030,6 +1037,10 @@ components:
             properties:
               node: {type: string}
               url: {type: string, format: uri}
+              version:
+                type: string
+                nullable: true
+                description: The release that it ran last. Null before 0.2.0, and after it was abandoned.
               epoch:
                 type: integer
                 format: int64
