@@ -6,6 +6,7 @@
  * An attempt is one request with its redirects. After each, judge_end fills *error, and judge_next
  * decides whether to retry. A round tries the preferred node, then the others in write_mode order.
  * Moving to the next node normally needs no pause; retrying a node or starting a new round does.
+ * A node that has answered with Retry-After is not asked again before that time.
  *
  * Invariant: once an attempt may have taken effect (`maybe`), a later failure that does not settle
  * the question leaves the outcome unknown.
@@ -38,6 +39,8 @@ struct round {
     bool uploaded;    /* the first upload has extended the deadline */
     /* each candidate's last error, by position in the round; "": not tried */
     char told[CX_URLS_MAX + 1][TOLD_BYTES];
+    /* when Retry-After allows the next request, for each URL of the client, then for any other */
+    uint64_t not_before[CX_URLS_MAX + 1];
 };
 
 /* What follows an attempt. */
@@ -66,7 +69,9 @@ static void judge_error(const json_t *detail, struct chxa_error *error)
     if (code == 0 || code <= CHXA_ERR_UNREACHABLE)
         cx_fail(error, CHXA_ERR_UNKNOWN_CODE, "%.100s: %.3900s", name, message ? message : "");
     else
-        cx_fail(error, code, "%s", message ? message : chxa_error_text(code));
+        cx_fail(error, code, "%s", chxa_error_text(code));
+    if (message && error->code == code) /* whole: cx_fail would drop the end of a long one */
+        cx_error_message(error, message);
     error->retryable = json_is_true(json_object_get(detail, "retryable"));
     if (outcome)
         error->outcome = strcmp(outcome, "known") ? CHXA_OUTCOME_UNKNOWN : CHXA_OUTCOME_KNOWN;
@@ -354,6 +359,22 @@ static void judge_whole(struct round *round)
     error->outcome = CHXA_OUTCOME_UNKNOWN;
 }
 
+/* Returns the place of a node in not_before. */
+static uint64_t *not_before(struct round *round, const char *origin)
+{
+    unsigned i = 0;
+    while (i < round->n_nodes && strcmp(round->call->client->urls[i], origin) != 0)
+        i++;
+    return &round->not_before[i];
+}
+
+/* How long the node of the next attempt has asked us to stay away. */
+static uint64_t held_off_ms(struct round *round)
+{
+    uint64_t now = cx_now_ms(), until = *not_before(round, round->at);
+    return until > now ? until - now : 0;
+}
+
 /* Returns false if the deadline is too close, or the call is cancelled. */
 static bool pause_before_next(struct round *round)
 {
@@ -368,6 +389,8 @@ static bool pause_before_next(struct round *round)
     /* An early last attempt is better than none. */
     pause = pause < left / 2 ? pause : left / 2;
     pause = pause > round->retry_after_ms ? pause : round->retry_after_ms;
+    uint64_t held_ms = held_off_ms(round);
+    pause = pause > held_ms ? pause : held_ms;
     if (left < BACK_OFF_FIRST_MS || pause >= left)
         return false;
     /* An attempt cut off by the deadline would make a known outcome unknown. */
@@ -404,13 +427,16 @@ static unsigned run(struct round *round)
         uint64_t begun = cx_now_ms();
         bool unanswered = attempt(round);
         note_told(round, index);
+        if (round->retry_after_ms)
+            *not_before(round, round->at) = cx_deadline(cx_now_ms(), round->retry_after_ms);
         enum next next = judge_next(round, unanswered);
         /* The node has already made us wait, so there is no need to back off. */
         if (round->error->code == CHXA_ERR_PENDING && cx_now_ms() - begun >= 1000)
             round->pauses = 0;
         if (next == STOP || !body_again(round))
             return index;
-        bool pause = next == SAME || choose(round) || (call->waits && round->retry_after_ms);
+        bool pause = next == SAME || choose(round) || (call->waits && round->retry_after_ms) ||
+                     held_off_ms(round);
         if ((pause && !pause_before_next(round)) || cx_now_ms() >= call->deadline)
             return index;
         json_decref(call->json);

@@ -219,3 +219,22 @@ int chxa_sink_recover(struct chxa_client *client, const char *name, uint64_t epo
     cx_buf_clear(&recovery.body);
     return code;
 }
+
+/* ---- writers with the same epoch ---- */
+
+int cx_roll_back_twins(const struct chxa_txn *own, struct chxa_error *error)
+{
+    char query[CHXA_XID_BYTES_MAX + 40];
+    struct chxa_txn_record *records;
+    size_t n;
+    snprintf(query, sizeof query, "state=Initialized,Prepared&sink=%s", own->sink);
+    int code = cx_records_list(own->client, query, NULL, NULL, &records, &n, error);
+    if (code)
+        return code;
+    for (size_t i = 0; code == 0 && i < n; i++)
+        if (records[i].epoch == own->epoch && strcmp(records[i].xid, own->xid) != 0)
+            code = chxa_rollback(own->client, records[i].xid, NULL,
+                                 "its sink was started again with the same epoch", 0, error);
+    chxa_records_free(records, n);
+    return code;
+}

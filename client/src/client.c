@@ -13,8 +13,9 @@
 #include <string.h>
 #include <strings.h>
 
-#define TIMEOUT_MS_MAX 86400000u /* a day */
-#define REDIRECTS_MAX  50u
+#define TIMEOUT_MS_MAX  86400000u /* a day */
+#define REDIRECTS_MAX   50u
+#define CONNECTIONS_MAX 10000u
 
 /* ---- URLs ---- */
 
@@ -72,15 +73,6 @@ bool cx_url_is_https(const char *origin)
 
 /* ---- options ---- */
 
-void chxa_client_options_init(struct chxa_client_options *options)
-{
-    *options = (struct chxa_client_options){.connect_timeout_ms = 3000,
-                                            .request_timeout_ms = 60000,
-                                            .stall_timeout_ms = 60000,
-                                            .deadline_ms = 120000,
-                                            .redirects_max = 3};
-}
-
 static bool duration_valid(unsigned ms)
 {
     return ms >= 1 && ms <= TIMEOUT_MS_MAX;
@@ -107,6 +99,8 @@ static const char *what_is_wrong(const struct chxa_client_options *options)
         return "time-outs and the deadline must be from 1 ms to a day";
     if (options->redirects_max > REDIRECTS_MAX)
         return "redirects_max: at most 50";
+    if (options->connections_max > CONNECTIONS_MAX)
+        return "connections_max: at most 10000";
     if (options->bearer_token && (options->user || options->password))
         return "bearer_token: cannot be used together with user and password";
     if (options->user && strchr(options->user, ':'))
@@ -176,6 +170,7 @@ static void client_free(struct chxa_client *client)
     struct chxa_client_options *options = &client->options;
     const char *const secrets[] = {options->password, options->bearer_token};
     cx_http_free_idle(client);
+    pthread_cond_destroy(&client->given_back);
     pthread_mutex_destroy(&client->lock);
     for (size_t i = 0; i < sizeof secrets / sizeof secrets[0]; i++)
         if (secrets[i])
@@ -190,10 +185,9 @@ static void client_free(struct chxa_client *client)
     free(client);
 }
 
-int chxa_client_open(const struct chxa_client_options *options, struct chxa_client **ret_client,
-                     struct chxa_error *error)
+int cx_client_open(const struct chxa_client_options *options, struct chxa_client **ret_client,
+                   struct chxa_error *error)
 {
-    error = cx_error_start(error);
     const char *wrong = what_is_wrong(options);
     if (wrong)
         return cx_fail(error, CHXA_ERR_INVALID_REQUEST, "%s", wrong);
@@ -204,6 +198,7 @@ int chxa_client_open(const struct chxa_client_options *options, struct chxa_clie
     if (client == NULL)
         return cx_no_memory(error);
     pthread_mutex_init(&client->lock, NULL);
+    cx_cond_init(&client->given_back);
     int code = copy_urls(client, options, error);
     if (code == 0 && !copy_options(client, options))
         code = cx_no_memory(error);

@@ -73,9 +73,13 @@ static int check_heuristic(const struct cx_call *call, struct chxa_error *error)
     return error->code;
 }
 
-int chxa_commit(struct chxa_client *client, const char *xid, const char *owner_url, bool one_phase,
-                uint64_t deadline_ms, struct chxa_error *error)
+int chxa_commit_quorum(struct chxa_client *client, const char *xid, const char *owner_url,
+                       bool one_phase, unsigned quorum, uint64_t deadline_ms,
+                       struct chxa_error *error)
 {
+    char verb[sizeof "/commit?quorum=4294967295"] = "/commit";
+    if (quorum)
+        snprintf(verb, sizeof verb, "/commit?quorum=%u", quorum);
     error = cx_error_start(error);
     int code = cx_check_id("the transaction's id", xid, error);
     if (code)
@@ -91,7 +95,7 @@ int chxa_commit(struct chxa_client *client, const char *xid, const char *owner_u
                            "the transaction is Initialized: prepare it first");
     }
     if (code == 0)
-        code = decide(&call, xid, "/commit", NULL, NULL, error);
+        code = decide(&call, xid, verb, NULL, NULL, error);
     if (code == 0)
         code = check_heuristic(&call, error);
     else if (code == CHXA_ERR_WRONG_STATE &&
@@ -99,6 +103,12 @@ int chxa_commit(struct chxa_client *client, const char *xid, const char *owner_u
         code = cx_fail(error, CHXA_ERR_ROLLED_BACK, "%s was rolled back", xid);
     cx_call_clear(&call);
     return code;
+}
+
+int chxa_commit(struct chxa_client *client, const char *xid, const char *owner_url, bool one_phase,
+                uint64_t deadline_ms, struct chxa_error *error)
+{
+    return chxa_commit_quorum(client, xid, owner_url, one_phase, 0, deadline_ms, error);
 }
 
 /* ---- rollback, forget ---- */

@@ -19,6 +19,8 @@
 static const char *const states[] = {
 #define CHXA_STATE(name, text, kind, reads) [CHXA_STATE_##name] = text,
 #include "proto/states.def"
+
+#define MESSAGE_HEAD_BYTES 1500u /* of a message that is too long */
 #undef CHXA_STATE
 };
 
@@ -58,18 +60,35 @@ struct chxa_error *cx_error_start(struct chxa_error *given)
     return error;
 }
 
-void cx_error_message(struct chxa_error *error, const char *text)
+/* Copies whole characters into at most `room` bytes. Returns the end of the copy. */
+static char *copy_characters(char *to, const char *text, size_t room)
 {
-    size_t len = 0;
     while (*text) {
         size_t n = chxa_utf8_step(text), some = n ? n : 1;
-        if (len + some > CHXA_MESSAGE_BYTES_MAX)
+        if (some > room)
             break;
-        memcpy(error->message + len, n ? text : "?", some);
-        len += some;
+        memcpy(to, n ? text : "?", some);
+        to += some;
         text += some;
+        room -= some;
     }
-    error->message[len] = '\0';
+    return to;
+}
+
+/* ClickHouse may quote kilobytes of data, and name the bad column only after them. */
+void cx_error_message(struct chxa_error *error, const char *text)
+{
+    static const char gap[] = " … ";
+    char *end = error->message;
+    size_t len = strlen(text), room = CHXA_MESSAGE_BYTES_MAX;
+    if (len > room) {
+        end = stpcpy(copy_characters(end, text, MESSAGE_HEAD_BYTES), gap);
+        room -= (size_t)(end - error->message);
+        text += len - room;
+        while (((unsigned char)*text & 0xc0) == 0x80) /* within a character */
+            text++;
+    }
+    *copy_characters(end, text, room) = '\0';
 }
 
 int cx_fail(struct chxa_error *error, int code, const char *format, ...)

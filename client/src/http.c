@@ -3,7 +3,8 @@
  * Sends one request with libcurl and reads the whole answer. call.c retries and interprets.
  *
  * Threads: a curl handle belongs to one thread while it is out of the pool. The client's lock
- * protects the pool. A handle keeps its most recent connections open.
+ * protects the pool. A handle keeps its most recent connections open; with connections_max only
+ * one, so that counting handles counts connections.
  * Signals: CURLOPT_NOSIGNAL, and SIGPIPE is blocked in this thread while curl sends: TLS libraries
  * use write().
  */
@@ -16,6 +17,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#define CANCEL_POLL_MS 100u
 
 /* ---- the pool: idle handles, linked through CURLOPT_PRIVATE ---- */
 
@@ -37,6 +40,32 @@ static void give_back(struct chxa_client *client, CURL *curl)
     pthread_mutex_lock(&client->lock);
     curl_easy_setopt(curl, CURLOPT_PRIVATE, client->idle);
     client->idle = curl;
+    pthread_mutex_unlock(&client->lock);
+}
+
+/* Counts the call against connections_max. False: it was cancelled, or its deadline came first. */
+static bool enter(const struct cx_call *call)
+{
+    struct chxa_client *client = call->client;
+    unsigned most = client->options.connections_max;
+    pthread_mutex_lock(&client->lock);
+    while (most && client->in_use >= most) {
+        uint64_t now = cx_now_ms();
+        if (now >= call->deadline || (call->cancel && atomic_load(call->cancel)))
+            break;
+        cx_cond_wait(&client->given_back, &client->lock, now + CANCEL_POLL_MS);
+    }
+    bool entered = most == 0 || client->in_use < most;
+    client->in_use += entered;
+    pthread_mutex_unlock(&client->lock);
+    return entered;
+}
+
+static void leave(struct chxa_client *client)
+{
+    pthread_mutex_lock(&client->lock);
+    client->in_use--;
+    pthread_cond_signal(&client->given_back);
     pthread_mutex_unlock(&client->lock);
 }
 
@@ -183,6 +212,8 @@ static bool make_headers(const struct cx_call *call, struct curl_slist **ret_lis
         ok = ok && add_header(ret_list, "Transfer-Encoding: ", "chunked");
     if (body->content_encoding)
         ok = ok && add_header(ret_list, "Content-Encoding: ", body->content_encoding);
+    if (call->checkpointed)
+        ok = ok && add_header(ret_list, "X-Chxa-Retention: ", "checkpoint");
     if (bearer)
         ok = ok && add_header(ret_list, "Authorization: Bearer ", bearer);
     return ok;
@@ -368,6 +399,11 @@ static void run(CURL *curl, struct transfer *transfer, const char *url, struct c
 void cx_http_perform(struct cx_call *call, const char *origin, const char *target,
                      struct cx_answer *ret_answer)
 {
+    if (!enter(call)) {
+        *ret_answer = (struct cx_answer){.end = CX_UNREACHABLE,
+                                         .why = "all connections are in use (connections_max)"};
+        return;
+    }
     *ret_answer = (struct cx_answer){.end = CX_NO_MEMORY};
     struct transfer transfer = {.call = call, .answer = ret_answer, .moved = cx_now_ms()};
     struct curl_slist *headers = NULL;
@@ -378,9 +414,12 @@ void cx_http_perform(struct cx_call *call, const char *origin, const char *targe
     if (!url.failed && make_headers(call, &headers) && (curl = take_idle(call->client)) == NULL)
         curl = curl_easy_init();
     if (curl) {
+        if (call->client->options.connections_max)
+            curl_easy_setopt(curl, CURLOPT_MAXCONNECTS, 1L);
         run(curl, &transfer, url.data, headers);
         give_back(call->client, curl);
     }
+    leave(call->client);
     for (struct curl_slist *line = headers; line; line = line->next)
         cx_wipe(line->data, strlen(line->data));
     curl_slist_free_all(headers);

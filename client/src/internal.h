@@ -67,13 +67,16 @@ int cx_no_memory(struct chxa_error *error);
 int cx_done(struct chxa_error *error);
 /* Clears and returns `given`, or a thread-local struct if `given` is NULL. */
 struct chxa_error *cx_error_start(struct chxa_error *given);
-/* Sets the message, truncated at a character boundary. Invalid UTF-8 becomes '?'. */
+/* Sets the message. One that is too long loses its middle. Invalid UTF-8 becomes '?'. */
 void cx_error_message(struct chxa_error *error, const char *text);
 /* Maps a record's "heuristic" to XA_HEURRB, …; 0 for NULL. */
 int cx_heuristic_code(const char *name);
 enum chxa_txn_state cx_state_from_name(const char *name);
 
 /* ---- client.c ---- */
+
+/* Here and below, a cx_…_open is the public call, with options of this library's own size
+ * (options.c) and an error from cx_error_start. */
 
 struct chxa_client {
     struct chxa_client_options options; /* its strings are owned copies */
@@ -82,8 +85,13 @@ struct chxa_client {
     char *agent;
     pthread_mutex_t lock; /* protects the fields below */
     unsigned next_url;
-    void *idle; /* curl handles: http.c */
+    void *idle;      /* curl handles: http.c */
+    unsigned in_use; /* handles that are out of the pool */
+    pthread_cond_t given_back;
 };
+
+int cx_client_open(const struct chxa_client_options *options, struct chxa_client **ret_client,
+                   struct chxa_error *error);
 
 /* Normalizes "HTTP://Host:80/" to "http://host". ret_origin needs CHXA_URL_BYTES_MAX + 1 bytes.
  * False, with ret_origin undefined, if the URL is not http(s) or has a user, path or query. */
@@ -143,7 +151,7 @@ void cx_http_free_idle(struct chxa_client *client);
 struct cx_call {
     struct chxa_client *client;
     const char *method;
-    char path[CHXA_XID_BYTES_MAX + 40];
+    char path[CHXA_XID_BYTES_MAX + 64];
     const char *target; /* path and query, overriding `path`; `waits` appends wait_ms */
     const char *origin; /* the node to try first, or NULL */
     struct cx_body body;
@@ -154,6 +162,7 @@ struct cx_call {
     bool to_end;               /* retry a 202 until the deadline */
     bool only_here;            /* try only origin, or the owner that a 421 names */
     bool begins;               /* stay at a node once the request may have taken effect there */
+    bool checkpointed;         /* a begin of a sink that can do without the finished record */
     bool raw;                  /* a 2xx need not be a JSON object */
 
     /* results */
@@ -190,10 +199,11 @@ int cx_prepare(struct chxa_client *client, const char *xid, const char *owner_ur
 
 /* ---- records.c ---- */
 
+typedef bool cx_wants_function(const json_t *record, const void *context);
 /* Like chxa_recover, filtered by `wants` unless that is NULL. */
-int cx_records_list(struct chxa_client *client, const char *query,
-                    bool (*wants)(const json_t *record), struct chxa_txn_record **ret_records,
-                    size_t *ret_n, struct chxa_error *error);
+int cx_records_list(struct chxa_client *client, const char *query, cx_wants_function *wants,
+                    const void *context, struct chxa_txn_record **ret_records, size_t *ret_n,
+                    struct chxa_error *error);
 
 /* ---- txn.c ---- */
 
@@ -204,12 +214,15 @@ struct chxa_txn {
     /* Set if this handle started the transaction for a sink; else "". Never changes. */
     char sink[CHXA_XID_BYTES_MAX + 1];
     uint64_t epoch;
+    char *settings; /* "&name=value…" for each write, or NULL */
     bool ended;
     unsigned streams; /* open */
 };
 
-/* chxa_start at origin only; NULL: write_mode chooses. error must come from cx_error_start. */
-int cx_start(struct chxa_client *client, const char *origin, const char *xid,
+/* chxa_start at origin only; NULL: write_mode chooses. checkpointed: the caller can tell from the
+ * sink's last commit that a forgotten transaction was committed, so the node may forget it early.
+ * error must come from cx_error_start. */
+int cx_start(struct chxa_client *client, const char *origin, bool checkpointed, const char *xid,
              const struct chxa_start_options *options, struct chxa_txn **ret_txn,
              struct chxa_error *error);
 
@@ -233,5 +246,18 @@ int cx_check_id(const char *what, const char *id, struct chxa_error *error);
 /* ---- stream.c ---- */
 
 int cx_stream_check(const struct chxa_stream_options *options, struct chxa_error *error);
+int cx_stream_open(struct chxa_txn *txn, const struct chxa_stream_options *options,
+                   struct chxa_stream **ret_stream, struct chxa_error *error);
+
+/* ---- sink.c ---- */
+
+int cx_sink_open(struct chxa_client *client, const struct chxa_sink_options *options,
+                 const void *state, size_t state_bytes, struct chxa_sink **ret_sink,
+                 struct chxa_error *error);
+
+/* ---- checkpoint.c ---- */
+
+/* Rolls back what another writer has open with the sink and the epoch of `own`. */
+int cx_roll_back_twins(const struct chxa_txn *own, struct chxa_error *error);
 
 #endif

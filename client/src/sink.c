@@ -23,6 +23,9 @@
  *
  * An open sink begins all its transactions at the same node, one after another. So the store's
  * counter shows which was last.
+ *
+ * Two writers that are given the same epoch do not fence each other. Such a sink therefore does not
+ * rest in NONE: it always has a transaction, which a later writer finds and rolls back.
  */
 #include "client/src/internal.h"
 #include "client/src/sink_state.h"
@@ -44,6 +47,7 @@ struct chxa_sink {
     struct cx_sink_state state;             /* name, epoch, last prepared seq, pending entries */
     size_t entries_max;                     /* room in state.entries */
     bool has_checkpoint;                    /* state.checkpoint comes from this handle's snapshot */
+    bool has_rows;                          /* the open transaction has got a batch */
     char start[9];                          /* random; part of every xid */
     uint64_t begun;                         /* seq of the transaction begun last */
     struct chxa_txn *txn;                   /* set in OPEN and ENDED; may remain in FAILED */
@@ -55,6 +59,8 @@ struct chxa_sink {
     char *query;
     uint64_t timeout_ms, commit_deadline_ms;
     size_t pending_max;
+    unsigned quorum;
+    uint64_t given_epoch; /* or 0 */
 };
 
 /* ---- the transaction that takes the rows ---- */
@@ -82,14 +88,16 @@ static bool may_pass(const struct chxa_error *error)
 /* NONE -> OPEN, at owner_url if set. A failure changes only `begun`. */
 static int begin(struct chxa_sink *sink, struct chxa_error *error)
 {
-    const struct chxa_start_options options = {
-        .sink = sink->state.name, .epoch = sink->state.epoch, .timeout_ms = sink->timeout_ms};
+    const struct chxa_start_options options = {.sink = sink->state.name,
+                                               .epoch = sink->state.epoch,
+                                               .timeout_ms = sink->timeout_ms,
+                                               .quorum = sink->quorum};
     char xid[CHXA_XID_BYTES_MAX + 1];
     assert(sink->txn == NULL && sink->stream == NULL);
     memset(error, 0, sizeof *error);
     cx_sink_xid(sink->state.name, sink->state.epoch, ++sink->begun, sink->start, xid);
-    int code = cx_start(sink->client, sink->owner_url[0] ? sink->owner_url : NULL, xid, &options,
-                        &sink->txn, error);
+    int code = cx_start(sink->client, sink->owner_url[0] ? sink->owner_url : NULL, true, xid,
+                        &options, &sink->txn, error);
     if (code == 0)
         code = chxa_stream_open(sink->txn, &sink->stream_options, &sink->stream, error);
     if (code) {
@@ -99,6 +107,7 @@ static int begin(struct chxa_sink *sink, struct chxa_error *error)
     }
     snprintf(sink->owner_url, sizeof sink->owner_url, "%s", chxa_txn_owner_url(sink->txn));
     sink->phase = OPEN;
+    sink->has_rows = false;
     return cx_done(error);
 }
 
@@ -134,6 +143,7 @@ int chxa_sink_write(struct chxa_sink *sink, const void *batch, size_t batch_byte
     int code = sink->phase == NONE ? begin(sink, error) : 0;
     if (code == 0)
         code = chxa_stream_append(sink->stream, batch, batch_bytes, rows, error);
+    sink->has_rows = true;
     return code ? fail_for_good(sink, error) : 0; /* or a snapshot could miss this batch */
 }
 
@@ -197,13 +207,15 @@ static int move_on(struct chxa_sink *sink, uint64_t checkpoint, const char *meta
                    struct chxa_error *error)
 {
     int code = 0;
-    if (sink->phase == OPEN) {
+    if (sink->phase == OPEN && sink->has_rows) {
         code = reserve_entry(sink, error);
         if (code == 0)
             code = end_writing(sink, error);
     }
     if (code == 0 && sink->phase == ENDED)
         code = prepare(sink, checkpoint, meta, error);
+    if (code == 0 && sink->phase == NONE && sink->given_epoch && begin(sink, error))
+        code = may_pass(error) ? error->code : fail_for_good(sink, error);
     return code;
 }
 
@@ -328,19 +340,13 @@ int chxa_sink_close(struct chxa_sink *sink, struct chxa_error *error)
  *
  * After a failure at any point, the same call can be retried. */
 
-void chxa_sink_options_init(struct chxa_sink_options *options)
-{
-    *options = (struct chxa_sink_options){.pending_max = 1000, .commit_deadline_ms = 120000};
-    chxa_stream_options_init(&options->stream);
-}
-
 static int check_options(const struct chxa_sink_options *options, struct chxa_error *error)
 {
     if (!cx_sink_name_valid(options->name))
         return cx_fail(error, CHXA_ERR_INVALID_REQUEST, "name is not 1-%u of A-Z a-z 0-9 . _ : -",
                        CX_SINK_NAME_BYTES_MAX);
-    if (options->timeout_ms > INT64_MAX)
-        return cx_fail(error, CHXA_ERR_INVALID_REQUEST, "timeout_ms ends at 2^63-1");
+    if (options->epoch > INT64_MAX || options->timeout_ms > INT64_MAX)
+        return cx_fail(error, CHXA_ERR_INVALID_REQUEST, "epoch and timeout_ms end at 2^63-1");
     if (options->pending_max < 1 || options->pending_max > CX_SINK_PENDING_MAX)
         return cx_fail(error, CHXA_ERR_INVALID_REQUEST, "pending_max is 1-%u", CX_SINK_PENDING_MAX);
     return cx_stream_check(&options->stream, error);
@@ -362,6 +368,8 @@ static struct chxa_sink *sink_new(struct chxa_client *client,
     sink->timeout_ms = options->timeout_ms;
     sink->commit_deadline_ms = options->commit_deadline_ms ? options->commit_deadline_ms : 120000;
     sink->pending_max = options->pending_max;
+    sink->quorum = options->quorum;
+    sink->given_epoch = options->epoch;
     if (sink->query == NULL) {
         sink_free(sink);
         return NULL;
@@ -482,6 +490,26 @@ static int recover(struct chxa_sink *sink, uint64_t epoch, struct chxa_error *er
     return code;
 }
 
+/* For a given epoch. Each writer looks after its own begin, so of two that start together, at least
+ * one sees the other. A twin fails at its next request, unless it has committed already. */
+static int end_twins(struct chxa_sink *sink, const char *last_xid, struct chxa_error *error)
+{
+    struct chxa_checkpoint now;
+    int code = begin(sink, error);
+    if (code == 0)
+        code = cx_roll_back_twins(sink->txn, error);
+    if (code == 0)
+        code = look(sink, false, &now, error);
+    if (code == 0 && strcmp(now.xid, last_xid) != 0)
+        code = cx_fail(error, CHXA_ERR_FENCED, "another writer of sink %s has just committed %s",
+                       sink->state.name, now.xid);
+    if (code) {
+        struct chxa_error ignored = {0}; /* it has no rows, and a time-out ends it at the latest */
+        roll_back(sink, "its sink could not be opened", &ignored);
+    }
+    return code;
+}
+
 static int open_sink(struct chxa_sink *sink, const char *name, const void *bytes, size_t len,
                      struct chxa_error *error)
 {
@@ -493,24 +521,27 @@ static int open_sink(struct chxa_sink *sink, const char *name, const void *bytes
         code = look(sink, len != 0, &last, error);
     if (code)
         return code;
+    if (sink->given_epoch && sink->given_epoch <= state->epoch)
+        return cx_fail(error, CHXA_ERR_INVALID_REQUEST,
+                       "epoch must be above %" PRIu64 ", which made the state", state->epoch);
     /* Add a random step: two writers that start together read the same epoch, and only one may
      * continue. */
     cx_random(&chance, sizeof chance);
     uint64_t epoch = (last.epoch > state->epoch ? last.epoch : state->epoch) + 1 + chance % EPOCHS;
+    epoch = sink->given_epoch ? sink->given_epoch : epoch;
     code = recover(sink, epoch, error);
-    if (code == 0 && len)
-        code = look(sink, true, &last, error);
+    if (code == 0 && (len || sink->given_epoch))
+        code = look(sink, len != 0, &last, error);
     state->epoch = epoch;
     state->seq = state->checkpoint = 0;
     state->n_entries = 0;
-    return code;
+    return code == 0 && sink->given_epoch ? end_twins(sink, last.xid, error) : code;
 }
 
-int chxa_sink_open(struct chxa_client *client, const struct chxa_sink_options *options,
-                   const void *state, size_t state_bytes, struct chxa_sink **ret_sink,
-                   struct chxa_error *error)
+int cx_sink_open(struct chxa_client *client, const struct chxa_sink_options *options,
+                 const void *state, size_t state_bytes, struct chxa_sink **ret_sink,
+                 struct chxa_error *error)
 {
-    error = cx_error_start(error);
     int code = check_options(options, error);
     if (code)
         return code;

@@ -5,6 +5,7 @@
 #include "client/src/sink_state.h"
 
 #include "client/src/internal.h"
+#include "client/src/sink_state_binary.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -48,11 +49,12 @@ bool cx_sink_xid_read(const char *name, const char *xid, uint64_t *ret_epoch, ui
 
 /* ---- to text ---- */
 
-static uint32_t crc32_of(const char *data, size_t len)
+uint32_t cx_sink_state_crc(const void *bytes, size_t len)
 {
+    const unsigned char *data = bytes;
     uint32_t crc = 0xffffffffu;
     for (size_t i = 0; i < len; i++) {
-        crc ^= (unsigned char)data[i];
+        crc ^= data[i];
         for (int bit = 0; bit < 8; bit++)
             crc = (crc >> 1) ^ (crc & 1 ? 0xedb88320u : 0);
     }
@@ -68,7 +70,7 @@ int cx_sink_state_encode(const struct cx_sink_state *state, void **ret_bytes, si
         cx_buf_printf(&buf, "%" PRIu64 " %s\n", state->entries[i].checkpoint,
                       state->entries[i].xid);
     if (!buf.failed)
-        cx_buf_printf(&buf, "%08" PRIx32 "\n", crc32_of(buf.data, buf.len));
+        cx_buf_printf(&buf, "%08" PRIx32 "\n", cx_sink_state_crc(buf.data, buf.len));
     if (buf.failed) {
         cx_buf_clear(&buf);
         return CHXA_ERR_NO_MEMORY;
@@ -126,32 +128,43 @@ static const char *what_is_wrong(const char *name, struct cx_sink_state *state)
                : NULL;
 }
 
-int cx_sink_state_decode(const char *name, const void *bytes, size_t len,
-                         struct cx_sink_state *ret_state, const char **ret_why)
+/* Fills *state, also partly after an error. Sets *why if it knows more than "damaged". */
+static int read_text(const void *bytes, size_t len, struct cx_sink_state *state, const char **why)
 {
-    struct cx_sink_state state = {0};
     unsigned version = 0;
     void *again = NULL;
     size_t again_len = 0;
-    const char *why = "it is damaged";
     char *text = cx_alloc(len + 1);
     if (text == NULL)
         return CHXA_ERR_NO_MEMORY;
     memcpy(text, bytes, len);
     int code = CHXA_ERR_STATE_REFUSED;
     if (sscanf(text, "chxa-sink %u", &version) != 1)
-        why = "it is not the state of a sink";
-    else if (version != VERSION)
-        why = "it was written by a newer version of the library";
+        *why = "it is not the state of a sink";
+    else if (version > VERSION)
+        *why = CX_SINK_STATE_NEWER;
     else
-        code = read_lines(text, &state);
+        code = read_lines(text, state);
     if (code == 0)
-        code = cx_sink_state_encode(&state, &again, &again_len);
-    if (code == 0 && again_len == len && memcmp(again, bytes, len) == 0)
-        why = what_is_wrong(name, &state);
+        code = cx_sink_state_encode(state, &again, &again_len);
+    if (code == 0 && (again_len != len || memcmp(again, bytes, len) != 0))
+        code = CHXA_ERR_STATE_REFUSED;
     free(again);
     free(text);
-    if (code == 0 && why == NULL) {
+    return code;
+}
+
+int cx_sink_state_decode(const char *name, const void *bytes, size_t len,
+                         struct cx_sink_state *ret_state, const char **ret_why)
+{
+    struct cx_sink_state state = {0};
+    const char *why = "it is damaged";
+    int code = cx_sink_state_is_binary(bytes, len)
+                   ? cx_sink_state_read_binary(bytes, len, &state, &why)
+                   : read_text(bytes, len, &state, &why);
+    if (code == 0)
+        why = what_is_wrong(name, &state);
+    if (why == NULL) {
         *ret_state = state;
         return 0;
     }

@@ -11,8 +11,8 @@
  *   1041 orders.3:7:42:1f3a9c00
  *   2ab4393b                         CRC-32 (IEEE 802.3) of the lines before
  *
- * A new format gets a new version number, and old ones stay readable: never remove the vectors in
- * tests/unit/client. The decoder accepts only text that the encoder would reproduce byte for byte,
+ * A new format gets a new version number, and old ones stay readable (sink_state_binary.h has the
+ * first): never remove the vectors in tests/unit/client. The decoder accepts only text that the encoder would reproduce byte for byte,
  * and only ids of this sink, in order.
  */
 #ifndef CX_SINK_STATE_H
@@ -22,6 +22,8 @@
 
 #define CX_SINK_NAME_BYTES_MAX 200u   /* so that an id made from it is not too long */
 #define CX_SINK_PENDING_MAX    10000u /* the most that one recovery accepts */
+
+#define CX_SINK_STATE_NEWER "it was written by a newer version of the library"
 
 /* Prepared, and not known to be committed. */
 struct cx_sink_entry {
@@ -46,6 +48,9 @@ bool cx_sink_name_valid(const char *name);
 void cx_sink_xid(const char *name, uint64_t epoch, uint64_t seq, const char *start, char *ret_xid);
 /* Parses such an id. False if it does not belong to this sink. No id matches two sinks. */
 bool cx_sink_xid_read(const char *name, const char *xid, uint64_t *ret_epoch, uint64_t *ret_seq);
+
+/* The checksum of both formats. */
+uint32_t cx_sink_state_crc(const void *bytes, size_t len);
 
 /* 0 or NO_MEMORY. Free *ret_bytes with chxa_free. */
 int cx_sink_state_encode(const struct cx_sink_state *state, void **ret_bytes, size_t *ret_len);

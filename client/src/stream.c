@@ -54,6 +54,7 @@ struct chxa_stream {
     uint64_t begun, appended, read;
     bool failed, told; /* told: the error has been reported to the caller */
     struct chxa_error failure;
+    struct chxa_stream_totals totals;
 };
 
 /* ---- the worker: the reader of the body ---- */
@@ -142,7 +143,12 @@ static void write_ended(struct chxa_stream *stream, int code, struct chxa_error 
     if (code) {
         stream->failed = true;
         stream->failure = *error;
+    } else {
+        stream->totals.writes++;
+        stream->totals.rows += stream->rows;
+        stream->totals.bytes += stream->bytes;
     }
+    stream->totals.retries += error->attempts ? error->attempts - 1 : 0;
     stream->state = NONE;
     stream->len = stream->at = 0;
     pthread_cond_signal(&stream->for_caller);
@@ -195,12 +201,6 @@ static void stop_worker(struct chxa_stream *stream)
 }
 
 /* ---- open, free ---- */
-
-void chxa_stream_options_init(struct chxa_stream_options *options)
-{
-    *options = (struct chxa_stream_options){
-        .bytes_max = (uint64_t)256 << 20, .idle_ms = 1000, .replay_bytes = (uint64_t)16 << 20};
-}
 
 /* Returns the statement's last word if it follows FORMAT; otherwise NULL. */
 static const char *format_of(const char *query, size_t *ret_len)
@@ -275,10 +275,9 @@ static void stream_free(struct chxa_stream *stream)
     free(stream);
 }
 
-int chxa_stream_open(struct chxa_txn *txn, const struct chxa_stream_options *options,
-                     struct chxa_stream **ret_stream, struct chxa_error *error)
+int cx_stream_open(struct chxa_txn *txn, const struct chxa_stream_options *options,
+                   struct chxa_stream **ret_stream, struct chxa_error *error)
 {
-    error = cx_error_start(error);
     int code = cx_stream_check(options, error);
     if (code)
         return code;
@@ -438,6 +437,14 @@ int chxa_stream_flush(struct chxa_stream *stream, struct chxa_error *error)
     int code = stream->failed ? tell_failure(stream, error) : 0;
     pthread_mutex_unlock(&stream->lock);
     return code ? code : cx_done(error);
+}
+
+void chxa_stream_totals(const struct chxa_stream *stream, struct chxa_stream_totals *ret_totals)
+{
+    pthread_mutex_t *lock = (pthread_mutex_t *)&stream->lock;
+    pthread_mutex_lock(lock);
+    *ret_totals = stream->totals;
+    pthread_mutex_unlock(lock);
 }
 
 int chxa_stream_close(struct chxa_stream *stream, struct chxa_error *error)

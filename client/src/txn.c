@@ -11,8 +11,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
-#define QUERY_BYTES_MAX ((size_t)1 << 20)
+#define QUERY_BYTES_MAX        ((size_t)1 << 20)
+#define SETTING_NAME_BYTES_MAX 200u
+#define SETTING_NAME_CHARS     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_"
 
 int cx_check_id(const char *what, const char *id, struct chxa_error *error)
 {
@@ -29,6 +32,8 @@ static void make_begin(const struct chxa_start_options *options, struct cx_buf *
         cx_buf_printf(body, ",\"timeout_ms\":%" PRIu64, options->timeout_ms);
     if (options->sink)
         cx_buf_printf(body, ",\"sink\":\"%s\",\"epoch\":%" PRIu64, options->sink, options->epoch);
+    if (options->quorum)
+        cx_buf_printf(body, ",\"quorum\":%u", options->quorum);
     if (options->meta) {
         cx_buf_puts(body, ",\"meta\":");
         cx_buf_puts(body, options->meta);
@@ -84,7 +89,7 @@ static int give_txn(struct chxa_txn *txn, int code, const struct cx_call *call,
     return cx_done(error);
 }
 
-int cx_start(struct chxa_client *client, const char *origin, const char *xid,
+int cx_start(struct chxa_client *client, const char *origin, bool checkpointed, const char *xid,
              const struct chxa_start_options *options, struct chxa_txn **ret_txn,
              struct chxa_error *error)
 {
@@ -111,19 +116,13 @@ int cx_start(struct chxa_client *client, const char *origin, const char *xid,
         .origin = origin,
         .only_here = origin != NULL,
         .body = {.data = body.data, .len = body.len, .json = true, .there = true},
-        .begins = true};
+        .begins = true,
+        .checkpointed = checkpointed};
     snprintf(call.path, sizeof call.path, "/v1/transactions/%s", txn->xid);
     code = give_txn(txn, cx_call_run(&call, error), &call, ret_txn, error);
     cx_call_clear(&call);
     cx_buf_clear(&body);
     return code;
-}
-
-int chxa_start(struct chxa_client *client, const char *xid,
-               const struct chxa_start_options *options, struct chxa_txn **ret_txn,
-               struct chxa_error *error)
-{
-    return cx_start(client, NULL, xid, options, ret_txn, cx_error_start(error));
 }
 
 static int look_and_give(struct chxa_client *client, const char *xid, bool past_writing,
@@ -174,6 +173,8 @@ const char *chxa_txn_owner_url(const struct chxa_txn *txn)
 
 void chxa_txn_free(struct chxa_txn *txn)
 {
+    if (txn)
+        free(txn->settings);
     free(txn);
 }
 
@@ -189,19 +190,65 @@ int chxa_end(struct chxa_txn *txn, struct chxa_error *error)
     return cx_done(error);
 }
 
+/* ---- settings ---- */
+
+/* Appends "name=value" as a URL parameter. */
+static int put_setting(struct cx_buf *params, const char *setting, struct chxa_error *error)
+{
+    char name[SETTING_NAME_BYTES_MAX + 1];
+    size_t len = setting ? strspn(setting, SETTING_NAME_CHARS) : 0;
+    if (len == 0 || len >= sizeof name || setting[len] != '=')
+        return cx_fail(error, CHXA_ERR_INVALID_REQUEST, "the setting \"%.200s\" is not name=value",
+                       setting ? setting : "");
+    snprintf(name, sizeof name, "%.*s", (int)len, setting);
+    if (chxa_has_word("write_id views sink epoch query user password", name, strncasecmp))
+        return cx_fail(error, CHXA_ERR_INVALID_REQUEST, "%s is not a setting of ClickHouse", name);
+    cx_buf_printf(params, "&%s=", name);
+    cx_buf_uri(params, setting + len + 1);
+    return params->failed ? cx_no_memory(error) : 0;
+}
+
+int chxa_txn_set_settings(struct chxa_txn *txn, const char *const *settings, size_t n,
+                          struct chxa_error *error)
+{
+    error = cx_error_start(error);
+    if (txn->ended || txn->streams)
+        return cx_fail(error, CHXA_ERR_MISUSE, "the handle was ended, or has open streams");
+    struct cx_buf params = {0};
+    for (size_t i = 0; i < n; i++) {
+        if (put_setting(&params, settings[i], error)) {
+            cx_buf_clear(&params);
+            return error->code;
+        }
+    }
+    free(txn->settings);
+    txn->settings = params.data;
+    return cx_done(error);
+}
+
 /* ---- write ---- */
+
+/* A finished transaction may have dropped its lists of parts, and kept their number. */
+static uint64_t count_parts(const json_t *write)
+{
+    const json_t *parts = json_object_get(write, "parts");
+    if (json_object_get(write, "part_count"))
+        return cx_json_number(write, "part_count");
+    return json_is_array(parts) ? json_array_size(parts) : cx_json_number(write, "parts");
+}
 
 static void read_written(const json_t *json, struct chxa_written *ret_written)
 {
-    const json_t *parts = json_object_get(json, "parts");
+    bool batched = json_is_true(json_object_get(json, "batched"));
     if (ret_written)
-        *ret_written = (struct chxa_written){
-            .seq = cx_json_number(json, "seq"),
-            .rows = cx_json_number(json, "rows"),
-            .bytes = cx_json_number(json, "bytes"),
-            .parts = json_is_array(parts) ? json_array_size(parts) : cx_json_number(json, "parts"),
-            .replay = json_is_true(json_object_get(json, "replay")),
-            .batched = json_is_true(json_object_get(json, "batched"))};
+        *ret_written =
+            (struct chxa_written){.seq = cx_json_number(json, "seq"),
+                                  .rows = cx_json_number(json, "rows"),
+                                  .bytes = cx_json_number(json, "bytes"),
+                                  .parts = count_parts(json),
+                                  .replay = json_is_true(json_object_get(json, "replay")),
+                                  .batched = batched,
+                                  .gathered = batched};
 }
 
 /* False if the entry has a different body, which means that the node refused ours. The node counts
@@ -263,6 +310,8 @@ static char *write_target(const struct cx_write *write)
     if (write->writer->sink[0])
         cx_buf_printf(&target, "&sink=%s&epoch=%" PRIu64, write->writer->sink,
                       write->writer->epoch);
+    if (write->writer->settings)
+        cx_buf_puts(&target, write->writer->settings);
     cx_buf_puts(&target, "&query=");
     cx_buf_uri(&target, write->query);
     if (target.failed)

@@ -30,6 +30,7 @@ struct open {
     struct chxa_client *client;
     uint64_t deadline_ms, nowait_ms, timeout_ms;
     bool batch, scan_all;
+    unsigned quorum;
     struct chxa_txn *txn;                   /* the association; NULL: none */
     char ended[CHXA_XID_BYTES_MAX + 1];     /* the branch whose association ended last */
     char owner_url[CHXA_URL_BYTES_MAX + 1]; /* of that branch */
@@ -139,6 +140,7 @@ static int open_add(const char *text, int rmid)
         open->nowait_ms = info->nowait_ms;
         open->timeout_ms = info->timeout_ms;
         open->batch = info->batch != 0;
+        open->quorum = info->quorum;
         open->scan_all = info->scan_all != 0;
         open->next = opens;
         opens = open;
@@ -259,7 +261,7 @@ static int start_new(struct call *call)
     struct chxa_txn *txn;
     char meta[64];
     const struct chxa_start_options options = {
-        .timeout_ms = open->timeout_ms, .batch = open->batch, .meta = meta};
+        .timeout_ms = open->timeout_ms, .batch = open->batch, .quorum = open->quorum, .meta = meta};
     if (!open->mark[0])
         cx_random_id(open->mark, sizeof open->mark);
     snprintf(meta, sizeof meta, "{\"xa_start\": \"%s\"}", open->mark);
@@ -436,11 +438,11 @@ static int entry_forget(XID *xid, int rmid, long flags)
  * retained. We only do that if xa_info has scan=all. */
 
 /* Adds the XA branches among the transactions that the query selects. */
-static int scan_add(struct open *open, const char *query, bool (*wants)(const json_t *record))
+static int scan_add(struct open *open, const char *query, cx_wants_function *wants)
 {
     struct chxa_txn_record *records = NULL;
     size_t n = 0;
-    int code = cx_records_list(open->client, query, wants, &records, &n, &last_error);
+    int code = cx_records_list(open->client, query, wants, NULL, &records, &n, &last_error);
     XID *xids = code ? NULL : cx_realloc(open->scan.xids, (open->scan.n + n + 1) * sizeof *xids);
     if (xids)
         open->scan.xids = xids;
@@ -453,8 +455,9 @@ static int scan_add(struct open *open, const char *query, bool (*wants)(const js
 }
 
 /* True if an operator ended it: the outcome is heuristic, or has a reason (a TM gives none). */
-static bool by_operator(const json_t *record)
+static bool by_operator(const json_t *record, const void *context)
 {
+    (void)context;
     return cx_json_text(record, "heuristic") || cx_json_text(record, "given_reason");
 }
 

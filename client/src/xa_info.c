@@ -33,6 +33,7 @@ static const struct key {
     {"timeout_ms", VALUE_UINT64, INFO(timeout_ms)},
     {"scan", VALUE_CHOICE, INFO(scan_all), .choices = "in_doubt|all"},
     {"batch", VALUE_CHOICE, INFO(batch), .choices = "no|yes"},
+    {"quorum", VALUE_UINT, INFO(quorum)},
     {"user", VALUE_TEXT, OPTION(user)},
     {"password_file", VALUE_SECRET, OPTION(password)},
     {"bearer_token_file", VALUE_SECRET, OPTION(bearer_token)},
@@ -41,6 +42,23 @@ static const struct key {
     {"key_file", VALUE_TEXT, OPTION(key_file)},
 };
 #define N_KEYS (sizeof keys / sizeof keys[0])
+
+/* Names that an earlier release gave to keys. Never remove a row. */
+static const struct {
+    const char *old, *name;
+} old_names[] = {{"gather", "batch"}};
+
+/* Returns the key's index, or N_KEYS. */
+static size_t find_key(const char *name)
+{
+    for (size_t i = 0; i < sizeof old_names / sizeof old_names[0]; i++)
+        if (strcmp(old_names[i].old, name) == 0)
+            name = old_names[i].name;
+    size_t i = 0;
+    while (i < N_KEYS && strcmp(keys[i].name, name) != 0)
+        i++;
+    return i;
+}
 
 void cx_xa_info_wipe(struct xa_info *info)
 {
@@ -140,9 +158,7 @@ int cx_xa_info_parse(const char *text, struct xa_info *ret_info, const char **re
         if (!value)
             return XAER_INVAL;
         *value++ = 0;
-        size_t i = 0;
-        while (i < N_KEYS && strcmp(keys[i].name, word) != 0)
-            i++;
+        size_t i = find_key(word);
         *ret_why = "xa_info has a key that is unknown, or there twice";
         if (i == N_KEYS || (seen & 1u << i))
             return XAER_INVAL;

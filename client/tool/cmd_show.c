@@ -62,7 +62,9 @@ static void put_writes(const struct tool *tool, const json_t *record)
             tool_printf("%s.%s", member_text(write, "database"), member_text(write, "table")));
         row->cells[2] = rows_cell(write);
         row->cells[3] = bytes_cell(write);
-        row->cells[4] = tool_printf("%zu", json_array_size(json_object_get(write, "parts")));
+        row->cells[4] = json_object_get(write, "part_count")
+                            ? tool_printf("%" PRId64, member_number(write, "part_count"))
+                            : tool_printf("%zu", json_array_size(json_object_get(write, "parts")));
         row->cells[5] = text_time(member_number(write, "time_ms"));
     }
     put_table(tool, &table);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fuzz target of a sink's state: what decodes must encode to the very same bytes. The input is the state without its
+ * Fuzz target of a sink's state: a text that decodes must encode to the very same bytes. The input is the state without its
  * last line, the sum, which is put right here: else nothing would ever get past it.
  */
-#include "client/src/sink_state.h"
+#include "client/src/sink_state_binary.h"
 #include "fuzz/target.h"
 
 #include <inttypes.h>
@@ -19,7 +19,8 @@ static void try_bytes(const void *bytes, size_t len)
         return;
     if (cx_sink_state_encode(&state, &again, &again_len) != 0)
         abort();
-    if (again_len != len || memcmp(again, bytes, len) != 0)
+    bool is_same = again_len == len && memcmp(again, bytes, len) == 0;
+    if (!is_same && !cx_sink_state_is_binary(bytes, len))
         abort();
     free(again);
     cx_sink_state_clear(&state);

@@ -37,7 +37,8 @@
  *            PROTOCOL.md explains them under "Errors" and "When the answer is lost".
  * Network.   HTTP/1.1 over http and https only. The library ignores proxy variables and .netrc.
  * Versions.  A program that was built with this header runs with every later library of the same
- *            soname. Symbols are versioned (CHXA_1): a function and its structs never change.
+ *            soname. Symbols are versioned, and a function's arguments never change. An options
+ *            struct may get new fields at its end: sized.h says how old programs keep working.
  */
 #ifndef CHXA_CHXA_H
 #define CHXA_CHXA_H
@@ -56,6 +57,13 @@ extern "C" {
 #else
 #define CHXA_API
 #define CHXA_MUST_CHECK
+#endif
+
+/* A call that takes an options struct. sized.h defines it. */
+#ifdef CHXA_UNSIZED
+#define CHXA_SIZED CHXA_API
+#else
+#define CHXA_SIZED static inline
 #endif
 
 /* The library's version, "major.minor.patch"; static storage. */
@@ -164,7 +172,7 @@ enum chxa_txn_state {
 
 #define CHXA_XID_BYTES_MAX     280u  /* longest xid, sink name or write id, without the NUL */
 #define CHXA_URL_BYTES_MAX     1024u /* longest URL of a node, without the NUL */
-#define CHXA_MESSAGE_BYTES_MAX 4095u /* longer messages are cut between characters */
+#define CHXA_MESSAGE_BYTES_MAX 4095u /* a longer message loses its middle */
 
 /* How a call ended. Plain data without pointers: copy it as you like. */
 struct chxa_error {
@@ -222,9 +230,13 @@ struct chxa_client_options {
     const char *cert_file;  /* client certificate, PEM; or NULL */
     const char *key_file;   /* its key, PEM; or NULL */
     const char *user_agent; /* put before "libchxa/…"; or NULL */
+    /* 0: no limit, or at most 10000; connections open at once. A call waits for one until its
+     * deadline, then fails with UNREACHABLE. Each stream holds one while it sends */
+    unsigned connections_max;
+    size_t size; /* ignored (old_names.h) */
 };
 
-CHXA_API void chxa_client_options_init(struct chxa_client_options *options);
+CHXA_SIZED void chxa_client_options_init(struct chxa_client_options *options);
 
 /*
  * Makes a client. Sends nothing. It checks every option and copies the strings. TLS files are read
@@ -234,9 +246,9 @@ CHXA_API void chxa_client_options_init(struct chxa_client_options *options);
  * request is never downgraded from https to http.
  * Errors: only INVALID_REQUEST (the message names the option) and NO_MEMORY.
  */
-CHXA_API CHXA_MUST_CHECK int chxa_client_open(const struct chxa_client_options *options,
-                                              struct chxa_client **ret_client,
-                                              struct chxa_error *error);
+CHXA_SIZED CHXA_MUST_CHECK int chxa_client_open(const struct chxa_client_options *options,
+                                                struct chxa_client **ret_client,
+                                                struct chxa_error *error);
 
 /* Frees the client; NULL is allowed. Free its transactions, streams and sinks first. Preserves
  * errno. */
@@ -262,6 +274,11 @@ struct chxa_start_options {
      * ROLLBACK_ONLY. After the prepare the rows are as safe as always (PROTOCOL.md, Batching)
      */
     bool batch;
+    /* replicas that must have the rows before a commit succeeds; 0: none. The node remembers it
+     * for every commit of this transaction (see chxa_commit_quorum) */
+    unsigned quorum;
+    bool gather; /* the same as batch (old_names.h) */
+    size_t size; /* ignored (old_names.h) */
 };
 
 /*
@@ -275,9 +292,9 @@ struct chxa_start_options {
  * time-out ends.
  * Free the handle with chxa_txn_free. (PROTOCOL.md, States; Sinks.)
  */
-CHXA_API CHXA_MUST_CHECK int chxa_start(struct chxa_client *client, const char *xid,
-                                        const struct chxa_start_options *options,
-                                        struct chxa_txn **ret_txn, struct chxa_error *error);
+CHXA_SIZED CHXA_MUST_CHECK int chxa_start(struct chxa_client *client, const char *xid,
+                                          const struct chxa_start_options *options,
+                                          struct chxa_txn **ret_txn, struct chxa_error *error);
 
 /*
  * Continues an Initialized transaction that somebody else began (XA: TMJOIN, TMRESUME). Changes
@@ -303,6 +320,16 @@ CHXA_API CHXA_MUST_CHECK int chxa_replay(struct chxa_client *client, const char 
 CHXA_API const char *chxa_txn_xid(const struct chxa_txn *txn);
 CHXA_API const char *chxa_txn_owner_url(const struct chxa_txn *txn);
 
+/*
+ * Gives ClickHouse settings to the later writes and streams of this handle, each as "name=value".
+ * They replace the earlier ones; n 0 removes them. Sends nothing: a write fails with SETTING_REFUSED
+ * or CLICKHOUSE_REJECTED if one is not allowed.
+ * Errors: INVALID_REQUEST, which changes nothing; MISUSE (the handle was ended, or has open streams).
+ */
+CHXA_API CHXA_MUST_CHECK int chxa_txn_set_settings(struct chxa_txn *txn,
+                                                   const char *const *settings, size_t n,
+                                                   struct chxa_error *error);
+
 /* What one write staged. */
 struct chxa_written {
     uint64_t seq; /* order within the transaction, from 1 */
@@ -315,6 +342,7 @@ struct chxa_written {
     /* the node has the body but has not staged it yet, so the numbers are 0
      * (chxa_start_options.batch) */
     bool batched;
+    bool gathered; /* the same as batched (old_names.h) */
 };
 
 /*
@@ -406,6 +434,16 @@ CHXA_API CHXA_MUST_CHECK int chxa_prepare(struct chxa_client *client, const char
 CHXA_API CHXA_MUST_CHECK int chxa_commit(struct chxa_client *client, const char *xid,
                                          const char *owner_url, bool one_phase,
                                          uint64_t deadline_ms, struct chxa_error *error);
+
+/*
+ * chxa_commit that also waits until `quorum` replicas have the rows; 0: only for the quorum of
+ * chxa_start_options, if any. PENDING: too few have them so far. The commit is decided all the
+ * same, so repeat the call, and do not write the rows again.
+ */
+CHXA_API CHXA_MUST_CHECK int chxa_commit_quorum(struct chxa_client *client, const char *xid,
+                                                const char *owner_url, bool one_phase,
+                                                unsigned quorum, uint64_t deadline_ms,
+                                                struct chxa_error *error);
 
 /*
  * Rolls back. A transaction that no node knows needs no rollback: CHXA_OK with error->state
@@ -502,9 +540,10 @@ struct chxa_stream_options {
      * one fails, the stream fails (FAILED_BEFORE) */
     uint64_t replay_bytes;
     bool views_skip; /* the table's materialized views never see the rows */
+    size_t size;     /* ignored (old_names.h) */
 };
 
-CHXA_API void chxa_stream_options_init(struct chxa_stream_options *options);
+CHXA_SIZED void chxa_stream_options_init(struct chxa_stream_options *options);
 
 /*
  * Opens a stream. Nothing is sent before the first append, which also starts the stream's own
@@ -513,10 +552,10 @@ CHXA_API void chxa_stream_options_init(struct chxa_stream_options *options);
  * Errors: INVALID_REQUEST, INVALID_QUERY (batches in this format cannot be joined), MISUSE (the
  * handle was ended).
  */
-CHXA_API CHXA_MUST_CHECK int chxa_stream_open(struct chxa_txn *txn,
-                                              const struct chxa_stream_options *options,
-                                              struct chxa_stream **ret_stream,
-                                              struct chxa_error *error);
+CHXA_SIZED CHXA_MUST_CHECK int chxa_stream_open(struct chxa_txn *txn,
+                                                const struct chxa_stream_options *options,
+                                                struct chxa_stream **ret_stream,
+                                                struct chxa_error *error);
 
 /*
  * Appends a batch of whole rows. Blocks while the node is slower than you. The data are sent or
@@ -538,6 +577,16 @@ CHXA_API CHXA_MUST_CHECK int chxa_stream_append(struct chxa_stream *stream, cons
  * stream gains nothing from batching. */
 CHXA_API CHXA_MUST_CHECK int chxa_stream_flush(struct chxa_stream *stream,
                                                struct chxa_error *error);
+
+/* What a stream has done so far. */
+struct chxa_stream_totals {
+    uint64_t writes;  /* that succeeded */
+    uint64_t rows;    /* of those writes, as you told chxa_stream_append */
+    uint64_t bytes;   /* of their bodies */
+    uint64_t retries; /* of all writes */
+};
+CHXA_API void chxa_stream_totals(const struct chxa_stream *stream,
+                                 struct chxa_stream_totals *ret_totals);
 
 /* Flushes the stream and frees it, whatever it returns. NULL is CHXA_OK. */
 CHXA_API CHXA_MUST_CHECK int chxa_stream_close(struct chxa_stream *stream,
@@ -571,9 +620,14 @@ struct chxa_sink_options {
      * BUSY */
     unsigned pending_max;
     uint64_t commit_deadline_ms; /* 120000; per notify, or for the commits in open */
+    /* 0: the library chooses the epoch of this start, which is best. One that you give must be above
+     * the state's, and the sink then keeps a transaction open at all times */
+    uint64_t epoch;
+    unsigned quorum; /* 0; replicas that must have the rows before a commit succeeds */
+    size_t size;     /* ignored (old_names.h) */
 };
 
-CHXA_API void chxa_sink_options_init(struct chxa_sink_options *options);
+CHXA_SIZED void chxa_sink_options_init(struct chxa_sink_options *options);
 
 /*
  * Starts a writer. `state` is what the last successful snapshot returned, restored from your
@@ -593,10 +647,11 @@ CHXA_API void chxa_sink_options_init(struct chxa_sink_options *options);
  * - INVALID_REQUEST, INVALID_QUERY: an option is wrong.
  * After an error there is nothing to close.
  */
-CHXA_API CHXA_MUST_CHECK int chxa_sink_open(struct chxa_client *client,
-                                            const struct chxa_sink_options *options,
-                                            const void *state, size_t state_bytes,
-                                            struct chxa_sink **ret_sink, struct chxa_error *error);
+CHXA_SIZED CHXA_MUST_CHECK int chxa_sink_open(struct chxa_client *client,
+                                              const struct chxa_sink_options *options,
+                                              const void *state, size_t state_bytes,
+                                              struct chxa_sink **ret_sink,
+                                              struct chxa_error *error);
 
 /*
  * Writes a batch of whole rows into the open transaction, or begins one. Works like
@@ -689,5 +744,8 @@ CHXA_API CHXA_MUST_CHECK int chxa_sink_recover(struct chxa_client *client, const
 #ifdef __cplusplus
 }
 #endif
+
+#include "old_names.h"
+#include "sized.h"
 
 #endif

@@ -36,6 +36,8 @@ extern "C" {
  *                    that an operator ended
  *   batch            yes, or no (the default): join small writes into few INSERTs
  *                    (chxa_start_options.batch)
+ *   quorum           replicas that must have the rows before a commit succeeds; 0 (the default):
+ *                    none
  *   user, password_file            basic authentication; the password is the first line of the file
  *   bearer_token_file              a bearer token instead, also the first line
  *   ca_file, cert_file, key_file   TLS

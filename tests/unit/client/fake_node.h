@@ -113,14 +113,16 @@ static void refuse(const char *name, int code, int xa_code)
 static char client_storage;
 static unsigned clients_open, txns_open;
 
-void chxa_client_options_init(struct chxa_client_options *options)
+void chxa_client_options_init_sized(struct chxa_client_options *options, size_t size)
 {
+    ck_assert_uint_eq(size, sizeof *options);
     *options = (struct chxa_client_options){.deadline_ms = 120000};
 }
 
-int chxa_client_open(const struct chxa_client_options *options, struct chxa_client **ret_client,
-                     struct chxa_error *error)
+int chxa_client_open_sized(const struct chxa_client_options *options, size_t size,
+                           struct chxa_client **ret_client, struct chxa_error *error)
 {
+    ck_assert_uint_eq(size, sizeof *options);
     if (strncmp(options->urls[0], "http", 4) != 0)
         return answer(error, CHXA_ERR_INVALID_REQUEST, XAER_INVAL, CHXA_STATE_UNKNOWN, 0);
     clients_open++;
@@ -146,10 +148,11 @@ static int txn_new(const char *id, struct chxa_txn **ret_txn)
     return CHXA_OK;
 }
 
-int chxa_start(struct chxa_client *client, const char *xid,
-               const struct chxa_start_options *options, struct chxa_txn **ret_txn,
-               struct chxa_error *error)
+int chxa_start_sized(struct chxa_client *client, const char *xid,
+                     const struct chxa_start_options *options, size_t size,
+                     struct chxa_txn **ret_txn, struct chxa_error *error)
 {
+    ck_assert_uint_eq(size, sizeof *options);
     int code;
     bool done;
     (void)client;
@@ -298,9 +301,9 @@ static json_t *fake_json(const struct fake *fake)
     return json;
 }
 
-int cx_records_list(struct chxa_client *client, const char *query,
-                    bool (*wants)(const json_t *record), struct chxa_txn_record **ret_records,
-                    size_t *ret_n, struct chxa_error *error)
+int cx_records_list(struct chxa_client *client, const char *query, cx_wants_function *wants,
+                    const void *context, struct chxa_txn_record **ret_records, size_t *ret_n,
+                    struct chxa_error *error)
 {
     int code;
     bool done;
@@ -315,7 +318,7 @@ int cx_records_list(struct chxa_client *client, const char *query,
     for (size_t i = 0; i < n_fakes; i++) {
         json_t *json = fake_json(&fakes[i]);
         if (fakes[i].state != CHXA_STATE_UNKNOWN &&
-            strstr(states, chxa_state_name(fakes[i].state)) && (!wants || wants(json)) &&
+            strstr(states, chxa_state_name(fakes[i].state)) && (!wants || wants(json, context)) &&
             strncmp(fakes[i].id, "xa", 2) == 0)
             records[n++].xid = strdup(fakes[i].id);
         json_decref(json);

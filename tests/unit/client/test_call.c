@@ -302,7 +302,7 @@ START_TEST(long_messages_are_cut_between_characters)
                      CHXA_ERR_CLICKHOUSE_REJECTED);
     size_t cut = strlen(error.message);
     ck_assert_uint_gt(cut, CHXA_MESSAGE_BYTES_MAX - 4);
-    ck_assert_uint_eq((cut - 1) % 3, 0);
+    ck_assert_uint_eq((cut - strlen("a … ")) % 3, 0);
     done(fake, client);
     free(body);
 }

@@ -15,6 +15,25 @@ static const char vector_1[] = "chxa-sink 1 orders.3 7 42 1041\n"
                                "2ab4393b\n";
 #define VECTOR_BYTES (sizeof vector_1 - 1)
 
+/* The same, as revision 8f42924 wrote it. */
+/* clang-format off */
+static const unsigned char vector_binary[] = {
+    'c',  'h',  'x',  's', 1,    0,                                             /* magic, version */
+    0,    8,    'o',  'r', 'd',  'e',  'r',  's',  '.', '3',                    /* name */
+    0,    0,    0,    0,   0,    0,    0,    7,                                 /* epoch */
+    0,    0,    0,    0,   0,    0,    0,    42,                                /* seq */
+    0,    0,    0,    0,   0,    0,    0x04, 0x11,                              /* checkpoint */
+    0,    0,    0,    2,                                                        /* entries */
+    0,    0,    0,    0,   0,    0,    0x04, 0x10,                              /* 1040 */
+    0,    22,   'o',  'r', 'd',  'e',  'r',  's',  '.', '3', ':', '7', ':', '4', '1',
+    ':',  '1',  'f',  '3', 'a',  '9',  'c',  '0',  '0',                         /* its id */
+    0,    0,    0,    0,   0,    0,    0x04, 0x11,                              /* 1041 */
+    0,    22,   'o',  'r', 'd',  'e',  'r',  's',  '.', '3', ':', '7', ':', '4', '2',
+    ':',  '1',  'f',  '3', 'a',  '9',  'c',  '0',  '0',                         /* its id */
+    0x71, 0xea, 0x46, 0x74,                                                     /* CRC-32 */
+};
+/* clang-format on */
+
 static struct cx_sink_entry entries_1[] = {
     {.checkpoint = 1040, .seq = 41, .xid = "orders.3:7:41:1f3a9c00"},
     {.checkpoint = 1041, .seq = 42, .xid = "orders.3:7:42:1f3a9c00"},
@@ -87,6 +106,39 @@ START_TEST(damaged)
     ck_assert_str_eq(why, "it belongs to another sink");
     bytes[strlen("chxa-sink ")] = '2';
     ck_assert_int_eq(cx_sink_state_decode("orders.3", bytes, VECTOR_BYTES, &state, &why),
+                     CHXA_ERR_STATE_REFUSED);
+    ck_assert_str_eq(why, "it was written by a newer version of the library");
+}
+
+START_TEST(binary_opens_whole)
+{
+    struct cx_sink_state state;
+    ck_assert_int_eq(decode(vector_binary, sizeof vector_binary, &state), 0);
+    ck_same(&state, &state_1);
+    ck_assert(state.entries[0].seq == 41 && state.entries[1].seq == 42);
+    cx_sink_state_clear(&state);
+}
+
+START_TEST(binary_damaged)
+{
+    unsigned char bytes[sizeof vector_binary + 8] = {0};
+    memcpy(bytes, vector_binary, sizeof vector_binary);
+    for (size_t len = 0; len <= sizeof bytes; len++)
+        if (len != sizeof vector_binary)
+            ck_refused(bytes, len);
+    for (size_t at = 0; at < sizeof vector_binary; at++)
+        for (unsigned bit = 0; bit < 8; bit++) {
+            bytes[at] ^= (unsigned char)(1u << bit);
+            ck_refused(bytes, sizeof vector_binary);
+            bytes[at] ^= (unsigned char)(1u << bit);
+        }
+    struct cx_sink_state state;
+    const char *why = NULL;
+    ck_assert_int_eq(cx_sink_state_decode("orders.4", bytes, sizeof vector_binary, &state, &why),
+                     CHXA_ERR_STATE_REFUSED);
+    ck_assert_str_eq(why, "it belongs to another sink");
+    bytes[4] = 2;
+    ck_assert_int_eq(cx_sink_state_decode("orders.3", bytes, sizeof vector_binary, &state, &why),
                      CHXA_ERR_STATE_REFUSED);
     ck_assert_str_eq(why, "it was written by a newer version of the library");
 }
@@ -198,5 +250,5 @@ START_TEST(ids)
 int main(void)
 {
     return suite_main(60, NULL, NULL, {vectors, 1}, {damaged, 1}, {senseless, 1}, {mutated, 1},
-                      {ids, 1});
+                      {ids, 1}, {binary_opens_whole, 1}, {binary_damaged, 1});
 }

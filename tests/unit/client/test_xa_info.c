@@ -10,8 +10,9 @@
 #include <string.h>
 #include <unistd.h>
 
-void chxa_client_options_init(struct chxa_client_options *options)
+void chxa_client_options_init_sized(struct chxa_client_options *options, size_t size)
 {
+    ck_assert_uint_eq(size, sizeof *options);
     *options = (struct chxa_client_options){.deadline_ms = 120000};
 }
 
@@ -144,8 +145,18 @@ START_TEST(the_length_is_the_standards)
     ck_assert_int_eq(parse(text), XAER_INVAL);
 }
 
+START_TEST(quorum_and_an_old_name)
+{
+    struct xa_info parsed;
+    const char *wrong;
+    ck_assert_int_eq(cx_xa_info_parse("url=http://a gather=yes quorum=2", &parsed, &wrong), XA_OK);
+    ck_assert(parsed.batch && parsed.quorum == 2);
+    ck_assert_int_eq(cx_xa_info_parse("url=http://a gather=yes batch=no", &parsed, &wrong),
+                     XAER_INVAL);
+}
+
 int main(void)
 {
-    return suite_main(0, NULL, NULL, {defaults, 1}, {every_key, 1}, {what_is_refused, 1},
-                      {the_length_is_the_standards, 1});
+    return suite_main(0, NULL, NULL, {quorum_and_an_old_name, 1}, {defaults, 1}, {every_key, 1},
+                      {what_is_refused, 1}, {the_length_is_the_standards, 1});
 }
