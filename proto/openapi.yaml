@@ -592,6 +592,7 @@ components:
           description: >-
             Any JSON value without NUL characters. The record keeps it. Whole numbers up to 2^63-1 stay exact; others
             become doubles.
+        gather: {type: boolean, deprecated: true, description: An old name of batch.}
         batch:
           type: boolean
           default: false
@@ -683,6 +684,7 @@ components:
         sink: {type: string, nullable: true}
         epoch: {type: integer, format: int64, minimum: 0}
         sink_number: {$ref: "#/components/schemas/SinkNumber"}
+        gather: {type: boolean, deprecated: true, description: An old name of batch.}
         batch:
           type: boolean
           description: >-
@@ -811,6 +813,7 @@ components:
       properties:
         xid: {$ref: "#/components/schemas/Id"}
         write_id: {$ref: "#/components/schemas/Id"}
+        gathered: {type: boolean, deprecated: true, description: An old name of batched.}
         batched:
           type: boolean
           enum: [true]

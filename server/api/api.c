@@ -6,6 +6,7 @@
 
 #include "api/api_private.h"
 #include "api/caller.h"
+#include "api/old_names.h"
 #include "api/page.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -72,7 +73,9 @@ void api_answer(struct api_call *call, int status, const struct http_field *head
                 size_t n_headers, const char *content_type, const char *body, size_t len)
 {
     metrics_http(call->route->pattern, status, clock_monotonic_us() - call->started_us);
-    http_request_reply(call->request, status, headers, n_headers, content_type, body, len);
+    struct http_field *all = old_names_add_headers(headers, &n_headers);
+    http_request_reply(call->request, status, all, n_headers, content_type, body, len);
+    free(all);
     api_call_free(call);
 }
 
@@ -92,6 +95,7 @@ static void answer_json_with(struct api_call *call, int status, const struct htt
         api_answer_code(call, CHXA_E_INVALID_RECORD);
         return;
     }
+    old_names_add(value);
     char *text = json_dumps(value, JSON_COMPACT);
     json_decref(value);
     struct buf line = {0}; /* ends with a newline, for terminals */
@@ -417,6 +421,8 @@ static int read_fields(struct api_call *call, json_t *body, struct error *error)
 {
     const char *key;
     json_t *value;
+    if (old_names_read(body, call->route->fields, error))
+        return error->code;
     json_object_foreach (body, key, value)
         if (!chxa_has_word(call->route->fields, key, strncmp))
             return error_set(error, CHXA_E_INVALID_REQUEST, "unknown field \"%.100s\"", key);

@@ -136,7 +136,12 @@ START_TEST(page_is_well_formed)
         strtod(blank + 1, &rest);
         ck_assert_msg(rest != blank + 1 && *rest == '\0', "%s", line);
     }
-    ck_assert_uint_eq(types, METRIC_COUNT);
+    enum {
+#define METRIC_RENAMED(old, name) OLD_##old,
+#include "base/metrics_old.def"
+        OLD_COUNT
+    };
+    ck_assert_uint_eq(types, METRIC_COUNT + OLD_COUNT);
     free(text);
 }
 
