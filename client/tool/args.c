@@ -37,13 +37,17 @@ static const struct option {
     enum kind kind;
     const char *value;
     unsigned commands;
-    const char *doc;
+    const char *doc; /* NULL: an old option, which --help does not show */
     size_t offset;
 } options[] = {
 #define TOOL_OPTION(field, name, letter, kind, value, commands, doc)                               \
     {name, letter, KIND_##kind, value, commands, doc, offsetof(struct tool_options, field)},
 #include "options.def"
 #undef TOOL_OPTION
+#define TOOL_OLD_OPTION(field, name, kind, commands)                                               \
+    {name, 0, KIND_##kind, "", commands, NULL, offsetof(struct tool_options, field)},
+#include "options_old.def"
+#undef TOOL_OLD_OPTION
 };
 #define OPTIONS_COUNT (sizeof options / sizeof options[0])
 
@@ -82,6 +86,14 @@ static const struct option *find_letter(char letter)
         if (options[i].letter && options[i].letter == letter)
             return &options[i];
     return NULL;
+}
+
+static bool command_takes(enum tool_command command, const char *name)
+{
+    for (size_t i = 0; i < OPTIONS_COUNT; i++)
+        if (strcmp(options[i].name, name) == 0 && (options[i].commands & (1u << command)))
+            return true;
+    return false;
 }
 
 /* ---- values ---- */
@@ -232,20 +244,16 @@ static bool check(struct parser *parser)
         return problem(parser, "no command given; chxa help lists all commands", "", "");
     const struct command *command = &commands[args->command];
     for (size_t i = 0; i < OPTIONS_COUNT; i++)
-        if (parser->seen[i] && !(options[i].commands & (1u << args->command)))
+        if (parser->seen[i] && !command_takes(args->command, options[i].name))
             return problem(parser, command->name, " does not take --", options[i].name);
     bool many = strstr(command->operands, "…") != NULL;
-    bool optional = command->operands[0] == '[';
+    bool optional = command->operands[0] == '[' || args->command == TOOL_CMD_recover;
     if (args->operands.n > 0 && command->operands[0] == '\0')
         return problem(parser, command->name, " takes no arguments: ", args->operands.items[0]);
     if (args->operands.n > 1 && !many)
         return problem(parser, "only one argument is allowed: ", args->operands.items[1], "");
     if (args->operands.n == 0 && command->operands[0] != '\0' && !optional)
-        return problem(parser, command->name,
-                       args->command == TOOL_CMD_recover
-                           ? " needs a sink; chxa list -s Prepared lists what is prepared"
-                           : " needs at least one id",
-                       "");
+        return problem(parser, command->name, " needs at least one id", "");
     return true;
 }
 
@@ -306,7 +314,7 @@ void tool_help_print(FILE *file, enum tool_command command, unsigned width)
         fputc('\n', file);
     }
     for (size_t i = 0; i < OPTIONS_COUNT; i++)
-        if (command != TOOL_CMD_COUNT && options[i].commands != C_ALL &&
+        if (command != TOOL_CMD_COUNT && options[i].doc && options[i].commands != C_ALL &&
             (options[i].commands & (1u << command)))
             print_option(file, &options[i], width);
     for (size_t i = 0; i < OPTIONS_COUNT; i++)

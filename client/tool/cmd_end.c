@@ -9,12 +9,15 @@
 #include "proto/text.h"
 #include "text.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 /* The action as a phrase: "roll it back", "commit it". */
 static const char *do_it(const struct tool *tool, const char *action)
 {
+    if (tool->options->waive_quorum)
+        return "waive its quorum";
     return tool->command == TOOL_CMD_rollback ? "roll it back" : tool_printf("%s it", action);
 }
 
@@ -64,7 +67,10 @@ static bool is_allowed(const struct tool *tool, const json_t *record)
     case TOOL_CMD_forget:
         return advice_finished(record);
     case TOOL_CMD_resolve:
-        return member_true(record, "blocked");
+        if (tool->options->waive_quorum)
+            return advice_is(record, "Committing");
+        return member_true(record, "blocked") ||
+               (tool->options->retry && advice_is(record, "Committing"));
     default:
         return !advice_finished(record);
     }
@@ -130,6 +136,8 @@ static int ask_end(struct tool *tool, const char *xid, const json_t *body, json_
     const char *wait = abandons ? "" : tool_printf("?wait_ms=%u", wait_ms), *told = NULL;
     const char *verb = tool_printf("/%s%s", tool_command_name(tool->command), wait);
     const char *path = ask_txn_path(xid, forgets ? "" : verb);
+    if (tool->options->quorum.value)
+        path = ask_query_add(path, "quorum", tool_printf("%" PRIu64, tool->options->quorum.value));
     int rc;
     do {
         rc = ask(tool, NULL, forgets ? "DELETE" : "POST", path, forgets ? NULL : body, ret_answer,
@@ -141,6 +149,7 @@ static int ask_end(struct tool *tool, const char *xid, const json_t *body, json_
             tool_complain("%s: %s. Waiting for its end", xid,
                           *reason ? reason : advice_state(*ret_answer));
         told = reason;
+        nanosleep(&(struct timespec){.tv_nsec = 20000000}, NULL); /* wait_ms_max may be 0 */
     } while (tool_clock_ms(CLOCK_MONOTONIC) < until);
     if (told && rc == TOOL_UNREACHABLE)
         return TOOL_UNKNOWN; /* it was under way */
@@ -189,9 +198,11 @@ static int finish(struct tool *tool, const json_t *record, const char *action, c
 static int end_one(struct tool *tool, const char *xid)
 {
     const struct tool_options *options = tool->options;
-    const char *action = options->convert   ? "convert"
-                         : options->discard ? "discard"
-                                            : tool_command_name(tool->command);
+    const char *action = options->convert        ? "convert"
+                         : options->discard      ? "discard"
+                         : options->waive_quorum ? "waive_quorum"
+                         : options->retry        ? "retry"
+                                                 : tool_command_name(tool->command);
     int rc;
     const json_t *record = look(tool, xid, action, &rc);
     if (record == NULL)
@@ -263,10 +274,12 @@ int tool_cmd_forget(struct tool *tool)
 int tool_cmd_resolve(struct tool *tool)
 {
     const struct tool_options *options = tool->options;
-    if (options->convert == options->discard)
-        return tool_usage_error("resolve needs --convert or --discard; chxa commit tries again");
-    if (options->discard && options->reason == NULL)
-        return tool_usage_error("resolve --discard needs --reason, which is kept in the record");
+    if (options->convert + options->discard + options->waive_quorum + options->retry != 1)
+        return tool_usage_error(
+            "resolve needs --convert or --discard, or --waive-quorum; chxa commit tries again");
+    if ((options->discard || options->waive_quorum) && options->reason == NULL)
+        return tool_usage_error("resolve --%s needs --reason, which is kept in the record",
+                                options->discard ? "discard" : "waive-quorum");
     return each_id(tool);
 }
 

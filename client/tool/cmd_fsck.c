@@ -190,12 +190,12 @@ static const char *describe_restored(const json_t *record)
         return tool_printf("is transaction %s, Committing. It finishes by itself", xid);
     if (!advice_is(record, "Prepared"))
         return tool_printf("is transaction %s, %s", xid, advice_state(record));
-    return tool_printf("is transaction %s, Prepared. %s: chxa commit %s", xid,
+    return tool_printf("is transaction %s, Prepared. %s: chxa commit %s%s", xid,
                        advice_copy_of(record, CHXA_TAIL_RESTORED)
                            ? "No client knows this id. To publish the rows, if they were not "
                              "loaded again"
                            : "Its client ends it when it starts. If there is none",
-                       xid);
+                       chxa_dashes(xid), xid);
 }
 
 static int restore_one(struct tool *tool, const json_t *node, const json_t *found, const char *name)
