@@ -9,6 +9,20 @@ pkg_check_modules(CODECS REQUIRED IMPORTED_TARGET zlib libzstd liblz4 libbrotlid
 find_path(ZOOKEEPER_INCLUDE zookeeper/zookeeper.h REQUIRED)
 find_library(ZOOKEEPER_LIBRARY zookeeper_mt REQUIRED)
 
+# llhttp: a shared library where the distribution has one (libllhttp-dev), else its C sources (Debian 12's node-llhttp).
+add_library(chxa_llhttp INTERFACE)
+pkg_check_modules(LLHTTP QUIET IMPORTED_TARGET libllhttp)
+if(LLHTTP_FOUND)
+  target_link_libraries(chxa_llhttp INTERFACE PkgConfig::LLHTTP)
+else()
+  find_path(LLHTTP_INCLUDE llhttp.h PATHS /usr/share/include/llhttp REQUIRED)
+  find_path(LLHTTP_SOURCES llhttp.c PATHS /usr/share/llhttp REQUIRED)
+  add_library(llhttp_sources STATIC ${LLHTTP_SOURCES}/api.c ${LLHTTP_SOURCES}/http.c
+    ${LLHTTP_SOURCES}/llhttp.c)
+  target_include_directories(llhttp_sources SYSTEM PUBLIC ${LLHTTP_INCLUDE})
+  target_link_libraries(chxa_llhttp INTERFACE llhttp_sources)
+endif()
+
 function(chxa_layer name folder)
   file(GLOB sources CONFIGURE_DEPENDS ${folder}/*.c)
   list(FILTER sources EXCLUDE REGEX "/main\\.c$")
@@ -27,7 +41,7 @@ chxa_layer(chxa_staging server/staging chxa_sql chxa_format)
 chxa_layer(chxa_ch server/ch chxa_core chxa_staging PkgConfig::CURL PkgConfig::UV)
 chxa_layer(chxa_scratch server/scratch chxa_ch)
 chxa_layer(chxa_op server/op chxa_store chxa_scratch)
-chxa_layer(chxa_http server/http chxa_base PkgConfig::SSL)
+chxa_layer(chxa_http server/http chxa_base chxa_llhttp PkgConfig::SSL)
 chxa_layer(chxa_api server/api chxa_op chxa_http)
 
 # The page's style, as the array page_style.

@@ -60,6 +60,11 @@ static const char *state_name(enum conn_state state)
     return names[state];
 }
 
+static bool conn_body_done(const struct http_conn *conn)
+{
+    return conn->parser.stage == HTTP_STAGE_DONE;
+}
+
 static void conn_set_state(struct http_conn *conn, enum conn_state state)
 {
     const struct config *config = conn->server->config;
@@ -69,7 +74,7 @@ static void conn_set_state(struct http_conn *conn, enum conn_state state)
     conn->state = state;
     switch (state) {
     case CONN_HEAD:
-        conn->scan = (struct http_head_scan){0};
+        http_parser_start(&conn->parser, config);
         conn_input_within(conn, config->http_keep_alive_ms);
         break;
     case CONN_DRAIN:
@@ -95,7 +100,7 @@ static void conn_free(struct http_conn *conn)
         server->conns = conn->next;
     if (conn->next)
         conn->next->prev = conn->prev;
-    buf_clear(&conn->head);
+    http_parser_clear(&conn->parser);
     buf_clear(&conn->rest);
     budget_give(server->budget, conn->held);
     tls_drop(conn->ssl);
@@ -124,7 +129,7 @@ void conn_close(struct http_conn *conn)
 {
     if (conn->state == CONN_CLOSED)
         return;
-    bool body_whole = conn->body.done;
+    bool body_whole = conn_body_done(conn);
     if (conn->state == CONN_HEAD)
         conn_end_tls(conn);
     conn_set_state(conn, CONN_CLOSED);
@@ -288,19 +293,19 @@ bool conn_keeps_alive(const struct http_conn *conn)
         return false;
     if (conn->eof && conn->rest.len == conn->rest_at)
         return false;
-    if (conn->body.done)
+    if (conn_body_done(conn))
         return true;
     /* Without a 100 Continue, we cannot know whether the client will send its body. */
     if (request->head.expect_continue && !request->continue_sent)
         return false;
-    return request->reads_on || conn->body.framing != HTTP_FRAMING_LENGTH ||
-           conn->body.remaining <= conn->server->config->http_drain_bytes_max;
+    return request->reads_on || conn->parser.framing != HTTP_FRAMING_LENGTH ||
+           conn->parser.remaining <= conn->server->config->http_drain_bytes_max;
 }
 
 void conn_replied(struct http_conn *conn)
 {
     if (conn->state == CONN_BODY && !conn->request->reads_on) {
-        conn_set_state(conn, conn->body.done || conn->close_after ? CONN_WAIT : CONN_DRAIN);
+        conn_set_state(conn, conn_body_done(conn) || conn->close_after ? CONN_WAIT : CONN_DRAIN);
         conn_kick(conn);
     }
 }
@@ -376,49 +381,58 @@ static void conn_abort_body(struct http_conn *conn, int code)
 
 /* ---- input ---- */
 
-static void conn_dispatch(struct http_conn *conn)
+static void conn_dispatch(struct http_conn *conn, struct http_head *head)
 {
     struct http_server *server = conn->server;
-    struct http_head head;
-    struct error error = {0};
-    if (http_head_parse(buf_take(&conn->head), &head, &error)) {
-        conn_refuse(conn, &error);
-        return;
-    }
-    http_body_init(&conn->body, head.framing, head.content_length);
     conn->drained_bytes = 0;
-    conn->request = request_new(conn, &head);
+    conn->request = request_new(conn, head);
     conn->request->held = conn->held;
     conn->held = 0;
-    conn_set_state(conn, conn->body.done ? CONN_WAIT : CONN_BODY);
+    conn_set_state(conn, conn_body_done(conn) ? CONN_WAIT : CONN_BODY);
     server->handler(conn->request, server->arg);
+}
+
+/* Reserves the memory of a long head, complete or not. */
+static int conn_hold_head(struct http_conn *conn, struct error *error)
+{
+    size_t held = conn->parser.text_bytes > HTTP_FREE_BYTES ? conn->parser.text_bytes : 0;
+    if (budget_hold(conn->server->budget, &conn->held, held))
+        return 0;
+    metrics_count(METRIC_body_memory_short_total, 1, "refused", NULL);
+    return error_set(error, CHXA_E_BUSY,
+                     "running requests use all of body_memory_bytes_max: try again");
 }
 
 static size_t conn_input_head(struct http_conn *conn, const char *data, size_t len)
 {
-    size_t used;
-    size_t skip;
+    struct http_parser *parser = &conn->parser;
+    struct http_head head = {0};
     struct error error = {0};
-    bool started = conn->head.len > 0;
-    if (http_head_scan(&conn->scan, conn->server->config, data, len, &used, &skip, &error)) {
+    size_t used;
+    bool idle = parser->stage == HTTP_STAGE_IDLE;
+    if (http_parser_head(parser, data, len, &used, &head, &error) || conn_hold_head(conn, &error)) {
+        http_head_clear(&head);
+        http_parser_clear(parser);
         conn_refuse(conn, &error);
         return len;
     }
-    buf_append(&conn->head, data + skip, used - skip);
-    size_t held = conn->head.cap > HTTP_FREE_BYTES ? conn->head.cap : 0;
-    if (!budget_hold(conn->server->budget, &conn->held, held)) {
-        metrics_count(METRIC_body_memory_short_total, 1, "refused", NULL);
-        buf_clear(&conn->head);
-        error_set(&error, CHXA_E_BUSY,
-                  "running requests use all of body_memory_bytes_max: try again");
-        conn_refuse(conn, &error);
-        return len;
-    }
-    if (conn->scan.done)
-        conn_dispatch(conn);
-    else if (!started && conn->head.len)
+    if (parser->stage >= HTTP_STAGE_BODY)
+        conn_dispatch(conn, &head);
+    else if (idle && parser->stage == HTTP_STAGE_HEAD)
         conn_input_within(conn, conn->server->config->http_head_timeout_ms);
     return used;
+}
+
+/* False if the framing is broken. */
+static bool conn_parse_body(struct http_conn *conn, const char *data, size_t len, size_t *ret_used,
+                            size_t *ret_content)
+{
+    struct error error = {0};
+    if (http_parser_body(&conn->parser, data, len, ret_used, ret_content, &error) == 0)
+        return true;
+    log_debug("invalid request body", "conn=%p reason=\"%s\"", (void *)conn, error_message(&error));
+    error_clear(&error);
+    return false;
 }
 
 static size_t conn_input_body(struct http_conn *conn, const char *data, size_t len)
@@ -427,11 +441,8 @@ static size_t conn_input_body(struct http_conn *conn, const char *data, size_t l
     if (!request->reading || request->paused)
         return 0;
     size_t used;
-    const char *content;
     size_t content_len;
-    const char *reason;
-    if (!http_body_next(&conn->body, data, len, &used, &content, &content_len, &reason)) {
-        log_debug("invalid request body", "conn=%p reason=\"%s\"", (void *)conn, reason);
+    if (!conn_parse_body(conn, data, len, &used, &content_len)) {
         conn_abort_body(conn, CHXA_E_BODY_TRUNCATED);
         return len;
     }
@@ -440,12 +451,12 @@ static size_t conn_input_body(struct http_conn *conn, const char *data, size_t l
         return len;
     }
     if (content_len)
-        request_deliver(request, content, content_len);
+        request_deliver(request, data + used - content_len, content_len);
     if (request->no_memory) {
         conn_abort_body(conn, CHXA_E_BUSY);
         return len;
     }
-    if (conn->body.done && conn->state == CONN_BODY)
+    if (conn_body_done(conn) && conn->state == CONN_BODY)
         conn_set_state(conn, CONN_WAIT);
     return used;
 }
@@ -453,17 +464,15 @@ static size_t conn_input_body(struct http_conn *conn, const char *data, size_t l
 static size_t conn_input_drain(struct http_conn *conn, const char *data, size_t len)
 {
     size_t used;
-    const char *content;
     size_t content_len;
-    const char *reason;
-    bool sound = http_body_next(&conn->body, data, len, &used, &content, &content_len, &reason);
+    bool sound = conn_parse_body(conn, data, len, &used, &content_len);
     if (sound)
         conn->drained_bytes += used;
     if (!sound || conn->drained_bytes > conn->server->config->http_drain_bytes_max) {
         conn_give_up_input(conn);
         return len;
     }
-    if (conn->body.done) {
+    if (conn_body_done(conn)) {
         conn_set_state(conn, CONN_WAIT);
         if (conn->request == NULL && conn->writes == 0)
             conn_next(conn);
@@ -519,7 +528,7 @@ static void conn_body_progress(struct http_conn *conn)
         return;
     if (request->bytes_max && request->head.content_length > request->bytes_max)
         conn_abort_body(conn, CHXA_E_BODY_TOO_LARGE);
-    else if (conn->body.done && !request->paused)
+    else if (conn_body_done(conn) && !request->paused)
         request_body_end(request);
 }
 
@@ -588,11 +597,12 @@ static size_t conn_read_bytes(const struct http_conn *conn)
     switch (conn->state) {
     case CONN_BODY:
     case CONN_DRAIN: /* do not read past a body of known length */
-        if (conn->body.framing != HTTP_FRAMING_LENGTH)
+        if (conn->parser.framing != HTTP_FRAMING_LENGTH)
             return HTTP_READ_CHUNK_BYTES;
         size_t more = conn->ssl ? TLS_RECORD_BYTES : 0; /* the rest of its last TLS record */
-        return conn->body.remaining + more < HTTP_READ_BYTES ? (size_t)conn->body.remaining + more
-                                                             : HTTP_READ_BYTES;
+        return conn->parser.remaining + more < HTTP_READ_BYTES
+                   ? (size_t)conn->parser.remaining + more
+                   : HTTP_READ_BYTES;
     case CONN_LINGER:
         return HTTP_READ_BYTES;
     case CONN_HEAD:
@@ -742,7 +752,7 @@ static void conn_input_expired(struct http_conn *conn)
     conn->input_deadline_ms = 0;
     switch (conn->state) {
     case CONN_HEAD:
-        if (conn->head.len == 0) {
+        if (conn->parser.stage == HTTP_STAGE_IDLE) {
             conn_close(conn);
             return;
         }

@@ -13,9 +13,9 @@
 #define CHXA_HTTP_HTTP_PRIVATE_H
 
 #include "base/buf.h"
-#include "http/body.h"
 #include "http/head.h"
 #include "http/http.h"
+#include "http/parser.h"
 #include "http/reply.h"
 #include "http/tls.h"
 
@@ -89,10 +89,8 @@ struct http_conn {
     struct http_conn *prev;
     struct http_conn *next;
     enum conn_state state;
-    struct http_head_scan scan;
-    struct buf head; /* the incomplete head */
-    size_t held;     /* budget reserved for it */
-    struct http_body body;
+    struct http_parser parser;
+    size_t held;     /* budget reserved for the incomplete head */
     struct buf rest; /* bytes read and not parsed yet, from rest_at on */
     size_t rest_at;
     struct http_request *request;   /* until its answer is written */

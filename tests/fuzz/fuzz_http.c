@@ -6,8 +6,7 @@
  */
 #include "base/buf.h"
 #include "fuzz/target.h"
-#include "http/body.h"
-#include "http/head.h"
+#include "http/parser.h"
 
 #include <strings.h>
 
@@ -38,16 +37,16 @@ static void feed_used(struct feed *feed, size_t used)
     feed->left -= used;
 }
 
-/* What is asserted of a head before it is parsed. */
-static void check_bytes(const struct buf *head)
+/* What is asserted of the bytes of an accepted head, with the empty lines before it. */
+static void check_bytes(const char *head, size_t len)
 {
-    assert(head->len <= limits.http_head_bytes_max && head->len >= 4);
-    assert(memcmp(head->data + head->len - 4, "\r\n\r\n", 4) == 0);
-    for (size_t i = 0; i < head->len; i++) {
-        char c = head->data[i];
+    assert(len <= limits.http_head_bytes_max && len >= 4);
+    assert(memcmp(head + len - 4, "\r\n\r\n", 4) == 0);
+    for (size_t i = 0; i < len; i++) {
+        char c = head[i];
         assert(c != '\0');
-        assert((c == '\n') == (i > 0 && head->data[i - 1] == '\r'));
-        if (i > 0 && head->data[i - 1] == '\n')
+        assert((c == '\n') == (i > 0 && head[i - 1] == '\r'));
+        if (i > 0 && head[i - 1] == '\n')
             assert(c != ' ' && c != '\t');
     }
 }
@@ -68,6 +67,8 @@ static void check_head(const struct http_head *head)
     assert(head->framing != HTTP_FRAMING_CHUNKED || (codings == 1 && head->minor == 1));
     assert(head->framing != HTTP_FRAMING_LENGTH || (lengths == 1 && head->content_length));
     assert(head->framing != HTTP_FRAMING_NONE || (codings == 0 && head->content_length == 0));
+    assert(lengths == 0 ||
+           strtoull(http_head_header(head, "Content-Length"), NULL, 10) == head->content_length);
     assert(count(head, "Host") == 1 || (head->minor == 0 && count(head, "Host") == 0));
     assert(strlen(head->target) <= limits.http_url_bytes_max && *head->target);
     assert(head->n_headers <= limits.http_headers_max && head->n_params <= HTTP_PARAMS_MAX);
@@ -90,80 +91,78 @@ static void describe(struct buf *out, const struct http_head *head)
 }
 
 /* False when the stream ended or was refused. */
-static bool take_head(struct feed *feed, struct http_head *ret_head, struct buf *out)
+static bool take_head(struct http_parser *parser, struct feed *feed, struct http_head *ret_head,
+                      struct buf *out)
 {
-    struct http_head_scan scan = {0};
-    struct buf bytes = {0};
+    const char *start = feed->data;
     struct error error = {0};
     int code = 0;
-    while (feed->left && !scan.done && code == 0) {
+    http_parser_start(parser, &limits);
+    while (feed->left && parser->stage < HTTP_STAGE_BODY && code == 0) {
         size_t len;
         size_t used;
-        size_t skip;
         char *piece = feed_next(feed, &len);
-        code = http_head_scan(&scan, &limits, piece, len, &used, &skip, &error);
+        code = http_parser_head(parser, piece, len, &used, ret_head, &error);
         if (code == 0) {
-            assert(skip <= used && used <= len && used > 0);
-            buf_append(&bytes, piece + skip, used - skip);
+            assert(used <= len && used > 0);
             feed_used(feed, used);
         }
         free(piece);
     }
-    bool complete = scan.done && code == 0;
-    if (complete) {
-        check_bytes(&bytes);
-        code = http_head_parse(buf_take(&bytes), ret_head, &error);
-    }
+    bool complete = parser->stage >= HTTP_STAGE_BODY && code == 0;
+    if (complete)
+        check_bytes(start, (size_t)(feed->data - start));
     if (code)
-        buf_printf(out, "refused %d\n", code);
+        buf_printf(out, "refused %d: %s\n", code, error_message(&error));
     error_clear(&error);
-    buf_clear(&bytes);
-    return complete && code == 0;
+    return complete;
 }
 
-static bool take_body(struct feed *feed, const struct http_head *head, struct buf *out)
+static bool take_body(struct http_parser *parser, struct feed *feed, const struct http_head *head,
+                      struct buf *out)
 {
-    struct http_body body;
     uint64_t content = 0;
-    http_body_init(&body, head->framing, head->content_length);
-    while (!body.done && feed->left) {
+    while (parser->stage == HTTP_STAGE_BODY && feed->left) {
         size_t len;
         size_t used = 0;
-        const char *data = NULL;
         size_t data_len = 0;
-        const char *reason = NULL;
+        struct error error = {0};
         char *piece = feed_next(feed, &len);
-        bool sound = http_body_next(&body, piece, len, &used, &data, &data_len, &reason);
-        if (!sound) {
-            buf_printf(out, "broken: %s\n", reason);
+        if (http_parser_body(parser, piece, len, &used, &data_len, &error)) {
+            buf_printf(out, "broken: %s\n", error_message(&error));
+            error_clear(&error);
             free(piece);
             return false;
         }
         assert(used <= len && used > 0 && data_len <= used);
-        assert(data_len == 0 || data + data_len == piece + used);
-        buf_append(out, data ? data : "", data_len);
+        buf_append(out, piece + used - data_len, data_len);
         content += data_len;
         feed_used(feed, used);
         free(piece);
     }
+    bool done = parser->stage == HTTP_STAGE_DONE;
     assert(head->framing != HTTP_FRAMING_LENGTH || content <= head->content_length);
-    assert(head->framing != HTTP_FRAMING_LENGTH || body.done == (content == head->content_length));
-    buf_printf(out, "\nbody %s\n", body.done ? "whole" : "cut");
-    return body.done;
+    assert(head->framing != HTTP_FRAMING_LENGTH || done == (content == head->content_length));
+    assert(head->framing != HTTP_FRAMING_CHUNKED || !done ||
+           memcmp(feed->data - 4, "\r\n\r\n", 4) == 0);
+    buf_printf(out, "\nbody %s\n", done ? "whole" : "cut");
+    return done;
 }
 
 static struct buf transcript(const uint8_t *data, size_t size, size_t step)
 {
     struct feed feed = {(const char *)data, size, step};
     struct buf out = {0};
+    struct http_parser parser = {0};
     struct http_head head = {0};
     bool goes_on = true;
-    while (goes_on && take_head(&feed, &head, &out)) {
+    while (goes_on && take_head(&parser, &feed, &head, &out)) {
         check_head(&head);
         describe(&out, &head);
-        goes_on = take_body(&feed, &head, &out);
+        goes_on = take_body(&parser, &feed, &head, &out);
         http_head_clear(&head);
     }
+    http_parser_clear(&parser);
     return out;
 }
 

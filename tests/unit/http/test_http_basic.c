@@ -31,6 +31,10 @@ static const char *const echoes[] = {
     "1\r\nh\r\n0004;a=b;c=\"d\"\r\nello\r\n000\r\nX-Trailer: 1\r\nY: 2\r\n\r\n",
     "\r\n\r\nPOST /echo HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello",
     "POST http://host:1/echo HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello",
+    /* What llhttp's strict build refuses, and what it would take for another protocol. */
+    "POST /echo?q=\xc3\xa4 HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello",
+    "POST /echo HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n"
+    "Content-Length: 5\r\n\r\nhello",
 };
 
 /* Every request, cut at every place, and byte by byte, and all of it twice in one packet. */
@@ -126,6 +130,7 @@ static const struct {
     {"GET /ok HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n", false},
     {"GET /ok HTTP/1.1\r\nHost: a\r\nConnection: x, Close\r\n\r\n", false},
     {"GET /ok HTTP/1.0\r\n\r\n", false},
+    {"GET /ok HTTP/1.0\r\nConnection: keep-alive, close\r\n\r\n", false},
     {"GET /ok HTTP/1.1\r\nHost: a\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\n"
      "HTTP2-Settings: AAMAAABk\r\n\r\n",
      true},

@@ -122,6 +122,7 @@ static const char *const broken[] = {
     "0000000000000005\r\nhello\r\n0\r\n\r\n",
     "5\r\nhello\r\n0\r\nA: b\n\r\n",
     "5\r\nhello\r\n0\r\nA: b\r\n c\r\n\r\n",
+    "5\r\nhello\r\n0\r\nA\r\n\r\n",
     "5\r\nhello\r\n0\r\n: b\r\n\r\n",
     "5\r\nhello\r\n0\r\nA: \x01\r\n\r\n",
     "5\r\nhello\r\n0\r\n\rX",
@@ -200,7 +201,7 @@ static int status_with_extras(size_t extension, size_t trailer)
     for (size_t left = trailer; left;) {
         size_t line = left < 4000 ? left : 4000;
         for (size_t i = 0; i < line; i++)
-            buf_puts(&body, "t");
+            buf_puts(&body, i == 1 ? ":" : "t");
         buf_puts(&body, "\r\n");
         left -= line;
     }

@@ -99,6 +99,10 @@ static const struct {
     {"GET /ok HTTP/11\r\nHost: a\r\n\r\n", 400},
     {"GET /ok http/1.1\r\nHost: a\r\n\r\n", 400},
     {"GET /ok FTP/1.1\r\nHost: a\r\n\r\n", 400},
+    {"GET /ok RTSP/1.0\r\nHost: a\r\n\r\n", 400},
+    {"SOURCE /ok ICE/1.0\r\nHost: a\r\n\r\n", 400},
+    {"PROPFIND /ok HTTP/1.1\r\nHost: a\r\n\r\n", 400},
+    {"GET /o\tk HTTP/1.1\r\nHost: a\r\n\r\n", 400},
     {"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", 400},
     {"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", 400}, /* a TLS hello, up to its NUL */
     {"CONNECT a:1 HTTP/1.1\r\nHost: a\r\n\r\n", 400},
