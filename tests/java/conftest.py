@@ -43,7 +43,8 @@ def jars():
     """The modules' jars, by artifact. Built by tests/run; without it, by the first test that asks."""
     if not os.environ.get("CHXA_JAVA_BUILT"):
         run(["mvn", "-B", "-q", "package"], cwd=JAVA)
-    return {jar.parents[1].name: jar for jar in JAVA.glob("**/target/*.jar") if "original-" not in jar.name}
+    built = sorted(JAVA.glob("**/target/*.jar"), key=lambda jar: jar.stat().st_mtime)  # those of older versions lose
+    return {jar.parents[1].name: jar for jar in built if "original-" not in jar.name}
 
 
 def sources_in(*folders):

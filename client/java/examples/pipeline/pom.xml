@@ -5,13 +5,14 @@
   <parent>
     <groupId>chxa</groupId>
     <artifactId>chxa-java</artifactId>
-    <version>0.1.0</version>
+    <version>0.2.0</version>
     <relativePath>../..</relativePath>
   </parent>
   <artifactId>pipeline</artifactId>
   <name>example: webhooks to Kafka to Flink to ClickHouse</name>
 
   <properties>
+    <chxa.root>${project.basedir}/../../../..</chxa.root>
     <flink.version>2.3.0</flink.version>
     <kafka.version>4.4.0</kafka.version>
   </properties>

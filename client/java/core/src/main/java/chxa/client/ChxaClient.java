@@ -2,7 +2,8 @@
 package chxa.client;
 
 import java.io.IOException;
-import java.io.InterruptedIOException;
+import java.net.InetSocketAddress;
+import java.net.SocketTimeoutException;
 import java.net.URI;
 import java.net.URLEncoder;
 import java.nio.ByteBuffer;
@@ -12,17 +13,16 @@ import java.util.ArrayList;
 import java.util.Base64;
 import java.util.Collection;
 import java.util.Collections;
+import java.util.HashSet;
 import java.util.LinkedHashMap;
-import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicInteger;
-import java.util.concurrent.atomic.AtomicLongArray;
 import java.util.function.Consumer;
 import java.util.stream.Collectors;
+import javax.net.ssl.SSLContext;
 
 /**
  * A client of one or several nodes of chxad.
@@ -34,54 +34,57 @@ import java.util.stream.Collectors;
  */
 public final class ChxaClient {
     static final System.Logger LOGGER = System.getLogger("chxa.client");
-    private static final long NODE_DOWN_MS = 30_000;
     private static final long PAUSE_MS_MIN = 100;
     private static final long PAUSE_MS_MAX = 10_000;
     /** Whoever waits longer than this between two attempts wants to know why. */
     private static final long PAUSE_MS_QUIET = 500;
     private static final long CONNECT_MS = 3_000;
-    /** Longer than chxad's default wait_ms. */
-    private static final long SILENCE_MS = 60_000;
-    private static final int REDIRECTS_MAX = 3;
+    private static final String QUERY_PATH = "/?wait_end_of_query=1&readonly=2";
 
-    private final List<URI> nodes = new ArrayList<>();
-    private final AtomicLongArray downUntil; // milliseconds, as of System.currentTimeMillis()
-    private final AtomicInteger next = new AtomicInteger();
-    private final WriteMode writeMode;
+    final Nodes nodes;
     private final Map<String, String> headers;
     private final Consumer<String> onRetry;
+    private final SSLContext tls; // null: the JVM's
+    private final InetSocketAddress proxy; // null: none
     final long deadlineMs;
+    final boolean impatient;
     final int replayBytes;
 
     private ChxaClient(Builder builder) {
-        for (String url : builder.urls.split(",")) {
-            URI node = URI.create(url.trim().replaceAll("/+$", ""));
-            if (!List.of("http", "https").contains(String.valueOf(node.getScheme())) || node.getHost() == null || !node.getPath().isEmpty()) {
-                throw new IllegalArgumentException("not the address of a node, such as http://10.0.0.1:8124: \"" + url + "\"");
-            }
-            nodes.add(node);
-        }
-        downUntil = new AtomicLongArray(nodes.size());
-        writeMode = builder.writeMode;
+        nodes = new Nodes(builder.urls, builder.writeMode);
         headers = new LinkedHashMap<>(builder.headers);
         onRetry = builder.onRetry;
+        tls = builder.trustStore == null && builder.keyStore == null ? null
+            : Stores.context(builder.trustStore, builder.trustStorePassword, builder.keyStore, builder.keyStorePassword);
+        proxy = builder.proxy;
         deadlineMs = builder.deadlineMs;
+        impatient = false;
         replayBytes = builder.replayBytes;
     }
 
-    private ChxaClient(ChxaClient other, long deadlineMs) {
-        nodes.addAll(other.nodes);
-        downUntil = other.downUntil;
-        writeMode = other.writeMode;
+    private ChxaClient(ChxaClient other, long deadlineMs, boolean impatient) {
+        nodes = other.nodes;
         headers = other.headers;
         onRetry = other.onRetry;
+        tls = other.tls;
+        proxy = other.proxy;
         this.deadlineMs = deadlineMs;
+        this.impatient = impatient;
         replayBytes = other.replayBytes;
     }
 
     /** The same client with another deadline. */
     public ChxaClient withDeadline(Duration deadline) {
-        return new ChxaClient(this, deadline.toMillis());
+        return new ChxaClient(this, deadline.toMillis(), impatient);
+    }
+
+    /**
+     * The same client for a thread that has other work: it does not wait for a node that is down, or whose ClickHouse is. If no other node
+     * can serve a request, it fails with {@link ChxaException#isNodeDown}. A node that hangs costs five seconds, and is left out for the
+     * next twenty. Other errors that pass are repeated until the deadline.
+     */
+    public ChxaClient impatient(Duration deadline) {
+        return new ChxaClient(this, deadline.toMillis(), true);
     }
 
     /** A client with the usual options. The nodes' addresses, with commas between them: {@code http://a:8124,http://b:8124}. */
@@ -101,6 +104,11 @@ public final class ChxaClient {
         private long deadlineMs = 120_000;
         private int replayBytes = 16 << 20;
         private Consumer<String> onRetry = text -> LOGGER.log(System.Logger.Level.WARNING, text);
+        private String trustStore;
+        private String trustStorePassword;
+        private String keyStore;
+        private String keyStorePassword;
+        private InetSocketAddress proxy;
 
         private Builder(String urls) {
             this.urls = urls;
@@ -132,6 +140,14 @@ public final class ChxaClient {
 
         /** The ClickHouse user whose requests these are. Without one it is ClickHouse's {@code default}. */
         public Builder user(String name, String password) {
+            if (name.contains(":")) { // which would end the name in Basic authentication
+                if ((name + password).chars().anyMatch(Character::isISOControl)) {
+                    throw new IllegalArgumentException("a user with a colon in the name needs a password without control characters");
+                }
+                headers.put("X-ClickHouse-User", name);
+                headers.put("X-ClickHouse-Key", password);
+                return this;
+            }
             byte[] pair = (name + ":" + password).getBytes(StandardCharsets.UTF_8);
             return header("Authorization", "Basic " + Base64.getEncoder().encodeToString(pair));
         }
@@ -145,6 +161,27 @@ public final class ChxaClient {
             return this;
         }
 
+        /** Trusts the CAs in this file instead of the JVM's: PEM, PKCS #12 or JKS. The password may be null. */
+        public Builder trustStore(String path, String password) {
+            trustStore = path;
+            trustStorePassword = password;
+            return this;
+        }
+
+        /** Shows the certificate in this file to nodes that require one: PKCS #12 or JKS. */
+        public Builder keyStore(String path, String password) {
+            keyStore = path;
+            keyStorePassword = password;
+            return this;
+        }
+
+        /** Reaches the nodes through an HTTP proxy. */
+        public Builder proxy(String host, int port) {
+            proxy = InetSocketAddress.createUnresolved(host, port);
+            return this;
+        }
+
+        /** @throws IllegalArgumentException if an address or a store cannot be used */
         public ChxaClient build() {
             return new ChxaClient(this);
         }
@@ -162,7 +199,17 @@ public final class ChxaClient {
      * {@code {"sink": "job.3", "epoch": 7}}.
      */
     public Transaction begin(String id, String options) throws ChxaException {
-        return new Transaction(this, id, ownerUrl("PUT", id, options), options);
+        return beginAt(null, id, options);
+    }
+
+    /** This node is asked first; null: by the write mode. */
+    Transaction beginAt(String node, String id, String options) throws ChxaException {
+        return new Transaction(this, id, ownerUrl(request("PUT", "/v1/transactions/" + id, options).send(node)), options);
+    }
+
+    /** Begins a transaction whose record chxad may remove soon after its end, and returns the address of its owner. */
+    String beginReleased(String id, String options) throws ChxaException {
+        return ownerUrl(request("PUT", "/v1/transactions/" + id, options).withHeader("X-Chxa-Retention: checkpoint").send(null));
     }
 
     /** A transaction that was begun before, perhaps by another process. Sends nothing. The address of its owner may be null. */
@@ -170,16 +217,21 @@ public final class ChxaClient {
         return new Transaction(this, id, leavesTls(ownerUrl) ? null : ownerUrl, null);
     }
 
-    /** Begins or reads a transaction, and returns the address of its owner. If that would leave TLS, it is where the answer is from. */
-    String ownerUrl(String method, String id, String options) throws ChxaException {
-        HttpExchange.Answer answer = exchange(null, method, "/v1/transactions/" + id, options);
+    /** The owner that the answer to a begin or a GET names. If that would leave TLS, it is where the answer is from. */
+    String ownerUrl(HttpExchange.Answer answer) throws ChxaException {
         String url = parse(answer).text("owner_url");
-        return url == null || leavesTls(url) ? answer.node.toString() : url;
+        if (url == null || leavesTls(url)) {
+            return answer.node.toString();
+        }
+        if (answer.status == 201) {
+            nodes.alias(answer.node, URI.create(url));
+        }
+        return url;
     }
 
     /** A node behind a TLS proxy may give out its own plain address. If all of ours have https, no password and no row may go there. */
     private boolean leavesTls(String url) {
-        return url != null && !url.startsWith("https:") && nodes.stream().allMatch(node -> node.getScheme().equals("https"));
+        return url != null && !url.startsWith("https:") && nodes.all().stream().allMatch(node -> node.getScheme().equals("https"));
     }
 
     /**
@@ -262,6 +314,50 @@ public final class ChxaClient {
         return ids.stream().map(Json::quote).collect(Collectors.joining(", ", "[", "]"));
     }
 
+    // ---- nodes ----
+
+    /**
+     * Fails with INVALID_REQUEST if the nodes do not share one store. A sink would find another offset at each of them, and fence nobody.
+     * Nodes that do not answer now are left out.
+     */
+    public void requireOneCluster() throws ChxaException {
+        if (nodes.all().size() == 1) {
+            return;
+        }
+        URI first = null;
+        Set<String> known = new HashSet<>();
+        for (Map.Entry<URI, String> answer : askEach("GET", "/v1/nodes", null).entrySet()) {
+            Set<String> members = Json.parse(answer.getValue()).objects("nodes").stream()
+                .map(node -> node.text("node") + " " + node.text("url")).collect(Collectors.toSet());
+            if (first != null && Collections.disjoint(known, members)) {
+                throw new ChxaException(ErrorCode.INVALID_REQUEST, first + " and " + answer.getKey() + " do not share a store, so rows would "
+                    + "double. Give both nodes the same ZooKeeper, or use only one address", null, null);
+            }
+            first = first == null ? answer.getKey() : first;
+            known.addAll(members);
+        }
+    }
+
+    /** As {@link #query}, at the ClickHouse of each node. Nodes that do not answer now are left out. */
+    public Map<URI, String> queryEach(String statement) throws ChxaException {
+        return askEach("POST", QUERY_PATH, statement);
+    }
+
+    private Map<URI, String> askEach(String method, String path, String body) throws ChxaException {
+        ChxaClient hurried = impatient(Duration.ofSeconds(1));
+        Map<URI, String> answers = new LinkedHashMap<>();
+        for (URI node : nodes.all()) {
+            try {
+                answers.put(node, hurried.request(method, path, body).sendTo(node).body);
+            } catch (ChxaException e) {
+                if (!e.isRetryable()) {
+                    throw e;
+                }
+            }
+        }
+        return answers;
+    }
+
     // ---- ClickHouse ----
 
     /**
@@ -270,7 +366,13 @@ public final class ChxaClient {
      * <p>It is outside every transaction, and runs as the same user. It cannot change anything, for it is repeated when an answer is lost.
      */
     public String query(String statement) throws ChxaException {
-        return exchange(null, "POST", "/?wait_end_of_query=1&readonly=2", statement).body;
+        return query(null, statement);
+    }
+
+    /** At this node; null: at any. */
+    String query(String node, String statement) throws ChxaException {
+        Request request = request("POST", QUERY_PATH, statement);
+        return (node == null ? request.send(null) : request.sendTo(URI.create(node))).body;
     }
 
     /** The name of a database, a table or a column for a statement, in quotes. */
@@ -292,70 +394,20 @@ public final class ChxaClient {
     // ---- requests ----
 
     Json call(String owner, String method, String path, String body) throws ChxaException {
-        return parse(exchange(owner, method, path, body));
+        return parse(request(method, path, body).send(owner));
     }
 
-    /**
-     * One request, until it has an answer that is no error. The owner, if it is known, is asked first; then the other nodes, which
-     * redirect to where the owner is now.
-     */
-    private HttpExchange.Answer exchange(String owner, String method, String path, String body) throws ChxaException {
-        List<URI> order = order(owner, method.equals("PUT"));
-        Retries retries = new Retries(this);
-        for (int i = 0;; i++) {
-            URI node = order.get(i % order.size());
-            boolean sent = false;
-            ChxaException error;
-            try {
-                String target = path;
-                for (int redirects = 0;; redirects++) {
-                    try (HttpExchange exchange = open(node, SILENCE_MS)) {
-                        sent = true;
-                        byte[] bytes = body == null ? new byte[0] : body.getBytes(StandardCharsets.UTF_8);
-                        exchange.send(head(node, method, target) + "Content-Length: " + bytes.length + "\r\n\r\n");
-                        exchange.send(ByteBuffer.wrap(bytes));
-                        HttpExchange.Answer answer = exchange.answer();
-                        if (answer.status != 307 || redirects == REDIRECTS_MAX) {
-                            error = failure(answer);
-                            if (error == null) {
-                                return answer;
-                            }
-                            break;
-                        }
-                        URI location = URI.create(answer.header("Location"));
-                        if (node.getScheme().equals("https") && !location.getScheme().equals("https")) {
-                            throw new IOException("redirected from https to " + location + ": set that node's advertise to https");
-                        }
-                        node = URI.create(location.getScheme() + "://" + location.getAuthority());
-                        target = location.getRawPath() + (location.getRawQuery() == null ? "" : "?" + location.getRawQuery());
-                        sent = false;
-                    }
-                }
-            } catch (ChxaException e) {
-                error = e;
-            } catch (IOException e) {
-                error = new ChxaException(sent ? ErrorCode.LOST : ErrorCode.UNREACHABLE,
-                    method + " " + node + path + ": " + e.getMessage(), null, e);
-            }
-            // Another node may serve at once what this one cannot even hear.
-            retries.after(error, error.code() == ErrorCode.UNREACHABLE && i % order.size() < order.size() - 1);
-        }
+    Request request(String method, String path, String body) {
+        return new Request(this, method, path, body == null ? List.of() : List.of(ByteBuffer.wrap(body.getBytes(StandardCharsets.UTF_8))));
     }
 
-    /** Connects, and remembers which of our nodes did not answer. */
+    /** Connects, and remembers which nodes did not answer. */
     HttpExchange open(URI node, long silenceMs) throws IOException {
-        int known = nodes.indexOf(node);
         try {
-            HttpExchange exchange = new HttpExchange(node, CONNECT_MS, silenceMs);
-            if (known >= 0) {
-                downUntil.set(known, 0);
-            }
-            return exchange;
-        } catch (InterruptedIOException e) {
-            throw e;
+            return new HttpExchange(node, proxy, tls, CONNECT_MS, silenceMs);
         } catch (IOException e) {
-            if (known >= 0) {
-                downUntil.set(known, System.currentTimeMillis() + NODE_DOWN_MS);
+            if (!Thread.currentThread().isInterrupted()) {
+                nodes.markDown(node, e instanceof SocketTimeoutException);
             }
             throw e;
         }
@@ -363,29 +415,11 @@ public final class ChxaClient {
 
     /** The request line and the headers that every request has; one of a body's length must follow. */
     String head(URI node, String method, String target) {
-        StringBuilder head = new StringBuilder(method + " " + target + " HTTP/1.1\r\nHost: " + node.getAuthority()
+        String origin = proxy != null && node.getScheme().equals("http") ? node.toString() : ""; // https goes through a tunnel
+        StringBuilder head = new StringBuilder(method + " " + origin + target + " HTTP/1.1\r\nHost: " + node.getAuthority()
             + "\r\nConnection: close\r\nUser-Agent: chxa-java\r\n");
         headers.forEach((name, value) -> head.append(name).append(": ").append(value).append("\r\n"));
         return head.toString();
-    }
-
-    /** In which order the nodes are tried: the owner, then by the write mode, and last those that were down a moment ago. */
-    private List<URI> order(String owner, boolean begins) {
-        int n = nodes.size();
-        int first = writeMode == WriteMode.FIRST ? 0
-            : writeMode == WriteMode.RANDOM ? ThreadLocalRandom.current().nextInt(n)
-            : Math.floorMod(begins ? next.getAndIncrement() : next.get(), n);
-        Set<URI> order = new LinkedHashSet<>();
-        if (owner != null) {
-            order.add(URI.create(owner));
-        }
-        List<URI> down = new ArrayList<>();
-        for (int i = 0; i < n; i++) {
-            int node = (first + i) % n;
-            (downUntil.get(node) > System.currentTimeMillis() ? down : order).add(nodes.get(node));
-        }
-        order.addAll(down);
-        return new ArrayList<>(order);
     }
 
     static Json parse(HttpExchange.Answer answer) throws ChxaException {
@@ -398,6 +432,12 @@ public final class ChxaClient {
 
     /** What an answer reports; null: a success. */
     static ChxaException failure(HttpExchange.Answer answer) throws ChxaException {
+        ChxaException error = reported(answer);
+        String seconds = error == null ? null : answer.header("Retry-After");
+        return seconds == null || !seconds.matches("[0-9]{1,6}") ? error : error.withRetryAfter(Duration.ofSeconds(Long.parseLong(seconds)));
+    }
+
+    private static ChxaException reported(HttpExchange.Answer answer) throws ChxaException {
         if (answer.status == 202) {
             Json record = parse(answer);
             String reason = record.text("reason");
@@ -447,22 +487,28 @@ public final class ChxaClient {
             boolean interrupted = Thread.currentThread().isInterrupted();
             long leftMs = TimeUnit.NANOSECONDS.toMillis(end - System.nanoTime());
             if (!error.isRetryable() || leftMs <= 0 || interrupted) {
-                throw maybeDone ? error.afterUnknownOutcome() : error;
+                throw last(error);
             }
             maybeDone |= !error.isOutcomeKnown();
             if (atOnce) {
                 return;
             }
-            if (pauseMs > PAUSE_MS_QUIET) {
+            long askedMs = error.retryAfter().toMillis();
+            if (Math.max(pauseMs, askedMs) > PAUSE_MS_QUIET) {
                 client.onRetry.accept("retrying for " + (leftMs / 1000 + 1) + " s more: " + error.getMessage());
             }
             try {
-                Thread.sleep(Math.min(leftMs, pauseMs / 2 + ThreadLocalRandom.current().nextLong(pauseMs)));
+                Thread.sleep(Math.min(leftMs, Math.max(askedMs, pauseMs / 2) + ThreadLocalRandom.current().nextLong(pauseMs)));
             } catch (InterruptedException e) {
                 Thread.currentThread().interrupt();
-                throw maybeDone ? error.afterUnknownOutcome() : error;
+                throw last(error);
             }
             pauseMs = Math.min(pauseMs * 2, PAUSE_MS_MAX);
+        }
+
+        /** The error of the last attempt, with what the earlier ones have left open. */
+        ChxaException last(ChxaException error) {
+            return maybeDone ? error.afterUnknownOutcome() : error;
         }
     }
 }

@@ -7,6 +7,7 @@ import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 
 /**
  * A column's type as {@code DESCRIBE TABLE} names it: {@code Array(Tuple(id UInt64, at DateTime64(3, 'UTC')))}.
@@ -23,6 +24,7 @@ public final class ClickHouseType implements Serializable {
         "MultiLineString", "Array(LineString)",
         "Polygon", "Array(Ring)",
         "MultiPolygon", "Array(Polygon)");
+    private static final Set<String> OPAQUE = Set.of("JSON", "Object", "Dynamic", "AggregateFunction");
 
     private final String name;
     private final ArrayList<ClickHouseType> types = new ArrayList<>();
@@ -85,8 +87,13 @@ public final class ClickHouseType implements Serializable {
         if (parser.at != text.length()) {
             throw parser.wrong();
         }
-        type.definition = text.replaceAll("\\s+", " ");
+        type.definition = oneLine(text);
         return type;
+    }
+
+    /** DESCRIBE gives each field of a tuple a line. */
+    private static String oneLine(String text) {
+        return text.replaceAll("\\(\\n *", "(").replaceAll("\\n *", " ");
     }
 
     private static final class Parser {
@@ -137,7 +144,11 @@ public final class ClickHouseType implements Serializable {
                     at++;
                     return out.toString();
                 }
-                out.append(c == '\\' && at + 1 < text.length() ? text.charAt(++at) : c);
+                if (c == '\\' && at + 1 < text.length()) {
+                    int control = "bfnrt0".indexOf(text.charAt(++at));
+                    c = control < 0 ? text.charAt(at) : "\b\f\n\r\t\0".charAt(control);
+                }
+                out.append(c);
             }
             throw wrong();
         }
@@ -148,13 +159,10 @@ public final class ClickHouseType implements Serializable {
                 return parse(ALIASES.get(name));
             }
             ClickHouseType type = new ClickHouseType(name);
+            int start = at;
             if (take("(")) {
-                do {
-                    argument(type);
-                } while (take(","));
-                if (!take(")")) {
-                    throw wrong();
-                }
+                arguments(type);
+                type.definition = name + oneLine(text.substring(start, at));
             }
             switch (name) {
             case "LowCardinality":
@@ -172,6 +180,37 @@ public final class ClickHouseType implements Serializable {
             }
         }
 
+        /** Up to the closing parenthesis. Paths, limits and functions say nothing about how a value is written, and are skipped. */
+        private void arguments(ClickHouseType type) {
+            if (take(")")) {
+                return;
+            }
+            boolean isFunction = type.name.equals("SimpleAggregateFunction");
+            do {
+                if (isFunction || OPAQUE.contains(type.name)) {
+                    skipArgument();
+                } else {
+                    argument(type);
+                }
+                isFunction = false;
+            } while (take(","));
+            if (!take(")")) {
+                throw wrong();
+            }
+        }
+
+        private void skipArgument() {
+            for (int depth = 0; at < text.length() && (depth > 0 || ",)".indexOf(text.charAt(at)) < 0);) {
+                char c = text.charAt(at);
+                if (c == '\'' || c == '`' || c == '"') {
+                    quoted(c);
+                } else {
+                    depth += c == '(' ? 1 : c == ')' ? -1 : 0;
+                    at++;
+                }
+            }
+        }
+
         private void argument(ClickHouseType type) {
             take("");
             boolean isText = text.startsWith("'", at);
@@ -182,6 +221,8 @@ public final class ClickHouseType implements Serializable {
                 type.text = word;
             } else if (word.matches("-?[0-9]+")) {
                 type.numbers.add(Integer.valueOf(word));
+            } else if (at == text.length()) {
+                throw wrong();
             } else if ("(,)".indexOf(text.charAt(at)) >= 0) { // a type without a field's name
                 type.types.add(type(word));
                 type.fieldNames.add(null);

@@ -16,6 +16,7 @@ import java.nio.channels.SelectionKey;
 import java.nio.channels.Selector;
 import java.nio.channels.SocketChannel;
 import java.nio.charset.StandardCharsets;
+import javax.net.ssl.SSLContext;
 
 /**
  * One HTTP/1.1 request with its answer, on a connection of its own.
@@ -27,10 +28,11 @@ import java.nio.charset.StandardCharsets;
  */
 final class HttpExchange implements Closeable {
     private static final int ANSWER_BYTES_MAX = 64 << 20;
+    private static final long WATCH_MS = 2_000;
 
     private final URI node;
     private final SocketChannel channel;
-    private final TlsChannel tls; // null: plain HTTP
+    private TlsChannel tls; // null: plain HTTP
     private final Selector selector;
     private final SelectionKey key;
     private final long silenceMs;
@@ -38,6 +40,12 @@ final class HttpExchange implements Closeable {
     private final ByteArrayOutputStream answer = new ByteArrayOutputStream();
     private boolean ended; // the node has closed its side
     private boolean cut; // and not in good order
+    private Watch watch; // null: none
+
+    /** Hears that the node has been silent for another two seconds, and throws to give up on it. */
+    interface Watch {
+        void silent() throws IOException;
+    }
 
     /** A complete answer. */
     static final class Answer {
@@ -65,8 +73,8 @@ final class HttpExchange implements Closeable {
         }
     }
 
-    /** Connects. If this throws, nothing was sent. */
-    HttpExchange(URI node, long connectMs, long silenceMs) throws IOException {
+    /** Connects. If this throws, nothing was sent. The proxy and the context may be null. */
+    HttpExchange(URI node, InetSocketAddress proxy, SSLContext context, long connectMs, long silenceMs) throws IOException {
         this.node = node;
         this.silenceMs = silenceMs;
         selector = Selector.open();
@@ -76,15 +84,20 @@ final class HttpExchange implements Closeable {
             channel.setOption(StandardSocketOptions.TCP_NODELAY, true);
             key = channel.register(selector, SelectionKey.OP_CONNECT);
             boolean secure = node.getScheme().equals("https");
-            InetSocketAddress address = new InetSocketAddress(node.getHost(), node.getPort() >= 0 ? node.getPort() : secure ? 443 : 80);
+            int port = node.getPort() >= 0 ? node.getPort() : secure ? 443 : 80;
+            InetSocketAddress address = proxy == null ? new InetSocketAddress(node.getHost(), port)
+                : new InetSocketAddress(proxy.getHostString(), proxy.getPort());
             if (address.isUnresolved()) {
-                throw new IOException("unknown host " + node.getHost());
+                throw new IOException("unknown host " + address.getHostString());
             }
             if (!channel.connect(address)) {
                 await(SelectionKey.OP_CONNECT, connectMs);
                 channel.finishConnect();
             }
-            tls = secure ? new TlsChannel(channel, node.getHost(), address.getPort()) : null;
+            if (secure && proxy != null) {
+                tunnel(node.getHost() + ":" + port, connectMs);
+            }
+            tls = secure ? new TlsChannel(channel, context, node.getHost(), port) : null;
             while (secure && !tls.shakeHands()) {
                 await(tls.isSending() ? SelectionKey.OP_WRITE : SelectionKey.OP_READ, connectMs);
             }
@@ -94,16 +107,40 @@ final class HttpExchange implements Closeable {
         }
     }
 
+    private void tunnel(String authority, long timeoutMs) throws IOException {
+        send("CONNECT " + authority + " HTTP/1.1\r\nHost: " + authority + "\r\n\r\n");
+        while (!(receive() && answer.toString(StandardCharsets.ISO_8859_1).contains("\r\n\r\n")) && !ended) {
+            await(SelectionKey.OP_READ, timeoutMs);
+        }
+        String status = answer.toString(StandardCharsets.ISO_8859_1).lines().findFirst().orElse("");
+        if (!status.matches("HTTP/1[.]. 2.*")) {
+            throw new IOException("the proxy refuses a tunnel: " + status);
+        }
+        answer.reset();
+    }
+
+    void whileSilent(Watch watch) {
+        this.watch = watch;
+    }
+
     private void await(int operations, long timeoutMs) throws IOException {
         key.interestOps(operations);
-        int ready = selector.select(timeoutMs);
-        selector.selectedKeys().clear();
-        if (Thread.currentThread().isInterrupted()) {
-            throw new InterruptedIOException("interrupted");
+        for (long leftMs = timeoutMs; leftMs > 0;) {
+            long sliceMs = watch == null ? leftMs : Math.min(leftMs, WATCH_MS);
+            int ready = selector.select(sliceMs);
+            selector.selectedKeys().clear();
+            if (Thread.currentThread().isInterrupted()) {
+                throw new InterruptedIOException("interrupted");
+            }
+            if (ready > 0) {
+                return;
+            }
+            if (watch != null) {
+                watch.silent();
+            }
+            leftMs -= sliceMs;
         }
-        if (ready == 0) {
-            throw new SocketTimeoutException("no progress for " + timeoutMs + " ms");
-        }
+        throw new SocketTimeoutException("no progress for " + timeoutMs + " ms");
     }
 
     /** Sends all of it, or as much as the node takes before it answers. True: the answer has begun, and nothing more is wanted. */

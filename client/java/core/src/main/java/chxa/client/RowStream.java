@@ -5,7 +5,6 @@ import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.io.OutputStream;
 import java.net.URI;
-import java.net.URLEncoder;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.util.Map;
@@ -23,7 +22,7 @@ public final class RowStream extends OutputStream {
     private static final int CHUNK_BYTES = 64 << 10;
     private static final int CHUNK_HEAD_BYTES = 10; // eight hexadecimal digits, CR LF
     /** Longer than chxad's clickhouse_timeout_ms: only then is no answer a lost one. */
-    private static final long SILENCE_MS = 330_000;
+    static final long SILENCE_MS = 330_000;
     private static final byte[] END = "0\r\n\r\n".getBytes(StandardCharsets.US_ASCII);
 
     private final ChxaClient client;
@@ -43,15 +42,9 @@ public final class RowStream extends OutputStream {
     RowStream(ChxaClient client, Transaction transaction, String insert, Map<String, String> parameters, String encoding) {
         this.client = client;
         this.transaction = transaction;
-        StringBuilder path = new StringBuilder(transaction.path() + "/writes?write_id=" + writeId + "&query=" + encode(insert));
-        parameters.forEach((name, value) -> path.append('&').append(encode(name)).append('=').append(encode(value)));
-        target = path.toString();
+        target = transaction.writePath(writeId, insert, parameters);
         this.encoding = encoding == null ? "" : "Content-Encoding: " + encoding + "\r\n";
         chunk.position(CHUNK_HEAD_BYTES);
-    }
-
-    private static String encode(String text) {
-        return URLEncoder.encode(text, StandardCharsets.UTF_8);
     }
 
     @Override

@@ -12,7 +12,8 @@ import java.util.zip.GZIPOutputStream;
 
 /**
  * Writes the transactions of one sink into one table, one after the other. Each begins with its first row, and is one streaming INSERT
- * as long as rows keep coming.
+ * as long as rows keep coming. That takes one of ClickHouse's connections for each writer, and a long INSERT cannot be repeated:
+ * {@link BatchWriter} has neither limit.
  *
  * <p>Call {@link #tick} every ten seconds or so. chxad gives up on a write that gets no byte for a minute, and on a transaction that
  * gets no request for ten.
@@ -21,7 +22,6 @@ import java.util.zip.GZIPOutputStream;
  */
 public final class SinkWriter implements Closeable {
     private static final long KEEP_ALIVE_NANOS = Duration.ofMinutes(1).toNanos();
-    private static final Duration ROLLBACK_DEADLINE = Duration.ofSeconds(5);
     private static final int GZIP_BYTES = 64 << 10;
 
     private final ChxaClient client;
@@ -150,11 +150,7 @@ public final class SinkWriter implements Closeable {
             stream = null;
         }
         if (transaction != null) {
-            try {
-                client.withDeadline(ROLLBACK_DEADLINE).transaction(transaction.id(), transaction.ownerUrl()).rollback();
-            } catch (ChxaException e) {
-                ChxaClient.LOGGER.log(System.Logger.Level.INFO, "cannot roll back now, a time-out will: " + transaction.id(), e);
-            }
+            transaction.discard(false);
             transaction = null;
         }
     }

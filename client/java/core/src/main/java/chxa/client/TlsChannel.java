@@ -17,7 +17,8 @@ import javax.net.ssl.SSLParameters;
  * TLS over a channel that does not block. Like the channel, it reads and writes as much as is possible at once, and nothing if it
  * would have to wait.
  *
- * <p>Whom it trusts, and which certificate it shows, is the JVM's: {@code javax.net.ssl.trustStore}, {@code javax.net.ssl.keyStore}.
+ * <p>Whom it trusts, and which certificate it shows, is the context's. Without one it is the JVM's: {@code javax.net.ssl.trustStore},
+ * {@code javax.net.ssl.keyStore}.
  */
 final class TlsChannel implements ByteChannel {
     private static final ByteBuffer NOTHING = ByteBuffer.allocate(0);
@@ -28,10 +29,10 @@ final class TlsChannel implements ByteChannel {
     private final ByteBuffer leaving; // encrypted, from its position on
     private final ByteBuffer plain; // decrypted, from its position on
 
-    TlsChannel(SocketChannel channel, String host, int port) throws IOException {
+    TlsChannel(SocketChannel channel, SSLContext context, String host, int port) throws IOException {
         this.channel = channel;
         try {
-            engine = SSLContext.getDefault().createSSLEngine(host, port);
+            engine = (context == null ? SSLContext.getDefault() : context).createSSLEngine(host, port);
         } catch (NoSuchAlgorithmException e) {
             throw new IOException("the JVM's trust store or key store cannot be used: " + e.getMessage(), e);
         }

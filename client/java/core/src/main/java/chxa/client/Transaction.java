@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.client;
 
+import java.net.URLEncoder;
+import java.nio.charset.StandardCharsets;
+import java.time.Duration;
 import java.util.Collections;
 import java.util.Map;
 
@@ -10,6 +13,9 @@ import java.util.Map;
  * <p>Write, then {@link #commit}; or {@link #prepare} first, if something else must be decided together with these rows.
  */
 public final class Transaction {
+    private static final Duration DISCARD_DEADLINE = Duration.ofSeconds(5);
+    private static final long IMPATIENT_WAIT_MS = 5_000;
+
     private final ChxaClient client;
     private final String id;
     private String ownerUrl; // null: not known yet
@@ -29,7 +35,7 @@ public final class Transaction {
     /** Keep it beside the id: who has both asks the right node at once. If it is not known yet, this asks a node for it. */
     public String ownerUrl() throws ChxaException {
         if (ownerUrl == null) {
-            ownerUrl = client.ownerUrl("GET", id, null);
+            ownerUrl = client.ownerUrl(client.request("GET", path(), null).send(null));
         }
         return ownerUrl;
     }
@@ -50,7 +56,7 @@ public final class Transaction {
 
     /** Makes the rows durable. From this answer on they survive every crash, and no timer removes them. */
     public Json prepare() throws ChxaException {
-        return post("prepare");
+        return post("prepare", null);
     }
 
     /**
@@ -58,7 +64,7 @@ public final class Transaction {
      * nothing was committed, unless {@link ChxaException#isOutcomeKnown} says so.
      */
     public Json commit() throws ChxaException {
-        return post("commit");
+        return post("commit", null);
     }
 
     /**
@@ -68,13 +74,13 @@ public final class Transaction {
      * @param meta any JSON value
      */
     public Json commit(String meta) throws ChxaException {
-        return client.call(ownerUrl, "POST", path() + "/commit", "{\"meta\": " + meta + "}");
+        return post("commit", "{\"meta\": " + meta + "}");
     }
 
     /** Removes the rows. A transaction that does not exist is no error. */
     public void rollback() throws ChxaException {
         try {
-            post("rollback");
+            post("rollback", null);
         } catch (ChxaException e) {
             if (e.code() != ErrorCode.TXN_NOT_FOUND) {
                 throw e;
@@ -103,8 +109,32 @@ public final class Transaction {
         client.call(ownerUrl, "PUT", path(), options);
     }
 
-    private Json post(String what) throws ChxaException {
-        return client.call(ownerUrl, "POST", path() + "/" + what, null);
+    /** Rolls back what was never prepared, if the node can do that now. Otherwise a time-out does it. */
+    void discard(boolean forget) {
+        Transaction hurried = new Transaction(client.impatient(DISCARD_DEADLINE), id, ownerUrl, options);
+        try {
+            hurried.rollback();
+            if (forget) {
+                hurried.forget();
+            }
+        } catch (ChxaException e) {
+            ChxaClient.LOGGER.log(System.Logger.Level.INFO, "cannot roll back " + id + " now, a time-out will: " + e.getMessage());
+        }
+    }
+
+    private Json post(String what, String body) throws ChxaException {
+        String wait = client.impatient ? "?wait_ms=" + Math.min(client.deadlineMs, IMPATIENT_WAIT_MS) : "";
+        return client.call(ownerUrl, "POST", path() + "/" + what + wait, body);
+    }
+
+    String writePath(String writeId, String insert, Map<String, String> parameters) {
+        StringBuilder target = new StringBuilder(path() + "/writes?write_id=" + writeId + "&query=" + encode(insert));
+        parameters.forEach((name, value) -> target.append('&').append(encode(name)).append('=').append(encode(value)));
+        return target.toString();
+    }
+
+    private static String encode(String text) {
+        return URLEncoder.encode(text, StandardCharsets.UTF_8);
     }
 
     String path() {

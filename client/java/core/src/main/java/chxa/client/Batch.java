@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.client;
+
+import java.io.IOException;
+import java.io.OutputStream;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+
+/**
+ * Whole rows in memory, for one INSERT of a {@link BatchWriter}. Use by one thread at a time.
+ *
+ * @param <R> what tells the caller which row ClickHouse has refused, such as the record that it was made of
+ */
+public final class Batch<R> {
+    private final Insert insert;
+    private final ArrayList<R> tags = new ArrayList<>(); // up to the last one that is not null
+    private byte[] bytes = new byte[256];
+    private int[] ends = new int[8];
+    private int rows;
+    /** Each write is a row. */
+    private final OutputStream asRow = new OutputStream() {
+        @Override
+        public void write(int b) {
+            write(new byte[] {(byte) b}, 0, 1);
+        }
+
+        @Override
+        public void write(byte[] from, int offset, int length) {
+            add(from, offset, length, null);
+        }
+    };
+
+    /**
+     * A row that ClickHouse does not take.
+     *
+     * @param <R> the batch's tags
+     */
+    public static final class Refusal<R> {
+        private final int index;
+        private final R tag;
+        private final byte[] row;
+        private final ChxaException error;
+
+        private Refusal(int index, R tag, byte[] row, ChxaException error) {
+            this.index = index;
+            this.tag = tag;
+            this.row = row;
+            this.error = error;
+        }
+
+        /** Its place in the batch, from 0. */
+        public int index() {
+            return index;
+        }
+
+        public R tag() {
+            return tag;
+        }
+
+        public byte[] row() {
+            return row.clone();
+        }
+
+        /** ClickHouse's answer to this row alone. */
+        public ChxaException error() {
+            return error;
+        }
+    }
+
+    public Batch(Insert insert) {
+        this.insert = insert;
+    }
+
+    public Insert insert() {
+        return insert;
+    }
+
+    /** Copies one row. A row of text ends with its newline. The tag may be null. */
+    public void add(byte[] row, R tag) {
+        add(row, 0, row.length, tag);
+    }
+
+    /** Takes the row that was encoded, and leaves the encoder empty. It has no tag. */
+    public void add(RowBinary row) throws IOException {
+        row.writeTo(asRow);
+    }
+
+    private void add(byte[] from, int offset, int length, R tag) {
+        int at = bytes();
+        if (bytes.length - at < length) {
+            bytes = Arrays.copyOf(bytes, Math.max(Math.addExact(at, length), at + at / 2));
+        }
+        if (rows == ends.length) {
+            ends = Arrays.copyOf(ends, rows * 2);
+        }
+        System.arraycopy(from, offset, bytes, at, length);
+        if (tag != null) {
+            while (tags.size() < rows) {
+                tags.add(null);
+            }
+            tags.add(tag);
+        }
+        ends[rows++] = at + length;
+    }
+
+    public int rows() {
+        return rows;
+    }
+
+    public int bytes() {
+        return start(rows);
+    }
+
+    /** Drops the rows, and keeps their memory for the next ones. */
+    public void clear() {
+        rows = 0;
+        tags.clear();
+    }
+
+    private int start(int row) {
+        return row == 0 ? 0 : ends[row - 1];
+    }
+
+    /** The body of an INSERT with the rows from one index to before the other. */
+    List<ByteBuffer> body(int from, int to) {
+        return List.of(ByteBuffer.wrap(insert.header()), ByteBuffer.wrap(bytes, start(from), start(to) - start(from)));
+    }
+
+    Refusal<R> refusal(int row, ChxaException error) {
+        return new Refusal<>(row, row < tags.size() ? tags.get(row) : null,
+            Arrays.copyOfRange(bytes, start(row), ends[row]), error);
+    }
+
+    /** The other rows, without their tags. The refusals are in the order of the rows. */
+    Batch<R> without(List<Refusal<R>> refusals) {
+        Batch<R> rest = new Batch<>(insert);
+        int next = 0;
+        for (int row = 0; row < rows; row++) {
+            if (next < refusals.size() && refusals.get(next).index == row) {
+                next++;
+            } else {
+                rest.add(bytes, start(row), ends[row] - start(row), null);
+            }
+        }
+        return rest;
+    }
+}

@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.client;
+
+import java.io.ByteArrayOutputStream;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.stream.Collectors;
+
+/**
+ * What stands before the rows of a {@link Batch}: the statement, its settings, and the table that the rows were made
+ * for. Immutable.
+ */
+public final class Insert {
+    private final TableSchema table; // null: not known
+    private final List<String> columns; // empty: all
+    private final String statement;
+    private final Map<String, String> parameters;
+    private final byte[] header;
+
+    private Insert(TableSchema table, List<String> columns, String statement, Map<String, String> parameters,
+        byte[] header) {
+        this.table = table;
+        this.columns = List.copyOf(columns);
+        this.statement = statement;
+        this.parameters = Collections.unmodifiableMap(new LinkedHashMap<>(parameters));
+        this.header = header;
+    }
+
+    /**
+     * Any statement that ends with its format. Nobody notices if its table changes.
+     *
+     * @param parameters as in {@link Transaction#write(String, Map, String)}
+     */
+    public static Insert of(String statement, Map<String, String> parameters) {
+        return new Insert(null, List.of(), statement, parameters, new byte[0]);
+    }
+
+    /** Rows in any format that needs no header, for these columns. Without columns they are for all. */
+    public static Insert of(TableSchema table, List<String> columns, String format, Map<String, String> parameters) {
+        return new Insert(table, columns, statement(table, columns, format), parameters, new byte[0]);
+    }
+
+    /** Rows of {@link JsonRow} that may have any of the columns. */
+    public static Insert json(TableSchema table, Map<String, String> parameters) {
+        boolean namesAll = table.columns().keySet().stream().anyMatch(table::isEphemeral);
+        return json(table, namesAll ? new ArrayList<>(table.columns().keySet()) : List.of(), parameters);
+    }
+
+    /** Rows of {@link JsonRow} for these columns. */
+    public static Insert json(TableSchema table, List<String> columns, Map<String, String> parameters) {
+        Map<String, String> all = new LinkedHashMap<>(parameters);
+        if (table.columns().values().stream().anyMatch(
+                type -> type.contains("DateTime") || type.contains("DateTime64"))) {
+            all.putIfAbsent("date_time_input_format", "best_effort"); // an instant has its zone in its text
+        }
+        return of(table, columns, "JSONEachRow", all);
+    }
+
+    /**
+     * Rows of {@link RowBinary} for these columns, or for all. They travel with the columns' names and types as they
+     * are in {@code table}, and ClickHouse refuses them if it has other types by then. Servers before 22.1 do not check
+     * that: see {@link BatchWriter#checkTable}.
+     *
+     * @throws IllegalArgumentException if the table lacks one of the columns
+     */
+    public static Insert binary(TableSchema table, List<String> columns, Map<String, String> parameters) {
+        List<String> names = !columns.isEmpty() ? columns
+            : table.columns().keySet().stream().filter(name -> !table.isEphemeral(name)).collect(Collectors.toList());
+        RowBinary header = new RowBinary().size(names.size());
+        names.forEach(header::string);
+        for (String name : names) {
+            if (!table.columns().containsKey(name)) {
+                throw new IllegalArgumentException(
+                    table.name() + " has no column " + name + " that an INSERT may name");
+            }
+            header.string(table.columns().get(name).toString());
+        }
+        return !table.isServerAtLeast(22, 1)
+            ? of(table, names, "RowBinary", parameters)
+            : new Insert(table, names, statement(table, names, "RowBinaryWithNamesAndTypes"), parameters,
+                bytesOf(header));
+    }
+
+    private static byte[] bytesOf(RowBinary encoded) {
+        ByteArrayOutputStream bytes = new ByteArrayOutputStream();
+        try {
+            encoded.writeTo(bytes);
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
+        }
+        return bytes.toByteArray();
+    }
+
+    private static String statement(TableSchema table, List<String> columns, String format) {
+        String names = columns.isEmpty()
+            ? ""
+            : columns.stream().map(ChxaClient::quote).collect(Collectors.joining(", ", " (", ")"));
+        return "INSERT INTO " + table.name() + names + " FORMAT " + format;
+    }
+
+    /** The columns that it names; empty: none, and so all. */
+    public List<String> columns() {
+        return columns;
+    }
+
+    /** What has become of its columns in the table as it is now, in words; null if they are the same. */
+    public String changeIn(TableSchema now) {
+        if (table == null || table.equals(now)) {
+            return null;
+        }
+        for (String name : columns.isEmpty() ? table.columns().keySet() : columns) {
+            ClickHouseType was = table.columns().get(name);
+            ClickHouseType is = now.columns().get(name);
+            if (!String.valueOf(was).equals(String.valueOf(is))) {
+                return "the column " + name + " of " + table.name() + " was " + (was == null ? "not there" : was)
+                    + ", and is " + (is == null ? "gone" : is) + " now";
+            }
+        }
+        return columns.isEmpty() ? "the columns of " + table.name() + " have changed" : null;
+    }
+
+    /** Null: not known. */
+    TableSchema table() {
+        return table;
+    }
+
+    Map<String, String> parameters() {
+        return parameters;
+    }
+
+    byte[] header() {
+        return header;
+    }
+
+    /** Nothing marks the end of such a row. */
+    boolean isBinary() {
+        return statement.matches("(?s).*\\bRowBinary\\w*");
+    }
+
+    /** The statement. */
+    @Override
+    public String toString() {
+        return statement;
+    }
+}

@@ -1,0 +1,337 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.client;
+
+import java.lang.reflect.Array;
+import java.math.BigDecimal;
+import java.nio.ByteBuffer;
+import java.nio.charset.StandardCharsets;
+import java.time.DateTimeException;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Collection;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+
+/**
+ * Java values as a row of the format JSONEachRow, for {@link Insert#json}. ClickHouse parses and checks them.
+ *
+ * <p>Null, Boolean, Number, String, List and Map are written as the JSON that they are, so a column gets what a direct
+ * INSERT of that JSON gives it. Bytes are a string of those bytes. {@link Literals} has the numbers, dates and times. A
+ * column's type decides only where JSON has no word for a value, or where ClickHouse would store nonsense:
+ * <ul>
+ * <li>A null for a column that cannot be NULL is its default. So is a null for an enum within an array or a tuple.
+ * <li>A string with a JSON object in it is that object for the type {@code JSON}.
+ * <li>A list of maps fills the columns of a flattened {@code Nested}.
+ * </ul>
+ *
+ * <p>Use by one thread.
+ */
+public final class JsonRow {
+    private static final ClickHouseType ANY = ClickHouseType.parse("Dynamic");
+    private static final int DEPTH_MAX = 200;
+    private static final byte[] HEX = "0123456789abcdef".getBytes(StandardCharsets.US_ASCII);
+
+    private final TableSchema table;
+    private final Map<String, ClickHouseType> columns;
+    private final Map<String, byte[]> keys = new HashMap<>(); // of the columns: "name":
+    private final Literals literals;
+    private final boolean tuplesAsObjects;
+    private byte[] bytes = new byte[256];
+    private int length;
+
+    /**
+     * The fields of a record in their order. They fill a tuple by their names if it has names, and otherwise by their
+     * places.
+     */
+    public static final class Fields extends LinkedHashMap<String, Object> {
+        private static final long serialVersionUID = 1;
+    }
+
+    public JsonRow(TableSchema table) {
+        this.table = table;
+        columns = table.columns();
+        columns.keySet().forEach(name -> keys.put(name, (Json.quote(name) + ":").getBytes(StandardCharsets.UTF_8)));
+        literals = new Literals(table.timeZone(), table.parsesFloatsExactly());
+        tuplesAsObjects = table.isServerAtLeast(22, 5);
+    }
+
+    /**
+     * One line. A field without a column is written too: {@code input_format_skip_unknown_fields} decides about it.
+     *
+     * @throws IllegalArgumentException if a value is of an unknown class, or outside of its column's range
+     */
+    public byte[] encode(Map<String, ?> fields) {
+        open();
+        fields.forEach(this::put);
+        return end();
+    }
+
+    /** Begins a row, and drops one that was not ended. Then {@link #put} its fields, and {@link #end} it. */
+    public JsonRow open() {
+        length = 0;
+        add('{');
+        return this;
+    }
+
+    /** One field of the row that is open. */
+    public JsonRow put(String name, Object value) {
+        ClickHouseType type = columns.get(name);
+        try {
+            if (type == null && table.nested(name) != null
+                && (value == null || asList(value) != null || value instanceof Map)) {
+                flatten(name, value);
+            } else if (value != null || type == null || isNullable(type)) {
+                comma(1);
+                if (type == null) {
+                    key(name);
+                } else {
+                    add(keys.get(name));
+                }
+                value(value, type == null ? ANY : type, 0);
+            }
+        } catch (IllegalArgumentException | ArithmeticException | DateTimeException e) {
+            throw new IllegalArgumentException("column " + name + ": " + e.getMessage(), e);
+        }
+        return this;
+    }
+
+    /** The line of the row that is open. */
+    public byte[] end() {
+        add('}');
+        add('\n');
+        return Arrays.copyOf(bytes, length);
+    }
+
+    private static boolean isNullable(ClickHouseType type) {
+        return type.name().equals("Nullable") || type.name().equals("Variant") || type.name().equals("Dynamic");
+    }
+
+    /** A list of records, or a record of lists. */
+    private void flatten(String name, Object value) {
+        for (String field : table.nested(name).keySet()) {
+            if (value instanceof Map) {
+                put(name + "." + field, ((Map<?, ?>) value).get(field));
+            } else if (value != null) {
+                List<Object> column = new ArrayList<>();
+                for (Object element : asList(value)) {
+                    if (!(element instanceof Map)) {
+                        throw new IllegalArgumentException(
+                            "an element of a Nested is a record with fields, not " + element);
+                    }
+                    column.add(((Map<?, ?>) element).get(field));
+                }
+                put(name + "." + field, column);
+            }
+        }
+    }
+
+    private void value(Object value, ClickHouseType declared, int depth) {
+        if (depth > DEPTH_MAX) {
+            throw new IllegalArgumentException("the value is nested more than " + DEPTH_MAX + " deep");
+        }
+        ClickHouseType type = declared.name().equals("Nullable") ? declared.types().get(0) : declared;
+        if (value == null) {
+            nothing(declared);
+        } else if (value instanceof CharSequence) {
+            text(value.toString(), type);
+        } else if (value instanceof Number || value instanceof Boolean) {
+            add(literals.of(value, type));
+        } else if (value instanceof byte[] || value instanceof ByteBuffer) {
+            byte[] raw = value instanceof byte[] ? (byte[]) value : remaining((ByteBuffer) value);
+            if (type.name().equals("JSON")) {
+                text(new String(raw, StandardCharsets.UTF_8), type);
+            } else {
+                string(raw);
+            }
+        } else if (value instanceof Map) {
+            map((Map<?, ?>) value, type, depth + 1);
+        } else if (value instanceof Collection || value.getClass().isArray()) {
+            list(asList(value), type, depth + 1);
+        } else if (value instanceof Enum || value instanceof Character) {
+            text(value instanceof Enum ? ((Enum<?>) value).name() : value.toString(), type);
+        } else {
+            add(literals.of(value, type));
+        }
+    }
+
+    /** ClickHouse would store 0 for an enum, also if it has no such value. Nobody could read the table then. */
+    private void nothing(ClickHouseType type) {
+        if (type.name().startsWith("Enum")) {
+            text(Collections.min(type.values().entrySet(), Map.Entry.comparingByValue()).getKey(), type);
+        } else if (type.name().equals("Tuple") && hasEnum(type)) {
+            tuple(Collections.nCopies(type.types().size(), null), type, 0);
+        } else {
+            add("null");
+        }
+    }
+
+    private static boolean hasEnum(ClickHouseType type) {
+        return type.contains("Enum8") || type.contains("Enum16");
+    }
+
+    private void text(String text, ClickHouseType type) {
+        if (type.name().equals("JSON") && isObject(text)) {
+            add(text);
+        } else {
+            string(text.getBytes(StandardCharsets.UTF_8));
+        }
+    }
+
+    /** Anything else could end its value early, and become other fields or rows. */
+    private static boolean isObject(String text) {
+        try {
+            Json.parse(text);
+            return true;
+        } catch (IllegalArgumentException e) {
+            return false;
+        }
+    }
+
+    private void list(Collection<?> elements, ClickHouseType type, int depth) {
+        boolean isTuple = type.name().equals("Tuple");
+        add('[');
+        int start = length;
+        int i = 0;
+        for (Object element : elements) {
+            comma(start);
+            value(element,
+                type.name().equals("Array")              ? type.types().get(0)
+                    : isTuple && i < type.types().size() ? type.types().get(i)
+                                                         : ANY,
+                depth);
+            i++;
+        }
+        add(']');
+    }
+
+    private void map(Map<?, ?> map, ClickHouseType type, int depth) {
+        boolean isTuple = type.name().equals("Tuple");
+        if (isTuple && !isNamed(type) && map instanceof Fields) {
+            list(map.values(), type, depth);
+            return;
+        }
+        if (isTuple && isNamed(type) && !tuplesAsObjects) {
+            List<Object> values = new ArrayList<>();
+            type.fieldNames().forEach(name -> values.add(map.get(name)));
+            list(values, type, depth);
+            return;
+        }
+        add('{');
+        int start = length;
+        for (Map.Entry<?, ?> entry : map.entrySet()) {
+            comma(start);
+            if (type.name().equals("Map")) {
+                // ClickHouse reads a key as it reads a value of that type, with or without quotes.
+                value(entry.getKey(), type.types().get(0), depth);
+                add(':');
+                value(entry.getValue(), type.types().get(1), depth);
+            } else {
+                String name = entry.getKey() instanceof BigDecimal ? ((BigDecimal) entry.getKey()).toPlainString()
+                                                                   : "" + entry.getKey();
+                int field = isTuple ? type.fieldNames().indexOf(name) : -1;
+                key(name);
+                value(entry.getValue(), field < 0 ? ANY : type.types().get(field), depth);
+            }
+        }
+        for (int i = 0; isTuple && isNamed(type) && i < type.types().size(); i++) {
+            if (hasEnum(type.types().get(i)) && !map.containsKey(type.fieldNames().get(i))) {
+                comma(start);
+                key(type.fieldNames().get(i));
+                nothing(type.types().get(i));
+            }
+        }
+        add('}');
+    }
+
+    /** A value for each field, in the form that the server reads. */
+    private void tuple(List<?> values, ClickHouseType type, int depth) {
+        Fields fields = new Fields();
+        for (int i = 0; i < values.size(); i++) {
+            fields.put(isNamed(type) ? type.fieldNames().get(i) : Integer.toString(i), values.get(i));
+        }
+        map(fields, type, depth);
+    }
+
+    private static boolean isNamed(ClickHouseType tuple) {
+        return !tuple.fieldNames().isEmpty() && tuple.fieldNames().get(0) != null;
+    }
+
+    /** Null: it is no collection, and no array. */
+    private static Collection<?> asList(Object value) {
+        if (value instanceof Collection) {
+            return (Collection<?>) value;
+        }
+        if (!value.getClass().isArray() || value instanceof byte[]) {
+            return null;
+        }
+        List<Object> list = new ArrayList<>();
+        for (int i = 0; i < Array.getLength(value); i++) {
+            list.add(Array.get(value, i));
+        }
+        return list;
+    }
+
+    private static byte[] remaining(ByteBuffer buffer) {
+        byte[] raw = new byte[buffer.remaining()];
+        buffer.duplicate().get(raw);
+        return raw;
+    }
+
+    // ---- bytes ----
+
+    private void key(String name) {
+        string(name.getBytes(StandardCharsets.UTF_8));
+        add(':');
+    }
+
+    /** Unless nothing was written since this place. */
+    private void comma(int start) {
+        if (length > start) {
+            add(',');
+        }
+    }
+
+    /** ClickHouse takes any byte in a string as it is, also if it is not UTF-8. */
+    private void string(byte[] raw) {
+        add('"');
+        int plain = 0;
+        for (int i = 0; i < raw.length; i++) {
+            byte b = raw[i];
+            if (b == '"' || b == '\\' || b >= 0 && b < ' ') {
+                add(raw, plain, i - plain);
+                add(b >= ' ' ? new byte[] {'\\', b} : new byte[] {'\\', 'u', '0', '0', HEX[b >> 4], HEX[b & 15]});
+                plain = i + 1;
+            }
+        }
+        add(raw, plain, raw.length - plain);
+        add('"');
+    }
+
+    private void add(char ascii) {
+        reserve(1);
+        bytes[length++] = (byte) ascii;
+    }
+
+    private void add(String json) {
+        add(json.getBytes(StandardCharsets.UTF_8));
+    }
+
+    private void add(byte[] raw) {
+        add(raw, 0, raw.length);
+    }
+
+    private void add(byte[] raw, int offset, int n) {
+        reserve(n);
+        System.arraycopy(raw, offset, bytes, length, n);
+        length += n;
+    }
+
+    private void reserve(int n) {
+        if (bytes.length - length < n) {
+            bytes = Arrays.copyOf(bytes, Math.max(bytes.length * 2, length + n));
+        }
+    }
+}

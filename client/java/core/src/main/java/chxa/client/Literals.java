@@ -1,0 +1,222 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.client;
+
+import java.math.BigDecimal;
+import java.math.BigInteger;
+import java.math.MathContext;
+import java.net.InetAddress;
+import java.time.Duration;
+import java.time.Instant;
+import java.time.LocalDate;
+import java.time.LocalDateTime;
+import java.time.LocalTime;
+import java.time.OffsetDateTime;
+import java.time.ZoneId;
+import java.time.ZoneOffset;
+import java.time.ZonedDateTime;
+import java.time.format.DateTimeFormatter;
+import java.util.HashMap;
+import java.util.Locale;
+import java.util.Map;
+import java.util.UUID;
+
+/**
+ * Numbers, dates and times as the JSON that ClickHouse reads into a type without loss.
+ *
+ * <p>ClickHouse wraps an integer that is too large, and moves a date to the nearest one that it can hold. These are
+ * refused here.
+ */
+final class Literals {
+    /** With this many digits, and no exponent, the fast parser of older servers finds the right float too. */
+    private static final MathContext EXACT = new MathContext(40);
+    private static final Map<String, Integer> INTEGER_BITS = new HashMap<>();
+    private static final long DATE_DAYS_MAX = 0xffff;
+    private static final long DATETIME_SECONDS_MAX = 0xffffffffL;
+    private static final int EXPONENT_MAX = 400;
+
+    private final String serverZone;
+    private final boolean floatsAreExact;
+    private final Map<String, ZoneId> zones = new HashMap<>();
+
+    static {
+        for (int bits = 8; bits <= 256; bits *= 2) {
+            INTEGER_BITS.put("Int" + bits, bits);
+            INTEGER_BITS.put("UInt" + bits, bits);
+        }
+    }
+
+    Literals(String serverZone, boolean floatsAreExact) {
+        this.serverZone = serverZone;
+        this.floatsAreExact = floatsAreExact;
+    }
+
+    /** The type is not Nullable. */
+    String of(Object value, ClickHouseType type) {
+        if (value instanceof Long || value instanceof Integer || value instanceof Short || value instanceof Byte) {
+            return integer(((Number) value).longValue(), type);
+        } else if (value instanceof Double || value instanceof Float) {
+            return floating((Number) value, type);
+        } else if (value instanceof Number) {
+            return decimal(value instanceof BigDecimal ? (BigDecimal) value : new BigDecimal(value.toString()), type);
+        } else if (value instanceof Boolean) {
+            return value.toString();
+        } else if (value instanceof UUID) {
+            return quoted(value);
+        } else if (value instanceof InetAddress) {
+            return Json.quote(((InetAddress) value).getHostAddress());
+        }
+        return temporal(value, type);
+    }
+
+    // ---- numbers ----
+
+    private String integer(long value, ClickHouseType type) {
+        Integer bits = INTEGER_BITS.get(type.name());
+        if (bits != null) {
+            requireBits(value, value < 0, Long.SIZE - Long.numberOfLeadingZeros(value < 0 ? ~value : value), bits,
+                type);
+        } else if (isDate(type)) {
+            return date(LocalDate.ofEpochDay(value), type);
+        } else if (type.name().equals("DateTime")) {
+            require(value >= 0 && value <= DATETIME_SECONDS_MAX, value, type);
+        }
+        return Long.toString(value);
+    }
+
+    private static void requireBits(Object value, boolean negative, int length, int bits, ClickHouseType type) {
+        require(type.name().charAt(0) == 'U' ? !negative && length <= bits : length < bits, value, type);
+    }
+
+    private String decimal(BigDecimal value, ClickHouseType type) {
+        if (Math.abs((long) value.scale()) > EXPONENT_MAX) {
+            return value.toString();
+        }
+        Integer bits = INTEGER_BITS.get(type.name());
+        if (value.scale() <= 0) {
+            BigInteger whole = value.toBigInteger();
+            if (whole.bitLength() < Long.SIZE) {
+                return integer(whole.longValue(), type);
+            }
+            if (bits != null) {
+                requireBits(whole, whole.signum() < 0, whole.bitLength(), bits, type);
+            }
+            require(!isDate(type) && !isDateTime(type), whole, type);
+        }
+        return value.toPlainString();
+    }
+
+    private String floating(Number value, ClickHouseType type) {
+        double number = value.doubleValue();
+        if (!Double.isFinite(number)) {
+            return Double.isNaN(number) ? "\"nan\"" : number > 0 ? "\"inf\"" : "\"-inf\"";
+        }
+        boolean isDouble = type.name().equals("Float64");
+        if (isDouble || type.name().equals("Float32")) {
+            // A float becomes the double that it is equal to, not the one that is nearest to its text.
+            return floatsAreExact || number == 0 ? isDouble ? Double.toString(number) : value.toString()
+                : new BigDecimal(number).round(EXACT).toPlainString();
+        }
+        String text = value.toString();
+        // Java has an exponent from ten million on. JSON's own writers have none for the numbers that people use.
+        if (text.indexOf('E') < 0 || Math.abs(number) >= 1e21 || Math.abs(number) < 1e-7) {
+            return text.replace('E', 'e');
+        }
+        String plain = new BigDecimal(text).stripTrailingZeros().toPlainString();
+        return plain.indexOf('.') < 0 ? plain + ".0" : plain;
+    }
+
+    // ---- dates and times ----
+
+    private String temporal(Object value, ClickHouseType type) {
+        if (value instanceof Instant) {
+            return instant((Instant) value, type);
+        } else if (value instanceof OffsetDateTime) {
+            return instant(((OffsetDateTime) value).toInstant(), type);
+        } else if (value instanceof ZonedDateTime) {
+            return instant(((ZonedDateTime) value).toInstant(), type);
+        } else if (value instanceof LocalDateTime) {
+            return local((LocalDateTime) value, type);
+        } else if (value instanceof LocalDate) {
+            return date((LocalDate) value, type);
+        } else if (value instanceof LocalTime) {
+            return time(Duration.ofNanos(((LocalTime) value).toNanoOfDay()), type);
+        } else if (value instanceof Duration) {
+            return time((Duration) value, type);
+        }
+        throw new IllegalArgumentException(
+            "a value of " + value.getClass().getName() + " cannot be written into " + type);
+    }
+
+    /** For an integer it is milliseconds. For a date it is the day in UTC. */
+    private String instant(Instant value, ClickHouseType type) {
+        if (type.name().equals("DateTime")) {
+            require(value.getEpochSecond() >= 0 && value.getEpochSecond() <= DATETIME_SECONDS_MAX, value, type);
+            return Long.toString(value.getEpochSecond());
+        }
+        if (INTEGER_BITS.containsKey(type.name())) {
+            return integer(value.toEpochMilli(), type);
+        }
+        LocalDate day = LocalDate.ofInstant(value, ZoneOffset.UTC);
+        if (isDate(type)) {
+            return date(day, type);
+        }
+        require(!isDateTime(type) || day.getYear() >= 1 && day.getYear() <= 9999, value, type);
+        return quoted(value);
+    }
+
+    /** What a clock in the column's time zone shows, so that ClickHouse prints the same text. */
+    private String local(LocalDateTime value, ClickHouseType type) {
+        if (isDateTime(type)) {
+            ZoneId zone = zones.computeIfAbsent(type.timeZone(serverZone), name -> ZoneId.of(name, ZoneId.SHORT_IDS));
+            return instant(value.atZone(zone).toInstant(), type);
+        }
+        return isDate(type) || INTEGER_BITS.containsKey(type.name()) ? instant(value.toInstant(ZoneOffset.UTC), type)
+            : quoted(DateTimeFormatter.ISO_LOCAL_DATE_TIME.format(value).replace('T', ' '));
+    }
+
+    /** For an integer it is days. */
+    private String date(LocalDate value, ClickHouseType type) {
+        if (isDateTime(type)) {
+            return local(value.atStartOfDay(), type);
+        }
+        if (INTEGER_BITS.containsKey(type.name())) {
+            return integer(value.toEpochDay(), type);
+        }
+        require(!type.name().equals("Date") || value.toEpochDay() >= 0 && value.toEpochDay() <= DATE_DAYS_MAX, value,
+            type);
+        require(!type.name().equals("Date32") || value.getYear() >= 1900 && value.getYear() <= 2299, value, type);
+        return quoted(value);
+    }
+
+    /** For an integer it is milliseconds. */
+    private String time(Duration value, ClickHouseType type) {
+        if (INTEGER_BITS.containsKey(type.name())) {
+            return integer(value.toMillis(), type);
+        }
+        Duration span = value.abs();
+        require(!type.name().startsWith("Time") || span.toHours() < 1000, value, type);
+        require(!isDate(type) && !isDateTime(type), "a time without a day", type);
+        String fraction = span.getNano() == 0 || type.name().equals("Time") ? ""
+            : String.format(Locale.ROOT, ".%09d", span.getNano()).replaceAll("(000)+$", "");
+        return quoted(String.format(Locale.ROOT, "%s%02d:%02d:%02d%s", value.isNegative() ? "-" : "", span.toHours(),
+            span.toMinutesPart(), span.toSecondsPart(), fraction));
+    }
+
+    private static boolean isDate(ClickHouseType type) {
+        return type.name().equals("Date") || type.name().equals("Date32");
+    }
+
+    private static boolean isDateTime(ClickHouseType type) {
+        return type.name().startsWith("DateTime");
+    }
+
+    private static String quoted(Object plain) {
+        return "\"" + plain + "\"";
+    }
+
+    private static void require(boolean fits, Object value, ClickHouseType type) {
+        if (!fits) {
+            throw new IllegalArgumentException(value + " does not fit into " + type.name());
+        }
+    }
+}

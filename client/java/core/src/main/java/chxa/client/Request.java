@@ -1,0 +1,190 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.client;
+
+import java.io.IOException;
+import java.net.SocketTimeoutException;
+import java.net.URI;
+import java.nio.ByteBuffer;
+import java.util.List;
+
+/**
+ * One request whose body is in memory, repeated until it has an answer that is no error.
+ *
+ * <p>A node that works may take minutes to answer, and so may one that hangs. Where somebody else could use the time,
+ * the request tells them apart: every two seconds without progress it sends a ping through the node to its ClickHouse.
+ */
+final class Request {
+    /** Longer than chxad's default wait_ms. */
+    private static final long SILENCE_MS = 60_000;
+    private static final long PING_MS = 3_000;
+    private static final int REDIRECTS_MAX = 3;
+    /** The JDK copies all that a write is given, however little the socket takes. */
+    private static final int SLICE_BYTES = 128 << 10;
+
+    private final ChxaClient client;
+    private final String method;
+    private final String path;
+    private final List<ByteBuffer> body;
+    private long silenceMs = SILENCE_MS;
+    private String headers = "";
+    private URI node; // of the current attempt
+    private boolean sent; // the current attempt may have arrived
+    private int attempts;
+
+    Request(ChxaClient client, String method, String path, List<ByteBuffer> body) {
+        this.client = client;
+        this.method = method;
+        this.path = path;
+        this.body = body;
+    }
+
+    /** The body is rows, and the answer takes as long as ClickHouse does. */
+    Request withRows(boolean gzip) {
+        silenceMs = RowStream.SILENCE_MS;
+        return gzip ? withHeader("Content-Encoding: gzip") : this;
+    }
+
+    Request withHeader(String line) {
+        headers += line + "\r\n";
+        return this;
+    }
+
+    /** How often it was sent again. */
+    int replays() {
+        return attempts - 1;
+    }
+
+    /** The owner, if it is known, is asked first; then the other nodes, which redirect to where the owner is now. */
+    HttpExchange.Answer send(String owner) throws ChxaException {
+        List<URI> order = client.nodes.order(owner, method.equals("PUT"));
+        return send(order, client.impatient || owner == null && order.size() > 1);
+    }
+
+    /** No other node is asked. */
+    HttpExchange.Answer sendTo(URI only) throws ChxaException {
+        return send(List.of(only), client.impatient);
+    }
+
+    private HttpExchange.Answer send(List<URI> order, boolean pings) throws ChxaException {
+        ChxaClient.Retries retries = new ChxaClient.Retries(client);
+        while (true) {
+            int turn = attempts++ % order.size();
+            node = order.get(turn);
+            ChxaException error;
+            try {
+                return attempt(pings);
+            } catch (ChxaException e) {
+                error = isAboutClickHouse(e) && !e.isNodeDown() && (pings || client.nodes.all().size() > 1)
+                    ? diagnose(e)
+                    : e;
+            }
+            boolean hasOther = turn < order.size() - 1;
+            if (error.isNodeDown() && client.impatient && !hasOther) {
+                throw retries.last(error);
+            }
+            // Another node may serve at once what this one cannot.
+            retries.after(error, error.isNodeDown() && hasOther);
+        }
+    }
+
+    private HttpExchange.Answer attempt(boolean pings) throws ChxaException {
+        String target = path;
+        try {
+            for (int redirects = 0;; redirects++) {
+                HttpExchange.Answer answer = exchange(target, pings);
+                if (answer.status != 307 || redirects == REDIRECTS_MAX) {
+                    ChxaException error = ChxaClient.failure(answer);
+                    if (error != null) {
+                        throw error;
+                    }
+                    return answer;
+                }
+                URI location = URI.create(answer.header("Location"));
+                if (node.getScheme().equals("https") && !location.getScheme().equals("https")) {
+                    throw new IOException(
+                        "redirected from https to " + location + ": set that node's advertise to https");
+                }
+                node = URI.create(location.getScheme() + "://" + location.getAuthority());
+                target = location.getRawPath() + (location.getRawQuery() == null ? "" : "?" + location.getRawQuery());
+            }
+        } catch (ChxaException e) {
+            throw e;
+        } catch (IOException e) {
+            // Without the parameters of a write: they are long, and its caller names the statement.
+            String what = method + " " + node
+                + (path.contains("/writes?") ? path.substring(0, path.indexOf('?')) : path);
+            ChxaException error = new ChxaException(sent ? ErrorCode.LOST : ErrorCode.UNREACHABLE,
+                what + ": " + e.getMessage(), null, e);
+            throw !sent || e instanceof SocketTimeoutException ? error.ofNodeDown() : error;
+        }
+    }
+
+    private HttpExchange.Answer exchange(String target, boolean pings) throws IOException {
+        sent = false;
+        if (client.impatient && client.nodes.isSilent(node)) {
+            throw new IOException("left out, for it did not answer a moment ago");
+        }
+        try (HttpExchange exchange = client.open(node, silenceMs)) {
+            sent = true;
+            if (pings) {
+                exchange.whileSilent(this::requireAlive);
+            }
+            long length = body.stream().mapToLong(ByteBuffer::remaining).sum();
+            exchange.send(client.head(node, method, target) + headers + "Content-Length: " + length + "\r\n\r\n");
+            sendBody(exchange);
+            return exchange.answer();
+        }
+    }
+
+    /** Stops early if the node answers: it has seen enough. */
+    private void sendBody(HttpExchange exchange) throws IOException {
+        for (ByteBuffer part : body) {
+            for (int at = part.position(); at < part.limit(); at += SLICE_BYTES) {
+                if (exchange.send(part.duplicate().position(at).limit(Math.min(part.limit(), at + SLICE_BYTES)))) {
+                    return;
+                }
+            }
+        }
+    }
+
+    private static boolean isAboutClickHouse(ChxaException error) {
+        return List.of(ErrorCode.CLICKHOUSE_UNAVAILABLE, ErrorCode.CLICKHOUSE_UNKNOWN, ErrorCode.NOT_READY)
+            .contains(error.code());
+    }
+
+    /** A ClickHouse that is overloaded gets the same error as one that is dead, but answers a ping. */
+    private ChxaException diagnose(ChxaException error) {
+        try {
+            if (error.code() != ErrorCode.NOT_READY && ping()) {
+                return error;
+            }
+            client.nodes.markDown(node, false);
+        } catch (IOException e) {
+            client.nodes.markDown(node, e instanceof SocketTimeoutException);
+        }
+        return error.ofNodeDown();
+    }
+
+    private void requireAlive() throws IOException {
+        String why;
+        try {
+            if (ping()) {
+                return;
+            }
+            why = "its ClickHouse is down";
+        } catch (IOException e) {
+            why = "a ping through it fails, too: " + e.getMessage();
+        }
+        client.nodes.markDown(node, true);
+        throw new SocketTimeoutException("the node does not answer, and " + why);
+    }
+
+    /** False: the node says that its ClickHouse does not answer. */
+    private boolean ping() throws IOException {
+        try (HttpExchange exchange = client.open(node, PING_MS)) {
+            exchange.send(client.head(node, "GET", "/ping") + "Content-Length: 0\r\n\r\n");
+            ChxaException error = ChxaClient.failure(exchange.answer());
+            return error == null || !isAboutClickHouse(error) && error.code() != ErrorCode.LOST;
+        }
+    }
+}

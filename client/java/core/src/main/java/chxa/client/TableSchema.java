@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.client;
+
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+
+/**
+ * A table of ClickHouse as it was when it was read. Immutable. Two are equal if they have the same name and columns.
+ */
+public final class TableSchema {
+    /** ClickHouse's codes for an unknown table, and an unknown database. */
+    private static final Set<Integer> NOT_FOUND = Set.of(60, 81);
+
+    private final String name;
+    private final Map<String, ClickHouseType> columns = new LinkedHashMap<>();
+    private final Map<String, String> defaultKinds = new HashMap<>();
+    private final Map<String, Map<String, ClickHouseType>> nested = new HashMap<>();
+    private final Json about; // the server, and the table's engine
+
+    private TableSchema(String name, List<Json> described, Json about) {
+        this.name = name;
+        this.about = about;
+        for (Json column : described) {
+            String columnName = column.text("name");
+            if (column.text("default_type").matches("MATERIALIZED|ALIAS")) {
+                continue;
+            }
+            ClickHouseType type = ClickHouseType.parse(column.text("type"));
+            columns.put(columnName, type);
+            defaultKinds.put(columnName, column.text("default_type"));
+            int dot = columnName.indexOf('.');
+            if (dot > 0 && type.name().equals("Array")) {
+                nested.computeIfAbsent(columnName.substring(0, dot), key -> new LinkedHashMap<>())
+                    .put(columnName.substring(dot + 1), type.types().get(0));
+            }
+        }
+    }
+
+    /**
+     * Asks any node's ClickHouse.
+     *
+     * @throws ChxaException TARGET_NOT_FOUND; TARGET_UNSUPPORTED if it is not of the MergeTree family
+     */
+    public static TableSchema read(ChxaClient client, String database, String table) throws ChxaException {
+        String name = ChxaClient.quote(database) + "." + ChxaClient.quote(table);
+        List<Json> described = describe(client, null, name);
+        String statement = "SELECT timezone() AS zone, version() AS version, engine, engine_full, sorting_key, "
+            + "(SELECT count() FROM system.settings WHERE name = 'precise_float_parsing' AND value = '1') AS precise "
+            + "FROM system.tables WHERE database = " + literal(database) + " AND name = " + literal(table);
+        List<Json> about = Json.parse(client.query(statement + " FORMAT JSON")).objects("data");
+        if (about.isEmpty()) {
+            throw notFound(name, null);
+        }
+        String engine = about.get(0).text("engine");
+        if (!engine.endsWith("MergeTree")) {
+            throw new ChxaException(ErrorCode.TARGET_UNSUPPORTED,
+                "TARGET_UNSUPPORTED: " + name + " has the engine " + engine
+                    + ". Write into a table of the MergeTree family, such as the local table behind a Distributed one",
+                null, null);
+        }
+        return new TableSchema(name, described, about.get(0));
+    }
+
+    private static List<Json> describe(ChxaClient client, String node, String name) throws ChxaException {
+        try {
+            return Json.parse(client.query(node, "DESCRIBE TABLE " + name + " FORMAT JSON")).objects("data");
+        } catch (ChxaException e) {
+            throw NOT_FOUND.contains(e.clickHouseCode()) ? notFound(name, e) : e;
+        }
+    }
+
+    private static ChxaException notFound(String name, Throwable cause) {
+        return new ChxaException(ErrorCode.TARGET_NOT_FOUND, "TARGET_NOT_FOUND: the table " + name + " does not exist",
+            null, cause);
+    }
+
+    private static String literal(String text) {
+        return "'" + text.replace("\\", "\\\\").replace("'", "\\'") + "'";
+    }
+
+    /** The same table with the columns that it has now. */
+    public TableSchema readAgain(ChxaClient client) throws ChxaException {
+        return readAgain(client, null);
+    }
+
+    /** At this node; null: at any. */
+    TableSchema readAgain(ChxaClient client, String node) throws ChxaException {
+        return new TableSchema(name, describe(client, node, name), about);
+    }
+
+    /** Whether the table still has these columns. */
+    public boolean isCurrent(ChxaClient client) throws ChxaException {
+        return equals(readAgain(client));
+    }
+
+    /** With its database, in quotes. */
+    public String name() {
+        return name;
+    }
+
+    /** The columns that an INSERT may name, in their order. */
+    public Map<String, ClickHouseType> columns() {
+        return Collections.unmodifiableMap(columns);
+    }
+
+    /** Whether a field of this name has a place: a column, or the columns of a flattened {@code Nested}. */
+    public boolean accepts(String field) {
+        return columns.containsKey(field) || nested.containsKey(field);
+    }
+
+    /**
+     * The fields of a {@code Nested} that ClickHouse has flattened into columns NAME.FIELD, with their elements' types;
+     * or null.
+     */
+    public Map<String, ClickHouseType> nested(String field) {
+        return columns.containsKey(field) || !nested.containsKey(field)
+            ? null
+            : Collections.unmodifiableMap(nested.get(field));
+    }
+
+    /** An INSERT fills such a column only if it names it. */
+    public boolean isEphemeral(String column) {
+        return "EPHEMERAL".equals(defaultKinds.get(column));
+    }
+
+    /** The server's. */
+    public String timeZone() {
+        return about.text("zone");
+    }
+
+    /** Without its arguments: {@code ReplacingMergeTree}. */
+    public String engine() {
+        return about.text("engine");
+    }
+
+    /** The engine with its arguments and clauses. */
+    public String engineFull() {
+        return about.text("engine_full");
+    }
+
+    /** The expressions of ORDER BY, with commas between them. */
+    public String sortingKey() {
+        return about.text("sorting_key");
+    }
+
+    boolean isServerAtLeast(int major, int minor) {
+        String[] numbers = about.text("version").split("[.]");
+        int own = Integer.parseInt(numbers[0]);
+        return own > major || own == major && Integer.parseInt(numbers[1]) >= minor;
+    }
+
+    /**
+     * Whether the shortest text of a float gives the same bits again. Older servers have the setting for their
+     * functions only.
+     */
+    boolean parsesFloatsExactly() {
+        return isServerAtLeast(26, 7) && "1".equals(about.text("precise"));
+    }
+
+    @Override
+    public boolean equals(Object other) {
+        return other instanceof TableSchema && toString().equals(other.toString())
+            && defaultKinds.equals(((TableSchema) other).defaultKinds);
+    }
+
+    @Override
+    public int hashCode() {
+        return toString().hashCode();
+    }
+
+    @Override
+    public String toString() {
+        return name + " " + columns;
+    }
+}

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.client;
+
+import java.io.ByteArrayOutputStream;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.net.URI;
+import java.nio.ByteBuffer;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.zip.Deflater;
+import java.util.zip.GZIPOutputStream;
+
+/** Rows of a batch as one write of a transaction. Its id makes it safe to repeat. */
+final class Upload {
+    private static final int GZIP_BYTES = 64 << 10;
+
+    private final Insert insert;
+    private final List<ByteBuffer> body;
+    private final boolean gzip;
+    private int replays;
+
+    /** The rows from one index to before the other. */
+    Upload(Batch<?> batch, int from, int to, boolean gzip) {
+        insert = batch.insert();
+        body = gzip ? List.of(compress(batch.body(from, to))) : batch.body(from, to);
+        this.gzip = gzip;
+    }
+
+    private static ByteBuffer compress(List<ByteBuffer> parts) {
+        ByteArrayOutputStream packed = new ByteArrayOutputStream();
+        try (GZIPOutputStream out = new FastGzip(packed)) {
+            for (ByteBuffer part : parts) {
+                out.write(part.array(), part.position(), part.remaining());
+            }
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
+        }
+        return ByteBuffer.wrap(packed.toByteArray());
+    }
+
+    private static final class FastGzip extends GZIPOutputStream {
+        FastGzip(ByteArrayOutputStream out) throws IOException {
+            super(out, GZIP_BYTES);
+            def.setLevel(Deflater.BEST_SPEED);
+        }
+    }
+
+    /** Stages the rows, and returns {@code WriteOutcome} of proto/openapi.yaml. */
+    Json send(ChxaClient client, Transaction transaction, Map<String, String> more) throws ChxaException {
+        Map<String, String> parameters = new LinkedHashMap<>(insert.parameters());
+        parameters.putAll(more);
+        String target = transaction.writePath(Long.toHexString(ThreadLocalRandom.current().nextLong()),
+            insert.toString(), parameters);
+        Request request = new Request(client, "POST", target, body).withRows(gzip);
+        try {
+            HttpExchange.Answer answer = request.sendTo(URI.create(transaction.ownerUrl()));
+            client.nodes.markUp(answer.node);
+            return ChxaClient.parse(answer);
+        } finally {
+            replays += Math.max(0, request.replays());
+        }
+    }
+
+    /** As it goes over the wire. */
+    long bytes() {
+        return body.stream().mapToLong(ByteBuffer::remaining).sum();
+    }
+
+    int replays() {
+        return replays;
+    }
+}
