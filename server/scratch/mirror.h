@@ -13,7 +13,7 @@
 #ifndef CHXA_CH_MIRROR_H
 #define CHXA_CH_MIRROR_H
 
-#include "scratch/scratch.h"
+#include "scratch/scratch_table.h"
 #include "scratch/view_graph.h"
 
 /* Each original database gets one database of copies: <database>_<name>, …_1, …_2, … Without views

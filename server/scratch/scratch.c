@@ -33,8 +33,7 @@
 #define BORROWERS_MAX 65536u
 #define RETRY_MS_MIN  250u
 #define RETRY_MS_MAX  30000u
-/* Fewest hex digits in a name of ours. One start in a million has fewer, and its leftovers stay. */
-#define HEX_MIN           12u
+
 #define CH_UNKNOWN_TABLE  60
 #define CH_UNKNOWN_SCHEMA 81 /* a database that does not exist */
 
@@ -623,15 +622,6 @@ static bool start_failed(struct scratch_pool *pool, const struct ch_answer *answ
         return false;
     start_end(pool, answer->error);
     return true;
-}
-
-/* Matches s_<hex>_<number>[_<number>]. The hex is a random 64-bit number, so it is long: a name
- * like s_2024_01 is not ours. */
-bool scratch_owns(const char *name)
-{
-    size_t hex = strncmp(name, "s_", 2) == 0 ? strspn(name + 2, "0123456789abcdef") : 0;
-    const char *number = hex >= HEX_MIN && name[2 + hex] == '_' ? name + 3 + hex : "";
-    return *number && number[strspn(number, "0123456789_")] == '\0';
 }
 
 static void leftover_dropped(void *arg, const struct ch_answer *answer);

@@ -32,8 +32,8 @@
 #define CHXA_CH_SCRATCH_H
 
 #include "ch/table.h"
+#include "scratch/scratch_table.h"
 #include "scratch/view_graph.h"
-#include "staging/part_files.h"
 
 struct scratch_pool;
 
@@ -44,20 +44,6 @@ struct scratch_config {
     uint64_t idle_ms;
     size_t parts_max;
     uint64_t timeout_ms; /* per statement */
-};
-
-/* One scratch table. The pool lends an array of them, in the order of the graph's tables. The write
- * inserts into the first, and the views insert into the others. */
-struct scratch {
-    char *database;
-    char *name;
-    char **paths; /* its directory per disk, index = the target's disk index */
-    size_t n_paths;
-    bool old_syntax;
-    const char *schema;       /* the structure its parts are staged with; newer after an ALTER */
-    int64_t metadata_version; /* the target's, when it had this structure */
-    struct part_entry last;   /* the part with the highest block; no name: no parts yet */
-    size_t n_parts;           /* created so far */
 };
 
 int scratch_pool_new(uv_loop_t *loop, struct ch_client *client, const struct scratch_config *config,
@@ -102,8 +88,6 @@ void scratch_retire(struct scratch_pool *pool, struct scratch *scratch, const ch
 /* Returns a new, malloc'd name for a table that the caller creates in the scratch database. Such
  * tables are also dropped at startup. */
 char *scratch_pool_name(struct scratch_pool *pool);
-/* True if any pool, past or present, may have made a table of that name. Pure. */
-bool scratch_owns(const char *name);
 /* True if this pool made a table of that name, even if it was dropped since. */
 bool scratch_pool_made(const struct scratch_pool *pool, const char *name);
 

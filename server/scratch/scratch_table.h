@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A scratch table and the form of its name. mirror.h makes such tables, and scratch.h lends them.
+ */
+#ifndef CHXA_SCRATCH_SCRATCH_TABLE_H
+#define CHXA_SCRATCH_SCRATCH_TABLE_H
+
+#include "staging/part_files.h"
+
+/* One scratch table. The pool lends an array of them, in the order of the graph's tables. The write
+ * inserts into the first, and the views insert into the others. */
+struct scratch {
+    char *database;
+    char *name;
+    char **paths; /* its directory per disk, index = the target's disk index */
+    size_t n_paths;
+    bool old_syntax;
+    const char *schema;       /* the structure its parts are staged with; newer after an ALTER */
+    int64_t metadata_version; /* the target's, when it had this structure */
+    struct part_entry last;   /* the part with the highest block; no name: no parts yet */
+    size_t n_parts;           /* created so far */
+};
+
+/* True if any pool, past or present, may have made a table of that name. Pure. */
+bool scratch_owns(const char *name);
+
+#endif
