@@ -58,25 +58,6 @@ static struct question *question_new(struct visit *visit, json_t *about)
 
 /* ---- answering ---- */
 
-void api_answer_page(struct api_call *call, int status, const struct http_field *more,
-                     size_t n_more, const struct buf *text)
-{
-    struct http_field headers[8] = {
-        /* Allow only our own style and forms, even if something is injected into the page. */
-        {"Content-Security-Policy", "default-src 'none'; style-src 'self'; form-action 'self'; "
-                                    "base-uri 'none'; frame-ancestors 'none'"},
-        {"X-Content-Type-Options", "nosniff"},
-        /* Not "no-referrer": a form would then have no Origin. */
-        {"Referrer-Policy", "same-origin"},
-        {"Cache-Control", "no-store"},
-        {"Vary", "Accept"},
-    };
-    for (size_t i = 0; i < n_more; i++)
-        headers[5 + i] = more[i];
-    api_answer(call, status, headers, 5 + n_more, "text/html; charset=utf-8", buf_str(text),
-               text->len);
-}
-
 static void visit_free(struct visit *visit)
 {
     page_clear(&visit->page);

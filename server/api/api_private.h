@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Declarations shared by the files of the REST API. Private to server/http.
+ * Declarations shared by the files of the REST API. Private to server/api.
  */
 #ifndef CHXA_HTTP_API_PRIVATE_H
 #define CHXA_HTTP_API_PRIVATE_H
@@ -55,6 +55,8 @@ struct api_call {
 
 /* Call this only after the request is answered. */
 void api_call_free(struct api_call *call);
+/* Calls `then` if the caller has this access. Otherwise refuses the request. */
+void api_check_access(struct api_call *call, enum api_access access, api_handler *then);
 /* Returns true if the coordinator refused something that an operator may do. It then takes over the
  * call: it reruns the route's handler for an operator, and refuses anybody else. */
 bool api_asks_operator(struct api_call *call, int code, const struct error *error);
@@ -71,6 +73,9 @@ bool api_param_prefix(struct api_call *call);
 void api_answer_json(struct api_call *call, int status, json_t *value);
 void api_answer_error(struct api_call *call, int code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* The same with any status. `record` adds its owner and state, `more` a header; both may be NULL. */
+void api_answer_error_with(struct api_call *call, int status, const struct error *error,
+                           const struct chxa_record *record, const struct http_field *more);
 /* Answers with the code's default text, and discards call->answer. */
 void api_answer_code(struct api_call *call, int code);
 /* Logs and answers a request that failed its access check. */

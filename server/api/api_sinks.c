@@ -16,25 +16,6 @@
 #define PAGE_MAX         1000u
 #define RECOVER_LIST_MAX 10000u
 
-/* ---- as JSON ---- */
-
-static json_t *checkpoint_json(const struct store_checkpoint *last)
-{
-    if (last->xid == NULL)
-        return json_null();
-    json_t *meta = last->meta ? json_loads(last->meta, JSON_DECODE_ANY, NULL) : NULL;
-    return json_pack("{s:s,s:I,s:I,s:I,s:I,s:o}", "xid", last->xid, "epoch",
-                     (json_int_t)last->epoch, "sink_number", (json_int_t)last->number, "created_ms",
-                     (json_int_t)last->created_ms, "committed_ms", (json_int_t)last->committed_ms,
-                     "meta", meta ? meta : json_null());
-}
-
-json_t *api_sink_json(const char *name, const struct store_sink *sink)
-{
-    return json_pack("{s:s,s:I,s:o}", "sink", name, "epoch", (json_int_t)sink->epoch, "checkpoint",
-                     checkpoint_json(&sink->checkpoint));
-}
-
 /* ---- list ---- */
 
 /* True if the sink was forgotten or never used. Lists omit such sinks. */
