@@ -214,7 +214,8 @@ static char *compare_texts(const json_t *staged, const json_t *now)
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         const char *before = member_text(staged, texts[i].key),
                    *after = member_text(now, texts[i].key);
-        if (strcmp(before, after) != 0)
+        /* The first release's schemas have no TTL. */
+        if (json_object_get(staged, texts[i].key) && strcmp(before, after) != 0)
             return mem_printf("the %s was \"%s\" and is \"%s\"", texts[i].what, before, after);
     }
     const char *before = member_text(staged, "sorting_key"),
@@ -248,7 +249,8 @@ static char *compare_columns(json_t *before, const json_t *after)
             return mem_printf("the column %s is no longer stored", name);
         was = member_at(column, COLUMN_RULE);
         is = member_at(twin, COLUMN_RULE);
-        if (strcmp(was, is) != 0)
+        /* The first release's schemas have no rule. */
+        if (json_array_get(column, COLUMN_RULE) && strcmp(was, is) != 0)
             return mem_printf("the default or TTL of the column %s was \"%s\" and is \"%s\"", name,
                               was, is);
     }
