@@ -227,6 +227,11 @@ paths:
       tags: [transactions]
       operationId: commit
       summary: Publish the rows; from Initialized in one phase, from Prepared in the second
+      parameters:
+        - name: quorum
+          in: query
+          description: As in Begin. The larger of the two holds. The answer is 202 until that many replicas have the rows.
+          schema: {type: integer, minimum: 0, maximum: 1000}
       requestBody:
         required: false
         content: {application/json: {schema: {$ref: "#/components/schemas/Commit"}}}
@@ -620,13 +625,13 @@ components:
       additionalProperties: false
       required: [action]
       properties:
-        action: {type: string, enum: [retry, discard, convert]}
+        action: {type: string, enum: [retry, discard, convert, waive_quorum]}
         dry_run: {type: boolean, default: false, description: Only for convert.}
         reason:
           type: string
           minLength: 1
           maxLength: 1024
-          description: As in Reason. Required for discard.
+          description: As in Reason. Required for discard and waive_quorum.
     Commit:
       type: object
       additionalProperties: false

@@ -15,6 +15,7 @@ void api_resolve(struct api_call *call)
 {
     static const char *const names[] = {[COORD_RESOLVE_RETRY] = "retry",
                                         [COORD_RESOLVE_DISCARD] = "discard",
+                                        [COORD_RESOLVE_WAIVE] = "waive_quorum",
                                         [COORD_RESOLVE_CONVERT] = "convert"};
     const char *name = json_string_value(json_object_get(call->body, "action"));
     const json_t *dry_run = json_object_get(call->body, "dry_run");
@@ -22,12 +23,13 @@ void api_resolve(struct api_call *call)
     while (action > COORD_RESOLVE_NONE && (name == NULL || strcmp(names[action], name) != 0))
         action--;
     if (action == COORD_RESOLVE_NONE)
-        api_answer_error(call, CHXA_E_INVALID_REQUEST, "action must be retry, discard or convert");
+        api_answer_error(call, CHXA_E_INVALID_REQUEST,
+                         "action must be retry, discard, convert or waive_quorum");
     else if (dry_run && (!json_is_boolean(dry_run) || action != COORD_RESOLVE_CONVERT))
         api_answer_error(call, CHXA_E_INVALID_REQUEST,
                          "dry_run must be true or false, and only convert has it");
-    else if (action == COORD_RESOLVE_DISCARD && call->reason == NULL)
-        api_answer_error(call, CHXA_E_INVALID_REQUEST, "discard needs a reason");
+    else if ((action == COORD_RESOLVE_DISCARD || action == COORD_RESOLVE_WAIVE) && !call->reason)
+        api_answer_error(call, CHXA_E_INVALID_REQUEST, "%s needs a reason", name);
     else
         coord_resolve(call->api->coord, call->caller, call->xid,
                       json_is_true(dry_run) ? COORD_RESOLVE_TRY : (enum coord_resolve)action,

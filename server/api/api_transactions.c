@@ -63,7 +63,14 @@ void api_prepare(struct api_call *call)
 
 void api_commit(struct api_call *call)
 {
-    finish(call, TXN_COMMIT);
+    uint64_t quorum = 0;
+    if (!api_param_number(call, "quorum", 0, COORD_QUORUM_MAX, &quorum))
+        return;
+    if (quorum > 1)
+        coord_commit_quorum(call->api->coord, call->caller, call->xid, quorum, call->reason,
+                            call->meta, call->wait_ms, api_answered, call);
+    else
+        finish(call, TXN_COMMIT);
 }
 
 void api_rollback(struct api_call *call)

@@ -176,6 +176,15 @@ void access_release(struct access_caller *caller)
     free(caller);
 }
 
+size_t access_account(const struct access_caller *caller,
+                      struct ch_param ret_headers[ACCESS_ACCOUNT_HEADERS])
+{
+    ret_headers[0] = (struct ch_param){"X-ClickHouse-User", caller->user};
+    ret_headers[1] = (struct ch_param){"X-ClickHouse-Key", caller->password};
+    ret_headers[2] = (struct ch_param){"X-Forwarded-For", caller->address};
+    return ACCESS_ACCOUNT_HEADERS;
+}
+
 bool access_owns(struct access_caller *caller, const char *signature)
 {
     if (caller == NULL || caller->is_operator || signature == NULL ||
@@ -295,16 +304,16 @@ static void answered(void *arg, const struct ch_answer *answer);
 static void question_send(struct question *question)
 {
     const struct access_caller *caller = TAILQ_FIRST(&question->askers)->caller;
-    const char *password = question->guesses ? caller->access->guess : caller->password;
-    const struct ch_param account[] = {{"X-ClickHouse-User", caller->user},
-                                       {"X-ClickHouse-Key", password},
-                                       {"X-Forwarded-For", caller->address}};
+    struct ch_param account[ACCESS_ACCOUNT_HEADERS];
+    size_t n_account = access_account(caller, account);
+    if (question->guesses)
+        account[1].value = caller->access->guess;
     const struct ch_statement statement = {
         .sql = question->sql,
         .params = question->settings,
         .n_params = question->n_settings,
         .account = account,
-        .n_account = sizeof account / sizeof account[0],
+        .n_account = n_account,
         .timeout_ms = TIMEOUT_MS,
     };
     ch_query(caller->access->client, &statement, answered, question);

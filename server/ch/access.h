@@ -67,6 +67,11 @@ int access_caller_new(struct access *access, const struct access_credentials *fr
 struct access_caller *access_hold(struct access_caller *caller);
 void access_release(struct access_caller *caller);
 
+/* Fills in the headers that log in to ClickHouse as the caller, and returns their number. */
+#define ACCESS_ACCOUNT_HEADERS 3u
+size_t access_account(const struct access_caller *caller,
+                      struct ch_param ret_headers[ACCESS_ACCOUNT_HEADERS]);
+
 /* code 0: allowed. UNAUTHENTICATED: the login failed. ACCESS_DENIED: the message names the missing
  * grant. TARGET_NOT_FOUND, CLICKHOUSE_REJECTED, CLICKHOUSE_UNAVAILABLE, BUSY, NOT_READY: the check
  * itself failed. The error may be moved out. */

@@ -127,6 +127,17 @@ bool ch_table_same_disks(const struct ch_table *a, const struct ch_table *b)
     return true;
 }
 
+int ch_table_check_listed(const struct ch_table *table, struct error *error)
+{
+    if (!table->unlisted)
+        return 0;
+    return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                     "rows for %s.%s cannot be committed: its database has lazy_load_tables = 1, "
+                     "so system.replicas does not list the table. Turn that setting off, and "
+                     "restart ClickHouse",
+                     table->database, table->table);
+}
+
 /* ---- the query ---- */
 
 /* A subquery is evaluated before the outer rows are read, so the version is never newer than the
@@ -134,9 +145,11 @@ bool ch_table_same_disks(const struct ch_table *a, const struct ch_table *b)
  * not read from ZooKeeper since the server started reports version 0, whatever its ALTERs. Such a
  * table is read-only, so we check that first. */
 #define VERSION                                                                                    \
-    "(SELECT any(if(metadata_version = 0 AND (SELECT count() FROM system.replicas WHERE "          \
-    "is_readonly AND database = %q AND table = %q) > 0, '" VERSION_UNREAD                          \
+    "(SELECT any(if(metadata_version = 0 AND " REPLICA " > 1, '" VERSION_UNREAD                    \
     "', toString(metadata_version))) FROM system.tables WHERE database = %q AND name = %q)"
+/* 0: not listed, 1: writable, 2: read-only. ClickHouse evaluates equal subqueries once. */
+#define REPLICA                                                                                    \
+    "(SELECT sum(1 + is_readonly) FROM system.replicas WHERE database = %q AND table = %q)"
 
 /* Appends a filter for these tables. `column` is the system table's column for the table name. */
 static void put_which(struct buf *sql, struct loading *const *loadings, size_t n,
@@ -170,7 +183,8 @@ static char *load_sql(const struct ch_caps *caps, struct loading *const *loading
             " create_table_query, %s, ",
             caps->has_uuid ? "toString(uuid)" : "''", caps->has_unique_key ? "unique_key" : "''");
     if (caps->has_metadata_version && n == 1)
-        sql_put(&sql, VERSION, database, name, database, name);
+        sql_put(&sql, VERSION ", toString(" REPLICA ")", database, name, database, name, database,
+                name);
     else
         buf_puts(&sql, caps->has_metadata_version ? "''" : "version()");
     sql_put(&sql,
@@ -226,6 +240,7 @@ enum table_text { /* of the row 'table', in the order of load_sql */
                   TABLE_CREATE_QUERY,
                   TABLE_UNIQUE_KEY,
                   TABLE_VERSION,
+                  TABLE_REPLICA,
 };
 
 enum disk_text {
@@ -720,6 +735,36 @@ static bool ask_where_it_went(struct loading *loading, const json_t *rows)
     return true;
 }
 
+/* ---- tables that load lazily ---- */
+
+static void lazy_answered(void *arg, const struct ch_answer *answer)
+{
+    struct loading *loading = arg;
+    loading->code = answer->code;
+    if (answer->code)
+        error_move(&loading->error, answer->error);
+    loading->table.unlisted = answer->code == 0 && strcmp(answer->body, "1\n") == 0;
+    table_read(loading);
+}
+
+/* A replica is also missing from system.replicas for a moment while it starts, so ask for the
+ * cause. Returns false instead if it is not missing. */
+static bool ask_whether_lazy(struct loading *loading, const json_t *rows)
+{
+    if (loading->code || !loading->table.replicated || !loading->caps->has_lazy_tables ||
+        strcmp(member_at(row_of(rows, "table"), TABLE_REPLICA), "0") != 0)
+        return false;
+    struct buf sql = {0};
+    sql_put(&sql,
+            "SELECT count() FROM system.databases WHERE name = %q"
+            " AND match(engine_full, 'lazy_load_tables = (1|true)') FORMAT TSV",
+            loading->table.database);
+    ch_ask_tables(loading->cache->client, buf_str(&sql), loading->timeout_ms, lazy_answered,
+                  loading);
+    buf_clear(&sql);
+    return true;
+}
+
 /* rows: this table's rows and the disk rows. */
 static void take_rows(struct loading *loading, const json_t *rows)
 {
@@ -729,7 +774,8 @@ static void take_rows(struct loading *loading, const json_t *rows)
         loading->code = error_set(&loading->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                                   "ClickHouse's answer about %s.%s is not the JSON asked for",
                                   loading->table.database, loading->table.table);
-    if (!json_is_array(rows) || !ask_where_it_went(loading, rows))
+    if (!json_is_array(rows) ||
+        !(ask_where_it_went(loading, rows) || ask_whether_lazy(loading, rows)))
         table_read(loading);
 }
 

@@ -29,6 +29,9 @@ struct ch_caps {
     bool has_replicated_settings; /* system.replicated_merge_tree_settings */
     bool has_drop_sync;           /* database_atomic_wait_for_drop_and_detach_synchronously */
     bool has_drop_limits;         /* max_table_size_to_drop can be set for one statement */
+    bool has_parallel_quorum;     /* insert_quorum_parallel, and the function getSetting */
+    bool has_lazy_tables;         /* databases may have lazy_load_tables, and would say so */
+    bool has_query_cache;         /* use_query_cache */
     /* ATTACH PART into a replicated table may deduplicate equal parts (since 23.8). Also true for
      * some earlier versions. */
     bool may_drop_repeats;
@@ -64,6 +67,7 @@ struct ch_table {
     /* For the scratch table: without replication, and with merges off if it can have settings. */
     char *engine_full;
     bool replicated;
+    bool unlisted;   /* replicated, but its database loads lazily, and system.replicas lacks it */
     bool old_syntax; /* MergeTree(date, key, granularity): part names carry dates */
     /* The ALTER count of a replicated table. ClickHouse 26.2 and later applies the missing ALTERs
      * to a part with a lower number. So each part gets the table's number right before its ATTACH
@@ -92,6 +96,9 @@ void ch_table_clear(struct ch_table *table);
 void ch_table_copy(const struct ch_table *from, struct ch_table *ret);
 /* Also compares the order, because parts refer to disks by index. */
 bool ch_table_same_disks(const struct ch_table *a, const struct ch_table *b);
+
+/* TARGET_UNSUPPORTED if the table is unlisted: no commit could find its ZooKeeper. */
+int ch_table_check_listed(const struct ch_table *table, struct error *error);
 
 #define TABLE_VERSION_NONE   (-1)
 #define TABLE_VERSION_UNREAD (-2)

@@ -79,7 +79,7 @@ static const struct setting guest_settings[] = {
 /* Other settings that we probe for. */
 static const char *const query_settings[] = {
     "database_atomic_wait_for_drop_and_detach_synchronously", "max_table_size_to_drop",
-    "insert_keeper_max_retries"};
+    "insert_keeper_max_retries", "insert_quorum_parallel", "use_query_cache"};
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -111,7 +111,8 @@ static char *caps_sql(void)
              "SELECT 'version' AS kind, version() AS name"
              " UNION ALL SELECT 'database', currentDatabase()"
              " UNION ALL SELECT concat('column ', table), name FROM system.columns"
-             " WHERE database = 'system' AND table IN ('tables', 'disks', 'replicas', 'zookeeper')"
+             " WHERE database = 'system' AND table IN ('tables', 'disks', 'replicas', 'zookeeper',"
+             " 'databases')"
              " UNION ALL SELECT 'table', name FROM system.tables"
              " WHERE database = 'system' AND name IN ('disks', 'mutations', "
              "'replicated_merge_tree_settings')"
@@ -195,6 +196,9 @@ static void caps_read(const char *body, struct ch_caps *caps)
     caps->has_drop_sync =
         has_line(body, "setting", "database_atomic_wait_for_drop_and_detach_synchronously");
     caps->has_drop_limits = has_line(body, "setting", "max_table_size_to_drop");
+    caps->has_parallel_quorum = has_line(body, "setting", "insert_quorum_parallel");
+    caps->has_lazy_tables = has_line(body, "column databases", "engine_full");
+    caps->has_query_cache = has_line(body, "setting", "use_query_cache");
     caps->scratch_settings = settings_known(body);
     static const char create[] = "\ncreate\t";
     for (const char *at = body; (at = strstr(at, create)) != NULL; at++)

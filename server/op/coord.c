@@ -503,6 +503,8 @@ void txn_store_amended(struct op *op, enum chxa_state state, const char *reason,
     if (decides)
         record_ender(record, txn->ender);
     txn->deciding = decides && state == CHXA_COMMITTING;
+    if (txn->new_quorum > record->quorum) /* only a commit that has yet to decide brings one */
+        record->quorum = txn->new_quorum;
     if (amend)
         amend(op, record);
     free(record->op_id);

@@ -97,16 +97,22 @@ void coord_begin(struct coord *coord, const char *xid, const struct coord_begin 
 void coord_finish(struct coord *coord, struct access_caller *caller, const char *xid,
                   enum txn_event event, const char *reason, const char *meta, uint64_t wait_ms,
                   coord_cb *done, void *arg);
+/* coord_finish for a commit that succeeds only when `quorum` replicas have the rows.
+ * SETTING_REFUSED: a table has too few replicas. */
+void coord_commit_quorum(struct coord *coord, struct access_caller *caller, const char *xid,
+                         uint64_t quorum, const char *reason, const char *meta, uint64_t wait_ms,
+                         coord_cb *done, void *arg);
 /* An operator's action on a blocked commit. */
 enum coord_resolve {
     COORD_RESOLVE_NONE,
     COORD_RESOLVE_RETRY,   /* retry now */
     COORD_RESOLVE_DISCARD, /* give up the parts that cannot be attached; the outcome is heuristic */
+    COORD_RESOLVE_WAIVE,   /* stop waiting for a quorum */
     COORD_RESOLVE_CONVERT, /* rewrite the rows to fit the altered table */
     COORD_RESOLVE_TRY      /* dry run of CONVERT */
 };
 /* Waits for Committed, like a commit. WRONG_STATE: no commit is decided or blocked, or the action
- * needs a blocked commit (all but RETRY do). */
+ * needs a blocked commit (all but RETRY and WAIVE do). */
 void coord_resolve(struct coord *coord, struct access_caller *caller, const char *xid,
                    enum coord_resolve action, const char *reason, uint64_t wait_ms, coord_cb *done,
                    void *arg);

@@ -243,6 +243,7 @@ static void prepare_checked(void *arg, int code, struct error *error, struct ch_
     if (code == 0) {
         code = txn_check_schema(op->txn, target, table, &op->error);
         code = code ? code : check_disks(prepare, table, &op->error);
+        code = code ? code : ch_table_check_listed(table, &op->error);
     } else if (code == CHXA_E_TARGET_NOT_FOUND) {
         error_set(&op->error, code = CHXA_E_SCHEMA_CHANGED, "%s", error_message(error));
     } else {

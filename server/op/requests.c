@@ -164,6 +164,7 @@ static void start_operation(struct waiter *waiter)
     txn->promised = waiter->told; /* it got 202 while queued */
     mem_replace(&txn->given_reason, waiter->given_reason);
     txn_set_ender(txn, waiter->caller);
+    txn->new_quorum = waiter->quorum;
     if (waiter->event != TXN_BEGIN)
         mem_replace(&txn->new_meta, waiter->meta);
     switch (waiter->event) {
@@ -290,6 +291,19 @@ static bool refuse_other_quorum(struct waiter *waiter)
     return true;
 }
 
+static void answer_waive(struct waiter *waiter)
+{
+    struct txn *txn = waiter->txn;
+    if (txn->quorum_wait == NULL) {
+        waiter_answer_error(waiter, CHXA_E_WRONG_STATE, "transaction %s does not wait for a quorum",
+                            txn_xid(txn));
+        return;
+    }
+    mem_replace(&txn->waiver, waiter->given_reason);
+    waiter->joined = true;
+    op_wake(txn->op);
+}
+
 /* Applies an operator's action to a decided or blocked commit. */
 static void answer_resolve(struct waiter *waiter)
 {
@@ -304,6 +318,8 @@ static void answer_resolve(struct waiter *waiter)
                             txn_xid(txn));
     } else if (record->state == CHXA_COMMITTED) {
         waiter_answer_record(waiter, true, false);
+    } else if (waiter->resolve == COORD_RESOLVE_WAIVE) {
+        answer_waive(waiter);
     } else if (record->state != CHXA_COMMITTING && !waits) {
         waiter_answer_error(waiter, CHXA_E_WRONG_STATE,
                             "only a blocked commit can be resolved: transaction %s is %s",
@@ -617,15 +633,23 @@ void coord_begin(struct coord *coord, const char *xid, const struct coord_begin 
         txn->loaded = true;
 }
 
-void coord_finish(struct coord *coord, struct access_caller *caller, const char *xid,
-                  enum txn_event event, const char *reason, const char *meta, uint64_t wait_ms,
-                  coord_cb *done, void *arg)
+struct waiter *txn_request(struct coord *coord, struct access_caller *caller, const char *xid,
+                           enum txn_event event, const char *reason, const char *meta,
+                           uint64_t wait_ms, coord_cb *done, void *arg)
 {
     struct waiter *waiter = waiter_add(coord, caller, xid, event, done, arg);
     waiter->given_reason = mem_strdup(reason);
     waiter->meta = mem_strdup(meta);
     waiter->txn->touched_ms = clock_monotonic_ms();
     uv_timer_start(&waiter->timer, waiter_timed_out, wait_ms, 0);
+    return waiter;
+}
+
+void coord_finish(struct coord *coord, struct access_caller *caller, const char *xid,
+                  enum txn_event event, const char *reason, const char *meta, uint64_t wait_ms,
+                  coord_cb *done, void *arg)
+{
+    txn_request(coord, caller, xid, event, reason, meta, wait_ms, done, arg);
 }
 
 void coord_resolve(struct coord *coord, struct access_caller *caller, const char *xid,

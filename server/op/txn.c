@@ -5,6 +5,7 @@
  */
 #include "op/txn.h"
 #include "op/batch.h"
+#include "op/quorum.h"
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -71,6 +72,8 @@ void txn_free(struct txn *txn)
         TAILQ_REMOVE(&txn->targets, target, link);
         view_graph_release(target->alone);
         view_graph_release(target->graph);
+        free(target->quorums);
+        free(target->quorum_key);
         free(target);
     }
     batch_clear(txn);
@@ -82,6 +85,8 @@ void txn_free(struct txn *txn)
     free(txn->encoded);
     free(txn->note);
     free(txn->new_meta);
+    free(txn->waiver);
+    quorum_wait_free(txn->quorum_wait);
     free(txn->given_reason);
     access_release(txn->ender);
     free(txn);
@@ -291,6 +296,10 @@ void txn_op_finished(struct txn *txn, struct op *op, enum txn_event event, int c
     mem_replace(&txn->note, code && txn->promised ? error_message(&op->error) : NULL);
     mem_replace(&txn->new_meta, NULL);
     mem_replace(&txn->given_reason, NULL);
+    mem_replace(&txn->waiver, NULL);
+    txn->new_quorum = 0;
+    quorum_wait_free(txn->quorum_wait);
+    txn->quorum_wait = NULL;
     txn->record.tries = 0;
     txn->record.next_try_ms = 0;
     txn_set_ender(txn, NULL);

@@ -44,6 +44,7 @@ struct waiter {
     struct chxa_record begin;     /* begin: the requested fields */
     char *meta;                   /* prepare, commit; or NULL */
     char *given_reason;           /* commit, rollback; or NULL */
+    uint64_t quorum;              /* commit; or 0 */
     struct access_caller *caller; /* a counted reference, or NULL */
 };
 
@@ -52,6 +53,9 @@ struct txn_target {
     TAILQ_ENTRY(txn_target) link;
     struct view_graph *alone; /* the table by itself */
     struct view_graph *graph; /* the table and its views' targets; NULL until needed */
+    uint64_t *quorums; /* the largest that a write asked for, in the order of the graph's tables */
+    size_t n_quorums;
+    char *quorum_key; /* describes the last write that asked ClickHouse for them; or NULL */
 };
 
 struct txn {
@@ -100,10 +104,13 @@ struct txn {
     char *given_reason; /* from the request that started the operation; goes into the record */
     struct access_caller *ender; /* that request's caller; a counted reference */
     uint64_t read_epoch;         /* the node's epoch when the record was last read; 0: never */
-    char *new_meta;    /* that request's meta; stored with Initialized → Prepared or Committing */
-    uint64_t last_seq; /* highest sequence number of a write */
-    size_t n_parts;    /* total over all writes */
-    uint64_t touched_ms; /* monotonic: last request or end of a write */
+    char *new_meta; /* that request's meta; stored with Initialized → Prepared or Committing */
+    uint64_t new_quorum;             /* that request's quorum; stored with the next change */
+    struct quorum_wait *quorum_wait; /* the commit has come to wait for other replicas; or NULL */
+    char *waiver;                    /* an operator's reason for ending that wait; or NULL */
+    uint64_t last_seq;               /* highest sequence number of a write */
+    size_t n_parts;                  /* total over all writes */
+    uint64_t touched_ms;             /* monotonic: last request or end of a write */
     uint64_t expires_ms; /* monotonic: end of the total time-out (core/txn_time.h), once known */
     TAILQ_HEAD(waiters, waiter) waiters;
     TAILQ_HEAD(, txn_target) targets;
@@ -182,6 +189,10 @@ struct txn *txn_find(struct coord *coord, const char *xid);
 struct txn *txn_ensure(struct coord *coord, const char *xid);
 /* Frees the transaction in any state. No callback may be pending. */
 void txn_free(struct txn *txn);
+/* coord_finish. The caller may complete the waiter, which is served on a later turn. */
+struct waiter *txn_request(struct coord *coord, struct access_caller *caller, const char *xid,
+                           enum txn_event event, const char *reason, const char *meta,
+                           uint64_t wait_ms, coord_cb *done, void *arg);
 /* Serves the waiters on the next turn. */
 void txn_pump(struct txn *txn);
 /* The one setter of a record's state in memory: asserts the edge, traces it. */

@@ -32,6 +32,7 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "ch/ch_ask.h"
+#include "ch/insert_quorum.h"
 #include "format/batch_body.h"
 #include "format/batch_values.h"
 #include "scratch/mirror.h"
@@ -84,8 +85,8 @@ struct coord_write {
 };
 
 static op_step_run write_fence, write_admit, write_compare, write_access, write_target, write_views,
-    write_batch, write_journal, write_announce, write_scratch, write_insert, write_link,
-    write_record;
+    write_quorum, write_batch, write_journal, write_announce, write_scratch, write_insert,
+    write_link, write_record;
 
 static const struct op_step write_steps[] = {
     {"fence", write_fence},       /* (with an epoch: check that it is still the sink's newest) */
@@ -94,6 +95,7 @@ static const struct op_step write_steps[] = {
     {"access", write_access},     /* check that the caller may insert into the table */
     {"target", write_target},     /* load the table's definition, once per transaction */
     {"views", write_views},       /* (load its materialized views and their targets) */
+    {"quorum", write_quorum},     /* (replicated: find the quorum, check that it can be reached) */
     {"batch", write_batch},       /* (with `batch`: join a small write with others) */
     {"journal", write_journal},   /* (first write: create the transaction's journal) */
     {"announce", write_announce}, /* (first write: set has_writes in the store) */
@@ -585,7 +587,7 @@ static void use_target(struct coord_write *write, struct txn_target *target)
         op_next(op);
     } else {
         write->graph = view_graph_hold(target->alone);
-        op_goto(op, write_batch);
+        op_goto(op, write_quorum);
     }
 }
 
@@ -694,6 +696,88 @@ static void write_views(struct op *op)
         view_graph_load(coord->client, coord->tables, &coord->caps,
                         &write->target->alone->tables[0], NULL,
                         coord->config->clickhouse_timeout_ms, graph_loaded, write);
+}
+
+/* ---- quorum ---- */
+
+/* The statement's value wins over the URL's, and a later parameter over an earlier one. */
+static const char *setting_of(const struct coord_write *write, const char *name, const char *stated)
+{
+    for (size_t i = write->n_settings; i > 0 && stated == NULL; i--)
+        if (strcmp(write->settings[i - 1].name, name) == 0)
+            stated = write->settings[i - 1].value;
+    return stated;
+}
+
+static struct insert_quorum quorum_asked(const struct coord_write *write)
+{
+    return (struct insert_quorum){
+        .tables = write->graph->tables,
+        .n_tables = write->graph->n_tables,
+        .at_least = write->op.txn->record.quorum,
+        .caller = write->caller,
+        .quorum = setting_of(write, "insert_quorum", write->head.quorum),
+        .parallel = setting_of(write, "insert_quorum_parallel", write->head.quorum_parallel),
+    };
+}
+
+/* Writes with the same key have the same quorums. */
+static char *quorum_key(const struct insert_quorum *asked)
+{
+    const struct access_caller *caller = asked->caller;
+    return mem_printf("%zu\n%s\n%s\n%s", asked->n_tables, asked->quorum ? asked->quorum : "\n",
+                      asked->parallel ? asked->parallel : "\n",
+                      caller && !caller->is_node ? caller->user : "");
+}
+
+/* The target keeps the quorums, because the INSERT of a batch has no caller to ask for. */
+static void quorum_known(void *arg, int code, struct error *error, const uint64_t *quorums)
+{
+    struct coord_write *write = arg;
+    struct txn_target *target = write->target;
+    struct insert_quorum asked = quorum_asked(write);
+    if (write_gave_up(write))
+        return;
+    for (size_t i = 0; code == 0 && i < asked.n_tables; i++) {
+        if (i == target->n_quorums) {
+            target->quorums = mem_grow(target->quorums, i, sizeof *target->quorums);
+            target->quorums[target->n_quorums++] = 0;
+        }
+        if (quorums[i] > target->quorums[i])
+            target->quorums[i] = quorums[i];
+    }
+    if (code == 0) {
+        free(target->quorum_key);
+        target->quorum_key = quorum_key(&asked);
+    }
+    op_next_or_end(&write->op, code, error);
+}
+
+static void write_quorum(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    struct insert_quorum asked = quorum_asked(write);
+    bool asks = false;
+    int code = 0;
+    for (size_t i = 0; code == 0 && i < asked.n_tables; i++) {
+        code = ch_table_check_listed(&asked.tables[i], &op->error);
+        if (asked.tables[i].replicated)
+            asks = !write->batches;
+        else
+            code = insert_quorum_check(&asked.tables[i], asked.at_least, 0, &op->error);
+    }
+    if (asks && write->target->quorum_key) {
+        char *key = quorum_key(&asked);
+        asks = strcmp(key, write->target->quorum_key) != 0;
+        free(key);
+    }
+    if (code)
+        op_end(op, code);
+    else if (asks)
+        insert_quorum_load(op->coord->client, &op->coord->caps, &asked,
+                           op->coord->config->clickhouse_timeout_ms, quorum_known, write);
+    else
+        op_next(op);
 }
 
 /* ---- batch ---- */
@@ -1245,6 +1329,7 @@ static void write_record(struct op *op)
         entry->write_id = mem_strdup(write->write_id);
         entry->seq = ++txn->last_seq;
         entry->time_ms = clock_wall_ms();
+        entry->quorum = i < write->target->n_quorums ? write->target->quorums[i] : 0;
         if (i) {
             memcpy(entry->query_hash, own->query_hash, sizeof entry->query_hash);
             memcpy(entry->body_hash, own->body_hash, sizeof entry->body_hash);

@@ -251,8 +251,38 @@ static bool at_query(const struct parse *parse)
            copy.token.kind != TOKEN_END && copy.token.kind != TOKEN_ERROR;
 }
 
+/* Returns the value of the setting whose name is the current token, as far as one token has it. */
+static char *setting_value(const struct parse *parse)
+{
+    struct parse copy = *parse;
+    advance(&copy);
+    if (!at_char(&copy, '='))
+        return mem_strdup("1");
+    do
+        advance(&copy);
+    while (at_char(&copy, '+'));
+    const char *text = copy.lexer.text + copy.token.begin;
+    size_t len = copy.token.end - copy.token.begin;
+    bool quoted = copy.token.kind == TOKEN_STRING && *text == '\'';
+    return quoted ? mem_strndup(text + 1, len - 2) : mem_strndup(text, len);
+}
+
+/* The INSERT's own SETTINGS win over those of its query. */
+static void note_setting(struct parse *parse, const char *name, bool of_query)
+{
+    struct insert_head *head = parse->head;
+    char **value = strcmp(name, "insert_quorum") == 0            ? &head->quorum
+                   : strcmp(name, "insert_quorum_parallel") == 0 ? &head->quorum_parallel
+                                                                 : NULL;
+    head->reads |= insert_setting_reads(name);
+    if (value && !(of_query && *value)) {
+        free(*value);
+        *value = setting_value(parse);
+    }
+}
+
 /* The current token is the name of a setting. */
-static int check_setting(struct parse *parse)
+static int check_setting(struct parse *parse, bool of_query)
 {
     char *name = NULL;
     int code = parse_name(parse, "the name of a setting", false, &name);
@@ -262,7 +292,7 @@ static int check_setting(struct parse *parse)
             "the setting %s cannot be changed inside a transaction (at byte %zu of the statement)",
             name, parse->token.begin + 1);
     if (code == 0)
-        parse->head->reads |= insert_setting_reads(name);
+        note_setting(parse, name, of_query);
     free(name);
     return code;
 }
@@ -289,7 +319,7 @@ static int parse_settings(struct parse *parse)
 {
     do {
         advance(parse);
-        int code = check_setting(parse);
+        int code = check_setting(parse, false);
         if (code)
             return code;
         advance(parse);
@@ -420,7 +450,7 @@ static int scan_query_token(struct parse *parse, struct query_scan *scan)
         scan->settings_depth = SIZE_MAX;
     }
     advance(parse);
-    return name_next ? check_setting(parse) : 0;
+    return name_next ? check_setting(parse, true) : 0;
 }
 
 /* True at PARALLEL WITH and a second statement, which newer servers run alongside the first. Does
@@ -607,6 +637,8 @@ void insert_head_clear(struct insert_head *head)
     free(head->database);
     free(head->table);
     free(head->format);
+    free(head->quorum);
+    free(head->quorum_parallel);
     *head = (struct insert_head){0};
 }
 

@@ -36,6 +36,7 @@ struct insert_head {
     size_t target_end;
     size_t source_begin; /* offset of FORMAT, VALUES or the query, after columns and SETTINGS */
     bool reads; /* may read other data: it has a query, or a setting of insert_setting_reads */
+    char *quorum, *quorum_parallel; /* values of insert_quorum… in SETTINGS, unquoted; or NULL */
     enum insert_source source;
     char *format; /* for INSERT_FORMAT, as written; else NULL */
     /* Offset right after FORMAT X or VALUES, before any whitespace; len for INSERT_SELECT. */

@@ -4,8 +4,8 @@ import contextlib
 import threading
 
 import pytest
+
 import servers
-from fixtures import sqlite as store_name  # noqa: F401
 from rest import until
 
 COLUMNS = "k UInt32, s String"
@@ -17,8 +17,9 @@ def slow_query(engine):
     """One query runs meanwhile."""
 
     def run():
+        settings = {"query_id": "slow", "max_block_size": 1}
         with contextlib.suppress(servers.ClickHouseError):
-            engine.query("SELECT sum(sleep(0.1)) FROM numbers(600)", settings={"query_id": "slow", "max_block_size": 1})
+            engine.query("SELECT sum(sleep(0.1)) FROM numbers(600)", settings=settings)
 
     thread = threading.Thread(target=run)
     thread.start()
@@ -41,7 +42,9 @@ def test_too_many_queries(engine, client, table, xid):
     assert engine.rows(f"SELECT * FROM {table}") == [["1", "a"]]
 
 
-@pytest.mark.parametrize("limit, code", [("max_memory_usage_for_user", "BUSY"), ("max_memory_usage", "CLICKHOUSE_REJECTED")])
+@pytest.mark.parametrize(
+    ("limit", "code"), [("max_memory_usage_for_user", "BUSY"), ("max_memory_usage", "CLICKHOUSE_REJECTED")]
+)
 def test_only_shared_memory_may_come_back(engine, client, table, xid, limit, code):
     rows = b"".join(b"%d,%s\n" % (k, b"x" * 1000) for k in range(20000))
     client.begin(xid).ok(201)

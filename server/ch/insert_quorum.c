@@ -1,0 +1,179 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See insert_quorum.h. The order of the queries: the node's settings, the caller's settings, then
+ * the replicas of each table, if there is a quorum.
+ */
+#include "ch/insert_quorum.h"
+
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "ch/replica_quorum.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* getSetting reads no table, so no limit in the caller's profile can stop it. 18.16 has neither the
+ * function nor parallel quorums. Its users have no choice, so we accept what they ask for. */
+#define SETTINGS_SQL                                                                               \
+    "SELECT toString(getSetting('insert_quorum')), toUInt8(getSetting('insert_quorum_parallel'))"  \
+    " FORMAT TSV"
+#define OLD_SETTINGS_SQL                                                                           \
+    "SELECT value, 1 FROM system.settings WHERE name = 'insert_quorum' FORMAT TSV"
+
+struct asking {
+    struct ch_client *client;
+    const struct ch_caps *caps;
+    struct insert_quorum insert;
+    uint64_t timeout_ms;
+    insert_quorum_cb *done;
+    void *arg;
+    bool as_caller;  /* the caller's profile was asked for */
+    uint64_t number; /* the largest quorum so far */
+    bool majority;   /* insert_quorum = 'auto' */
+    size_t at;       /* the table whose replicas are being counted */
+    uint64_t *quorums;
+};
+
+int insert_quorum_check(const struct ch_table *table, uint64_t quorum, uint64_t replicas,
+                        struct error *error)
+{
+    if (quorum < 2 || strcmp(table->engine, TABLE_NULL) == 0)
+        return 0;
+    if (!table->replicated)
+        return error_set(error, CHXA_E_SETTING_REFUSED,
+                         "a quorum of %llu cannot be reached: %s.%s is not replicated",
+                         (unsigned long long)quorum, table->database, table->table);
+    if (replicas < quorum)
+        return error_set(error, CHXA_E_SETTING_REFUSED,
+                         "a quorum of %llu cannot be reached: %s.%s has only %llu replica%s",
+                         (unsigned long long)quorum, table->database, table->table,
+                         (unsigned long long)replicas, replicas == 1 ? "" : "s");
+    return 0;
+}
+
+static void asking_end(struct asking *asking, struct error *error)
+{
+    asking->done(asking->arg, error->code, error, asking->quorums);
+    free(asking->quorums);
+    free(asking);
+}
+
+/* ---- replicas ---- */
+
+static void count_next(struct asking *asking);
+
+static void counted(void *arg, int code, struct error *error, struct replica_count count)
+{
+    struct asking *asking = arg;
+    const struct ch_table *table = &asking->insert.tables[asking->at];
+    uint64_t majority = asking->majority ? count.total / 2 + 1 : 0;
+    uint64_t quorum = asking->number > majority ? asking->number : majority;
+    if (code == 0)
+        code = insert_quorum_check(table, quorum, count.total, error);
+    if (code == 0 && quorum > 1 && count.active < quorum)
+        code = error_set(error, CHXA_E_BUSY,
+                         "a quorum of %llu cannot be reached now: %llu of the %llu replicas of "
+                         "%s.%s are active. Try again",
+                         (unsigned long long)quorum, (unsigned long long)count.active,
+                         (unsigned long long)count.total, table->database, table->table);
+    if (code) {
+        asking_end(asking, error);
+        return;
+    }
+    asking->quorums[asking->at++] = quorum > 1 ? quorum : 0;
+    count_next(asking);
+}
+
+static void count_next(struct asking *asking)
+{
+    const struct insert_quorum *insert = &asking->insert;
+    while (asking->at < insert->n_tables && !insert->tables[asking->at].replicated)
+        asking->at++;
+    if (asking->at < insert->n_tables && (asking->number > 1 || asking->majority))
+        replica_count_load(asking->client, &insert->tables[asking->at], asking->timeout_ms, counted,
+                           asking);
+    else
+        asking_end(asking, &(struct error){0});
+}
+
+/* ---- settings ---- */
+
+/* "<insert_quorum>\t<insert_quorum_parallel>\n" */
+static int read_settings(struct asking *asking, const char *line, struct error *error)
+{
+    const char *parallel = strchr(line, '\t');
+    bool majority = strncmp(line, "auto", strlen("auto")) == 0;
+    uint64_t number = strtoull(line, NULL, 10);
+    if (parallel == NULL)
+        return error_set(error, CHXA_E_CLICKHOUSE_REJECTED,
+                         "ClickHouse does not report insert_quorum: check the user's profile for "
+                         "settings that change results");
+    if ((majority || number > 1) && parallel[1] == '0')
+        return error_set(error, CHXA_E_SETTING_REFUSED,
+                         "a transaction cannot honour insert_quorum_parallel = 0: readers with "
+                         "select_sequential_consistency would not see its rows. Set it to 1");
+    asking->majority = asking->majority || majority;
+    asking->number = number > asking->number ? number : asking->number;
+    return 0;
+}
+
+static void ask_settings(struct asking *asking);
+
+static void settings_told(void *arg, const struct ch_answer *answer)
+{
+    struct asking *asking = arg;
+    const struct access_caller *caller = asking->insert.caller;
+    struct error *error = answer->error;
+    if (answer->code == 0)
+        read_settings(asking, answer->body, error);
+    else if (answer->code != CHXA_E_CLICKHOUSE_REJECTED || ch_refusal_passes(answer->ch_code) ||
+             ch_is_overloaded(answer->ch_code, error_message(error)))
+        error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE, "cannot ask for insert_quorum: %s",
+                  error_message(error));
+    if (error->code) {
+        asking_end(asking, error);
+    } else if (caller && !caller->is_node && !asking->as_caller) {
+        asking->as_caller = true;
+        ask_settings(asking);
+    } else {
+        count_next(asking);
+    }
+}
+
+static void ask_settings(struct asking *asking)
+{
+    const struct insert_quorum *insert = &asking->insert;
+    struct ch_param params[3], account[ACCESS_ACCOUNT_HEADERS];
+    struct ch_statement statement = {
+        .sql = asking->caps->has_parallel_quorum ? SETTINGS_SQL : OLD_SETTINGS_SQL,
+        .params = params,
+        .account = account,
+        .timeout_ms = asking->timeout_ms,
+    };
+    if (insert->quorum)
+        params[statement.n_params++] = (struct ch_param){"insert_quorum", insert->quorum};
+    if (insert->parallel)
+        params[statement.n_params++] =
+            (struct ch_param){"insert_quorum_parallel", insert->parallel};
+    if (asking->caps->has_query_cache)
+        params[statement.n_params++] = (struct ch_param){"use_query_cache", "0"};
+    if (asking->as_caller)
+        statement.n_account = access_account(insert->caller, account);
+    ch_query(asking->client, &statement, settings_told, asking);
+}
+
+void insert_quorum_load(struct ch_client *client, const struct ch_caps *caps,
+                        const struct insert_quorum *insert, uint64_t timeout_ms,
+                        insert_quorum_cb *done, void *arg)
+{
+    struct asking *asking = mem_alloc(sizeof *asking);
+    *asking = (struct asking){.client = client,
+                              .caps = caps,
+                              .insert = *insert,
+                              .timeout_ms = timeout_ms,
+                              .done = done,
+                              .arg = arg,
+                              .number = insert->at_least,
+                              .quorums = mem_array(insert->n_tables, sizeof(uint64_t))};
+    ask_settings(asking);
+}

@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The commit's step that waits for the quorum (quorum.h). The step table is in commit.c.
+ *
+ * It only reads. After a crash, recovery finds Committing with every part attached, and waits
+ * again. The wait has no time limit: it ends when the replicas have the rows, or when an operator
+ * waives it.
+ */
+#include "op/commit_private.h"
+#include "op/quorum.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+
+#include <stdlib.h>
+
+/* Returns NULL if no table has a quorum. */
+static struct quorum_wait *tables_to_await(const struct commit *commit)
+{
+    struct quorum_wait *wait = NULL;
+    for (size_t i = 0; i < commit->n_tables; i++) {
+        const struct commit_table *table = &commit->tables[i];
+        uint64_t quorum = quorum_of(&commit->op.txn->record, table->target);
+        struct replica_watch *watch = NULL;
+        /* A table that was never found has only parts that were given up. */
+        for (size_t j = 0; quorum > 1 && table->now.table && j < table->n_parts; j++) {
+            const struct commit_part *part = &table->parts[j];
+            if (part->fate == FATE_GIVEN_UP)
+                continue;
+            wait = wait ? wait : quorum_wait_new();
+            watch = watch ? watch : quorum_wait_add(wait, &table->now, quorum);
+            replica_watch_add(watch, part->part.partition_id, part->place.active);
+        }
+    }
+    return wait;
+}
+
+static void waive(struct commit *commit, const char *why)
+{
+    struct txn *txn = commit->op.txn;
+    char *before = commit->remark;
+    commit->remark = mem_printf("%s%san operator waived the quorum (%s) while it was %s",
+                                before ? before : "", before ? "; " : "", txn->waiver, why);
+    free(before);
+    log_warn("quorum waived", "xid=%s reason=\"%s\"", txn_xid(txn), commit->remark);
+}
+
+static void looked(void *arg, const char *why)
+{
+    struct commit *commit = arg;
+    struct op *op = &commit->op;
+    struct txn *txn = op->txn;
+    if (why && txn->waiver == NULL) {
+        txn_note(txn, "%s", why);
+        op_retry(op, NULL, quorum_pause_ms(op->tries));
+        return;
+    }
+    if (why)
+        waive(commit, why);
+    txn_note(txn, NULL);
+    op_next(op);
+}
+
+void commit_quorum(struct op *op)
+{
+    struct txn *txn = op->txn;
+    if (txn->quorum_wait == NULL)
+        txn->quorum_wait = tables_to_await((struct commit *)op);
+    if (txn->quorum_wait)
+        quorum_wait_look(txn->quorum_wait, op->coord, looked, op);
+    else
+        op_next(op);
+}
