@@ -115,11 +115,15 @@ static const json_t *look(struct tool *tool, const char *xid, const char *action
     int would = allowed ? foretell(tool, record, &but) : TOOL_REFUSED;
     bool incomplete = tool->command == TOOL_CMD_commit && advice_is(record, "Initialized");
     const char *now = describe(record), *doing = do_it(tool, action);
+    /* A script gets the error that the node would have answered. */
+    bool is_error = tool->document && !allowed && !tool->options->dry_run;
+    error = (struct chxa_error){.code = CHXA_ERR_WRONG_STATE};
+    snprintf(error.message, sizeof error.message, "the transaction is %s", advice_state(record));
     *ret_rc = ask_report(tool, xid, action, would,
                          allowed ? tool_printf("would %s (it is %s)%s", doing, now, but)
                                  : tool_printf("cannot %s: it is %s%s", doing, now,
                                                incomplete ? "; --one-phase allows it" : ""),
-                         advice_state(record), NULL);
+                         advice_state(record), is_error ? &error : NULL);
     return NULL;
 }
 
