@@ -111,3 +111,4 @@ add_executable(xa_tm lib/client/xa_tm.c)
 target_link_libraries(xa_tm PRIVATE chxa_flags chxa_shared Threads::Threads)
 
 add_subdirectory(lib/victim)
+add_subdirectory(released)
