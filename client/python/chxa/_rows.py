@@ -1,0 +1,129 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Turns rows into the body of an INSERT that can be sent more than once. clickhouse-connect encodes them."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import hashlib
+import io
+import tempfile
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import IO, TYPE_CHECKING, Any
+
+from . import errors
+
+if TYPE_CHECKING:
+    from clickhouse_connect.driver.httpclient import HttpClient
+
+Block = str | bytes | bytearray | memoryview | IO[bytes] | Iterable[bytes]
+_CHUNK_BYTES = 1 << 20
+
+
+@dataclasses.dataclass
+class Rows:
+    query: str | None  # None: the statement is at the head of the body
+    chunks: Callable[[], Iterator[bytes]]  # from the beginning, at each call
+    encoding: str | None = None  # Content-Encoding
+    compress: bool = False  # the chunks are not compressed yet
+    sha256: str = ""  # of the statement and the chunks, once all were read
+    failure: Exception | None = None  # why they could not be read
+    maybe_staged: bool = False  # the answer to an attempt was lost
+
+    def read(self) -> Iterator[bytes]:
+        digest = hashlib.sha256(f"{self.query}\n".encode())
+        try:
+            for chunk in self.chunks():
+                digest.update(chunk)
+                yield chunk
+        except Exception as error:
+            self.failure = error  # an HTTP library would take an OSError for one of the network
+            raise
+        self.sha256 = digest.hexdigest()
+
+    def body(self) -> Iterator[bytes]:
+        if not (self.compress and self.encoding):
+            yield from self.read()
+            return
+        from clickhouse_connect.driver.compression import get_compressor
+
+        compressor: Any = get_compressor(self.encoding)
+        for chunk in self.read():
+            yield compressor.compress_block(chunk)
+        if tail := compressor.flush():
+            yield tail
+
+
+def _quoted(name: str) -> str:
+    return "`" + name.replace("\\", "\\\\").replace("`", "\\`") + "`"
+
+
+def _statement(table: str, column_names: Sequence[str] | None, fmt: str) -> str:
+    columns = f" ({', '.join(map(_quoted, column_names))})" if column_names else ""
+    return f"INSERT INTO {table}{columns} FORMAT {fmt}"
+
+
+def native(client: HttpClient, table: str, data: Any, **options: Any) -> Rows | None:
+    """Python values or a DataFrame; None if there are no rows. Asks ClickHouse for the types of the columns."""
+    from clickhouse_connect.driver.exceptions import OperationalError
+    from clickhouse_connect.driver.transform import NativeTransform
+
+    try:
+        context = client.create_insert_context(table, data=data, **options)
+    except OperationalError as error:
+        raise errors.Unreachable(f"cannot describe {table}: {error}") from error
+
+    def chunks() -> Iterator[bytes]:
+        context.current_row = context.current_block = 0
+        for chunk in NativeTransform.build_insert(context):
+            if context.insert_exception:
+                raise context.insert_exception
+            yield chunk
+
+    return None if context.empty else Rows(None, chunks, client.write_compression, compress=True)
+
+
+def arrow(client: HttpClient, table: str, arrow_table: Any, database: str | None) -> Rows:
+    from clickhouse_connect.driver.binding import quote_identifier
+    from clickhouse_connect.driver.query import arrow_buffer
+
+    if "." not in table:
+        table = ".".join(quote_identifier(name) for name in (database, table) if name)
+    # The metadata names the versions of libraries, which must not make equal rows differ.
+    column_names, buffer = arrow_buffer(arrow_table.replace_schema_metadata(None))
+    head = f"{_statement(table, column_names, 'Arrow')}\n".encode()
+    return Rows(None, lambda: _slices(head, buffer), client.write_compression, compress=True)
+
+
+def _slices(head: bytes, buffer: Any) -> Iterator[bytes]:
+    view = memoryview(buffer).cast("B")
+    yield head + view[:_CHUNK_BYTES]
+    for start in range(_CHUNK_BYTES, len(view), _CHUNK_BYTES):
+        yield bytes(view[start : start + _CHUNK_BYTES])
+
+
+@contextlib.contextmanager
+def raw(
+    table: str, column_names: Sequence[str] | None, block: Block, fmt: str, compression: str | None
+) -> Iterator[Rows]:
+    """Text or bytes in one of ClickHouse's formats. What can be read only once is copied to a temporary file first."""
+    source: Any = block.encode() if isinstance(block, str) else block
+    with contextlib.ExitStack() as stack:
+        if isinstance(source, io.TextIOBase):
+            raise errors.Misuse('open the file in binary mode, "rb"')
+        if isinstance(source, bytes | bytearray | memoryview):
+            file: IO[bytes] = io.BytesIO(source)
+        elif hasattr(source, "seekable") and source.seekable():
+            file = source
+        else:
+            file = stack.enter_context(tempfile.SpooledTemporaryFile(16 * _CHUNK_BYTES))
+            for chunk in iter(lambda: source.read(_CHUNK_BYTES), b"") if hasattr(source, "read") else source:
+                file.write(chunk)
+            file.seek(0)
+        start = file.tell()
+
+        def chunks() -> Iterator[bytes]:
+            file.seek(start)
+            yield from iter(lambda: file.read(_CHUNK_BYTES), b"")
+
+        yield Rows(_statement(table, column_names, fmt), chunks, compression)
