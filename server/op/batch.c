@@ -327,6 +327,15 @@ bool batch_end_before(struct txn *txn, const struct chxa_target *target, uint64_
     return any;
 }
 
+size_t batch_count(const struct txn *txn)
+{
+    const struct batch *batch;
+    size_t n = 0;
+    TAILQ_FOREACH (batch, &txn->batches, link)
+        n++;
+    return n;
+}
+
 /* ---- lifecycle ---- */
 
 void batch_end_all(struct coord *coord)

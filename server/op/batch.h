@@ -71,4 +71,7 @@ void batch_sweep(struct coord *coord);
 void batch_clear(struct txn *txn);
 void batch_end_all(struct coord *coord);
 
+/* The batches whose rows are not staged yet. */
+size_t batch_count(const struct txn *txn);
+
 #endif

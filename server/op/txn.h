@@ -55,6 +55,7 @@ struct txn_target {
     struct view_graph *graph; /* the table and its views' targets; NULL until needed */
     uint64_t *quorums; /* the largest that a write asked for, in the order of the graph's tables */
     size_t n_quorums;
+    size_t fullest;   /* with `batch`: the most parts that its writes have put into one partition */
     char *quorum_key; /* describes the last write that asked ClickHouse for them; or NULL */
 };
 
@@ -127,6 +128,7 @@ struct coord {
     struct ch_client *client;
     struct scratch_pool *pool;
     struct table_cache *tables;
+    struct table_rooms *rooms; /* made by the first prepare */
     struct ch_caps caps;
     char **roots; /* the roots of all known disks */
     size_t n_roots;

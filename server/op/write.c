@@ -23,6 +23,7 @@
  */
 #include "op/batch.h"
 #include "op/txn.h"
+#include "op/write_limits.h"
 
 #include "base/budget.h"
 #include "base/buf.h"
@@ -80,6 +81,7 @@ struct coord_write {
     struct chxa_write write;  /* what will be recorded */
     struct chxa_write *views; /* the same for the views' targets: graph->tables[1…] */
     bool replaying;           /* the write_id is known: only compare */
+    bool recording;           /* it has passed the limits, and counts against them */
     bool rows_told;           /* ClickHouse said how many rows it wrote */
     uint64_t rows_written;
 };
@@ -484,6 +486,17 @@ static void hash_statement(struct coord_write *write)
     hash_final(hash, write->write.query_hash);
 }
 
+/* The first release hashed a statement without the default database. */
+static bool is_same_statement(const struct coord_write *write, const char *query_hash)
+{
+    char bare[HASH_HEX_BYTES + 1];
+    if (strcmp(query_hash, write->write.query_hash) == 0)
+        return true;
+    const struct chxa_write *earlier = find_write(write->op.txn, write->write_id);
+    hash_of(write->query, strlen(write->query), bare);
+    return earlier && earlier->bare_hash && strcmp(query_hash, bare) == 0;
+}
+
 static void write_compare(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
@@ -501,7 +514,7 @@ static void write_compare(struct op *op)
     } else if (known.body_hash == NULL) {
         name_target(write);
         op_next(op);
-    } else if (strcmp(known.query_hash, write->write.query_hash) != 0) {
+    } else if (!is_same_statement(write, known.query_hash)) {
         op_fail(op, CHXA_E_WRITE_ID_REUSED, "write_id %s was used with another statement",
                 write->write_id);
     } else {
@@ -901,7 +914,7 @@ static void write_batch(struct op *op)
     }
     bool whole = write->collects && write->body_ended;
     write->collects = false;
-    if (whole && body_joins(write)) {
+    if (whole && !write_limits_are_near(op->txn, write->target) && body_joins(write)) {
         struct coord_write_params params = {
             .query = write->query,
             .database = write->client_database,
@@ -1158,11 +1171,8 @@ static int link_parts(struct coord_write *write, const struct filled *filled,
     const struct coord *coord = write->op.coord;
     const struct scratch *scratch = filled->scratch;
     struct chxa_write *entry = filled->entry;
-    if (fresh->n_entries > coord->config->parts_per_transaction_max)
-        return error_set(error, CHXA_E_TOO_MANY_PARTS,
-                         "the INSERT made %zu parts, more than parts_per_transaction_max: it "
-                         "writes to too many partitions",
-                         fresh->n_entries);
+    if (write_limits_of_insert(coord->config, fresh, scratch->old_syntax, error))
+        return error->code;
     entry->parts = mem_array(fresh->n_entries, sizeof *entry->parts);
     for (size_t i = 0; i < fresh->n_entries; i++) {
         const struct part_entry *found = &fresh->entries[i];
@@ -1294,23 +1304,34 @@ static bool is_described(const struct txn *txn, const struct chxa_write *entry, 
     return false;
 }
 
-static size_t new_parts(struct coord_write *write)
+static void add_pending(struct write_pending *pending, struct coord_write *write)
 {
-    size_t n = 0;
-    for (size_t i = 0; i < n_filled(write); i++)
-        n += filled_at(write, i).entry->n_parts;
-    return n;
+    for (size_t i = 0; i < n_filled(write); i++) {
+        pending->entries = mem_grow(pending->entries, pending->n, sizeof(struct chxa_write *));
+        pending->entries[pending->n++] = filled_at(write, i).entry;
+    }
+}
+
+static int check_limits(struct coord_write *write)
+{
+    struct txn *txn = write->op.txn;
+    struct write_pending pending = {.n_own = n_filled(write), .answered = write->batches};
+    struct coord_write *other;
+    add_pending(&pending, write);
+    TAILQ_FOREACH (other, &txn->writes, link)
+        if (other->recording)
+            add_pending(&pending, other);
+    int code = write_limits_check(txn, write->target, &pending, &write->op.error);
+    free(pending.entries);
+    write->recording = code == 0;
+    return code;
 }
 
 static void write_record(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     struct txn *txn = op->txn;
-    size_t parts = txn->n_parts + new_parts(write);
-    if (parts > op->coord->config->parts_per_transaction_max) {
-        error_set(&op->error, CHXA_E_TOO_MANY_PARTS,
-                  "transaction %s would have %zu parts (parts_per_transaction_max)", op->xid,
-                  parts);
+    if (check_limits(write)) {
         op_blocking(op, unlink_work, unlinked);
         return;
     }

@@ -367,9 +367,9 @@ def test_limits_of_parts(engine, store_name, start_node, xid):
     client.commit(xid).ok()
     assert engine.count(table) == 3
     client.begin(f"{xid}.2").ok((200, 201))
-    for row in (b"1\n", b"3\n", b"5\n"):
+    for row in (b"1\n", b"3\n"):
         client.write(f"{xid}.2", statement, row).ok()
-    refused = client.prepare(f"{xid}.2").fails("TOO_MANY_PARTS")
+    refused = client.write(f"{xid}.2", statement, b"5\n").fails("TOO_MANY_PARTS")
     assert "parts_per_partition_max" in refused.error["message"]
     client.rollback(f"{xid}.2").ok()
     assert engine.count(table) == 3
