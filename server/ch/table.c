@@ -82,6 +82,7 @@ void ch_table_clear(struct ch_table *table)
     free(table->database);
     free(table->table);
     free(table->engine);
+    free(table->engine_plain);
     free(table->engine_full);
     free(table->schema);
     free(table->shape);
@@ -102,6 +103,7 @@ void ch_table_copy(const struct ch_table *from, struct ch_table *ret)
     copy.database = mem_strdup(from->database);
     copy.table = mem_strdup(from->table);
     copy.engine = mem_strdup(from->engine);
+    copy.engine_plain = mem_strdup(from->engine_plain);
     copy.engine_full = mem_strdup(from->engine_full);
     copy.schema = mem_strdup(from->schema);
     copy.shape = mem_strdup(from->shape);
@@ -310,6 +312,7 @@ static int read_engine(struct loading *loading, const json_t *texts)
     const char *engine = member_at(texts, TABLE_ENGINE);
     if (strcmp(engine, TABLE_NULL) == 0) {
         table->engine = mem_strdup(engine);
+        table->engine_plain = mem_strdup(engine);
         table->engine_full = mem_strdup(engine);
         table->metadata_version = TABLE_VERSION_NONE;
         return 0;
@@ -336,7 +339,7 @@ static int read_engine(struct loading *loading, const json_t *texts)
     table->old_syntax = table_engine_is_old_syntax(plain);
     table->engine_full =
         table_engine_with_settings(plain, loading->caps->scratch_settings, SETTINGS_DROPPED);
-    free(plain);
+    table->engine_plain = plain;
     /* An upgraded server may need metadata that the old version's parts lack, and silently lose
      * values or parts. */
     if (table->replicated && !loading->caps->has_metadata_version &&
@@ -579,8 +582,14 @@ static void check_disks(uv_work_t *work)
             table->schema = schema;
         }
     }
-    if (table->n_disks)
-        table_stamp_read(table->definition, table->disks[0].table_path, &table->stamp);
+    /* Without a stamp, a commit cannot notice a last ALTER. Accept that only if there is no file
+     * that we may read. */
+    errno = ENOENT;
+    if (table->n_disks &&
+        !table_stamp_read(table->definition, table->disks[0].table_path, &table->stamp) &&
+        errno != ENOENT && errno != ENOTDIR && errno != EACCES && errno != ENAMETOOLONG)
+        loading->code = error_set(&loading->error, CHXA_E_IO_FAILED, "cannot look at %s: %s",
+                                  table->definition, strerror(errno));
 }
 
 static void loading_end(struct loading *loading)
@@ -654,6 +663,7 @@ static void take_known(struct loading *loading, const struct known *known)
 {
     ch_table_clear(&loading->table);
     ch_table_copy(&known->table, &loading->table);
+    loading->table.stamp.subfolders = loading->before.subfolders;
     loading_end(loading);
 }
 

@@ -63,7 +63,8 @@ struct ch_disk {      /* where staged parts of tables on this disk live */
 struct ch_table {
     char *database;
     char *table;
-    char *engine; /* without Replicated */
+    char *engine;       /* without Replicated */
+    char *engine_plain; /* the whole clause, without replication */
     /* For the scratch table: without replication, and with merges off if it can have settings. */
     char *engine_full;
     bool replicated;

@@ -45,6 +45,7 @@ bool table_stamp_read(const char *path, const char *table_path, struct table_sta
         .changed_ns = in_ns(file.st_ctim),
         .folder_disk = folder.st_dev,
         .folder_inode = folder.st_ino,
+        .subfolders = folder.st_nlink > 2 ? folder.st_nlink - 2 : 0, /* btrfs always has 1 link */
     };
     return true;
 }

@@ -19,6 +19,7 @@ struct table_stamp {
     uint64_t disk, inode, bytes;
     int64_t modified_ns, changed_ns;
     uint64_t folder_disk, folder_inode; /* identify the table's directory */
+    uint64_t subfolders; /* of that directory; not part of the identity. 0: the disk does not say */
 };
 
 /* Returns <server_path>/metadata/<db>/<table>.sql, escaped as ClickHouse does. The path goes

@@ -20,6 +20,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "ch/table_room.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -31,6 +32,7 @@ struct prepare {
     uint64_t drain_until_ms;
     const struct chxa_target **targets;
     size_t n_targets, at;
+    struct ch_table table;   /* the current target */
     struct chxa_part *parts; /* the current target's parts; shallow copies */
     size_t n_parts;
     char **table_paths; /* by root */
@@ -38,12 +40,12 @@ struct prepare {
     bool noted; /* the record and its writes are saved beside the staged rows */
 };
 
-static op_step_run prepare_drain, prepare_limits, prepare_check, prepare_sync, prepare_record;
+static op_step_run prepare_drain, prepare_check, prepare_limits, prepare_sync, prepare_record;
 
 static const struct op_step prepare_steps[] = {
     {"drain", prepare_drain},   /* refuse new writes, end batches, wait (bounded) for the rest */
-    {"limits", prepare_limits}, /* check the number of parts per partition */
     {"check", prepare_check},   /* per target: check that schema and views fit the staged rows */
+    {"limits", prepare_limits}, /* per target: wait or refuse while it has too many parts */
     {"sync", prepare_sync},     /* per target: find and fsync every staged part; back to check */
     {"record", prepare_record}, /* record Prepared (a one-phase commit decides next instead) */
 };
@@ -86,6 +88,14 @@ bool prepare_runs(const struct txn *txn)
     return txn->op && txn->op->kind == &prepare_kind;
 }
 
+static void drained(struct prepare *prepare)
+{
+    struct op *op = &prepare->op;
+    mem_replace(&op->txn->encoded, NULL); /* left by a failed prepare; may be outdated */
+    prepare->targets = txn_targets(op->txn, &prepare->n_targets);
+    op_goto(op, prepare->n_targets ? prepare_check : prepare_record);
+}
+
 static void prepare_drain(struct op *op)
 {
     struct prepare *prepare = (struct prepare *)op;
@@ -97,7 +107,7 @@ static void prepare_drain(struct op *op)
     else if (txn->give_way)
         txn_give_way(op);
     else if (txn->writes_in_flight == 0)
-        op_next(op);
+        drained(prepare);
     else if (clock_monotonic_ms() >= prepare->drain_until_ms)
         op_fail(op, CHXA_E_BUSY, "%zu writes are still running: prepare when they have ended",
                 txn->writes_in_flight);
@@ -105,57 +115,11 @@ static void prepare_drain(struct op *op)
         op_retry(op, NULL, DRAIN_POLL_MS);
 }
 
-/* The largest number of the target's parts in one partition; *ret_id names it. */
-static size_t fullest_partition(const struct chxa_part *parts, size_t n_parts, const char **ret_id)
-{
-    char **ids = mem_array(n_parts, sizeof *ids);
-    for (size_t i = 0; i < n_parts; i++)
-        ids[i] = parts[i].partition_id;
-    qsort(ids, n_parts, sizeof *ids, mem_compare_texts);
-    size_t most = 0, run = 0;
-    for (size_t i = 0; i < n_parts; i++) {
-        run = i && strcmp(ids[i], ids[i - 1]) == 0 ? run + 1 : 1;
-        if (run > most) {
-            most = run;
-            *ret_id = ids[i];
-        }
-    }
-    free(ids);
-    return most;
-}
-
-static void prepare_limits(struct op *op)
-{
-    struct prepare *prepare = (struct prepare *)op;
-    const struct config *config = op->coord->config;
-    mem_replace(&op->txn->encoded, NULL); /* left by a failed prepare; may be outdated */
-    prepare->targets = txn_targets(op->txn, &prepare->n_targets);
-    for (size_t i = 0; i < prepare->n_targets; i++) {
-        size_t n_parts;
-        const char *id = "";
-        struct chxa_part *parts = record_parts(&op->txn->record, prepare->targets[i], &n_parts);
-        size_t most = fullest_partition(parts, n_parts, &id);
-        free(parts);
-        if (most > config->parts_per_partition_max) {
-            op_fail(
-                op, CHXA_E_TOO_MANY_PARTS,
-                "%zu parts in partition %s of %s.%s, at most %zu (parts_per_partition_max): write "
-                "larger batches",
-                most, id, prepare->targets[i]->database, prepare->targets[i]->table,
-                config->parts_per_partition_max);
-            return;
-        }
-    }
-    if (prepare->n_targets == 0)
-        op_goto(op, prepare_record);
-    else
-        op_next(op);
-}
-
 static void target_done(struct prepare *prepare)
 {
     mem_free_texts(prepare->table_paths, prepare->n_paths);
     free(prepare->parts);
+    ch_table_clear(&prepare->table);
     prepare->table_paths = NULL;
     prepare->parts = NULL;
 }
@@ -255,6 +219,7 @@ static void prepare_checked(void *arg, int code, struct error *error, struct ch_
     }
     prepare->table_paths = table_paths_by_root(table, target);
     prepare->n_paths = target->n_roots;
+    ch_table_copy(table, &prepare->table);
     /* The table fits the rows. Now check its views. */
     struct coord *coord = op->coord;
     const struct txn_target *seen = txn_find_target(op->txn, prepare->targets[prepare->at]);
@@ -276,6 +241,34 @@ static void prepare_check(struct op *op)
                      views_hold(prepare, NULL) ? TABLE_KNOWN : TABLE_VIEWS, target->database,
                      target->table, target->schema, op->coord->config->clickhouse_timeout_ms,
                      prepare_checked, prepare);
+}
+
+static void room_known(void *arg, int code, struct error *error, uint64_t delay_ms)
+{
+    struct op *op = arg;
+    if (code) {
+        error_move(&op->error, error);
+        prepare_failed(op, code);
+        return;
+    }
+    txn_note(op->txn, NULL);
+    if (delay_ms)
+        op_retry(op, prepare_sync, delay_ms);
+    else
+        op_next(op);
+}
+
+/* The last chance for back-pressure: once the rows are promised, they must be attached. */
+static void prepare_limits(struct op *op)
+{
+    struct prepare *prepare = (struct prepare *)op;
+    struct coord *coord = op->coord;
+    if (coord->rooms == NULL)
+        coord->rooms = table_rooms_new();
+    if (prepare->n_parts == 0 || prepare->again ||
+        table_room_check(coord->rooms, coord->client, &coord->caps, &prepare->table,
+                         prepare->n_parts, coord->config->clickhouse_timeout_ms, room_known, op))
+        op_next(op);
 }
 
 /* Deletes the parts after a failed fsync. The next prepare, even after a restart, must find them

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 
 #include <ctype.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define REPLICATED      "Replicated"
@@ -265,6 +266,28 @@ char *table_engine_ttl(const char *engine_plain)
     const char *end = find_settings(engine.rest);
     const char *ttl = table_text_behind(engine.rest, end, "TTL");
     return ttl ? table_text_trimmed(ttl, end) : mem_strdup("");
+}
+
+bool table_engine_number(const char *engine_plain, const char *setting, uint64_t *ret_number)
+{
+    struct engine_text engine;
+    if (!engine_read(engine_plain, &engine))
+        return false;
+    const char *clause = find_settings(engine.rest), *name, *begin, *next;
+    const char *at = *clause ? clause + strlen(SETTINGS) : clause;
+    size_t len;
+    while (element_next(&at, clause + strlen(clause), &begin, &next)) {
+        if (!setting_name(begin, next, &name, &len) || len != strlen(setting) ||
+            strncmp(name, setting, len) != 0)
+            continue;
+        const char *value = name + len + strspn(name + len, " ='");
+        size_t digits = strspn(value, "0123456789");
+        if (digits == 0 || value + digits + strspn(value + digits, " '") < next)
+            return false;
+        *ret_number = strtoull(value, NULL, 10);
+        return true;
+    }
+    return false;
 }
 
 /* True when a list of settings sets this one. */

@@ -9,6 +9,7 @@
 #define CHXA_CH_TABLE_ENGINE_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 /* Skips one token: a word, a quoted text, a balanced pair of brackets with its content, or a
  * character. NULL if the token is unterminated. */
@@ -33,6 +34,9 @@ bool table_engine_is_old_syntax(const char *engine_plain);
 
 /* The TTL clause without its first word, "" when there is none. malloc'd. */
 char *table_engine_ttl(const char *engine_plain);
+
+/* Reads a number from the SETTINGS. False if the clause does not set it to a plain number. */
+bool table_engine_number(const char *engine_plain, const char *setting, uint64_t *ret_number);
 
 /* Builds a scratch table's engine clause (malloc'd). `settings` ("name = value, …") override the
  * SETTINGS of engine_plain, and those in `dropped` (same format) are removed. Old-syntax engines
