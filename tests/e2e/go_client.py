@@ -1,0 +1,22 @@
+# SPDX-License-Identifier: Apache-2.0
+"""clickhouse-go inside transactions, as test_clients.py has it for the other clients.
+
+The name keeps this file out of the ordinary run, because Go takes minutes to fetch and compile: tests/run go.
+"""
+import pytest
+
+from clients import install
+from servers import CACHE
+from test_clients import check, run
+
+GO = ["env", "-u", "GOROOT", f"GOPATH={CACHE}/go", "GOFLAGS=-modcacherw", "CGO_ENABLED=0", f"{CACHE}/go-1.26.8/bin/go"]
+
+
+@pytest.mark.big
+@pytest.mark.parametrize("engine_name, store_name", [("26.7", "sqlite")])
+def test_go(engine, node):
+    folder = install("go", [*GO, "build", "-mod=mod", "-buildvcs=false", "-o", "client"])
+    seen = run(["./client"], folder, node, engine)
+    check(seen, 10_001, engine)
+    assert seen["ping"] is True
+    assert "Cannot parse" in seen["bad_row"] and "649" in seen["no_transaction"]
