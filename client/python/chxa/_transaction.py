@@ -144,7 +144,7 @@ class Transaction:
         fmt: str = "Native",
         compression: str | None = None,
     ) -> None:
-        """Stages text, bytes, a binary file or chunks in the format `fmt`. `compression` says how they are compressed."""
+        """Stages text, bytes, a binary file or chunks in the format `fmt`, which may come with a `compression`."""
         with _rows.raw(table, column_names, insert_block, fmt, compression) as rows:
             self._write(rows, settings)
 
@@ -161,7 +161,7 @@ class Transaction:
         try:
             self._stage(rows, {**(settings or {}), "chxa_write_id": write_id})
         except Exception as error:
-            # If the rows may be staged after all, the write stays unsettled, and nothing can commit it.
+            # If the rows may be staged after all, the write stays unsettled.
             if error is rows.failure or (isinstance(error, Error) and error.outcome_known):
                 with self._lock:
                     self._unsettled -= not rows.maybe_staged
