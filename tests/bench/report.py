@@ -172,17 +172,13 @@ def series_of(cells):
 
 
 def plot_curves(path, title, xlabel, ylabel, cells):
-    """A line for each series, with bars from quartile to quartile, and what is to be reached where that is one figure."""
+    """A line for each series, with bars from quartile to quartile."""
     data, lines = "", []
     for number, (name, mine) in enumerate(series_of(cells).items(), 1):
         data += data_block(f"d{number}", sorted((cell["x"], cell["median"], cell["lower"], cell["upper"]) for cell in mine))
         lines.append(f'$d{number} using 1:2 with lines lw 2 lc {number} title "{name}"')
         lines.append(f"$d{number} using 1:2:3:4 with yerrorbars pt 7 ps 0.6 lw 1 lc {number} notitle")
-    reaches = {cell["reach"] for cell in cells}
-    if len(reaches) == 1 and None not in reaches:
-        lines.append(f'{min(reaches)} with lines dt 2 lc rgb "#555555" title "target: {min(reaches):g}"')
-    else:
-        lines.append('1 with lines dt 2 lc rgb "#555555" notitle')
+    lines.append('1 with lines dt 2 lc rgb "#555555" notitle')
     xs = sorted({cell["x"] for cell in cells})
     gnuplot((HEAD + CURVES).format(
         width=640, height=360, output=path, title=title, xlabel=xlabel, ylabel=ylabel, data=data, lines=", ".join(lines),
@@ -223,21 +219,28 @@ def write_plots(folder, cells, plots):
 MARK = re.compile(r"(<!-- bench: (\w+)((?: [\w-]+)*) -->\n).*?(<!-- bench end -->\n)", re.DOTALL)
 
 
+def page_table(title, cells, rows):
+    """The page is for users: it has no targets, and no empty column."""
+    shown = [i for i, head in enumerate(HEADS) if head not in ("what", "target", "met") and any(row[i] != "–" for row in rows)]
+    rounds = " or ".join(map(str, sorted({len(cell["ours"]) for cell in cells})))
+    return f"{title} ({rounds} rounds):\n\n" + markdown_table([HEADS[i] for i in shown], [[row[i] for i in shown] for row in rows])
+
+
 def page_section(kind, cases, result, titles, plots):
     if kind == "plot":
         return "\n".join(f"![{plots[case][0]}](plots/{case}.svg)" for case in cases if is_plotted(case, result["cells"]))
     cells = [cell for cell in result["cells"] if not cases or cell["case"] in cases]
     if not cells:
-        return "Not measured yet."
+        return "The runs above do not include this comparison."
     if kind == "table":
         tables = {}
-        for title, *row in rows_of(cells, titles):
-            tables.setdefault(title, []).append(row)
-        return "\n\n".join(f"{title}:\n\n{markdown_table(HEADS[1:], rows)}" for title, rows in tables.items())
+        for cell in cells:
+            tables.setdefault(titles[cell["case"]], []).append(cell)
+        return "\n\n".join(page_table(title, mine, rows_of(mine, titles)) for title, mine in tables.items())
     if kind == "machine":
         lines = [
-            f"* {machine['date']}, a {machine['size']} run on {machine['cores']} cores ({machine['model']}), {machine['memory_gb']} GB; "
-            f"revision {machine['revision']}; load average before it {machine['load_average']:.1f}"
+            f"* {machine['date']}, a {machine['size']} run on {machine['cores']} cores ({machine['model']}), {machine['memory_gb']} GB;\n"
+            f"  revision {machine['revision']}; load average before it {machine['load_average']:.1f}"
             for machine in result["machines"]
         ]
         if any(machine["load_average"] > machine["cores"] for machine in result["machines"]):
