@@ -3,10 +3,12 @@
 
 The name keeps this file out of the ordinary run, because Go takes minutes to fetch and compile: tests/run go.
 """
+import re
+
 import pytest
 
 from clients import install
-from servers import CACHE
+from servers import CACHE, ROOT
 from test_clients import check, run
 
 GO = ["env", "-u", "GOROOT", f"GOPATH={CACHE}/go", "GOFLAGS=-modcacherw", "CGO_ENABLED=0", f"{CACHE}/go-1.26.8/bin/go"]
@@ -16,6 +18,8 @@ GO = ["env", "-u", "GOROOT", f"GOPATH={CACHE}/go", "GOFLAGS=-modcacherw", "CGO_E
 @pytest.mark.parametrize("engine_name, store_name", [("26.7", "sqlite")])
 def test_go(engine, node):
     folder = install("go", [*GO, "build", "-mod=mod", "-buildvcs=false", "-o", "client"])
+    line = re.search(r"\| Go, clickhouse-go \| `(.*)`", (ROOT / "README.md").read_text())[1]
+    assert line.replace('"load-43"', "xid") in (folder / "main.go").read_text()
     seen = run(["./client"], folder, node, engine)
     check(seen, 10_001, engine)
     assert seen["ping"] is True
