@@ -10,14 +10,17 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
+#include "base/record_summary.h"
 #include "proto/errors.h"
+#include "proto/member.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define FORMAT 1
+#define WRITE_FORMAT  1  /* never changes: the record's number covers its writes */
+#define FORMAT_GATHER 2u /* how 8f42924 said `batch` */
 
 #define RECORD_TEXT_MAX     (960u << 10) /* leaves room for paths in a 1 MiB ZooKeeper request */
 #define NAME_BYTES_MAX      1024u
@@ -507,9 +510,14 @@ static char *dump(json_t *json)
 
 int chxa_record_encode(const struct chxa_record *record, char **ret_text)
 {
+    return chxa_record_encode_as(record, CHXA_RECORD_FORMAT, ret_text);
+}
+
+int chxa_record_encode_as(const struct chxa_record *record, unsigned format, char **ret_text)
+{
     if (!record_is_good(record))
         return CHXA_E_INVALID_RECORD;
-    json_t *json = json_pack("{s:i}", "format", FORMAT);
+    json_t *json = json_pack("{s:i}", "format", (int)format);
     put_stored(json, record_fields, record);
     json_t *ranges = json_array();
     for (size_t i = 0; i < record->n_discarded; i++)
@@ -529,7 +537,7 @@ int chxa_record_encode(const struct chxa_record *record, char **ret_text)
 
 static json_t *write_to_json(const struct chxa_write *write)
 {
-    json_t *json = json_pack("{s:i}", "format", FORMAT), *roots = json_array(),
+    json_t *json = json_pack("{s:i}", "format", WRITE_FORMAT), *roots = json_array(),
            *parts = json_array();
     put_stored(json, write_fields, write);
     for (size_t i = 0; i < write->target.n_roots; i++)
@@ -634,13 +642,28 @@ static bool read_discarded(const json_t *json, struct chxa_record *record)
     return true;
 }
 
+static unsigned read_format(const json_t *json)
+{
+    int64_t format = member_number(json, "format");
+    return format > 0 && format <= INT32_MAX ? (unsigned)format : 0;
+}
+
+unsigned chxa_record_format_of(const char *text, size_t text_bytes)
+{
+    json_t *json = json_loadb(text, text_bytes, JSON_DISABLE_EOF_CHECK, NULL);
+    unsigned format = read_format(json);
+    json_decref(json);
+    return format;
+}
+
 int chxa_record_decode(const char *text, size_t text_bytes, struct chxa_record *ret_record)
 {
     struct chxa_record record = {0};
     json_t *json = text_bytes > RECORD_TEXT_MAX
                        ? NULL
                        : json_loadb(text, text_bytes, JSON_REJECT_DUPLICATES, NULL);
-    bool good = json_integer_value(json_object_get(json, "format")) == FORMAT &&
+    record.format = read_format(json);
+    bool good = record.format > 0 && record.format <= CHXA_RECORD_FORMAT &&
                 read_fields(record_fields, json, &record) && read_discarded(json, &record) &&
                 record_is_good(&record);
     json_decref(json);
@@ -648,6 +671,7 @@ int chxa_record_decode(const char *text, size_t text_bytes, struct chxa_record *
         chxa_record_clear(&record);
         return CHXA_E_INVALID_RECORD;
     }
+    record.batch = record.batch || record.format == FORMAT_GATHER;
     *ret_record = record;
     return 0;
 }
@@ -677,11 +701,12 @@ static bool read_parts(const json_t *json, struct chxa_write *write)
     return good;
 }
 
-static bool read_write(const json_t *json, struct chxa_write *write)
+static bool read_write(json_t *json, struct chxa_write *write)
 {
-    return json_integer_value(json_object_get(json, "format")) == FORMAT &&
-           read_fields(write_fields, json, write) && read_roots(json, &write->target) &&
-           read_parts(json, write) && write_is_good(write);
+    if (json_is_array(json))
+        return chxa_summary_read(json, write) && write_is_good(write);
+    return read_format(json) == WRITE_FORMAT && read_fields(write_fields, json, write) &&
+           read_roots(json, &write->target) && read_parts(json, write) && write_is_good(write);
 }
 
 int chxa_writes_decode(const char *text, size_t text_bytes, struct chxa_write **ret_writes,
@@ -733,6 +758,8 @@ static json_t *writes_to_json(const struct chxa_record *record)
     for (size_t i = 0; i < record->n_writes; i++) {
         json_t *write = json_object();
         put_shown(write, write_fields, &record->writes[i]);
+        json_object_set_new(write, "part_count",
+                            json_integer((json_int_t)chxa_write_part_count(&record->writes[i])));
         json_object_set_new(write, "parts", parts_to_json(record, &record->writes[i]));
         json_array_append_new(writes, write);
     }
@@ -751,7 +778,8 @@ static void put_totals(json_t *json, const struct chxa_record *record)
     struct chxa_totals sum = chxa_record_totals(record);
     put_total(json, "rows", has ? sum.rows : record->total_rows);
     put_total(json, "bytes", has ? sum.bytes : record->total_bytes);
-    put_total(json, "parts", has ? sum.parts : record->total_parts);
+    put_total(json, "parts",
+              sum.parts ? sum.parts : record->total_parts); /* a summary lists none */
     json_object_set_new(json, "tables",
                         has || record->tables == NULL ? tables_of(record)
                                                       : json_loads(record->tables, 0, NULL));
@@ -793,6 +821,6 @@ json_t *chxa_write_to_json(const struct chxa_write *write)
         return NULL;
     json_t *json = json_object();
     put_shown(json, write_fields, write);
-    put_total(json, "parts", write->n_parts);
+    put_total(json, "parts", chxa_write_part_count(write));
     return json;
 }

@@ -20,6 +20,10 @@
 
 #define CHXA_HASH_HEX_BYTES 64u
 
+/* The number in a stored record. deploy/install.md has the table of formats. */
+#define CHXA_RECORD_FORMAT     3u
+#define CHXA_RECORD_FORMAT_OLD 1u /* what older nodes read; they ignore the fields they lack */
+
 /* The C type of each kind of record.def. */
 #define CHXA_FIELD_ID(name)        char *name
 #define CHXA_FIELD_URL(name)       char *name
@@ -59,6 +63,7 @@ struct chxa_write {
     struct chxa_target target;
     struct chxa_part *parts;
     size_t n_parts;
+    uint64_t parts_dropped; /* in a summary (record_summary.h): how many parts it had */
 };
 
 #define CHXA_DISCARDED_MAX   10000u       /* ranges */
@@ -73,6 +78,8 @@ struct chxa_record {
 #define RECORD(kind, name, stored, shown) CHXA_FIELD_##kind(name);
 #include "base/record.def"
     int64_t version;              /* the store's; not part of the encoded text */
+    unsigned format;              /* of the text that it was decoded from */
+    bool old_writes;              /* its writes were read by record_upgrade.h */
     struct chxa_range *discarded; /* numbers of the discarded parts, ascending */
     size_t n_discarded;
     struct chxa_write *writes; /* ordered by seq; not encoded with the record */
@@ -87,6 +94,12 @@ void chxa_record_clear(struct chxa_record *record);
 
 /* A deep copy, without the writes. */
 void chxa_record_copy(const struct chxa_record *from, struct chxa_record *ret);
+
+/* Also right for a write of a summary, which lists no parts. */
+static inline uint64_t chxa_write_part_count(const struct chxa_write *write)
+{
+    return write->n_parts + write->parts_dropped;
+}
 
 /* True if the part with this number was discarded. */
 bool chxa_record_discards(const struct chxa_record *record, uint64_t number);
@@ -111,8 +124,11 @@ struct chxa_totals chxa_record_totals(const struct chxa_record *record);
  * so that an older node can read a newer record; a newer "format" number is refused.
  */
 int chxa_record_encode(const struct chxa_record *record, char **ret_text);
+int chxa_record_encode_as(const struct chxa_record *record, unsigned format, char **ret_text);
 int chxa_record_decode(const char *text, size_t text_bytes, struct chxa_record *ret_record);
-/* The same for all writes of a transaction or an INSERT, as one line. */
+/* The format that a text claims, even if it cannot be decoded; 0: none. */
+unsigned chxa_record_format_of(const char *text, size_t text_bytes);
+/* Encode and decode all writes of a transaction or an INSERT, as one line. */
 int chxa_writes_encode(const struct chxa_write *writes, size_t n_writes, char **ret_text);
 int chxa_writes_decode(const char *text, size_t text_bytes, struct chxa_write **ret_writes,
                        size_t *ret_n_writes);

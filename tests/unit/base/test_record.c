@@ -427,7 +427,7 @@ START_TEST(decode_refuses_each_spoiled_record_field)
     spoil_each(top, top, try_record);
     json_object_set_new(top, "added_later", json_string("x")); /* a newer node's field */
     ck_assert_int_eq(try_json(try_record, top), 0);
-    json_object_set_new(top, "format", json_integer(3));
+    json_object_set_new(top, "format", json_integer(CHXA_RECORD_FORMAT + 1));
     ck_assert_int_eq(try_json(try_record, top), CHXA_E_INVALID_RECORD);
     json_object_set_new(top, "format", json_integer(0));
     ck_assert_int_eq(try_json(try_record, top), CHXA_E_INVALID_RECORD);
