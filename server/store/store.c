@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/metrics.h"
+#include "base/record_summary.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -15,10 +16,15 @@
 
 /* ---- opening ---- */
 
+static bool is_sqlite(const struct config *config)
+{
+    return strncmp(config->store, "sqlite:", strlen("sqlite:")) == 0;
+}
+
 int store_open(uv_loop_t *loop, const struct config *config, const char *url,
                store_event_cb *on_event, void *arg, struct store **ret_store, struct error *error)
 {
-    if (strncmp(config->store, "sqlite:", strlen("sqlite:")) == 0)
+    if (is_sqlite(config))
         return store_sqlite_open(loop, config, url, on_event, arg, ret_store, error);
     *ret_store = store_zookeeper_open(loop, config, url, on_event, arg);
     return 0;
@@ -150,6 +156,11 @@ bool store_is_ready(const struct store *store)
     return store->ready;
 }
 
+const char *store_kind(const struct store *store)
+{
+    return is_sqlite(store->config) ? "sqlite" : "zookeeper";
+}
+
 const char *store_id(const struct store *store)
 {
     return store->id;
@@ -171,6 +182,7 @@ void store_op_clear_results(struct store_op *op)
     for (size_t i = 0; i < ret->n_nodes; i++) {
         free(ret->nodes[i].name);
         free(ret->nodes[i].url);
+        free(ret->nodes[i].version);
     }
     free(ret->records);
     free(ret->sinks);
@@ -204,7 +216,8 @@ static void op_deliver(struct store_mail *mail)
         [STORE_OP_LIST] = "list",         [STORE_OP_NODES] = "nodes",
         [STORE_OP_SINK_GET] = "sink_get", [STORE_OP_SINK_RAISE] = "sink_raise",
         [STORE_OP_ABANDON] = "abandon",   [STORE_OP_SINK_FORGET] = "sink_forget",
-        [STORE_OP_SINKS] = "sinks",
+        [STORE_OP_SINKS] = "sinks",       [STORE_OP_COUNT] = "count",
+        [STORE_OP_UPGRADE] = "upgrade",   [STORE_OP_UPGRADE_END] = "upgrade_end",
     };
     struct store_op *op = (struct store_op *)mail;
     struct store_result *ret = &op->ret;
@@ -220,6 +233,8 @@ static void op_deliver(struct store_mail *mail)
         metrics_count(METRIC_store_commits_total, 1, NULL, NULL);
     if (op->is_counter)
         ret->version = (int64_t)op->ret_sink.epoch;
+    if (op->kind == STORE_OP_UPGRADE_END && ret->code == 0 && store_upgrade_due(op->store))
+        op->store->upgraded = true;
     if (ret->record)
         ret->record->version = ret->version;
     ret->sink = ret->code ? NULL : &op->ret_sink;
@@ -232,8 +247,10 @@ static void op_deliver(struct store_mail *mail)
 void store_op_finish(struct store_op *op, int code)
 {
     assert(op->mail.run == NULL); /* exactly once */
+    unsigned format = op->ret.format;
     if (code != 0 && code != CHXA_E_STORE_CONFLICT)
         store_op_clear_results(op);
+    op->ret.format = format;
     op->ret.code = code;
     op->mail.run = op_deliver;
     store_post(op->store, &op->mail);
@@ -278,23 +295,54 @@ static struct store_op *op_new_for(struct store *store, enum store_op_kind kind,
     return op;
 }
 
+static bool writes_own_formats(const struct store *store)
+{
+    return clock_monotonic_ms() >= store->own_formats_ms;
+}
+
+/* A checkpoint says that everything before it was committed. So it cannot answer for a transaction
+ * that a client may hold as prepared, and that is not wholly in its tables. */
+static bool checkpoint_answers_for(const struct chxa_record *record)
+{
+    return record->checkpointed && chxa_record_ended_normally(record) &&
+           (record->state == CHXA_COMMITTED || record->prepared_ms == 0);
+}
+
+static int op_encode(struct store_op *op, const struct chxa_record *record)
+{
+    struct chxa_record stored = *record;
+    if (!store_state_unfinished(record->state)) {
+        if (stored.finished_age_ms == 0)
+            stored.finished_age_ms = store_age_ms(op->store);
+        stored.checkpointed = op->checkpointed = checkpoint_answers_for(record);
+        op->finished_age_ms = stored.finished_age_ms;
+    }
+    if (record->old_writes && op->kind == STORE_OP_ABANDON)
+        stored.has_writes = false; /* they stay in their old entries */
+    else
+        op->old_writes = record->old_writes;
+    bool is_own = writes_own_formats(op->store) || (op->writes && chxa_summary_is(op->writes));
+    int code = chxa_record_encode_as(&stored, is_own ? CHXA_RECORD_FORMAT : CHXA_RECORD_FORMAT_OLD,
+                                     &op->text);
+    op->text_bytes = code ? 0 : strlen(op->text);
+    return code;
+}
+
 static int op_take_record(struct store_op *op, const struct chxa_record *record, bool fenced)
 {
     if (!chxa_name_valid(record->owner))
         return CHXA_E_INVALID_RECORD; /* the owner names a folder of the index */
-    struct chxa_record aged = *record;
-    if (!store_state_unfinished(record->state) && record->finished_age_ms == 0)
-        aged.finished_age_ms = store_age_ms(op->store);
-    int code = chxa_record_encode(&aged, &op->text);
+    bool only_indexes = op->kind == STORE_OP_UPGRADE && store_state_unfinished(record->state);
+    int code = only_indexes ? 0 : op_encode(op, record);
     if (code)
         return code;
-    op->text_bytes = strlen(op->text);
     op->state = record->state;
     op->owner = mem_strdup(record->owner);
     op->sink = mem_strdup(record->sink);
     op->sink_epoch = record->sink_epoch;
     op->sink_fence = fenced && record->sink;
-    if (record->sink && record->state == CHXA_COMMITTED && op->kind != STORE_OP_CREATE)
+    if (record->sink && record->state == CHXA_COMMITTED && op->kind != STORE_OP_CREATE &&
+        op->kind != STORE_OP_UPGRADE)
         op->checkpoint = (struct store_checkpoint){.xid = mem_strdup(record->xid),
                                                    .meta = mem_strdup(record->meta),
                                                    .epoch = record->sink_epoch,
@@ -334,6 +382,14 @@ void store_cas(struct store *store, const struct chxa_record *record, const char
     op_start(op, code);
 }
 
+char *store_summary(const struct store *store, const struct chxa_record *record,
+                    const struct chxa_record *whole)
+{
+    if (!writes_own_formats(store) || !record->has_writes || !chxa_record_ended_normally(record))
+        return NULL;
+    return chxa_summary_encode(whole->writes, whole->n_writes);
+}
+
 void store_abandon(struct store *store, const struct chxa_record *record, store_result_cb *done,
                    void *arg)
 {
@@ -370,6 +426,52 @@ void store_remove(struct store *store, const char *xid, int64_t version, store_r
     op->version = version;
     op_start(op, code);
 }
+
+void store_count(struct store *store, store_result_cb *done, void *arg)
+{
+    op_start(op_new(store, STORE_OP_COUNT, done, arg), 0);
+}
+
+/* ---- formats ---- */
+
+bool store_is_upgraded(const struct store *store)
+{
+    return store->upgraded;
+}
+
+bool store_upgrade_due(const struct store *store)
+{
+    return !store->upgraded && writes_own_formats(store);
+}
+
+uint64_t store_upgrade_era(const struct store *store)
+{
+    return store->era;
+}
+
+void store_upgrade_record(struct store *store, const struct chxa_record *record,
+                          store_result_cb *done, void *arg)
+{
+    int code;
+    struct store_op *op = op_new_for(store, STORE_OP_UPGRADE, record->xid, done, arg, &code);
+    op->version = record->version;
+    op->writes = store_summary(store, record, record);
+    if (code == 0 && op->writes == NULL && record->old_writes &&
+        !store_state_unfinished(record->state))
+        code = chxa_writes_encode(record->writes, record->n_writes, &op->writes);
+    op->writes_bytes = op->writes ? strlen(op->writes) : 0;
+    if (code == 0)
+        code = op_take_record(op, record, false);
+    op_start(op, code);
+}
+
+void store_upgrade_end(struct store *store, uint64_t era, store_result_cb *done, void *arg)
+{
+    struct store_op *op = op_new(store, STORE_OP_UPGRADE_END, done, arg);
+    op_start(op, era == store->era && writes_own_formats(store) ? 0 : CHXA_E_STORE_CONFLICT);
+}
+
+/* ---- sinks ---- */
 
 void store_sink_get(struct store *store, const char *sink, store_result_cb *done, void *arg)
 {
@@ -518,6 +620,8 @@ bool store_filter_matches(const struct store_filter *filter, const struct chxa_r
         return false;
     if (filter->blocked && !record->blocked)
         return false;
+    if (filter->checkpointed && !record->checkpointed)
+        return false;
     if (filter->created_before_ms && record->created_ms >= filter->created_before_ms)
         return false;
     if (filter->finished_before_age_ms &&
@@ -525,6 +629,18 @@ bool store_filter_matches(const struct store_filter *filter, const struct chxa_r
          record->finished_age_ms >= filter->finished_before_age_ms))
         return false;
     return !filter->unfinished || store_state_unfinished(record->state);
+}
+
+/* Whatever its format or its damage, a sink's record is taken to have the sink's name in quotes. */
+bool store_filter_misses(const struct store_filter *filter, const char *text, size_t text_bytes)
+{
+    if (filter->skip_unreadable || filter->sink == NULL)
+        return !filter->skip_unreadable;
+    int len = (int)strcspn(filter->sink, "*");
+    char *quoted = mem_printf("\"%.*s%s", len, filter->sink, filter->sink[len] ? "" : "\"");
+    bool names_it = memmem(text, text_bytes, quoted, strlen(quoted)) != NULL;
+    free(quoted);
+    return names_it;
 }
 
 void store_op_add_record(struct store_op *op, struct chxa_record *record)

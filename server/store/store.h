@@ -73,6 +73,8 @@ void store_close(struct store *store, void (*on_closed)(void *arg), void *arg);
 /* The epoch taken with the lock; 0 before the first READY. Grows by at least 1 at each start. */
 uint64_t store_epoch(const struct store *store);
 bool store_is_ready(const struct store *store);
+/* "sqlite" or "zookeeper". */
+const char *store_kind(const struct store *store);
 /* Identifies the store for its whole life, even if its address changes. "" before READY. */
 const char *store_id(const struct store *store);
 
@@ -83,6 +85,7 @@ const char *store_id(const struct store *store);
 struct store_result {
     int code;
     int64_t version;
+    unsigned format; /* get, INVALID_RECORD: the format that the record claims, or 0 */
     /* The record with its writes: from get, or from a create whose xid exists. Else NULL. */
     struct chxa_record *record;
     uint64_t sink_number;        /* successful create: the record's sink_number */
@@ -106,12 +109,18 @@ void store_create(struct store *store, const struct chxa_record *record, store_r
 /* Replaces the record if its stored version is record->version. The same atomic change
  *   - updates the index of unfinished transactions. It is keyed by owner, which must not change;
  *   - stores `writes` (all of them, from chxa_writes_encode), unless NULL. Pass them once, with the
- *     change that ends Initialized, and keep has_writes set from then on;
+ *     change that ends Initialized, and keep has_writes set from then on. The change that finishes
+ *     the record may replace them by their summary (store_summary);
  *   - checks the record's sink_epoch, if `fenced` is set and the record has a sink;
  *   - makes a Committed record its sink's last checkpoint, unless the current checkpoint has a
  *     newer epoch, or the same epoch and a higher sink_number. */
 void store_cas(struct store *store, const struct chxa_record *record, const char *writes,
                bool fenced, store_result_cb *done, void *arg);
+
+/* Returns the `writes` for the change that stores this record, for the caller to free. NULL: the
+ * stored ones stay. whole: the same transaction's record with its writes. */
+char *store_summary(const struct store *store, const struct chxa_record *record,
+                    const struct chxa_record *whole);
 
 /* Ends a transaction whose owner is gone: like store_cas, with a finished record. The same atomic
  * change proves that nobody holds the owner's lock, and raises the owner's epoch to fence a process
@@ -127,6 +136,29 @@ void store_get_ours(struct store *store, const char *xid, store_result_cb *done,
 /* Removes a record of that version with its writes and index entries. */
 void store_remove(struct store *store, const char *xid, int64_t version, store_result_cb *done,
                   void *arg);
+
+/* Returns the number of records in result->version. */
+void store_count(struct store *store, store_result_cb *done, void *arg);
+
+/* ---- formats ---- */
+
+/*
+ * A store that an older release has used is upgraded in three stages:
+ *   1. Older nodes run, or may come back. We write the formats that they read.
+ *   2. None is left (store_upgrade_due). We write our own, and convert their records one by one.
+ *   3. That is done (store_is_upgraded). Only now the indexes are complete, and lists use them.
+ * If an older node starts again, the store returns to stage 1.
+ */
+bool store_is_upgraded(const struct store *store);
+bool store_upgrade_due(const struct store *store);
+/* Changes whenever an older node has run. */
+uint64_t store_upgrade_era(const struct store *store);
+/* Indexes a record from store_get, of any owner. A finished one is also rewritten in today's
+ * format. No sink's entry changes. Idempotent. STORE_CONFLICT: its version has changed. */
+void store_upgrade_record(struct store *store, const struct chxa_record *record,
+                          store_result_cb *done, void *arg);
+/* Starts stage 3. era: from before the first record was listed; STORE_CONFLICT if it is over. */
+void store_upgrade_end(struct store *store, uint64_t era, store_result_cb *done, void *arg);
 
 /* ---- sinks ---- */
 
@@ -205,12 +237,13 @@ struct store_filter {
     const char *owner;         /* NULL: any */
     const char *sink;          /* NULL: any; "job.*": all that begin with "job." */
     int64_t created_before_ms; /* 0: any */
-    /* Only records that finished before this store age; 0: any. SQLite returns them oldest first,
-     * and does not scan the others. */
+    /* Only records that finished before this store age; 0: any. An upgraded store does not scan the
+     * others, nor the unfinished records of other sinks than the one named. */
     uint64_t finished_before_age_ms;
+    bool checkpointed;    /* with that age and an owner: only records with this flag */
     bool blocked;         /* only blocked commits */
     bool unfinished;      /* only unfinished records (indexed, fast) */
-    bool skip_unreadable; /* else a record that cannot be decoded is INVALID_RECORD */
+    bool skip_unreadable; /* else they are INVALID_RECORD, unless they cannot be of `sink` */
     bool xids_only;       /* xids are enough; combine only with `unfinished` and `owner` */
     const char *after;    /* page token of the previous answer, NULL: first page */
     size_t limit;         /* 1-1000 */
@@ -224,7 +257,8 @@ void store_list(struct store *store, const struct store_filter *filter, store_re
 
 struct store_node {
     char *name;
-    char *url; /* last published */
+    char *url;     /* last published */
+    char *version; /* the release that it ran last; NULL: it did not say */
     uint64_t epoch;
     bool live; /* its lock is held now */
 };

@@ -36,12 +36,15 @@ enum store_op_kind {
     STORE_OP_NODES,
     STORE_OP_SINK_GET,
     STORE_OP_SINKS,
+    STORE_OP_COUNT,
     STORE_OP_CREATE, /* this and the following kinds are changes */
     STORE_OP_CAS,
     STORE_OP_REMOVE,
     STORE_OP_SINK_RAISE,
     STORE_OP_SINK_FORGET,
     STORE_OP_ABANDON,
+    STORE_OP_UPGRADE, /* a cas; without text if the record only needs its index entries */
+    STORE_OP_UPGRADE_END,
 };
 
 /* One request. An implementation may use next; it fills the ret fields before store_op_finish. */
@@ -63,6 +66,9 @@ struct store_op {
     bool numbered; /* the caller supplied the sink_number */
     /* The record's fields that are indexed (create, cas). */
     enum chxa_state state;
+    uint64_t finished_age_ms;
+    bool checkpointed;
+    bool old_writes; /* cas: the entries of 8f42924 are converted now, and can go */
     char *owner;
     char *sink;      /* list: the filter; sink_*: the sink's name; changes: see store_sink.h */
     char *sink_user; /* create, sink_raise: the caller; NULL: may use any sink */
@@ -118,6 +124,10 @@ struct store {
     bool wake_closing;
     unsigned said; /* the last event + 1; 0: none yet */
     uint64_t epoch;
+    /* See "formats" in store.h. Set by the implementation before READY. */
+    uint64_t own_formats_ms; /* monotonic: when stage 1 ends; UINT64_MAX: an older node runs */
+    uint64_t era;
+    bool upgraded;
     uint64_t age_ms; /* at age_since_ms, which is monotonic */
     uint64_t age_since_ms;
     size_t n_ops;
@@ -152,6 +162,13 @@ void store_check_closed(struct store *store);
 
 /* Helpers shared by the implementations; any thread. */
 bool store_filter_matches(const struct store_filter *filter, const struct chxa_record *record);
+/* True if a list must fail because this text of a record cannot be decoded. */
+bool store_filter_misses(const struct store_filter *filter, const char *text, size_t text_bytes);
+/* True if the filter asks for the unfinished records of exactly one sink. */
+static inline bool store_filter_is_of_sink(const struct store_filter *filter)
+{
+    return filter->unfinished && filter->sink && strchr(filter->sink, '*') == NULL;
+}
 void store_op_add_record(struct store_op *op, struct chxa_record *record);
 /* A NULL prefix matches every name. */
 static inline bool store_has_prefix(const char *name, const char *prefix)

@@ -10,8 +10,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FORMAT 1
-
 static void checkpoint_clear(struct store_checkpoint *checkpoint)
 {
     free(checkpoint->xid);
@@ -63,7 +61,7 @@ void store_sink_number(struct store_op *op, const struct store_sink *sink)
     op->text_bytes = strlen(op->text);
 }
 
-/* Between two old checkpoints without numbers, the later commit wins. */
+/* 8f42924 gave its records no numbers, and went by the time of the begin. */
 static bool is_newer(const struct store_checkpoint *checkpoint, const struct store_checkpoint *last)
 {
     if (last->xid == NULL)
@@ -72,6 +70,8 @@ static bool is_newer(const struct store_checkpoint *checkpoint, const struct sto
         return false; /* already recorded */
     if (checkpoint->epoch != last->epoch)
         return checkpoint->epoch > last->epoch;
+    if (checkpoint->number == 0 && last->number == 0)
+        return checkpoint->created_ms >= last->created_ms;
     return checkpoint->number >= last->number;
 }
 
@@ -142,7 +142,7 @@ enum store_sink_change store_sink_apply(const struct store_op *op, struct store_
 char *store_sink_encode(const struct store_sink *sink)
 {
     const struct store_checkpoint *last = &sink->checkpoint;
-    json_t *head = mem_made(json_pack("{s:i, s:I, s:I, s:I}", "format", FORMAT, "epoch",
+    json_t *head = mem_made(json_pack("{s:i, s:I, s:I, s:I}", "format", STORE_SINK_FORMAT, "epoch",
                                       (json_int_t)sink->epoch, "begun", (json_int_t)sink->begun,
                                       "forgotten_age_ms", (json_int_t)sink->forgotten_age_ms));
     if (sink->user)
@@ -175,7 +175,7 @@ int store_sink_decode(const char *text, size_t text_bytes, struct store_sink *re
                     &user, "xid", &xid, "checkpoint_epoch", &last_epoch, "number", &number,
                     "created_ms", &created_ms, "committed_ms", &committed_ms) == 0;
     /* The OR of several numbers is negative if any of them is. */
-    good = good && format == FORMAT && (epoch | begun | forgotten_age_ms | number) >= 0;
+    good = good && format == STORE_SINK_FORMAT && (epoch | begun | forgotten_age_ms | number) >= 0;
     if (good && xid)
         good = chxa_xid_valid(xid) && (last_epoch | created_ms | committed_ms) >= 0;
     size_t meta_bytes = good ? text_bytes - (size_t)(end + 1 - text) : 0;

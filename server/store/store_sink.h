@@ -15,6 +15,8 @@
 
 #include "store/store_impl.h"
 
+#define STORE_SINK_FORMAT 1
+
 /* True if the change reads or writes a sink's entry. */
 bool store_op_has_sink(const struct store_op *op);
 

@@ -117,7 +117,8 @@ struct sqlite_store {
     int lock_fd;    /* -1: not held */
     uint64_t epoch; /* taken with the lock */
     bool stuck;     /* the last change failed with an SQLite error */
-    int said_read;  /* see sqlite_read_failed */
+    struct sqlite_upgrade upgrade;
+    int said_read; /* see sqlite_read_failed */
 };
 
 /* ---- statements ---- */
@@ -159,8 +160,6 @@ static void undo(struct sqlite_store *store)
 
 /* ---- requests; each returns an error code, or SQL_FAILED and the whole group is undone ---- */
 
-#define SQL_FAILED 1 /* no chxa code is positive */
-
 static int version_check(struct sqlite_store *store, const struct store_op *op)
 {
     sqlite3_stmt *stmt = stmt_use(store, STMT_VERSION);
@@ -198,13 +197,16 @@ static int apply_get(struct sqlite_store *store, struct store_op *op)
     if (rc == SQLITE_ROW) {
         op->ret.version = sqlite3_column_int64(stmt, 0);
         const char *text = (const char *)sqlite3_column_text(stmt, 1);
-        code = chxa_record_decode(text ? text : "", (size_t)sqlite3_column_bytes(stmt, 1),
-                                  &op->ret_record);
+        size_t text_bytes = (size_t)sqlite3_column_bytes(stmt, 1);
+        code = chxa_record_decode(text ? text : "", text_bytes, &op->ret_record);
+        op->ret.format = code && text ? chxa_record_format_of(text, text_bytes) : 0;
     }
     sqlite3_reset(stmt);
     if (code)
         return code;
     op->ret.record = &op->ret_record;
+    if (store->upgrade.old_writes && !op->ret_record.has_writes)
+        return sqlite_old_writes_read(store->db, &op->ret_record);
     return store_has_writes(&op->ret_record) ? read_writes(store, op) : 0;
 }
 
@@ -288,6 +290,8 @@ static int apply_cas(struct sqlite_store *store, struct store_op *op)
         return code;
     }
     op->ret.version = op->version + 1;
+    if (op->old_writes && sqlite_old_writes_remove(store->db, op->xid) != 0)
+        return SQL_FAILED;
     if (op->writes == NULL)
         return 0;
     stmt = stmt_use(store, STMT_PUT_WRITES);
@@ -309,7 +313,32 @@ static int apply_remove(struct sqlite_store *store, struct store_op *op)
             return SQL_FAILED;
     }
     op->ret.version = op->version;
-    return 0;
+    return store->upgrade.old_writes ? sqlite_old_writes_remove(store->db, op->xid) : 0;
+}
+
+/* SQLite has indexed the record by itself. */
+static int apply_upgrade(struct sqlite_store *store, struct store_op *op)
+{
+    return op->text ? apply_cas(store, op) : 0;
+}
+
+static int apply_upgrade_end(struct sqlite_store *store, struct store_op *op)
+{
+    (void)op;
+    return sqlite_upgrade_end(store->db);
+}
+
+bool sqlite_node_is_live(const char *path, const char *node)
+{
+    char *lock_path = mem_printf("%s.%s.lock", path, node);
+    int fd = open(lock_path, O_RDWR | O_CLOEXEC);
+    free(lock_path);
+    if (fd < 0)
+        return errno != ENOENT; /* if in doubt, assume it is live */
+    struct flock query = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
+    bool live = fcntl(fd, F_OFD_GETLK, &query) != 0 || query.l_type != F_UNLCK;
+    close(fd);
+    return live;
 }
 
 /* Whether some process, this one included, holds that node's lock now. */
@@ -317,15 +346,7 @@ static bool node_is_live(struct sqlite_store *store, const char *name)
 {
     if (strcmp(name, store->base.config->node) == 0)
         return store->lock_fd >= 0;
-    char *path = mem_printf("%s.%s.lock", store->path, name);
-    int fd = open(path, O_RDWR | O_CLOEXEC);
-    free(path);
-    if (fd < 0)
-        return errno != ENOENT; /* if in doubt, assume it is live */
-    struct flock query = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
-    bool live = fcntl(fd, F_OFD_GETLK, &query) != 0 || query.l_type != F_UNLCK;
-    close(fd);
-    return live;
+    return sqlite_node_is_live(store->path, name);
 }
 
 static int apply_nodes(struct sqlite_store *store, struct store_op *op)
@@ -339,6 +360,8 @@ static int apply_nodes(struct sqlite_store *store, struct store_op *op)
         node->url = mem_strdup((const char *)sqlite3_column_text(stmt, 1));
         node->epoch = (uint64_t)sqlite3_column_int64(stmt, 2);
         node->live = node_is_live(store, node->name);
+        node->version =
+            strcmp(node->name, store->base.config->node) ? NULL : mem_strdup(CHXA_VERSION);
     }
     sqlite3_reset(stmt);
     return rc == SQLITE_DONE ? 0 : SQL_FAILED;
@@ -367,6 +390,8 @@ static int (*const apply_table[])(struct sqlite_store *, struct store_op *) = {
     [STORE_OP_SINK_RAISE] = apply_nothing,
     [STORE_OP_SINK_FORGET] = apply_nothing,
     [STORE_OP_ABANDON] = apply_abandon,
+    [STORE_OP_UPGRADE] = apply_upgrade,
+    [STORE_OP_UPGRADE_END] = apply_upgrade_end,
 };
 
 /* Reads the sink before the change, and writes it afterwards. */
@@ -741,7 +766,7 @@ void sqlite_queue_destroy(struct sqlite_queue *queue)
 static void sqlite_start(struct store *base, struct store_op *op)
 {
     struct sqlite_store *store = (struct sqlite_store *)base;
-    if (op->kind == STORE_OP_LIST || op->kind == STORE_OP_SINKS)
+    if (op->kind == STORE_OP_LIST || op->kind == STORE_OP_SINKS || op->kind == STORE_OP_COUNT)
         sqlite_lister_start(store->lister, op);
     else
         sqlite_queue_push(&store->queue, op);
@@ -815,6 +840,9 @@ static int sqlite_open_db(struct sqlite_store *store, const struct config *confi
     else if (code == 0)
         code = sqlite_fail(store->db, store->path, error);
     free(id);
+    if (code == 0 && sqlite_upgrade_left(store->db, &store->upgrade) != 0)
+        code = sqlite_fail(store->db, store->path, error);
+    store->base.upgraded = !store->upgrade.records;
     for (int i = 0; code == 0 && i < STMT_COUNT; i++)
         if (sqlite3_prepare_v3(store->db, sqlite_sql[i], -1, SQLITE_PREPARE_PERSISTENT,
                                &store->stmts[i], NULL) != SQLITE_OK)

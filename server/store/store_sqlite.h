@@ -5,11 +5,13 @@
  *   store_sqlite.c         requests, the writer thread, lock and epoch
  *   store_sqlite_list.c    lists, on their own thread and connection
  *   store_sqlite_schema.c  creating and checking the tables
+ *   store_sqlite_upgrade.c files of older releases
  */
 #ifndef CHXA_STORE_STORE_SQLITE_H
 #define CHXA_STORE_STORE_SQLITE_H
 
 #include "base/error.h"
+#include "base/record.h"
 
 #include <sqlite3.h>
 #include <stddef.h>
@@ -22,8 +24,24 @@
     "(CASE WHEN json_valid(record) THEN coalesce(json_extract(record, '$.finished_age_ms'), 0) "   \
     "END)"
 
-/* Creates the tables in a new file, or checks that the file is a chxa store of this version and
- * cluster. path is for messages. Fails with CHXA_E_STORE_UNAVAILABLE. */
+/* The same for its sink ('' if it is unreadable), and for the flag `checkpointed`. */
+#define SQLITE_SINK "(CASE WHEN json_valid(record) THEN json_extract(record, '$.sink') ELSE '' END)"
+#define SQLITE_CHECKPOINTED                                                                        \
+    "(CASE WHEN json_valid(record) THEN json_extract(record, '$.checkpointed') END)"
+
+/* Indexes of expressions, so no process can forget to update them. Retention uses the first two. */
+#define SQLITE_INDEXES                                                                             \
+    "CREATE INDEX txns_finished ON txns (" SQLITE_FINISHED_AGE ", xid) WHERE NOT unfinished;"      \
+    "CREATE INDEX txns_checkpointed ON txns (owner, " SQLITE_FINISHED_AGE ", xid)"                 \
+    " WHERE NOT unfinished AND " SQLITE_CHECKPOINTED ";"                                           \
+    "CREATE INDEX txns_open_sink ON txns (" SQLITE_SINK ", xid) WHERE unfinished;"
+
+#define SQLITE_SCHEMA_VERSION 6
+/* Returned by the writer thread's functions if SQLite failed. No chxa code is positive. */
+#define SQL_FAILED 1
+
+/* Creates the tables in a new file, or checks that the file is a chxa store of this cluster, and
+ * upgrades an older one. path is for messages. Fails with CHXA_E_STORE_UNAVAILABLE. */
 int sqlite_schema_prepare(sqlite3 *db, const char *path, const char *cluster, struct error *error);
 /* Describes SQLite's last error and what to do about it. The caller frees the text. */
 char *sqlite_why_failed(sqlite3 *db, const char *path);
@@ -33,6 +51,27 @@ void sqlite_read_failed(sqlite3 *db, const char *path, int *said);
 int sqlite_fail(sqlite3 *db, const char *path, struct error *error);
 /* Returns a value from the file's metadata, or NULL if SQLite failed. The caller frees it. */
 char *sqlite_meta(sqlite3 *db, const char *name);
+
+/* True if a process holds that node's lock, or if that cannot be told. Not for our own lock. */
+bool sqlite_node_is_live(const char *path, const char *node);
+
+/* ---- store_sqlite_upgrade.c ---- */
+
+/* Changes the tables of an older version, inside the caller's transaction. The records follow later
+ * (store_upgrade_record). Fails with CHXA_E_STORE_UNAVAILABLE. */
+int sqlite_upgrade_schema(sqlite3 *db, const char *path, int64_t version, struct error *error);
+/* What an upgrade has left to do. */
+struct sqlite_upgrade {
+    bool records;    /* until sqlite_upgrade_end */
+    bool old_writes; /* the next two functions must be called */
+};
+/* These return 0 or SQL_FAILED; reading old writes also INVALID_RECORD. */
+int sqlite_upgrade_left(sqlite3 *db, struct sqlite_upgrade *ret_left);
+int sqlite_old_writes_read(sqlite3 *db, struct chxa_record *record);
+int sqlite_old_writes_remove(sqlite3 *db, const char *xid);
+int sqlite_upgrade_end(sqlite3 *db);
+
+/* ---- statements, queues, lists ---- */
 
 /* Does not copy the text: keep it valid until the statement is reset. */
 void sqlite_bind(sqlite3_stmt *stmt, int index, const char *text);

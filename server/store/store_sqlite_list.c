@@ -22,7 +22,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum list_stmt_id { LIST_ALL, LIST_OPEN, LIST_OPEN_OWNER, LIST_FINISHED, LIST_SINKS, LIST_STMTS };
+enum list_stmt_id {
+    LIST_ALL,
+    LIST_OPEN,
+    LIST_OPEN_OWNER,
+    LIST_OPEN_SINK,
+    LIST_FINISHED,
+    LIST_CHECKPOINTED,
+    LIST_SINKS,
+    LIST_COUNT,
+    LIST_STMTS
+};
 
 /* The last two columns: the record, and its age in the index by age. */
 static const char *const list_sql[LIST_STMTS] = {
@@ -31,9 +41,18 @@ static const char *const list_sql[LIST_STMTS] = {
         "SELECT xid, version, record, 0 FROM txns WHERE xid >= ?1 AND unfinished ORDER BY xid",
     [LIST_OPEN_OWNER] = "SELECT xid, version, record, 0 FROM txns "
                         "WHERE unfinished AND owner = ?2 AND xid >= ?1 ORDER BY xid",
+    [LIST_OPEN_SINK] =
+        "SELECT xid, version, record, 0 FROM txns INDEXED BY txns_open_sink "
+        "WHERE unfinished AND " SQLITE_SINK " IN (?2, '') AND xid >= ?1 ORDER BY xid",
     [LIST_FINISHED] = "SELECT xid, version, record, " SQLITE_FINISHED_AGE " FROM txns "
                       "WHERE NOT unfinished AND " SQLITE_FINISHED_AGE " >= ?1 "
                       "AND " SQLITE_FINISHED_AGE " < ?2 ORDER BY " SQLITE_FINISHED_AGE ", xid",
+    [LIST_CHECKPOINTED] =
+        "SELECT xid, version, record, " SQLITE_FINISHED_AGE " FROM txns "
+        "INDEXED BY txns_checkpointed WHERE NOT unfinished AND " SQLITE_CHECKPOINTED
+        " AND owner = ?3 AND " SQLITE_FINISHED_AGE " >= ?1 "
+        "AND " SQLITE_FINISHED_AGE " < ?2 ORDER BY " SQLITE_FINISHED_AGE ", xid",
+    [LIST_COUNT] = "SELECT count(*) FROM txns",
     [LIST_SINKS] = "SELECT sink, entry FROM sinks WHERE sink >= ?1 ORDER BY sink",
 };
 
@@ -59,29 +78,37 @@ static bool token_read(const char *token, int64_t *ret_ms, const char **ret_xid)
     return errno == 0 && end != token && *end == ':' && chxa_xid_valid(*ret_xid);
 }
 
+static enum list_stmt_id list_stmt_id(const struct store_filter *filter)
+{
+    if (filter->finished_before_age_ms)
+        return filter->checkpointed ? LIST_CHECKPOINTED : LIST_FINISHED;
+    if (store_filter_is_of_sink(filter))
+        return LIST_OPEN_SINK;
+    return !filter->unfinished ? LIST_ALL : filter->owner ? LIST_OPEN_OWNER : LIST_OPEN;
+}
+
 /* Returns a bound statement, or NULL if the page token is invalid. Earlier pages covered the rows
  * up to *ret_after_xid within the token's millisecond. */
 static sqlite3_stmt *list_stmt(struct sqlite_lister *lister, const struct store_op *op,
                                int64_t *ret_after_ms, const char **ret_after_xid)
 {
     const struct store_filter *filter = &op->filter;
-    enum list_stmt_id id = filter->finished_before_age_ms ? LIST_FINISHED
-                           : !filter->unfinished          ? LIST_ALL
-                           : filter->owner                ? LIST_OPEN_OWNER
-                                                          : LIST_OPEN;
+    enum list_stmt_id id = list_stmt_id(filter);
     sqlite3_stmt *stmt = lister->stmts[id];
-    if (id == LIST_FINISHED) {
+    if (filter->finished_before_age_ms) {
         *ret_after_ms = INT64_MIN;
         if (filter->after && !token_read(filter->after, ret_after_ms, ret_after_xid))
             return NULL;
         sqlite3_bind_int64(stmt, 1, *ret_after_ms);
         sqlite3_bind_int64(stmt, 2, (int64_t)filter->finished_before_age_ms);
+        if (id == LIST_CHECKPOINTED)
+            sqlite_bind(stmt, 3, filter->owner);
         return stmt;
     }
     *ret_after_xid = filter->after;
     sqlite_bind(stmt, 1, store_page_begin(filter));
-    if (id == LIST_OPEN_OWNER)
-        sqlite_bind(stmt, 2, filter->owner);
+    if (id == LIST_OPEN_OWNER || id == LIST_OPEN_SINK)
+        sqlite_bind(stmt, 2, id == LIST_OPEN_SINK ? filter->sink : filter->owner);
     return stmt;
 }
 
@@ -90,9 +117,10 @@ static int row_take(struct store_op *op, sqlite3_stmt *stmt)
 {
     const char *text = (const char *)sqlite3_column_text(stmt, 2);
     struct chxa_record record = {0};
-    int code = chxa_record_decode(text ? text : "", (size_t)sqlite3_column_bytes(stmt, 2), &record);
-    if (code &&
-        !(code == CHXA_E_INVALID_RECORD && (op->filter.xids_only || op->filter.skip_unreadable)))
+    size_t text_bytes = (size_t)sqlite3_column_bytes(stmt, 2);
+    int code = chxa_record_decode(text ? text : "", text_bytes, &record);
+    if (code && !op->filter.xids_only &&
+        store_filter_misses(&op->filter, text ? text : "", text_bytes))
         return code;
     if (code)
         record.xid =
@@ -148,6 +176,14 @@ static int list_page(struct sqlite_lister *lister, struct store_op *op)
     }
     free(last);
     return page_end(lister, stmt, code, rc);
+}
+
+static int count_all(struct sqlite_lister *lister, struct store_op *op)
+{
+    sqlite3_stmt *stmt = lister->stmts[LIST_COUNT];
+    int rc = sqlite3_step(stmt);
+    op->ret.version = rc == SQLITE_ROW ? sqlite3_column_int64(stmt, 0) : 0;
+    return page_end(lister, stmt, 0, rc);
 }
 
 /* ---- sinks ---- */
@@ -215,6 +251,7 @@ static void lister_main(void *arg)
         bool late = stop || clock_monotonic_ms() > op->deadline_ms;
         store_op_finish(op, late                         ? CHXA_E_STORE_UNAVAILABLE
                             : op->kind == STORE_OP_SINKS ? sinks_page(lister, op)
+                            : op->kind == STORE_OP_COUNT ? count_all(lister, op)
                                                          : list_page(lister, op));
     }
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The SQLite store's tables. A file of another version is refused.
+ * The SQLite store's tables. A file of a newer version is refused, and stays as it is.
  *
  * Runs on the loop's thread while the file is opened, in one transaction: a crash leaves the file
  * as it was.
@@ -18,7 +18,6 @@
 #include <string.h>
 #include <sys/statvfs.h>
 
-#define SCHEMA_VERSION 5
 #define APPLICATION_ID 0x63687861 /* "chxa" */
 
 static const char sqlite_schema[] =
@@ -32,9 +31,7 @@ static const char sqlite_schema[] =
     /* One row holds all of a transaction's writes. */
     "CREATE TABLE writes (xid TEXT PRIMARY KEY NOT NULL, body TEXT NOT NULL);"
     /* store_sink.h defines the format of an entry. */
-    "CREATE TABLE sinks (sink TEXT PRIMARY KEY NOT NULL, entry TEXT NOT NULL);"
-    /* Used only by retention. It indexes an expression, so no process can forget to update it. */
-    "CREATE INDEX txns_finished ON txns (" SQLITE_FINISHED_AGE ", xid) WHERE NOT unfinished;"
+    "CREATE TABLE sinks (sink TEXT PRIMARY KEY NOT NULL, entry TEXT NOT NULL);" SQLITE_INDEXES
     "INSERT INTO meta VALUES ('id', lower(hex(randomblob(8))));";
 
 static int sqlite_int(sqlite3 *db, const char *sql, int64_t *ret_value)
@@ -65,7 +62,7 @@ static int schema_create(sqlite3 *db, const char *path, const char *cluster, str
                          path);
     char *sql = sqlite3_mprintf("%sINSERT INTO meta VALUES ('cluster', %Q);"
                                 "PRAGMA application_id = %d; PRAGMA user_version = %d;",
-                                sqlite_schema, cluster, APPLICATION_ID, SCHEMA_VERSION);
+                                sqlite_schema, cluster, APPLICATION_ID, SQLITE_SCHEMA_VERSION);
     int rc = sql ? sqlite3_exec(db, sql, NULL, NULL, NULL) : SQLITE_NOMEM;
     sqlite3_free(sql);
     return rc == SQLITE_OK ? 0 : sqlite_fail(db, path, error);
@@ -145,12 +142,13 @@ int sqlite_schema_prepare(sqlite3 *db, const char *path, const char *cluster, st
     else if (application != APPLICATION_ID)
         code = error_set(error, CHXA_E_STORE_UNAVAILABLE, "%s is the database of another program",
                          path);
-    else if (version != SCHEMA_VERSION)
-        code =
-            error_set(error, CHXA_E_STORE_UNAVAILABLE,
-                      "%s has schema version %lld, but this chxad uses version %d: run the chxad "
-                      "that made it",
-                      path, (long long)version, SCHEMA_VERSION);
+    else if (version > SQLITE_SCHEMA_VERSION)
+        code = error_set(error, CHXA_E_STORE_UNAVAILABLE,
+                         "%s has schema version %lld, but this chxad reads versions up to %d: run "
+                         "the newer chxad that made it",
+                         path, (long long)version, SQLITE_SCHEMA_VERSION);
+    else if (version < SQLITE_SCHEMA_VERSION)
+        code = sqlite_upgrade_schema(db, path, version, error);
     if (code == 0)
         code = schema_check_cluster(db, path, cluster, error);
     if (code == 0 && sqlite3_exec(db, "COMMIT", NULL, NULL, NULL) != SQLITE_OK)

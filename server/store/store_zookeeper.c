@@ -3,7 +3,7 @@
  * The ZooKeeper store's session, node lock, epoch and shutdown. See store_zookeeper.h for the
  * layout and the other files.
  *
- *   open a handle (thread) ─> connected ─> make folders ─> read epoch ─> lock and bump ─> READY
+ *   open a handle (thread) ─> connected ─> tree, survey ─> read epoch ─> lock and bump ─> READY
  *        ^                      │ ^                            ^             │ held by another:
  *        │ expired, fenced,     │ │ same session: READY again  └─── retry ───┘ wait or REFUSED
  *        └ or offline too long ─┴─┘ (LOST in between)
@@ -13,7 +13,8 @@
  * (store_zookeeper_change.c).
  *
  * Another session's lock may belong to a process that has just died. We report REFUSED only after
- * that session would have expired.
+ * that session would have expired. The lock of our own previous session is replaced at once:
+ * ClickHouse Keeper never continues a session, so each dropped connection leaves one.
  *
  * Threads: short-lived threads resolve names and open and close handles, because these calls can
  * block. Only one opens at a time. A handle leaves zk->handle before its closing thread starts, so
@@ -66,6 +67,17 @@ static void retry_in(struct zk_store *zk, uint64_t ms)
         uv_timer_start(&zk->retry_timer, retry_fired, ms, 0);
 }
 
+/* A node that cannot tell what the others read must not write. */
+static void resurveyed(struct zk_store *zk, bool good)
+{
+    if (good && !zk->base.ready) {
+        ready(zk);
+    } else if (!good && zk->handle->connected) {
+        lost(zk, "cannot read which formats the store and its nodes have");
+        retry_in(zk, RETRY_MS);
+    }
+}
+
 /* ---- opening and closing handles (threads) ---- */
 
 struct zk_job {
@@ -111,14 +123,22 @@ struct zk_event {
 
 static void handle_event(struct store_mail *mail);
 
+/* Only surveys set watches. A node that is not ready surveys before it is. */
+static void watch_fired(struct store_mail *mail)
+{
+    struct zk_event *event = (struct zk_event *)mail;
+    struct zk_store *zk = event->handle->zk;
+    if (event->handle == zk->handle && !zk_survey_repeat(zk) && zk->base.ready)
+        zk_survey(zk, resurveyed);
+    free(event);
+}
+
 /* The library's thread. */
 static void handle_watch(zhandle_t *zh, int type, int state, const char *path, void *context)
 {
     (void)path;
-    if (type != ZOO_SESSION_EVENT)
-        return;
     struct zk_event *event = mem_alloc(sizeof *event);
-    event->mail.run = handle_event;
+    event->mail.run = type == ZOO_SESSION_EVENT ? handle_event : watch_fired;
     event->handle = context;
     event->state = state;
     if (state == ZOO_CONNECTED_STATE)
@@ -216,7 +236,7 @@ static void session_connected(struct zk_store *zk)
         return;
     uv_timer_stop(&zk->retry_timer);
     if (zk->lock_session == handle->session_id) {
-        ready(zk); /* the same session: the lock is still ours */
+        zk_survey(zk, resurveyed); /* the same session: the lock is still ours */
         return;
     }
     zk->base.said = 0; /* connected again: report the next obstacle even if it repeats */
@@ -379,13 +399,14 @@ static void lock_held(struct zk_store *zk, uint64_t epoch)
     zk->lock_session = zk->handle->session_id;
     zk->lock_epoch = epoch;
     zk->wait_session = 0;
-    ready(zk);
+    zk_survey(zk, resurveyed);
 }
 
 /* ---- finding the holder of an existing lock ---- */
 
-/* The epoch in a lock identifies its holder, because each epoch is taken only once. */
-static void lock_is_foreign(struct zk_store *zk, uint64_t epoch, const char *url, int64_t session)
+static void lock_take(struct zk_store *zk, int32_t epoch_version, bool replaces);
+
+static void lock_is_foreign(struct zk_store *zk, const char *url, int64_t session)
 {
     uint64_t now_ms = clock_monotonic_ms();
     if (zk->wait_session != session) {
@@ -393,8 +414,7 @@ static void lock_is_foreign(struct zk_store *zk, uint64_t epoch, const char *url
         zk->wait_since_ms = now_ms;
     }
     uint64_t may_live_ms = zk->base.config->session_timeout_ms * 5 / 4 + 1000;
-    bool ours_before = epoch == zk->lock_epoch; /* held by our previous session */
-    if (!ours_before && now_ms - zk->wait_since_ms > may_live_ms) {
+    if (now_ms - zk->wait_since_ms > may_live_ms) {
         char *detail = mem_printf("another process holds the lock of node %s:%s, session %" PRIx64,
                                   zk->base.config->node, url, (uint64_t)session);
         store_emit(&zk->base, STORE_REFUSED, zk->lock_epoch, detail);
@@ -403,12 +423,13 @@ static void lock_is_foreign(struct zk_store *zk, uint64_t epoch, const char *url
     retry_in(zk, RETRY_MS);
 }
 
+/* The epoch in a lock identifies its holder, because each epoch is taken only once. */
 static void lock_looked(struct zk_call *call)
 {
     struct zk_store *zk = call->zk;
     if (call->rc == ZNONODE) {
         zk->wait_session = 0;
-        lock_read_epoch(zk);
+        lock_begin(zk); /* its holder may have been another release */
         return;
     }
     if (call->rc != ZOK) {
@@ -419,8 +440,10 @@ static void lock_looked(struct zk_call *call)
     uint64_t epoch = strtoull(call->data, &url, 10);
     if (call->ephemeral_owner == zk->handle->session_id && epoch > 0)
         lock_held(zk, epoch); /* our multi succeeded, but its answer was lost */
+    else if (epoch > 0 && epoch == zk->lock_epoch)
+        lock_take(zk, (int32_t)epoch, true);
     else
-        lock_is_foreign(zk, epoch, url, call->ephemeral_owner);
+        lock_is_foreign(zk, url, call->ephemeral_owner);
 }
 
 static void lock_look(struct zk_store *zk)
@@ -442,18 +465,27 @@ static void lock_taken(struct zk_call *call)
         step_failed(call, "take the node lock");
 }
 
-static void lock_take(struct zk_store *zk, int32_t epoch_version)
+/* A lock that we replace is still our old one if the epoch is. */
+static void lock_take(struct zk_store *zk, int32_t epoch_version, bool replaces)
 {
+    const char *node = zk->base.config->node;
+    char *about = zk_about_text();
     uint64_t epoch = (uint64_t)epoch_version + 1;
     char *text = mem_printf("%" PRIu64 " %s", epoch, zk->base.url);
     struct zk_multi *multi = zk_multi_new();
-    zk_multi_create(multi, zk_path(zk, "nodes", zk->base.config->node), text, strlen(text),
-                    ZOO_EPHEMERAL);
-    zk_multi_set(multi, zk_path(zk, "epochs", zk->base.config->node), zk->base.url,
-                 strlen(zk->base.url), epoch_version);
+    if (replaces)
+        zk_multi_delete(multi, zk_path(zk, "nodes", node), -1);
+    zk_multi_create(multi, zk_path(zk, "nodes", node), text, strlen(text), ZOO_EPHEMERAL);
+    zk_multi_set(multi, zk_path(zk, "epochs", node), zk->base.url, strlen(zk->base.url),
+                 epoch_version);
+    if (zk->has_about)
+        zk_multi_set(multi, zk_path(zk, "about", node), about, strlen(about), -1);
+    else
+        zk_multi_create(multi, zk_path(zk, "about", node), about, strlen(about), ZOO_PERSISTENT);
     struct zk_call *call = step(zk, lock_taken);
     call->index = epoch;
     zk_call_multi(call, multi);
+    free(about);
     free(text);
 }
 
@@ -469,7 +501,7 @@ static void epoch_read(struct zk_call *call)
 {
     struct zk_store *zk = call->zk;
     if (call->rc == ZOK) {
-        lock_take(zk, call->version);
+        lock_take(zk, call->version, false);
     } else if (call->rc == ZNONODE) {
         /* Also create the node's index folder, so that the first create does not have to. */
         zk_call_create(step(zk, NULL), zk_path(zk, "open", zk->base.config->node), "");
@@ -487,12 +519,78 @@ static void lock_read_epoch(struct zk_store *zk)
 
 /* ---- folders ---- */
 
-static void tree_made(struct zk_call *call)
+static void surveyed(struct zk_store *zk, bool good)
 {
-    if (call->rc == ZOK || call->rc == ZNODEEXISTS) /* one multi creates all the folders */
-        lock_read_epoch(call->zk);
+    if (good)
+        lock_read_epoch(zk);
+    else
+        retry_in(zk, RETRY_MS);
+}
+
+static void format_read(struct zk_store *zk);
+
+static void multi_add_folders(struct zk_multi *multi, const struct zk_store *zk, const char *format)
+{
+    static const char *const folders[] = {"about", "by-sink", "done"};
+    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++)
+        zk_multi_create(multi, zk_path_top(zk, folders[i]), "", 0, ZOO_PERSISTENT);
+    zk_multi_create(multi, zk_path_top(zk, ZK_FORMAT), format, strlen(format), ZOO_PERSISTENT);
+}
+
+static void tree_extended(struct zk_call *call)
+{
+    if (call->rc == ZOK)
+        format_read(call->zk);
     else
         step_failed(call, "make the folders");
+}
+
+/* One multi creates all the folders. So if one exists, an older release has made its own. */
+static void tree_made(struct zk_call *call)
+{
+    if (call->rc != ZNODEEXISTS) {
+        tree_extended(call);
+        return;
+    }
+    struct zk_multi *multi = zk_multi_new();
+    multi_add_folders(multi, call->zk, "1");
+    zk_call_multi(step(call->zk, tree_extended), multi);
+}
+
+static void tree_make(struct zk_store *zk)
+{
+    struct zk_multi *multi = zk_multi_new();
+    static const char *const folders[] = {"nodes", "epochs", "txns", "open", "sinks"};
+    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++)
+        zk_multi_create(multi, zk_path_top(zk, folders[i]), "", 0, ZOO_PERSISTENT);
+    for (unsigned i = 0; i < 256; i++)
+        zk_multi_create(multi, mem_printf("%s/txns/%02x", zk->base_path, i), "", 0, ZOO_PERSISTENT);
+    multi_add_folders(multi, zk, ZK_TREE_FORMAT_TEXT);
+    zk_call_multi(step(zk, tree_made), multi);
+}
+
+static void format_got(struct zk_call *call)
+{
+    struct zk_store *zk = call->zk;
+    if (call->rc == ZNONODE) {
+        tree_make(zk);
+    } else if (call->rc != ZOK) {
+        step_failed(call, "read the store's format");
+    } else if (zk_tree_format(call) > ZK_TREE_FORMAT) {
+        char *detail = mem_printf("the store %s has format %lu, but this chxad reads formats up to "
+                                  "%u: run the newer chxad that upgraded it",
+                                  zk->base_path, zk_tree_format(call), ZK_TREE_FORMAT);
+        lost(zk, detail);
+        free(detail);
+        retry_in(zk, REOPEN_MS);
+    } else {
+        zk_survey(zk, surveyed);
+    }
+}
+
+static void format_read(struct zk_store *zk)
+{
+    zk_call_get(step(zk, format_got), zk_path_top(zk, ZK_FORMAT));
 }
 
 /* The creation of the cluster's znode identifies the store. */
@@ -505,14 +603,7 @@ static void base_looked(struct zk_call *call)
     }
     snprintf(zk->base.id, sizeof zk->base.id, "%" PRIx64 "-%" PRIx64, (uint64_t)call->made_zxid,
              (uint64_t)call->made_ms);
-    struct zk_multi *multi = zk_multi_new();
-    static const char *const folders[] = {"nodes", "epochs", "txns", "open", "sinks"};
-    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++)
-        zk_multi_create(multi, mem_printf("%s/%s", zk->base_path, folders[i]), "", 0,
-                        ZOO_PERSISTENT);
-    for (unsigned i = 0; i < 256; i++)
-        zk_multi_create(multi, mem_printf("%s/txns/%02x", zk->base_path, i), "", 0, ZOO_PERSISTENT);
-    zk_call_multi(step(zk, tree_made), multi);
+    format_read(zk);
 }
 
 static void folder_made(struct zk_call *call)
@@ -528,20 +619,22 @@ static void folder_made(struct zk_call *call)
         zk_call_get(step(zk, base_looked), mem_strdup(zk->base_path));
 }
 
-static void folder_make(struct zk_store *zk, char *path)
-{
-    zk->n_steps++;
-    zk_call_create(step(zk, folder_made), path, "");
-}
-
+/* The password protects the store's path, which is the parent of the cluster's folder. What lies
+ * above may be shared, for example with ClickHouse. */
 static void lock_begin(struct zk_store *zk)
 {
+    const char *cluster = strrchr(zk->base_path, '/');
     zk->attempt++;
-    zk->n_steps = 0;
-    for (const char *at = zk->base_path + 1; *at; at++)
-        if (*at == '/')
-            folder_make(zk, mem_strndup(zk->base_path, (size_t)(at - zk->base_path)));
-    folder_make(zk, mem_strdup(zk->base_path));
+    zk->n_steps = 1;
+    for (const char *at = strchr(zk->base_path + 1, '/'); at; at = strchr(at + 1, '/')) {
+        char *path = mem_strndup(zk->base_path, (size_t)(at - zk->base_path));
+        zk->n_steps++;
+        if (at == cluster)
+            zk_call_create(step(zk, folder_made), path, "");
+        else
+            zk_call_create_public(step(zk, folder_made), path);
+    }
+    zk_call_create(step(zk, folder_made), mem_strdup(zk->base_path), "");
 }
 
 /* ---- struct store_impl ---- */
@@ -582,6 +675,9 @@ static void zk_destroy(struct store *base)
     struct zk_store *zk = (struct zk_store *)base;
     store_base_clear(base);
     zk_sinks_free(zk);
+    zk_survey_free(zk->survey);
+    free(zk->done_folders[0]);
+    free(zk->done_folders[1]);
     free(zk->hosts);
     free(zk->base_path);
     free(zk);
@@ -610,6 +706,7 @@ struct store *store_zookeeper_open(uv_loop_t *loop, const struct config *config,
     const char *location = config->store + strlen("zookeeper:"), *path = strchr(location, '/');
     zk->hosts = hosts_of(location);
     zk->base_path = mem_printf("%s/%s", path ? path : "/chxa", config->cluster);
+    zk->older_seen_ms = clock_monotonic_ms();
     TAILQ_INIT(&zk->sinks);
     TAILQ_INIT(&zk->changes);
     TAILQ_INIT(&zk->runs);

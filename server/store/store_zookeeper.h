@@ -6,16 +6,25 @@
  *   store_zookeeper_call.c    calls (one async library call) and runs (one store request)
  *   store_zookeeper_multi.c   multis, and bundles (several changes in one multi)
  *   store_zookeeper_change.c  create, cas, abandon, remove, sink_raise, sink_forget
- *   store_zookeeper_read.c    get, list, nodes
+ *   store_zookeeper_index.c   the entries that a change adds to the indexes, or drops
+ *   store_zookeeper_read.c    get, list, count, nodes
  *   store_zookeeper_sink.c    the sink cache, sink_get, sinks
+ *   store_zookeeper_sweep.c   removes znodes that are no longer needed
+ *   store_zookeeper_formats.c which formats the other nodes read
+ *   store_zookeeper_upgrade.c what older releases left
  *
  * Layout, below <chroot>/<cluster> (zk->base_path):
+ *   format                   the number of this layout
  *   nodes/<node>             ephemeral: "<epoch> <url>"
  *   epochs/<node>            persistent: the URL last published; its data version is the epoch
+ *   about/<node>             its release and the newest formats that it reads; set with the epoch
  *   txns/<00..ff>/<xid>      the record; bucket: first two hex digits of SHA-256 of the xid
- *   txns/…/<xid>/writes      all its writes, or "pieces:<bytes>"
+ *   txns/…/<xid>/writes      all its writes, their summary, or "pieces:<bytes>"
  *   txns/…/<xid>/p-<i>       a piece of the writes; ignored unless "writes" says "pieces:"
- *   open/<owner>/<xid>       index of unfinished records; empty
+ *   open/<owner>/<xid>       index of unfinished records
+ *   by-sink/<sink>/<xid>     index of those that have a sink
+ *   done/<span>/<age>:<xid>  index of finished records, by the store's age at their end, in hex.
+ *                            The span of a `checkpointed` record is followed by ".<owner>"
  *   sinks/<sink>             epoch and last committed checkpoint (store_sink.h)
  *
  * Threads: everything runs on the loop's thread, except the library's completions and watcher
@@ -33,17 +42,23 @@
 /* Limit for a record with its writes, or for one piece. A request may have 1 MiB. */
 #define ZK_PIECE_BYTES  (512u << 10)
 #define ZK_CHILDREN_MAX (CHXA_WRITES_TEXT_MAX / ZK_PIECE_BYTES + 1) /* per record */
-#define ZK_MULTI_MAX    ((int)ZK_CHILDREN_MAX + 8)                  /* operations in one multi */
+#define ZK_MULTI_MAX    ((int)ZK_CHILDREN_MAX + 16)                 /* operations in one multi */
 #define ZK_MULTIS_OUT   4u       /* multis in flight; further changes wait and are bundled */
 #define ZK_TRIES_MAX    6u       /* tries of a request that keeps losing races */
 #define ZK_WINDOW       32u      /* reads in flight per request */
 #define ZK_LIST_SCAN    2000u    /* records scanned per page */
 #define ZK_WRITES       "writes" /* the record's child znode for its writes */
+#define ZK_PIECES       "pieces:"
+#define ZK_FORMAT       "format"
+
+#define ZK_TREE_FORMAT      2u /* 1: a tree of an older release, whose indexes are not complete */
+#define ZK_TREE_FORMAT_TEXT "2"
 
 struct zk_store;
 struct zk_run;
 struct zk_sink;
 struct zk_bundle;
+struct zk_survey;
 
 /* One connection to the ensemble: the library's handle and its last reported state. */
 struct zk_handle {
@@ -73,6 +88,12 @@ struct zk_store {
     uint64_t lost_since_ms;
     unsigned n_steps; /* folder creates in flight while taking the lock */
 
+    struct zk_survey *survey; /* the last one, until it has ended */
+    int32_t format_version;   /* of the znode `format`, at the last survey */
+    bool has_about;           /* our `about` existed then */
+    uint64_t older_seen_ms;   /* monotonic: our start, or when an older node last ran */
+    char *done_folders[2];    /* the last ones used, by `checkpointed` */
+
     uv_timer_t retry_timer; /* open or lock again */
     uv_timer_t run_timer;   /* the first run's deadline */
     unsigned n_timers;
@@ -101,7 +122,9 @@ struct zk_call {
     uint64_t attempt;
     void (*done)(struct zk_call *call);
     enum zk_want want;
+    bool watches;         /* get, children: a change starts a survey */
     size_t index;         /* for the caller's use */
+    char *path;           /* the same; owned */
     struct zk_sink *sink; /* the sink that this call reads, checks or changes */
     bool sets_sink;
     /* Set if this is a change: its operations. Another call sends them in a bundle. */
@@ -118,6 +141,8 @@ struct zk_call {
     int32_t version;
     int64_t ephemeral_owner;
     int64_t made_zxid, made_ms; /* get: when the znode was created */
+    int64_t changed_zxid;
+    int32_t n_children;
     char **names;
     size_t n_names;
     int decoded;               /* result of decoding for `want`: 0 or an error */
@@ -144,6 +169,8 @@ struct zk_call *zk_call_new(struct zk_store *zk, struct zk_run *run,
 void zk_call_get(struct zk_call *call, char *path);
 void zk_call_children(struct zk_call *call, char *path);
 void zk_call_create(struct zk_call *call, char *path, const char *data);
+/* The same, but open to all, even if the store has a password. */
+void zk_call_create_public(struct zk_call *call, char *path);
 /* Sends a multi. The caller keeps ops; the call owns the results. */
 void zk_call_ops(struct zk_call *call, zoo_op_t *ops, int n_ops);
 /* Fails the call without sending it. done runs on a later turn, with `unsent` set. */
@@ -178,6 +205,7 @@ void zk_multi_check(struct zk_multi *multi, char *path, int32_t version);
 /* True if rc leaves the request's outcome unknown. */
 bool zk_rc_unknown(int rc);
 
+char *zk_path_top(const struct zk_store *zk, const char *name);
 char *zk_path(const struct zk_store *zk, const char *folder, const char *name);
 char *zk_path_txn(const struct zk_store *zk, const char *xid);
 char *zk_path_child(const struct zk_store *zk, const char *xid, const char *child);
@@ -188,6 +216,9 @@ char *zk_path_open(const struct zk_store *zk, const char *owner, const char *xid
 
 struct zk_get;
 struct zk_list;
+struct zk_old_writes;
+
+enum zk_index { ZK_INDEX_OPEN, ZK_INDEX_SINK, ZK_INDEX_DONE, ZK_INDEX_COUNT };
 
 struct zk_run {
     TAILQ_ENTRY(zk_run) link; /* in zk->runs until answered */
@@ -197,8 +228,15 @@ struct zk_run {
     size_t n_calls;
     bool sent; /* the deciding change is in flight */
     unsigned n_tries;
-    bool indexed; /* the index entry is already correct: the multi skips it */
-    int index_op; /* the operation that removes the index entry; 0: none */
+    struct {
+        int op;        /* its operation in the multi; 0: none */
+        bool is_right; /* already: the multi skips it */
+    } entries[ZK_INDEX_COUNT];
+    void (*index_then)(struct zk_run *run);
+
+    int writes_op;    /* cas: the operation that stores the writes; 0: none */
+    bool sets_writes; /* their znode exists */
+    struct Stat stat; /* cas: the record's, after the multi */
 
     size_t piece;    /* the next piece of large writes; nodes, sinks: answers received */
     bool sets_piece; /* the piece exists: overwrite it */
@@ -206,6 +244,7 @@ struct zk_run {
 
     char *owner_url;     /* abandon: the data of the owner's epoch znode */
     int32_t owner_epoch; /* abandon: its version; -1: there is none */
+    bool owner_about;    /* abandon: the owner has an `about` */
 
     int sink_op; /* the sink's operation in the multi; 0: none */
     void (*sink_then)(struct zk_run *run);
@@ -213,6 +252,7 @@ struct zk_run {
 
     struct zk_get *get;
     struct zk_list *list;
+    struct zk_old_writes *old_writes;
 };
 
 void zk_run_start(struct zk_store *zk, struct store_op *op);
@@ -237,12 +277,63 @@ void zk_get(struct zk_run *run);
 /* Like zk_get, but answers with `code` if the record exists, and calls `gone` if it does not. */
 void zk_get_for(struct zk_run *run, int code, void (*gone)(struct zk_run *run));
 void zk_list(struct zk_run *run);
+void zk_count(struct zk_run *run);
 void zk_nodes(struct zk_run *run);
 void zk_sink_change(struct zk_run *run);
 void zk_sink_get(struct zk_run *run);
 void zk_sinks(struct zk_run *run);
 void zk_get_free(struct zk_get *get);
 void zk_list_free(struct zk_list *list);
+
+/* A change's multi, with the check of our epoch. */
+struct zk_multi *zk_change_new(struct zk_run *run);
+/* Returns true if the run has ended (answer lost, never sent, or fenced), or is retrying because
+ * its sink changed. Otherwise the outcome is known, and the caller handles it. */
+bool zk_change_ended(struct zk_run *run, const struct zk_call *call);
+
+/* ---- store_zookeeper_index.c ---- */
+
+/* Adds the entries for the state of the op's record. open/ is only added to by a create. */
+void zk_index_add(struct zk_run *run, struct zk_multi *multi);
+/* Deletes the entries of an unfinished record, or of a finished one. */
+void zk_index_drop(struct zk_run *run, struct zk_multi *multi, bool was_open);
+/* If the multi failed at an entry, sees to it, then calls `again`, and returns true. */
+bool zk_index_refused(struct zk_run *run, const struct zk_call *call,
+                      void (*again)(struct zk_run *run));
+/* For the folders of done/: it may have records that the filter wants; it gets no new entries. */
+bool zk_done_folder_is_due(const char *folder, const struct store_filter *filter);
+bool zk_done_folder_is_past(const struct zk_store *zk, const char *folder);
+/* Returns the xid within an entry's name, or NULL. */
+const char *zk_done_entry_xid(const char *name, uint64_t *ret_age_ms);
+
+/* ---- store_zookeeper_sweep.c ---- */
+
+/* Deletes a znode if it has no children. Takes ownership of path. */
+void zk_sweep_one(struct zk_store *zk, char *path);
+/* Deletes the children that a record of this version does not refer to. */
+void zk_sweep(struct zk_store *zk, const char *xid, int32_t version, bool has_pieces);
+
+/* ---- store_zookeeper_formats.c ---- */
+
+/* Sets the stage of the upgrade in zk->base. Not good: ZooKeeper failed, or the tree is newer. It
+ * starts a new zk->attempt, and never ends if another one starts. */
+void zk_survey(struct zk_store *zk, void (*then)(struct zk_store *zk, bool good));
+/* If a survey runs, makes it start over before it ends, and returns true. */
+bool zk_survey_repeat(struct zk_store *zk);
+void zk_survey_free(struct zk_survey *survey);
+/* The number in a successful get of `format`. */
+unsigned long zk_tree_format(const struct zk_call *call);
+/* Our `about`, and the release that one names (or NULL). The caller frees both. */
+char *zk_about_text(void);
+char *zk_about_version(const char *text);
+
+/* ---- store_zookeeper_upgrade.c ---- */
+
+/* Reads the writes of 8f42924 into the record, if it has any. STORE_CONFLICT: read it again. */
+void zk_old_writes_read(struct zk_run *run, struct chxa_record *record,
+                        void (*done)(struct zk_run *run, int code));
+void zk_old_writes_free(struct zk_old_writes *old);
+void zk_upgrade_end(struct zk_run *run);
 
 /* ---- store_zookeeper_sink.c ---- */
 

@@ -27,6 +27,7 @@ void zk_run_release(struct zk_run *run)
         return;
     zk_get_free(run->get);
     zk_list_free(run->list);
+    zk_old_writes_free(run->old_writes);
     free(run->owner_url);
     free(run);
 }
@@ -52,6 +53,7 @@ void zk_call_arrived(struct zk_call *call)
         zk_run_release(run);
     }
     free(call->data);
+    free(call->path);
     mem_free_texts(call->names, call->n_names);
     chxa_record_clear(&call->record);
     free(call->results);
@@ -112,6 +114,8 @@ static void call_stat(struct zk_call *call, const struct Stat *stat)
         call->ephemeral_owner = stat->ephemeralOwner;
         call->made_zxid = stat->czxid;
         call->made_ms = stat->ctime;
+        call->changed_zxid = stat->mzxid;
+        call->n_children = stat->numChildren;
     }
 }
 
@@ -131,6 +135,8 @@ static void call_decode(struct zk_call *call)
     if (call->want == ZK_WANT_RECORD) {
         call->decoded = chxa_record_decode(call->data, call->data_bytes, &call->record);
         call->record.version = call->version;
+        if (call->decoded)
+            return; /* the text may still tell its format and its sink */
     } else if (call->want == ZK_WANT_WRITES && call->data[0] == '[') {
         call->decoded = chxa_writes_decode(call->data, call->data_bytes, &call->record.writes,
                                            &call->record.n_writes);
@@ -201,14 +207,15 @@ static void call_made(struct zk_call *call, int rc)
 void zk_call_get(struct zk_call *call, char *path)
 {
     zhandle_t *zh = call_handle(call);
-    call_made(call, zh ? zoo_aget(zh, path, 0, completed_data, call) : ZINVALIDSTATE);
+    call_made(call, zh ? zoo_aget(zh, path, call->watches, completed_data, call) : ZINVALIDSTATE);
     free(path);
 }
 
 void zk_call_children(struct zk_call *call, char *path)
 {
     zhandle_t *zh = call_handle(call);
-    call_made(call, zh ? zoo_aget_children2(zh, path, 0, completed_strings, call) : ZINVALIDSTATE);
+    call_made(call, zh ? zoo_aget_children2(zh, path, call->watches, completed_strings, call)
+                       : ZINVALIDSTATE);
     free(path);
 }
 
@@ -218,13 +225,24 @@ static const struct ACL_vector *created_acl(const struct zk_store *zk)
     return *zk->base.config->zookeeper_auth ? &ZOO_CREATOR_ALL_ACL : &ZOO_OPEN_ACL_UNSAFE;
 }
 
-void zk_call_create(struct zk_call *call, char *path, const char *data)
+static void call_create(struct zk_call *call, char *path, const char *data,
+                        const struct ACL_vector *acl)
 {
     zhandle_t *zh = call_handle(call);
-    call_made(call, zh ? zoo_acreate(zh, path, data, (int)strlen(data), created_acl(call->zk),
-                                     ZOO_PERSISTENT, completed_string, call)
+    call_made(call, zh ? zoo_acreate(zh, path, data, (int)strlen(data), acl, ZOO_PERSISTENT,
+                                     completed_string, call)
                        : ZINVALIDSTATE);
     free(path);
+}
+
+void zk_call_create(struct zk_call *call, char *path, const char *data)
+{
+    call_create(call, path, data, created_acl(call->zk));
+}
+
+void zk_call_create_public(struct zk_call *call, char *path)
+{
+    call_create(call, path, "", &ZOO_OPEN_ACL_UNSAFE);
 }
 
 void zk_call_ops(struct zk_call *call, zoo_op_t *ops, int n_ops)
@@ -270,6 +288,11 @@ bool zk_rc_unknown(int rc)
 }
 
 /* ---- paths ---- */
+
+char *zk_path_top(const struct zk_store *zk, const char *name)
+{
+    return mem_printf("%s/%s", zk->base_path, name);
+}
 
 char *zk_path(const struct zk_store *zk, const char *folder, const char *name)
 {
@@ -342,7 +365,8 @@ static void (*const run_table[])(struct zk_run *) = {
     [STORE_OP_LIST] = zk_list,         [STORE_OP_NODES] = zk_nodes,
     [STORE_OP_SINK_GET] = zk_sink_get, [STORE_OP_SINK_RAISE] = zk_sink_change,
     [STORE_OP_ABANDON] = zk_abandon,   [STORE_OP_SINK_FORGET] = zk_sink_change,
-    [STORE_OP_SINKS] = zk_sinks,
+    [STORE_OP_SINKS] = zk_sinks,       [STORE_OP_COUNT] = zk_count,
+    [STORE_OP_UPGRADE] = zk_cas,       [STORE_OP_UPGRADE_END] = zk_upgrade_end,
 };
 
 void zk_run_start(struct zk_store *zk, struct store_op *op)

@@ -4,12 +4,13 @@
  * each change, and its operation 0 checks our epoch. A refused multi reports which operation
  * failed, and the *_sent functions interpret that.
  *
- * An entry in the index of unfinished records is created with its record. It is deleted by the
- * change that finishes or removes the record. A finished record never becomes unfinished again.
+ * A record's index entries (store_zookeeper_index.c) come with it, move with the change that
+ * finishes it, and go with it. A finished record never becomes unfinished again.
  */
 #include "store/store_zookeeper.h"
 
 #include "base/mem.h"
+#include "base/record_summary.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,7 +18,6 @@
 
 #define OP_EPOCH  0 /* the first operation of every multi */
 #define OP_RECORD 1
-#define OP_INDEX  2 /* in a create */
 #define OP_PIECE  2
 
 /* ---- shared ---- */
@@ -28,21 +28,15 @@ static int32_t version_of(int64_t version)
     return version < 0 || version > INT32_MAX ? INT32_MAX : (int32_t)version;
 }
 
-static struct zk_multi *multi_new(struct zk_run *run)
+struct zk_multi *zk_change_new(struct zk_run *run)
 {
     struct zk_multi *multi = zk_multi_new();
     struct zk_store *zk = run->zk;
+    for (size_t i = 0; i < ZK_INDEX_COUNT; i++)
+        run->entries[i].op = 0;
     zk_multi_check(multi, zk_path(zk, "epochs", zk->base.config->node),
                    version_of((int64_t)zk->lock_epoch));
     return multi;
-}
-
-/* Deletes the index entry, for a change that finishes or removes the record. */
-static void multi_end_index(struct zk_run *run, struct zk_multi *multi)
-{
-    run->index_op = run->indexed ? 0 : multi->n_ops;
-    if (run->index_op)
-        zk_multi_delete(multi, zk_path_open(run->zk, run->op->owner, run->op->xid), -1);
 }
 
 /* Adds the sink's operation and sends the multi. zk_sink_ready must have returned true. */
@@ -54,9 +48,7 @@ static void multi_send_with_sink(struct zk_run *run, struct zk_multi *multi,
     zk_change_send(call, multi, true);
 }
 
-/* Returns true if the run has ended (answer lost, never sent, or fenced), or is retrying because
- * its sink changed. Otherwise the outcome is known, and the caller handles it. */
-static bool multi_ended(struct zk_run *run, const struct zk_call *call)
+bool zk_change_ended(struct zk_run *run, const struct zk_call *call)
 {
     run->sent = false;
     if (call->unsent)
@@ -76,18 +68,6 @@ static void again(struct zk_run *run, void (*start)(struct zk_run *run))
 {
     if (!zk_run_gives_up(run))
         start(run);
-}
-
-/* If the record was already finished and has no index entry, retries without it and returns
- * true. */
-static bool index_refused(struct zk_run *run, const struct zk_call *call,
-                          void (*start)(struct zk_run *run))
-{
-    if (call->rc != ZNONODE || run->index_op == 0 || call->failed != run->index_op)
-        return false;
-    run->indexed = true;
-    again(run, start);
-    return true;
 }
 
 /* Maps a refused check or set of the record to our error code. */
@@ -110,30 +90,16 @@ static void create_again(struct zk_run *run)
     again(run, zk_create);
 }
 
-static void owner_folder_made(struct zk_call *call)
-{
-    if (call->rc != ZOK && call->rc != ZNODEEXISTS)
-        zk_run_finish(call->run, CHXA_E_STORE_UNAVAILABLE);
-    else
-        create_again(call->run);
-}
-
 static void create_sent(struct zk_call *call)
 {
     struct zk_run *run = call->run;
-    if (multi_ended(run, call))
+    if (zk_change_ended(run, call) || zk_index_refused(run, call, zk_create))
         return;
     if (call->rc == ZOK) {
         run->op->ret.version = 0;
         zk_run_finish(run, 0);
     } else if (call->failed == OP_RECORD && call->rc == ZNODEEXISTS) {
         zk_get_for(run, CHXA_E_STORE_CONFLICT, create_again);
-    } else if (call->failed == OP_INDEX && call->rc == ZNONODE) { /* no index folder yet */
-        zk_call_create(zk_call_new(run->zk, run, owner_folder_made),
-                       zk_path(run->zk, "open", run->op->owner), "");
-    } else if (call->failed == OP_INDEX && call->rc == ZNODEEXISTS) {
-        run->indexed = true; /* reuse the leftover index entry */
-        create_again(run);
     } else {
         zk_run_finish(run, CHXA_E_STORE_UNAVAILABLE);
     }
@@ -145,28 +111,55 @@ void zk_create(struct zk_run *run)
     if (!zk_sink_ready(run, zk_create))
         return;
     zk_sink_number(run);
-    struct zk_multi *multi = multi_new(run);
+    struct zk_multi *multi = zk_change_new(run);
     zk_multi_create(multi, zk_path_txn(run->zk, op->xid), op->text, op->text_bytes, ZOO_PERSISTENT);
-    if (store_state_unfinished(op->state) && !run->indexed)
-        zk_multi_create(multi, zk_path_open(run->zk, op->owner, op->xid), "", 0, ZOO_PERSISTENT);
+    zk_index_add(run, multi);
     multi_send_with_sink(run, multi, create_sent);
 }
 
 /* ---- cas ----
  * The same multi stores the writes in the record's child "writes". A request must stay below 1 MiB,
  * so large writes are first stored in pieces, one multi each. Pieces are ignored until "writes"
- * refers to them. Those of a failed attempt are overwritten, or removed with the record. */
+ * refers to them. Those of a failed attempt are overwritten, or removed with the record. A summary
+ * replaces "writes", and is never large. */
 
 static void cas_send(struct zk_run *run);
+
+static void cas_done(struct zk_run *run)
+{
+    struct store_op *op = run->op;
+    bool replaced_pieces = op->writes && run->sets_writes && run->stat.numChildren > 1;
+    op->ret.version = op->version + (op->text != NULL);
+    if (op->old_writes || replaced_pieces)
+        zk_sweep(run->zk, op->xid, version_of(op->ret.version), run->piece > 0);
+    zk_run_finish(run, 0);
+}
 
 static void cas_sent(struct zk_call *call)
 {
     struct zk_run *run = call->run;
-    if (multi_ended(run, call) || index_refused(run, call, cas_send))
+    if (zk_change_ended(run, call) || zk_index_refused(run, call, cas_send))
         return;
-    if (call->rc == ZOK)
-        run->op->ret.version = run->op->version + 1;
-    zk_run_finish(run, call->rc == ZOK ? 0 : record_code(call->rc));
+    if (call->rc == ZOK) {
+        cas_done(run);
+    } else if (call->rc == ZNONODE && run->writes_op && call->failed == run->writes_op) {
+        run->sets_writes = false;
+        again(run, cas_send);
+    } else {
+        zk_run_finish(run, record_code(call->rc));
+    }
+}
+
+static void multi_put_writes(struct zk_run *run, struct zk_multi *multi)
+{
+    const struct store_op *op = run->op;
+    char *path = zk_path_child(run->zk, op->xid, ZK_WRITES);
+    const char *text = run->piece ? run->pieces : op->writes;
+    run->writes_op = multi->n_ops;
+    if (run->sets_writes)
+        zk_multi_set(multi, path, text, strlen(text), -1);
+    else
+        zk_multi_create(multi, path, text, strlen(text), ZOO_PERSISTENT);
 }
 
 static void cas_send(struct zk_run *run)
@@ -174,21 +167,27 @@ static void cas_send(struct zk_run *run)
     struct store_op *op = run->op;
     if (!zk_sink_ready(run, cas_send))
         return;
-    struct zk_multi *multi = multi_new(run);
-    zk_multi_set(multi, zk_path_txn(run->zk, op->xid), op->text, op->text_bytes,
-                 version_of(op->version));
-    if (!store_state_unfinished(op->state))
-        multi_end_index(run, multi);
+    struct zk_multi *multi = zk_change_new(run);
+    char *path = zk_path_txn(run->zk, op->xid);
+    bool finishes = op->kind == STORE_OP_CAS && !store_state_unfinished(op->state);
+    if (op->text) {
+        zk_multi_set(multi, path, op->text, op->text_bytes, version_of(op->version));
+        multi->ops[OP_RECORD].set_op.stat = &run->stat;
+    } else {
+        zk_multi_check(multi, path, version_of(op->version));
+    }
+    if (finishes)
+        zk_index_drop(run, multi, true);
+    if (finishes || op->kind == STORE_OP_UPGRADE)
+        zk_index_add(run, multi);
     if (op->writes)
-        zk_multi_create(multi, zk_path_child(run->zk, op->xid, ZK_WRITES),
-                        run->piece ? run->pieces : op->writes,
-                        run->piece ? strlen(run->pieces) : op->writes_bytes, ZOO_PERSISTENT);
+        multi_put_writes(run, multi);
     multi_send_with_sink(run, multi, cas_sent);
 }
 
 static struct zk_multi *multi_with_record(struct zk_run *run)
 {
-    struct zk_multi *multi = multi_new(run);
+    struct zk_multi *multi = zk_change_new(run);
     zk_multi_check(multi, zk_path_txn(run->zk, run->op->xid), version_of(run->op->version));
     return multi;
 }
@@ -201,7 +200,7 @@ static void piece_sent(struct zk_call *call)
     if (!call->unsent && zk_rc_unknown(call->rc)) {
         /* a piece alone has no effect: not done */
         zk_run_finish(run, CHXA_E_STORE_UNAVAILABLE);
-    } else if (multi_ended(run, call)) {
+    } else if (zk_change_ended(run, call)) {
         return;
     } else if (call->failed == OP_PIECE && (call->rc == ZNODEEXISTS || call->rc == ZNONODE)) {
         run->sets_piece = !run->sets_piece;
@@ -211,7 +210,7 @@ static void piece_sent(struct zk_call *call)
     } else if (++run->piece * ZK_PIECE_BYTES < run->op->writes_bytes) {
         piece_send(run);
     } else {
-        snprintf(run->pieces, sizeof run->pieces, "pieces:%zu", run->op->writes_bytes);
+        snprintf(run->pieces, sizeof run->pieces, ZK_PIECES "%zu", run->op->writes_bytes);
         cas_send(run);
     }
 }
@@ -233,7 +232,9 @@ static void piece_send(struct zk_run *run)
 void zk_cas(struct zk_run *run)
 {
     const struct store_op *op = run->op;
-    if (op->writes && op->text_bytes + op->writes_bytes > ZK_PIECE_BYTES)
+    bool is_summary = op->writes && chxa_summary_is(op->writes);
+    run->sets_writes = is_summary && !op->old_writes;
+    if (op->writes && !is_summary && op->text_bytes + op->writes_bytes > ZK_PIECE_BYTES)
         piece_send(run);
     else
         cas_send(run);
@@ -241,22 +242,24 @@ void zk_cas(struct zk_run *run)
 
 /* ---- abandon ----
  * A cas that also creates and deletes the owner's lock, to prove that nobody holds it. It also sets
- * the owner's epoch znode, which raises the epoch. */
+ * the owner's epoch znode, which raises the epoch, and its `about`, so that this does not look like
+ * the start of an older release. */
 
 #define OP_LOCK        2
 #define OP_OWNER_EPOCH 4
+#define OP_OWNER_ABOUT 5
 
 static void abandon_sent(struct zk_call *call)
 {
     struct zk_run *run = call->run;
-    if (multi_ended(run, call) || index_refused(run, call, zk_abandon))
+    if (zk_change_ended(run, call) || zk_index_refused(run, call, zk_abandon))
         return;
     if (call->rc == ZOK) {
         run->op->ret.version = run->op->version + 1;
         zk_run_finish(run, 0);
     } else if (call->failed == OP_LOCK && call->rc == ZNODEEXISTS) {
         zk_run_finish(run, CHXA_E_OWNER_ALIVE);
-    } else if (call->failed == OP_OWNER_EPOCH) {
+    } else if (call->failed == OP_OWNER_EPOCH || call->failed == OP_OWNER_ABOUT) {
         again(run, zk_abandon); /* the epoch changed after we read it */
     } else {
         zk_run_finish(run, record_code(call->rc));
@@ -269,7 +272,7 @@ static void abandon_send(struct zk_run *run)
     struct zk_store *zk = run->zk;
     if (!zk_sink_ready(run, abandon_send))
         return;
-    struct zk_multi *multi = multi_new(run);
+    struct zk_multi *multi = zk_change_new(run);
     zk_multi_set(multi, zk_path_txn(zk, op->xid), op->text, op->text_bytes,
                  version_of(op->version));
     zk_multi_create(multi, zk_path(zk, "nodes", op->owner), "{}", 2, ZOO_EPHEMERAL);
@@ -279,8 +282,18 @@ static void abandon_send(struct zk_run *run)
         zk_multi_create(multi, epoch, "", 0, ZOO_PERSISTENT);
     else
         zk_multi_set(multi, epoch, run->owner_url, strlen(run->owner_url), run->owner_epoch);
-    multi_end_index(run, multi);
+    if (run->owner_about)
+        zk_multi_set(multi, zk_path(zk, "about", op->owner), "{}", 2, -1);
+    else
+        zk_multi_create(multi, zk_path(zk, "about", op->owner), "{}", 2, ZOO_PERSISTENT);
+    zk_index_drop(run, multi, true);
+    zk_index_add(run, multi);
     multi_send_with_sink(run, multi, abandon_sent);
+}
+
+static void abandon_about_read(struct zk_call *call)
+{
+    call->run->owner_about = call->rc == ZOK; /* if that is wrong, the multi says so */
 }
 
 static void abandon_epoch_read(struct zk_call *call)
@@ -297,6 +310,8 @@ static void abandon_epoch_read(struct zk_call *call)
 
 void zk_abandon(struct zk_run *run)
 {
+    zk_call_get(zk_call_new(run->zk, run, abandon_about_read),
+                zk_path(run->zk, "about", run->op->owner));
     zk_call_get(zk_call_new(run->zk, run, abandon_epoch_read),
                 zk_path(run->zk, "epochs", run->op->owner));
 }
@@ -307,7 +322,7 @@ void zk_abandon(struct zk_run *run)
 static void remove_sent(struct zk_call *call)
 {
     struct zk_run *run = call->run;
-    if (multi_ended(run, call) || index_refused(run, call, zk_remove))
+    if (zk_change_ended(run, call) || zk_index_refused(run, call, zk_remove))
         return;
     if (call->rc == ZOK) {
         run->op->ret.version = run->op->version;
@@ -321,6 +336,14 @@ static void remove_sent(struct zk_call *call)
     }
 }
 
+static void children_removed(struct zk_call *call)
+{
+    if (call->rc == ZOK)
+        zk_remove(call->run);
+    else
+        remove_sent(call);
+}
+
 static void remove_listed(struct zk_call *call)
 {
     struct zk_run *run = call->run;
@@ -330,11 +353,14 @@ static void remove_listed(struct zk_call *call)
         return;
     }
     struct zk_multi *multi = multi_with_record(run);
-    for (size_t i = 0; i < call->n_names && i < ZK_CHILDREN_MAX; i++) /* we never create more */
+    for (size_t i = 0; i < call->n_names && i < ZK_CHILDREN_MAX; i++)
         zk_multi_delete(multi, zk_path_child(run->zk, op->xid, call->names[i]), -1);
+    if (call->n_names > ZK_CHILDREN_MAX) { /* only 8f42924 made so many */
+        zk_change_send(zk_call_new(run->zk, run, children_removed), multi, false);
+        return;
+    }
     zk_multi_delete(multi, zk_path_txn(run->zk, op->xid), version_of(op->version));
-    if (store_state_unfinished(op->state))
-        multi_end_index(run, multi);
+    zk_index_drop(run, multi, store_state_unfinished(op->state));
     zk_change_send(zk_call_new(run->zk, run, remove_sent), multi, true);
 }
 
@@ -352,7 +378,10 @@ static void remove_looked(struct zk_call *call)
         return;
     }
     op->state = call->record.state;
+    op->finished_age_ms = call->record.finished_age_ms;
+    op->checkpointed = call->record.checkpointed;
     mem_replace(&op->owner, call->record.owner);
+    mem_replace(&op->sink, call->record.sink);
     zk_call_children(zk_call_new(run->zk, run, remove_listed), zk_path_txn(run->zk, op->xid));
 }
 
@@ -367,12 +396,16 @@ void zk_remove(struct zk_run *run)
 
 static void sink_sent(struct zk_call *call)
 {
-    if (!multi_ended(call->run, call))
-        zk_run_finish(call->run, call->rc == ZOK ? 0 : CHXA_E_STORE_UNAVAILABLE);
+    struct zk_run *run = call->run;
+    if (zk_change_ended(run, call))
+        return;
+    if (call->rc == ZOK && run->op->kind == STORE_OP_SINK_FORGET)
+        zk_sweep_one(run->zk, zk_path(run->zk, "by-sink", run->op->sink));
+    zk_run_finish(run, call->rc == ZOK ? 0 : CHXA_E_STORE_UNAVAILABLE);
 }
 
 void zk_sink_change(struct zk_run *run)
 {
     if (zk_sink_ready(run, zk_sink_change))
-        multi_send_with_sink(run, multi_new(run), sink_sent);
+        multi_send_with_sink(run, zk_change_new(run), sink_sent);
 }

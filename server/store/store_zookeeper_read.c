@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads in ZooKeeper: get, list, nodes.
+ * Reads in ZooKeeper: get, list, count, nodes.
  *
  * A server may lag behind the leader, so every read follows a sync, and sees all acknowledged
  * changes. We do not wait for the sync's answer, because the session keeps the order. Our own
@@ -16,6 +16,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#define BUCKETS 256u
 
 /* ---- get ----
  * Reads the record, then its writes, then any pieces. Starts over if a znode is removed
@@ -104,7 +106,7 @@ static void writes_got(struct zk_call *call)
         zk_run_finish(run, CHXA_E_STORE_UNAVAILABLE);
     } else if (call->decoded) {
         zk_run_finish(run, call->decoded);
-    } else if (call->data && sscanf(call->data, "pieces:%zu", &get->writes_bytes) != 1) {
+    } else if (call->data && sscanf(call->data, ZK_PIECES "%zu", &get->writes_bytes) != 1) {
         zk_run_finish(run, CHXA_E_INVALID_RECORD);
     } else if (call->data) {
         piece_get(run);
@@ -114,6 +116,16 @@ static void writes_got(struct zk_call *call)
         call->record = (struct chxa_record){0};
         get_finish(run);
     }
+}
+
+static void old_writes_got(struct zk_run *run, int code)
+{
+    if (code == CHXA_E_STORE_CONFLICT)
+        get_again(run);
+    else if (code)
+        zk_run_finish(run, code);
+    else
+        get_finish(run);
 }
 
 static bool is_ours_and_open(const struct zk_call *call)
@@ -134,10 +146,15 @@ static void record_got(struct zk_call *call)
     } else if (call->rc != ZOK) {
         zk_run_finish(run, call->rc == ZNONODE ? CHXA_E_TXN_NOT_FOUND : CHXA_E_STORE_UNAVAILABLE);
     } else if (call->decoded) {
+        run->op->ret.format = chxa_record_format_of(call->data, call->data_bytes);
         zk_run_finish(run, call->decoded);
     } else {
         get->record = call->record;
         call->record = (struct chxa_record){0};
+        if (!get->record.has_writes && call->n_children) {
+            zk_old_writes_read(run, &get->record, old_writes_got);
+            return;
+        }
         if (!store_has_writes(&get->record)) {
             get_finish(run);
             return;
@@ -168,12 +185,19 @@ void zk_get(struct zk_run *run)
 }
 
 /* ---- list ----
- * Walks folders in order: one owner's index, every owner's index, or the 256 buckets. Reads a
- * folder's names, then their records in order, a window at a time. The page token is
- * "<folder>:<xid>" for the last record scanned, or "<folder>:~" after an empty folder. */
+ * Walks folders in order: those of the best index, or the 256 buckets. Reads a folder's names, then
+ * their records in order, a window at a time. The page token is "<folder>:<name>" for the last
+ * record scanned, or "<folder>:~" after an empty folder. It begins with NEW_INDEX if the walk needs
+ * an upgraded store, so that all pages of a list walk the same way. */
+
+enum walk { WALK_ALL, WALK_OPEN, WALK_SINK, WALK_DONE };
+static const char *const walk_roots[] = {"txns", "open", "by-sink", "done"};
+
+#define NEW_INDEX   "~"
+#define SINK_FOLDER "sink" /* stands for the sink's name, which may have colons */
 
 struct zk_list {
-    const char *root; /* the parent of the folders */
+    enum walk walk;
     char **folders;
     size_t n_folders;
     size_t next_folder;
@@ -215,7 +239,41 @@ static void list_seen(struct zk_list *list, const char *folder, const char *xid)
     mem_replace(&list->after_xid, xid);
 }
 
+/* The xid of a folder's entry; NULL: the list does not want it. */
+static const char *name_xid(const struct zk_run *run, const char *name)
+{
+    const struct store_filter *filter = &run->op->filter;
+    uint64_t age_ms;
+    const char *xid = run->list->walk == WALK_DONE ? zk_done_entry_xid(name, &age_ms) : name;
+    if (run->list->walk == WALK_DONE && age_ms >= filter->finished_before_age_ms)
+        return NULL;
+    return xid && chxa_xid_valid(xid) && store_has_prefix(xid, filter->prefix) ? xid : NULL;
+}
+
 /* ---- a window of records ---- */
+
+/* True if an entry of done/ stands for this record. An older node removes only the record. */
+static bool check_done_entry(struct zk_run *run, const struct zk_call *call)
+{
+    const struct zk_list *list = run->list;
+    const char *name = list->names[list->next + call->index];
+    uint64_t age_ms;
+    zk_done_entry_xid(name, &age_ms);
+    if (call->rc == ZOK && !store_state_unfinished(call->record.state) &&
+        call->record.finished_age_ms == age_ms)
+        return true;
+    zk_sweep_one(run->zk, mem_printf("%s/done/%s/%s", run->zk->base_path,
+                                     list->folders[list->next_folder - 1], name));
+    return false;
+}
+
+static bool is_missed(const struct zk_run *run, const struct zk_call *call)
+{
+    const struct store_filter *filter = &run->op->filter;
+    if (run->list->walk == WALK_SINK)
+        return !filter->skip_unreadable;
+    return store_filter_misses(filter, call->data, call->data_bytes);
+}
 
 static void window_done(struct zk_run *run)
 {
@@ -237,14 +295,13 @@ static void list_record_got(struct zk_call *call)
 {
     struct zk_run *run = call->run;
     struct zk_list *list = run->list;
-    if (call->rc == ZOK && call->decoded == 0) {
-        list->records[call->index] = call->record;
+    if (call->rc != ZOK && call->rc != ZNONODE) {
+        list->failed = CHXA_E_STORE_UNAVAILABLE;
+    } else if (call->decoded) {
+        list->failed = is_missed(run, call) ? call->decoded : list->failed;
+    } else if (list->walk != WALK_DONE || check_done_entry(run, call)) {
+        list->records[call->index] = call->record; /* empty if it was removed since the listing */
         call->record = (struct chxa_record){0};
-    } else if (call->rc == ZNONODE ||
-               (call->decoded == CHXA_E_INVALID_RECORD && run->op->filter.skip_unreadable)) {
-        /* skip it: removed since the listing, or unreadable */
-    } else if (list->failed == 0) {
-        list->failed = call->rc == ZOK ? call->decoded : CHXA_E_STORE_UNAVAILABLE;
     }
     if (--list->n_flying)
         return;
@@ -271,7 +328,7 @@ static void window_fetch(struct zk_run *run)
         struct zk_call *call = zk_call_new(run->zk, run, list_record_got);
         call->want = ZK_WANT_RECORD;
         call->index = i;
-        zk_call_get(call, zk_path_txn(run->zk, list->names[list->next + i]));
+        zk_call_get(call, zk_path_txn(run->zk, name_xid(run, list->names[list->next + i])));
     }
 }
 
@@ -292,12 +349,13 @@ static void folder_got(struct zk_call *call)
     list->n_names = list->next = 0;
     for (size_t i = 0; i < call->n_names; i++) {
         char *name = call->names[i];
-        if ((first && strcmp(name, list->after_xid) <= 0) || !chxa_xid_valid(name) ||
-            !store_has_prefix(name, run->op->filter.prefix))
+        if ((first && strcmp(name, list->after_xid) <= 0) || name_xid(run, name) == NULL)
             continue;
         list->names[list->n_names++] = name;
         call->names[i] = NULL;
     }
+    if (list->walk == WALK_DONE && call->n_names == 0 && zk_done_folder_is_past(run->zk, folder))
+        zk_sweep_one(run->zk, zk_path(run->zk, "done", folder));
     if (list->n_names == 0) /* a page may end here, too */
         list_seen(list, folder, FOLDER_END);
     list_step(run);
@@ -321,13 +379,16 @@ static void list_step(struct zk_run *run)
     if (!left && list->next_folder == list->n_folders) {
         zk_run_finish(run, 0);
     } else if (list_page_full(run)) {
-        run->op->ret.next = mem_printf("%s:%s", list->after_folder, list->after_xid);
+        run->op->ret.next = mem_printf("%s%s:%s", list->walk >= WALK_SINK ? NEW_INDEX : "",
+                                       list->after_folder, list->after_xid);
         zk_run_finish(run, 0);
     } else if (left) {
         window_fetch(run);
     } else {
+        const char *folder =
+            list->walk == WALK_SINK ? run->op->filter.sink : list->folders[list->next_folder];
         zk_call_children(zk_call_new(run->zk, run, folder_got),
-                         zk_path(run->zk, list->root, list->folders[list->next_folder]));
+                         zk_path(run->zk, walk_roots[list->walk], folder));
     }
 }
 
@@ -338,7 +399,7 @@ static void list_skip_folders(struct zk_list *list)
         list->next_folder++;
 }
 
-static void owners_got(struct zk_call *call)
+static void folders_got(struct zk_call *call)
 {
     struct zk_run *run = call->run;
     struct zk_list *list = run->list;
@@ -346,10 +407,10 @@ static void owners_got(struct zk_call *call)
         zk_run_finish(run, CHXA_E_STORE_UNAVAILABLE);
         return;
     }
-    list->folders = call->names;
-    list->n_folders = call->n_names;
-    call->names = NULL;
-    call->n_names = 0;
+    list->folders = mem_array(call->n_names, sizeof *list->folders);
+    for (size_t i = 0; i < call->n_names; i++)
+        if (list->walk != WALK_DONE || zk_done_folder_is_due(call->names[i], &run->op->filter))
+            list->folders[list->n_folders++] = mem_strdup(call->names[i]);
     list_skip_folders(list);
     list_step(run);
 }
@@ -357,37 +418,67 @@ static void owners_got(struct zk_call *call)
 static bool token_parse(struct zk_list *list, const char *token)
 {
     const char *colon = strchr(token, ':');
-    if (colon == NULL || !(chxa_xid_valid(colon + 1) || strcmp(colon + 1, FOLDER_END) == 0))
+    if (colon == NULL)
         return false;
     list->after_folder = mem_strndup(token, (size_t)(colon - token));
     list->after_xid = mem_strdup(colon + 1);
-    return chxa_name_valid(list->after_folder);
+    return list->walk == WALK_DONE || /* only compared, like all tokens, and never a client's */
+           (chxa_name_valid(list->after_folder) &&
+            (chxa_xid_valid(colon + 1) || strcmp(colon + 1, FOLDER_END) == 0));
+}
+
+static enum walk choose_walk(const struct zk_run *run)
+{
+    const struct store_filter *filter = &run->op->filter;
+    bool is_indexed = filter->after ? *filter->after == *NEW_INDEX : run->zk->base.upgraded;
+    if (is_indexed && filter->finished_before_age_ms)
+        return WALK_DONE;
+    if (is_indexed && store_filter_is_of_sink(filter) && chxa_xid_valid(filter->sink))
+        return WALK_SINK;
+    return filter->unfinished ? WALK_OPEN : WALK_ALL;
 }
 
 void zk_list(struct zk_run *run)
 {
     struct zk_list *list = run->list = mem_alloc(sizeof *list);
     const struct store_filter *filter = &run->op->filter;
-    if (filter->after && !token_parse(list, filter->after)) {
+    list->walk = choose_walk(run);
+    if (filter->after && !token_parse(list, filter->after + (list->walk >= WALK_SINK))) {
         zk_run_finish(run, CHXA_E_INVALID_REQUEST);
         return;
     }
-    list->root = filter->unfinished ? "open" : "txns";
     zk_run_sync(run);
-    if (filter->unfinished && filter->owner == NULL) {
-        zk_call_children(zk_call_new(run->zk, run, owners_got),
-                         mem_printf("%s/open", run->zk->base_path));
+    if (list->walk == WALK_DONE || (list->walk == WALK_OPEN && filter->owner == NULL)) {
+        zk_call_children(zk_call_new(run->zk, run, folders_got),
+                         zk_path_top(run->zk, walk_roots[list->walk]));
         return;
     }
-    list->n_folders = filter->unfinished ? 1 : 256;
+    list->n_folders = list->walk == WALK_ALL ? BUCKETS : 1;
     list->folders = mem_array(list->n_folders, sizeof *list->folders);
-    if (filter->unfinished)
-        list->folders[0] = mem_strdup(filter->owner);
+    if (list->walk != WALK_ALL)
+        list->folders[0] = mem_strdup(list->walk == WALK_SINK ? SINK_FOLDER : filter->owner);
     else
-        for (unsigned i = 0; i < 256; i++)
+        for (unsigned i = 0; i < BUCKETS; i++)
             list->folders[i] = mem_printf("%02x", i);
     list_skip_folders(list);
     list_step(run);
+}
+
+/* ---- count ---- */
+
+static void bucket_got(struct zk_call *call)
+{
+    struct zk_run *run = call->run;
+    run->op->ret.version += call->n_children;
+    if (call->rc != ZOK || ++run->piece == BUCKETS)
+        zk_run_finish(run, call->rc == ZOK ? 0 : CHXA_E_STORE_UNAVAILABLE);
+}
+
+void zk_count(struct zk_run *run)
+{
+    for (unsigned i = 0; i < BUCKETS; i++)
+        zk_call_get(zk_call_new(run->zk, run, bucket_got),
+                    mem_printf("%s/txns/%02x", run->zk->base_path, i));
 }
 
 /* ---- nodes ----
@@ -398,7 +489,7 @@ static void nodes_part_got(struct zk_call *call)
     struct zk_run *run = call->run;
     if (call->rc != ZOK && call->rc != ZNONODE)
         zk_run_finish(run, CHXA_E_STORE_UNAVAILABLE);
-    else if (run->piece++ == run->op->ret.n_nodes) /* one per node, plus the live list */
+    else if (run->piece++ == 2 * run->op->ret.n_nodes) /* two per node, plus the live list */
         zk_run_finish(run, 0);
 }
 
@@ -416,6 +507,14 @@ static void node_got(struct zk_call *call)
     struct store_node *node = &call->run->op->ret.nodes[call->index];
     node->epoch = (uint64_t)call->version;
     node->url = mem_strdup(call->data ? call->data : "");
+    call->run->stat.mzxid = call->changed_zxid; /* for the next answer, which is its `about` */
+    nodes_part_got(call);
+}
+
+static void about_got(struct zk_call *call)
+{
+    if (call->rc == ZOK && call->changed_zxid >= call->run->stat.mzxid)
+        call->run->op->ret.nodes[call->index].version = zk_about_version(call->data);
     nodes_part_got(call);
 }
 
@@ -432,8 +531,10 @@ static void epochs_got(struct zk_call *call)
     for (size_t i = 0; i < call->n_names; i++) {
         ret->nodes[i].name = mem_strdup(call->names[i]);
         struct zk_call *get = zk_call_new(run->zk, run, node_got);
-        get->index = i;
+        struct zk_call *about = zk_call_new(run->zk, run, about_got);
+        get->index = about->index = i;
         zk_call_get(get, zk_path(run->zk, "epochs", call->names[i]));
+        zk_call_get(about, zk_path(run->zk, "about", call->names[i]));
     }
     zk_call_children(zk_call_new(run->zk, run, live_got),
                      mem_printf("%s/nodes", run->zk->base_path));

@@ -142,7 +142,7 @@ static void setup(void)
     coord->retention_due_ms = UINT64_MAX;
     script = (struct script){0};
     store_base_init(&script.base, &script_impl, &loop, &config, "http://n1", no_event, NULL);
-    script.base.ready = true;
+    script.base.ready = script.base.upgraded = true;
     coord_set_store(coord, &script.base);
 }
 

@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds out which formats this node may write, and whether the indexes are complete: the stages of
+ * store.h. The survey runs before the lock is taken, after it, and whenever a lock or the znode
+ * `format` changes.
+ *
+ * `format` has the number of the tree: 1 until the store is upgraded, then ZK_TREE_FORMAT. A node
+ * publishes about/<node> in the multi that takes its epoch, which older releases do not. So a node
+ * last ran an older release if its epoch was changed later than its `about`. If that was also later
+ * than `format`, the indexes may lack its records, and `format` goes back to 1.
+ *
+ * An older node that is stopped may only have crashed. It counts for upgrade_wait_ms after we last
+ * saw it run, or after our own start.
+ */
+#include "store/store_zookeeper.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/mem.h"
+
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct zk_survey {
+    uint64_t attempt;
+    bool again; /* something changed while it ran */
+    bool failed;
+    void (*then)(struct zk_store *zk, bool good);
+    char **live; /* sorted */
+    size_t n_live;
+    struct surveyed_node {
+        char *name;
+        int64_t epoch_zxid, about_zxid; /* 0: it never ran; it has no `about` */
+    } * nodes;
+    size_t n_nodes;
+};
+
+char *zk_about_text(void)
+{
+    return mem_printf("{\"version\":\"%s\",\"tree\":%u,\"record\":%u,\"sink\":%d}", CHXA_VERSION,
+                      ZK_TREE_FORMAT, CHXA_RECORD_FORMAT, STORE_SINK_FORMAT);
+}
+
+char *zk_about_version(const char *text)
+{
+    json_t *about = json_loads(text, 0, NULL);
+    char *version = mem_strdup(json_string_value(json_object_get(about, "version")));
+    json_decref(about);
+    return version;
+}
+
+unsigned long zk_tree_format(const struct zk_call *call)
+{
+    return strtoul(call->data, NULL, 10);
+}
+
+void zk_survey_free(struct zk_survey *survey)
+{
+    if (survey == NULL)
+        return;
+    for (size_t i = 0; i < survey->n_nodes; i++)
+        free(survey->nodes[i].name);
+    free(survey->nodes);
+    mem_free_texts(survey->live, survey->n_live);
+    free(survey);
+}
+
+static void survey_end(struct zk_store *zk, bool good)
+{
+    void (*then)(struct zk_store * zk, bool good) = zk->survey->then;
+    bool again = good && zk->survey->again;
+    zk_survey_free(zk->survey);
+    zk->survey = NULL;
+    if (again)
+        zk_survey(zk, then);
+    else
+        then(zk, good);
+}
+
+/* ---- the verdict ---- */
+
+static void set_stage(struct zk_store *zk, const char *running, const char *stopped)
+{
+    struct store *store = &zk->base;
+    bool ran = store->own_formats_ms == UINT64_MAX;
+    if (running && !ran)
+        log_warn("an older release runs on this store: writing the formats that it reads",
+                 "node=%s", running);
+    if (ran)
+        zk->older_seen_ms = clock_monotonic_ms();
+    uint64_t until_ms = stopped ? zk->older_seen_ms + store->config->upgrade_wait_ms : 0;
+    if (!running && stopped && until_ms != store->own_formats_ms)
+        log_info("a stopped node of an older release may come back: keeping its formats",
+                 "node=%s upgrade_wait_ms=%llu", stopped,
+                 (unsigned long long)store->config->upgrade_wait_ms);
+    store->own_formats_ms = running ? UINT64_MAX : until_ms;
+}
+
+/* Returns true if an older release has run after `since_zxid`, or still runs. */
+static bool judge_nodes(struct zk_store *zk, int64_t since_zxid)
+{
+    const struct zk_survey *survey = zk->survey;
+    const char *running = NULL, *stopped = NULL;
+    bool any = false;
+    zk->has_about = false;
+    for (size_t i = 0; i < survey->n_nodes; i++) {
+        const struct surveyed_node *node = &survey->nodes[i];
+        bool is_us = strcmp(node->name, zk->base.config->node) == 0;
+        bool is_live = survey->n_live && bsearch(&node->name, survey->live, survey->n_live,
+                                                 sizeof *survey->live, mem_compare_texts);
+        zk->has_about = zk->has_about || (is_us && node->about_zxid);
+        if (node->epoch_zxid <= node->about_zxid || (!is_live && node->epoch_zxid <= since_zxid))
+            continue;
+        any = true;
+        if ((uint64_t)node->epoch_zxid > zk->base.era)
+            zk->base.era = (uint64_t)node->epoch_zxid;
+        if (!is_us) /* our predecessor will not come back while we have the lock */
+            *(is_live ? &running : &stopped) = node->name;
+    }
+    set_stage(zk, running, stopped);
+    return any;
+}
+
+static void set_back(struct zk_call *call)
+{
+    call->zk->survey->again = true;
+    survey_end(call->zk, call->rc == ZOK || call->rc == ZBADVERSION);
+}
+
+static void format_got(struct zk_call *call)
+{
+    struct zk_store *zk = call->zk;
+    if (call->rc != ZOK || zk->survey->failed || zk_tree_format(call) > ZK_TREE_FORMAT) {
+        survey_end(zk, false);
+        return;
+    }
+    bool is_ours = zk_tree_format(call) == ZK_TREE_FORMAT;
+    bool older_ran = judge_nodes(zk, is_ours ? call->changed_zxid : 0);
+    zk->format_version = call->version;
+    zk->base.upgraded = is_ours && !older_ran;
+    if (!is_ours || !older_ran) {
+        survey_end(zk, true);
+        return;
+    }
+    struct zk_multi *multi = zk_multi_new();
+    zk_multi_set(multi, zk_path_top(zk, ZK_FORMAT), "1", 1, call->version);
+    zk_call_multi(zk_call_new(zk, NULL, set_back), multi);
+}
+
+/* ---- reading; answers come in the order of the calls ---- */
+
+static void epoch_got(struct zk_call *call)
+{
+    struct zk_survey *survey = call->zk->survey;
+    survey->failed = survey->failed || (call->rc != ZOK && call->rc != ZNONODE);
+    survey->nodes[call->index].epoch_zxid = call->version > 0 ? call->changed_zxid : 0;
+}
+
+static void about_got(struct zk_call *call)
+{
+    struct zk_survey *survey = call->zk->survey;
+    survey->failed = survey->failed || (call->rc != ZOK && call->rc != ZNONODE);
+    survey->nodes[call->index].about_zxid = call->changed_zxid;
+}
+
+/* The epoch is read first, so a node that starts in between does not look old. */
+static void epochs_got(struct zk_call *call)
+{
+    struct zk_store *zk = call->zk;
+    struct zk_survey *survey = zk->survey;
+    survey->failed = survey->failed || call->rc != ZOK;
+    survey->nodes = mem_array(call->n_names, sizeof *survey->nodes);
+    survey->n_nodes = call->n_names;
+    for (size_t i = 0; i < call->n_names; i++) {
+        struct zk_call *epoch = zk_call_new(zk, NULL, epoch_got);
+        struct zk_call *about = zk_call_new(zk, NULL, about_got);
+        survey->nodes[i].name = mem_strdup(call->names[i]);
+        epoch->index = about->index = i;
+        zk_call_get(epoch, zk_path(zk, "epochs", call->names[i]));
+        zk_call_get(about, zk_path(zk, "about", call->names[i]));
+    }
+    struct zk_call *format = zk_call_new(zk, NULL, format_got);
+    format->watches = true;
+    zk_call_get(format, zk_path_top(zk, ZK_FORMAT));
+}
+
+static void live_got(struct zk_call *call)
+{
+    struct zk_store *zk = call->zk;
+    zk->survey->failed = call->rc != ZOK;
+    zk->survey->live = call->names;
+    zk->survey->n_live = call->n_names;
+    call->names = NULL;
+    call->n_names = 0;
+    zk_call_children(zk_call_new(zk, NULL, epochs_got), zk_path_top(zk, "epochs"));
+}
+
+void zk_survey(struct zk_store *zk, void (*then)(struct zk_store *zk, bool good))
+{
+    zk->attempt++; /* drops the answers of a survey that still runs */
+    zk_survey_free(zk->survey);
+    zk->survey = mem_alloc(sizeof *zk->survey);
+    zk->survey->attempt = zk->attempt;
+    zk->survey->then = then;
+    struct zk_call *live = zk_call_new(zk, NULL, live_got);
+    live->watches = true;
+    zk_call_children(live, zk_path_top(zk, "nodes"));
+}
+
+bool zk_survey_repeat(struct zk_store *zk)
+{
+    bool runs = zk->survey && zk->survey->attempt == zk->attempt;
+    if (runs)
+        zk->survey->again = true;
+    return runs;
+}
