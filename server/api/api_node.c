@@ -32,9 +32,9 @@ json_t *api_nodes_json(const struct store_result *result)
     json_t *nodes = json_array();
     for (size_t i = 0; i < result->n_nodes; i++) {
         const struct store_node *node = &result->nodes[i];
-        json_array_append_new(nodes,
-                              json_pack("{s:s,s:s?,s:I,s:b}", "node", node->name, "url", node->url,
-                                        "epoch", (json_int_t)node->epoch, "live", node->live));
+        json_array_append_new(nodes, json_pack("{s:s,s:s?,s:I,s:b,s:s?}", "node", node->name, "url",
+                                               node->url, "epoch", (json_int_t)node->epoch, "live",
+                                               node->live, "version", node->version));
     }
     return nodes;
 }

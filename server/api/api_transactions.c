@@ -22,12 +22,14 @@ void api_begin(struct api_call *call)
     const json_t *epoch = json_object_get(call->body, "epoch");
     const json_t *batch = json_object_get(call->body, "batch");
     const json_t *quorum = json_object_get(call->body, "quorum");
+    const char *retention = http_request_header(call->request, "X-Chxa-Retention");
     const struct coord_begin begin = {
         .timeout_ms = json_integer_value(timeout_ms),
         .sink = json_string_value(sink),
         .epoch = (uint64_t)json_integer_value(epoch),
         .batch = json_is_true(batch),
         .quorum = (uint64_t)json_integer_value(quorum),
+        .checkpointed = retention != NULL,
         .meta = call->meta,
         .caller = call->caller,
     };
@@ -42,6 +44,8 @@ void api_begin(struct api_call *call)
         wrong = "batch must be true or false";
     else if (quorum && (!json_is_integer(quorum) || begin.quorum > COORD_QUORUM_MAX))
         wrong = "quorum must be a whole number from 0 to 1000";
+    else if (retention && (strcmp(retention, "checkpoint") != 0 || begin.sink == NULL))
+        wrong = "X-Chxa-Retention must be checkpoint, and needs a sink";
     if (wrong)
         api_answer_error(call, CHXA_E_INVALID_REQUEST, "%s", wrong);
     else

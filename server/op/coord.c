@@ -518,8 +518,11 @@ void txn_store_amended(struct op *op, enum chxa_state state, const char *reason,
     bool is_fenced = txn->record.state == CHXA_INITIALIZED && state != CHXA_ABORTING;
     if (ends_writes && is_fenced && txn->new_meta)
         mem_replace(&record->meta, txn->new_meta);
-    store_settle_cas(coord->store, record, ends_writes ? txn->encoded : NULL, is_fenced,
+    char *summary = store_summary(coord->store, record, &txn->record);
+    const char *writes = ends_writes ? txn->encoded : summary;
+    store_settle_cas(coord->store, record, writes, is_fenced,
                      clock_monotonic_ms() + coord->config->store_timeout_ms, state_stored, change);
+    free(summary);
     op_sent(op);
 }
 

@@ -81,9 +81,10 @@ struct coord_begin {
     int64_t timeout_ms; /* 0: the node's setting */
     const char *sink;   /* or NULL */
     uint64_t epoch;
-    const char *meta; /* JSON text or NULL */
-    bool batch;       /* small writes are joined, see batch.h */
-    uint64_t quorum;  /* replicas that must have the rows before the commit succeeds; 0: none */
+    const char *meta;  /* JSON text or NULL */
+    bool batch;        /* small writes are joined, see batch.h */
+    bool checkpointed; /* the sink's checkpoint answers for it: see retention.c */
+    uint64_t quorum;   /* replicas that must have the rows before the commit succeeds; 0: none */
     struct access_caller *caller;
     const char *user; /* the transaction's user if there is no caller; or NULL */
 };

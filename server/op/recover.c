@@ -14,6 +14,7 @@
  * with the reason.
  */
 #include "op/txn.h"
+#include "op/upgrade.h"
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -77,8 +78,8 @@ static void folder_clear(struct folder *folder)
 }
 
 static op_step_run recover_probe, recover_lock, recover_views, recover_pool, recover_sweep,
-    recover_history, recover_list, recover_load, recover_journals, recover_folders, recover_judge,
-    recover_gap, recover_clean, recover_resume;
+    recover_history, recover_list, recover_load, recover_upgrade, recover_journals, recover_folders,
+    recover_judge, recover_gap, recover_clean, recover_resume;
 
 static const struct op_step recover_steps[] = {
     {"probe", recover_probe},       /* find ClickHouse's capabilities and disks */
@@ -89,6 +90,7 @@ static const struct op_step recover_steps[] = {
     {"history", recover_history},   /* start a new store's history; read the store's age */
     {"list", recover_list},         /* list our unfinished transactions */
     {"load", recover_load},         /* load their records */
+    {"upgrade", recover_upgrade},   /* convert what revision 8f42924 left; then back to load */
     {"journals", recover_journals}, /* read the writes of the Initialized ones */
     {"folders", recover_folders},   /* find staging folders that belong to none of them */
     {"judge", recover_judge},       /* look up each folder's transaction in the store */
@@ -379,7 +381,8 @@ static void one_loaded(void *arg, struct txn *txn, int code)
     if (code == 0)
         txn->touched_ms = clock_monotonic_ms();
     else if (code == CHXA_E_INVALID_RECORD)
-        log_error("cannot read the record of a transaction", "xid=%s", txn_xid(txn));
+        log_error("cannot read the record of a transaction", "xid=%s error=\"%s\"", txn_xid(txn),
+                  error_message(&txn->load_error));
     else
         recover->gets_code = code;
     load_more(recover);
@@ -429,6 +432,22 @@ static void load_more(struct recover *recover)
 static void recover_load(struct op *op)
 {
     load_more((struct recover *)op);
+}
+
+/* ---- upgrade ---- */
+
+static void upgraded(void *arg, int code, const struct error *error, bool reload)
+{
+    struct recover *recover = arg;
+    if (waits(&recover->op, code, error))
+        return;
+    recover->next_xid = 0;
+    op_goto(&recover->op, reload ? recover_load : recover_journals);
+}
+
+static void recover_upgrade(struct op *op)
+{
+    upgrade_node_start(op->coord, upgraded, op);
 }
 
 /* ---- journals ---- */

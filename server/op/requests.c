@@ -625,6 +625,7 @@ void coord_begin(struct coord *coord, const char *xid, const struct coord_begin 
         .sink_epoch = params->epoch,
         .meta = mem_strdup(params->meta),
         .batch = params->batch,
+        .checkpointed = params->checkpointed,
         .quorum = params->quorum,
     };
     /* A begin skips the read: if the xid exists, the create returns its record. */

@@ -3,10 +3,13 @@
  * Retention: removes the records of finished transactions after retention_ms, in the background.
  * Until then, a late retry still gets the true answer.
  *
+ * Our own `checkpointed` records go after sink_retention_ms, in a first pass. Their sink answers for
+ * them, so they do not move the start of history.
+ *
  * A round may stop at any point; the next round finds the rest. The records of a page are removed
  * in parallel, each by its listed version, so a changed record stays. After each page the round
- * pauses for as long as the page took. With ZooKeeper, listing reads every record, and must not
- * starve client requests.
+ * pauses for as long as the page took. An upgraded store lists only what has expired. Until then
+ * ZooKeeper reads every record, so the rounds are rare, and there is no first pass.
  *
  * A node also removes the records of stopped nodes, using its own retention_ms. It keeps those that
  * were abandoned, converted or partly discarded: the owner may still have their parts, and needs
@@ -16,10 +19,12 @@
  * change to a wall clock can expire a record early.
  */
 #include "op/txn.h"
+#include "op/upgrade.h"
 
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/metrics.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -33,17 +38,18 @@ struct retention {
     struct op op;
     char **running; /* names of the running nodes */
     size_t n_running;
+    bool first_pass;
     uint64_t page_ms;        /* monotonic: when the page was asked for */
     struct chxa_record *old; /* this page's records to remove */
     size_t n_old;
     char *next;       /* next page token, for records and later for sinks; or NULL */
     size_t in_flight; /* removals */
-    size_t n_removed; /* in this round */
+    size_t n_removed; /* in this pass */
     bool failed;      /* a store request failed: list no more records */
 };
 
 static op_step_run retention_age, retention_nodes, retention_list, retention_history,
-    retention_remove, retention_sinks;
+    retention_remove, retention_sinks, retention_count;
 
 static const struct op_step retention_steps[] = {
     {"age", retention_age},         /* save the store's age */
@@ -52,13 +58,21 @@ static const struct op_step retention_steps[] = {
     {"history", retention_history}, /* move the start of history past the newest of them */
     {"remove", retention_remove},   /* remove them; back to list */
     {"sinks", retention_sinks},     /* remove the expired entries of forgotten sinks */
+    {"count", retention_count},     /* count the records that are left, for the metric */
 };
 
 OP_KIND(retention);
 
 void retention_start(struct coord *coord)
 {
-    uint64_t now_ms = clock_monotonic_ms(), interval_ms = coord->config->retention_ms / 20;
+    const struct config *config = coord->config;
+    bool is_upgraded = store_is_upgraded(coord->store);
+    bool first_pass = is_upgraded && config->sink_retention_ms < config->retention_ms;
+    uint64_t now_ms = clock_monotonic_ms();
+    uint64_t interval_ms = (first_pass ? config->sink_retention_ms : config->retention_ms) / 20;
+    metrics_set(METRIC_store_upgraded, is_upgraded, NULL);
+    if (coord->retention == NULL && store_upgrade_due(coord->store))
+        upgrade_store_start(coord);
     if (coord->retention || now_ms < coord->retention_due_ms)
         return;
     if (interval_ms < INTERVAL_MIN_MS)
@@ -67,6 +81,7 @@ void retention_start(struct coord *coord)
         interval_ms = INTERVAL_MAX_MS;
     coord->retention_due_ms = now_ms + interval_ms;
     struct retention *retention = mem_alloc(sizeof *retention);
+    retention->first_pass = first_pass;
     coord->retention = &retention->op;
     op_start(&retention->op, &retention_kind, coord, NULL, NULL);
 }
@@ -152,9 +167,13 @@ static void listed(void *arg, const struct store_result *result)
 static void retention_list(struct op *op)
 {
     struct retention *retention = (struct retention *)op;
-    uint64_t age_ms = store_age_ms(op->coord->store), kept_ms = op->coord->config->retention_ms;
+    const struct config *config = op->coord->config;
+    uint64_t age_ms = store_age_ms(op->coord->store);
+    uint64_t kept_ms = retention->first_pass ? config->sink_retention_ms : config->retention_ms;
     struct store_filter filter = {
         .finished_before_age_ms = age_ms - kept_ms,
+        .checkpointed = retention->first_pass,
+        .owner = retention->first_pass ? config->node : NULL,
         .skip_unreadable = true,
         .after = retention->next,
         .limit = PAGE,
@@ -163,7 +182,7 @@ static void retention_list(struct op *op)
     if (age_ms > kept_ms)
         store_list(op->coord->store, &filter, listed, retention);
     else
-        op_end(op, 0);
+        op_goto(op, retention_count);
 }
 
 static void history_raised(void *arg, const struct store_result *result)
@@ -183,7 +202,7 @@ static void retention_history(struct op *op)
     for (size_t i = 0; i < retention->n_old; i++)
         if (retention->old[i].changed_ms > youngest_ms)
             youngest_ms = retention->old[i].changed_ms;
-    if (retention->n_old)
+    if (retention->n_old && !retention->first_pass)
         store_history_raise(op->coord->store, youngest_ms + 1, history_raised, op);
     else
         op_next(op);
@@ -197,11 +216,17 @@ static void page_removed(struct retention *retention)
         op_retry(op, retention_list, clock_monotonic_ms() - retention->page_ms);
         return;
     }
+    const struct config *config = op->coord->config;
+    bool was_first = retention->first_pass;
     if (retention->n_removed)
-        log_info("records of finished transactions removed", "count=%zu retention_ms=%llu",
-                 retention->n_removed, (unsigned long long)op->coord->config->retention_ms);
+        log_info(
+            "records of finished transactions removed", "count=%zu retention_ms=%llu",
+            retention->n_removed,
+            (unsigned long long)(was_first ? config->sink_retention_ms : config->retention_ms));
     mem_replace(&retention->next, NULL);
-    op_next(op);
+    retention->n_removed = 0;
+    retention->first_pass = false;
+    op_goto(op, was_first ? retention_list : retention_sinks);
 }
 
 static void removed(void *arg, const struct store_result *result)
@@ -269,6 +294,21 @@ static void retention_sinks(struct op *op)
 {
     struct retention *retention = (struct retention *)op;
     store_sinks(op->coord->store, NULL, retention->next, PAGE, sinks_listed, retention);
+}
+
+/* ---- count ---- */
+
+static void counted(void *arg, const struct store_result *result)
+{
+    struct op *op = arg;
+    if (result->code == 0)
+        metrics_set(METRIC_store_records, (double)result->version, store_kind(op->coord->store));
+    op_next(op);
+}
+
+static void retention_count(struct op *op)
+{
+    store_count(op->coord->store, counted, op);
 }
 
 /* ---- the end ---- */

@@ -141,7 +141,8 @@ void txn_take_record(struct txn *txn, struct chxa_record *record)
         txn->ended_elsewhere = true;
     /* The store does not have the writes yet. They are in memory or in the journal. */
     bool is_same = txn->record.state == CHXA_INITIALIZED && record->state == CHXA_INITIALIZED &&
-                   txn->record.created_ms == record->created_ms;
+                   txn->record.created_ms == record->created_ms && !txn->record.old_writes &&
+                   !record->old_writes;
     if (is_same) {
         record->writes = txn->record.writes;
         record->n_writes = txn->record.n_writes;
@@ -233,7 +234,12 @@ static void txn_loaded(void *arg, const struct store_result *result)
     struct txn *txn = arg;
     txn->loading = false;
     error_clear(&txn->load_error);
-    if (!txn_take_answer(txn, result))
+    if (result->format > CHXA_RECORD_FORMAT)
+        error_set(&txn->load_error, result->code,
+                  "the record of transaction %s has format %u, but this chxad reads formats up to "
+                  "%u: ask a node of the newer release",
+                  txn_xid(txn), result->format, CHXA_RECORD_FORMAT);
+    else if (!txn_take_answer(txn, result))
         error_set(&txn->load_error, result->code, "%s", chxa_error_text(result->code));
     txn_pump(txn);
 }

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The operations that convert what older releases left. deploy/install.md has the table of formats.
+ */
+#ifndef CHXA_OP_UPGRADE_H
+#define CHXA_OP_UPGRADE_H
+
+#include "base/error.h"
+
+#include <stdbool.h>
+
+struct coord;
+
+/* For recovery, after it has loaded the open transactions: converts those of 8f42924, and that
+ * revision's folders. reload: the records in memory are outdated now. After an error, call it
+ * again. */
+typedef void upgrade_node_cb(void *arg, int code, const struct error *error, bool reload);
+void upgrade_node_start(struct coord *coord, upgrade_node_cb *done, void *arg);
+
+/* Converts and indexes all nodes' records, in the background, if store_upgrade_due. It runs in
+ * place of retention: coord->retention must be free. */
+void upgrade_store_start(struct coord *coord);
+
+#endif
