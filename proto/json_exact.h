@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads and writes JSON without changing its numbers. jansson refuses 18446744073709551615, and
+ * turns 0.1 into 0.10000000000000001, but a transaction's meta must come back as it was sent.
+ *
+ * Whole numbers that fit 64 bits with a sign are jansson's integers, as usual. Any other number
+ * becomes a string: a NUL, then the number's text. So it reads as "" to code that expects a string.
+ *
+ * Pure; any thread. Memory comes from malloc, and a failure is reported.
+ */
+#ifndef CHXA_PROTO_JSON_EXACT_H
+#define CHXA_PROTO_JSON_EXACT_H
+
+#include <jansson.h>
+#include <stdbool.h>
+
+/* json_loadb. Even with JSON_ALLOW_NUL, no string should start with a NUL. */
+json_t *chxa_json_load(const char *text, size_t len, size_t flags, json_error_t *where);
+/* json_dumps for a value that may come from chxa_json_load. */
+char *chxa_json_dump(const json_t *value, size_t flags);
+/* True for a string, but not for a number that is kept as one. */
+bool chxa_json_is_text(const json_t *value);
+/* How many arrays and objects lie within each other in a JSON text. */
+size_t chxa_json_depth(const char *text);
+
+#endif
