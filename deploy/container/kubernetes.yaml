@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # ClickHouse with chxad as a sidecar: one pod for each node, each with a volume of its own. Set the image, and the address of
-# your ZooKeeper or ClickHouse Keeper.
+# your ZooKeeper.
 apiVersion: v1
 kind: Service
 metadata:
