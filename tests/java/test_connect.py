@@ -20,6 +20,7 @@ class Worker(JavaServer):
             "bootstrap.servers": broker.address,
             "listeners": f"http://127.0.0.1:{self.port}",
             "plugin.path": plugins,
+            "plugin.discovery": "service_load",  # scanning all classes takes longer than a test
             "key.converter": "org.apache.kafka.connect.storage.StringConverter",
             "value.converter": "org.apache.kafka.connect.json.JsonConverter",
             "value.converter.schemas.enable": "false",

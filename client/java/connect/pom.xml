@@ -10,6 +10,11 @@
   <artifactId>kafka-connect-chxa</artifactId>
   <name>kafka-connect-chxa: rows and offsets in one commit</name>
 
+  <properties>
+    <!-- Shading moves the project's base folder into target/, so paths after it must be absolute. -->
+    <chxa.module>${project.basedir}</chxa.module>
+  </properties>
+
   <dependencies>
     <dependency>
       <groupId>chxa</groupId>
@@ -28,6 +33,32 @@
     <plugins>
       <plugin>
         <artifactId>maven-shade-plugin</artifactId>
+        <configuration>
+          <relocations>
+            <relocation>
+              <pattern>chxa.client.</pattern>
+              <shadedPattern>chxa.connect.shaded.client.</shadedPattern>
+            </relocation>
+          </relocations>
+        </configuration>
+      </plugin>
+      <plugin>
+        <artifactId>maven-assembly-plugin</artifactId>
+        <version>3.7.1</version>
+        <executions>
+          <execution>
+            <phase>package</phase>
+            <goals>
+              <goal>single</goal>
+            </goals>
+            <configuration>
+              <descriptors>
+                <descriptor>${chxa.module}/src/assembly/plugin.xml</descriptor>
+              </descriptors>
+              <appendAssemblyId>false</appendAssemblyId>
+            </configuration>
+          </execution>
+        </executions>
       </plugin>
     </plugins>
   </build>

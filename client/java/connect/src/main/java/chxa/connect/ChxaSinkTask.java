@@ -3,58 +3,53 @@ package chxa.connect;
 
 import chxa.client.ChxaClient;
 import chxa.client.ChxaException;
-import chxa.client.ErrorCode;
-import chxa.client.Json;
-import chxa.client.RowBinary;
-import chxa.client.SinkWriter;
-import chxa.client.Transaction;
-import java.io.IOException;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.Collection;
-import java.util.EnumSet;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
-import java.util.Set;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
+import java.util.function.BooleanSupplier;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.common.TopicPartition;
-import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.connect.errors.ConnectException;
-import org.apache.kafka.connect.errors.DataException;
-import org.apache.kafka.connect.sink.ErrantRecordReporter;
 import org.apache.kafka.connect.sink.SinkRecord;
 import org.apache.kafka.connect.sink.SinkTask;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * Each partition is a sink of chxad, CONNECTOR:TOPIC:PARTITION. One commit publishes its rows together with the offset behind them.
+ * Each partition is a sink of chxad, CONNECTOR:TOPIC:PARTITION. One commit publishes a batch of its records together
+ * with the offset after the last of them.
  *
- * <p>A partition continues from that offset: after a restart, after a rebalance, and after a failed request. So a crash at any
- * moment is harmless. The offsets of the consumer group are for monitoring, and for the very first start.
+ * <p>A partition continues from that offset: after a restart, after a rebalance, and after a failed request. So a crash
+ * at any moment is harmless. The offsets of the consumer group are for monitoring, and for the very first start.
  *
- * <p>If a partition's node or its ClickHouse is down, the partition is paused and tried again. The others continue.
+ * <p>The worker's thread collects records and decides when they are committed. A few other threads send the requests,
+ * so a partition that waits for its node holds up no other.
  */
 public final class ChxaSinkTask extends SinkTask {
     private static final Logger LOG = LoggerFactory.getLogger(ChxaSinkTask.class);
-    private static final Duration DEADLINE = Duration.ofSeconds(20);
-    private static final long TICK_MS = 10_000;
-    private static final long RETRY_MS = 1_000;
-    /** What no repetition helps against. The task fails, and a restart goes on where it was. */
-    private static final Set<ErrorCode> FATAL = EnumSet.of(ErrorCode.INVALID_REQUEST, ErrorCode.INVALID_XID, ErrorCode.INVALID_QUERY,
-        ErrorCode.SETTING_REFUSED, ErrorCode.TARGET_NOT_FOUND, ErrorCode.TARGET_UNSUPPORTED, ErrorCode.TARGET_HAS_VIEWS,
-        ErrorCode.CLICKHOUSE_REJECTED, ErrorCode.FENCED);
+    /** After this, a request gives its thread to other partitions. Its own partition is tried again. */
+    private static final Duration DEADLINE = Duration.ofSeconds(5);
+    /** The longest that open and preCommit wait for jobs. Those that take longer go on. */
+    private static final long PATIENCE_MS = 4_000;
+    private static final long BUSY_POLL_MS = 20;
+    private static final long IDLE_POLL_MS = 500;
+    private static final long STOP_MS = 2_000;
 
     private final Map<TopicPartition, Partition> partitions = new HashMap<>();
-    private final Map<String, Table> tables = new HashMap<>(); // by topic
-    private final Map<String, String> parameters = new HashMap<>();
-    private AbstractConfig config;
-    private String name;
+    private final Semaphore finishedJobs = new Semaphore(0);
+    private Options options;
     private ChxaClient client;
-    private boolean gzip;
-    private long commitIntervalMs;
-    private long committedMs;
-    private long tickedMs;
-    private ConnectException fatal; // null: none
+    private Metrics metrics;
+    private Loader loader;
+    private ExecutorService threads;
+    private long commitAtMs;
 
     @Override
     public String version() {
@@ -63,66 +58,88 @@ public final class ChxaSinkTask extends SinkTask {
 
     @Override
     public void start(Map<String, String> properties) {
-        config = new AbstractConfig(ChxaSinkConnector.CONFIG, properties, false);
-        name = properties.get("name");
-        if (name == null || !name.matches("[A-Za-z0-9._-]{1,100}")) {
-            throw new ConnectException("the connector's name must have 1-100 characters of A-Z a-z 0-9 . _ -, not \"" + name + "\"");
-        }
-        client = ChxaClient.builder(config.getString("chxa.url")).deadline(DEADLINE).onRetry(text -> LOG.warn("{}: {}", name, text))
-            .writeMode(ChxaSinkConnector.writeMode("sink.write.mode", config.getString("sink.write.mode")))
-            .header("X-ClickHouse-User", config.getString("username"))
-            .header("X-ClickHouse-Key", config.getPassword("password").value()).build();
-        properties.forEach((key, value) -> {
-            if (key.startsWith(ChxaSinkConnector.SETTINGS_PREFIX)) {
-                parameters.put(key.substring(ChxaSinkConnector.SETTINGS_PREFIX.length()), value);
+        options = new Options(properties);
+        client = options.client(DEADLINE, text -> LOG.warn("{}: {}", options.name, text));
+        metrics = new Metrics();
+        loader = new Loader(options, client, context.errantRecordReporter(), metrics);
+        try {
+            loader.checkNodes();
+        } catch (ChxaException e) {
+            if (!e.isRetryable()) {
+                throw new ConnectException(options.name + ": " + e.getMessage(), e);
             }
-        });
-        if (config.getString("sink.views").equals("skip")) {
-            parameters.put("views", "skip");
+            LOG.warn("{}: starting without chxad: {}", options.name, e.getMessage());
         }
-        gzip = config.getString("sink.compression").equals("gzip");
-        commitIntervalMs = config.getLong("sink.commit.interval.ms");
+        String task = properties.getOrDefault(ChxaSinkConnector.TASK, "0");
+        threads = Executors.newFixedThreadPool(options.threads, work -> {
+            Thread thread = new Thread(work, "chxa-" + options.name + "-" + task);
+            thread.setDaemon(true);
+            return thread;
+        });
+        metrics.register(options.name, task);
+        commitAtMs = Clock.nowMs() + options.commitIntervalMs;
+        LOG.info("{}: fields without a column {}; the {} topic names the table", options.name,
+            options.skipsUnknownFields ? "are skipped" : "are errors",
+            options.routesByTransformedTopic ? "transformed" : "original");
+        // The worker chooses how long it polls before it calls open.
+        context.timeout(IDLE_POLL_MS);
     }
 
     @Override
     public void open(Collection<TopicPartition> assigned) {
+        close(assigned);
+        List<Partition> opened = new ArrayList<>();
         for (TopicPartition id : assigned) {
-            Partition partition = new Partition(id);
+            Sink sink = new Sink(client, Sink.name(options.name, id));
+            Partition partition = new Partition(id, sink, loader, this::execute, metrics);
             partitions.put(id, partition);
-            partition.recover();
+            opened.add(partition);
+            partition.retry();
         }
+        awaitJobs(opened);
+        opened.forEach(partition -> partition.steer(context, false));
     }
 
+    /** Throws only before it has taken a record. */
     @Override
     public void put(Collection<SinkRecord> records) {
-        if (fatal != null) {
-            throw fatal;
-        }
-        long now = System.currentTimeMillis();
-        boolean tick = now - tickedMs >= TICK_MS;
         for (Partition partition : partitions.values()) {
-            partition.prepare(now, tick);
+            ConnectException fatal = partition.fatal();
+            if (fatal != null) {
+                throw fatal;
+            }
         }
-        tickedMs = tick ? now : tickedMs;
         for (SinkRecord record : records) {
             // Where it is from, also when a transform has given it another topic.
-            partitions.get(new TopicPartition(record.originalTopic(), record.originalKafkaPartition())).write(record);
+            Partition from = partitions.get(new TopicPartition(record.originalTopic(), record.originalKafkaPartition()));
+            if (from != null) {
+                from.accept(record);
+            }
         }
-        if (now - committedMs >= commitIntervalMs) {
+        metrics.received.add(records.size());
+        if (Clock.nowMs() >= commitAtMs) {
             context.requestCommit();
-            committedMs = now;
         }
-        // Also when the topics are quiet.
-        context.timeout(partitions.values().stream().anyMatch(Partition::isPaused) ? RETRY_MS : Math.min(commitIntervalMs, TICK_MS));
+        flushLargest();
+        await(IDLE_POLL_MS, () -> bytes() <= options.bufferBytes);
+        steer();
     }
 
+    /** The worker's offsets are never stored: each commit has the offset after its own last record. */
     @Override
     public Map<TopicPartition, OffsetAndMetadata> preCommit(Map<TopicPartition, OffsetAndMetadata> offsets) {
+        partitions.values().forEach(Partition::flush);
+        awaitJobs(partitions.values());
+        commitAtMs = Clock.nowMs() + options.commitIntervalMs;
         Map<TopicPartition, OffsetAndMetadata> committed = new HashMap<>();
-        offsets.forEach((id, behind) -> {
+        offsets.forEach((id, consumer) -> {
             Partition partition = partitions.get(id);
-            if (partition != null && partition.commit(behind.offset())) {
-                committed.put(id, new OffsetAndMetadata(partition.committed));
+            if (partition != null) {
+                partition.locate(consumer.offset());
+                long offset = partition.groupOffset(consumer.offset());
+                if (offset >= 0) {
+                    committed.put(id, new OffsetAndMetadata(offset));
+                }
             }
         });
         return committed;
@@ -133,171 +150,92 @@ public final class ChxaSinkTask extends SinkTask {
         for (TopicPartition id : revoked) {
             Partition partition = partitions.remove(id);
             if (partition != null) {
-                partition.drop();
+                partition.close();
             }
         }
     }
 
     @Override
     public void stop() {
-        partitions.values().forEach(Partition::drop);
-        partitions.clear();
+        close(new ArrayList<>(partitions.keySet()));
+        if (threads == null) {
+            return;
+        }
+        metrics.unregister();
+        threads.shutdown();
+        try {
+            threads.awaitTermination(STOP_MS, TimeUnit.MILLISECONDS);
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        }
+        threads.shutdownNow();
     }
 
-    private Table table(String topic) throws ChxaException {
-        Table known = tables.get(topic);
-        if (known != null) {
-            return known;
-        }
-        String name = config.getString("table") == null ? topic : config.getString("table");
-        for (String pair : config.getList("topic2table")) {
-            if (pair.startsWith(topic + "=")) {
-                name = pair.substring(topic.length() + 1);
-            }
-        }
-        Table table = new Table(client, config.getString("database"), name, parameters);
-        tables.put(topic, table);
-        return table;
+    private void execute(Runnable job) {
+        threads.execute(() -> {
+            job.run();
+            finishedJobs.release();
+        });
     }
 
-    private final class Partition {
-        private final TopicPartition id;
-        private final String sink;
-        private final RowBinary row = new RowBinary();
-        private Table table;
-        private SinkWriter writer; // null: paused, and to be recovered
-        private boolean rewinding; // the records of this call are from before, and come again
-        private long first = -1; // where we began, as long as nothing is committed
-        private long committed = -1; // the offset behind the last committed row
-        private long retryMs;
-
-        Partition(TopicPartition id) {
-            this.id = id;
-            sink = name + ":" + id.topic() + ":" + id.partition(); // neither name may have a colon
+    /** Half of the memory collects records while the other half is written. Large batches go first: fewer parts. */
+    private void flushLargest() {
+        long waiting = 0;
+        for (Partition partition : partitions.values()) {
+            if (options.commitRecords > 0 && partition.waitingRecords() >= options.commitRecords) {
+                partition.flush();
+            }
+            waiting += partition.waitingBytes();
         }
-
-        /** Fences the task that had this partition before, waits for a commit that it has begun, and continues after the last one. */
-        private void recover() {
-            try {
-                long epoch = client.fence(sink);
-                for (Json open : client.sink(sink).objects("open")) {
-                    settle(client.transaction(open.text("xid"), open.text("owner_url")), open.text("state"));
+        for (int left = partitions.size(); left > 0 && waiting > options.bufferBytes / 2; left--) {
+            Partition largest = null;
+            long most = -1;
+            for (Partition partition : partitions.values()) {
+                long bytes = partition.waitingBytes();
+                if (bytes > most) {
+                    largest = partition;
+                    most = bytes;
                 }
-                Json meta = client.sink(sink).object("checkpoint").object("meta");
-                committed = meta.isEmpty() ? -1 : meta.number("next");
-                long next = committed >= 0 ? committed : first;
-                if (next >= 0) {
-                    context.offset(id, next);
-                    rewinding = true;
-                }
-                table = table(id.topic());
-                writer = new SinkWriter(client, sink, epoch, table.insert, table.parameters, gzip);
-                LOG.info("{}: epoch {}, next offset {}", sink, epoch, next);
-            } catch (ChxaException e) {
-                fail(e);
             }
+            largest.flush();
+            waiting -= most;
         }
+    }
 
-        /** After the fence, only a decided commit can still publish rows. */
-        private void settle(Transaction transaction, String state) throws ChxaException {
-            if (state.equals("Committing")) {
-                transaction.commit();
-                return;
-            }
-            try {
-                transaction.rollback();
-            } catch (ChxaException e) {
-                if (!e.isRetryable()) {
-                    throw e;
-                }
-                LOG.info("{}: cannot roll it back now; a time-out will: {}", transaction.id(), e.getMessage());
-            }
+    private void steer() {
+        long bytes = bytes();
+        boolean isBusy = false;
+        int stalled = 0;
+        for (Partition partition : partitions.values()) {
+            partition.retry();
+            isBusy |= partition.isBusy();
+            partition.steer(context, bytes > options.bufferBytes);
+            stalled += partition.isStalled() ? 1 : 0;
         }
+        metrics.observe(partitions.size(), stalled, bytes);
+        // So that put is also called when the topics are quiet or paused.
+        long untilCommitMs = Math.max(BUSY_POLL_MS, commitAtMs - Clock.nowMs());
+        context.timeout(isBusy || bytes > options.bufferBytes ? BUSY_POLL_MS : Math.min(IDLE_POLL_MS, untilCommitMs));
+    }
 
-        /** Rolls back, and pauses the partition until it can be recovered. */
-        private void fail(IOException e) {
-            drop();
-            if (e instanceof ChxaException && FATAL.contains(((ChxaException) e).code())) {
-                // The next put throws it: Connect repeats a failed preCommit for ever.
-                fatal = new ConnectException(sink + ": " + e.getMessage(), e);
-            }
-            LOG.warn("{}: paused; it will continue after the last commit. Reason: {}", sink, e.getMessage());
-            context.pause(id);
-            retryMs = System.currentTimeMillis() + RETRY_MS;
-        }
+    private long bytes() {
+        return partitions.values().stream().mapToLong(Partition::bytes).sum();
+    }
 
-        boolean isPaused() {
-            return writer == null;
-        }
+    private void awaitJobs(Collection<Partition> awaited) {
+        await(PATIENCE_MS, () -> awaited.stream().noneMatch(partition -> partition.finishesSoon(PATIENCE_MS)));
+    }
 
-        void drop() {
-            if (writer != null) {
-                writer.close();
-                writer = null;
-            }
-        }
-
-        /** At the beginning of each put: the consumer has rewound by now. */
-        void prepare(long now, boolean tick) {
-            rewinding = false;
-            try {
-                if (writer == null && now >= retryMs) {
-                    recover();
-                    if (writer != null) {
-                        context.resume(id);
-                    }
-                } else if (writer != null && tick) {
-                    writer.tick();
-                }
-            } catch (IOException e) {
-                fail(e);
-            }
-        }
-
-        void write(SinkRecord record) {
-            if (writer == null || rewinding) {
-                return;
-            }
-            if (first < 0) {
-                first = record.originalKafkaOffset();
-            }
-            if (record.value() == null) {
-                return; // a tombstone; there is nothing to insert
-            }
-            try {
-                table.encode(record, row);
-            } catch (DataException e) {
-                row.clear();
-                ErrantRecordReporter reporter = context.errantRecordReporter();
-                if (reporter == null) {
-                    throw e;
-                }
-                reporter.report(record, e);
-                return;
-            }
-            try {
-                writer.write(row, Long.toString(record.originalKafkaOffset()));
-            } catch (IOException e) {
-                fail(e);
-            }
-        }
-
-        /** Publishes the rows before this offset. False: nothing is to be told to the consumer group. */
-        boolean commit(long behind) {
-            if (writer == null || rewinding || behind <= committed) {
-                return false;
-            }
-            try {
-                Transaction ended = writer.end();
-                if (ended != null) {
-                    ended.commit("{\"next\": " + behind + "}");
-                }
-                committed = behind;
-                return true;
-            } catch (IOException e) {
-                fail(e);
-                return false;
-            }
+    /** Waits until jobs have made the condition true, or the time is over. */
+    private void await(long timeoutMs, BooleanSupplier condition) {
+        long endMs = Clock.nowMs() + timeoutMs;
+        try {
+            do {
+                finishedJobs.drainPermits();
+            } while (!condition.getAsBoolean() && Clock.nowMs() < endMs
+                && finishedJobs.tryAcquire(endMs - Clock.nowMs(), TimeUnit.MILLISECONDS));
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
         }
     }
 }

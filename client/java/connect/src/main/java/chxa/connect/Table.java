@@ -1,69 +1,143 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.connect;
 
-import chxa.client.ChxaClient;
-import chxa.client.ChxaException;
 import chxa.client.ClickHouseType;
-import chxa.client.RowBinary;
+import chxa.client.Insert;
+import chxa.client.JsonRow;
+import chxa.client.TableSchema;
+import java.nio.ByteBuffer;
+import java.nio.charset.StandardCharsets;
+import java.time.Instant;
+import java.time.LocalDate;
+import java.time.ZoneOffset;
+import java.time.format.DateTimeFormatter;
 import java.util.HashMap;
-import java.util.HashSet;
+import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.stream.Collectors;
+import java.util.TreeSet;
 import org.apache.kafka.connect.data.Field;
+import org.apache.kafka.connect.data.Schema;
 import org.apache.kafka.connect.data.Struct;
+import org.apache.kafka.connect.errors.ConnectException;
 import org.apache.kafka.connect.errors.DataException;
 import org.apache.kafka.connect.sink.SinkRecord;
 
-/** A table of ClickHouse as it was when the task first needed it, and how a record becomes one of its rows. */
+/** A table of ClickHouse as it was read last, and how a record becomes one of its rows. Immutable. */
 final class Table {
-    final String insert;
-    final Map<String, String> parameters;
+    final TableSchema schema;
+    /** Names no column, so that a check of it also notices an added one. */
+    final Insert wholeTable;
+    private final Options options;
     private final Map<String, ClickHouseType> columns;
-    private final ValueEncoder encoder;
+    private final Insert fieldsInsert;
+    private final Insert textInsert;
+    private final Values values;
 
-    /** The parameters are those of every INSERT. */
-    Table(ChxaClient client, String database, String name, Map<String, String> parameters) throws ChxaException {
-        String quoted = ChxaClient.quote(database) + "." + ChxaClient.quote(name);
-        columns = client.columns(quoted);
-        encoder = new ValueEncoder(client.query("SELECT timezone() FORMAT TSVRaw").trim());
-        insert = "INSERT INTO " + quoted + columns.keySet().stream().map(ChxaClient::quote).collect(Collectors.joining(", ", " (", ")"))
-            + " FORMAT RowBinaryWithDefaults";
-        this.parameters = new HashMap<>(parameters);
-        if (columns.values().stream().anyMatch(type -> type.contains("JSON"))) {
-            this.parameters.put("input_format_binary_read_json_as_string", "1");
+    Table(TableSchema schema, Options options) {
+        this.schema = schema;
+        this.options = options;
+        columns = schema.columns();
+        wholeTable = Insert.json(schema, List.of(), Map.of());
+        Map<String, String> parameters = new HashMap<>(options.parameters);
+        parameters.put("input_format_skip_unknown_fields", options.skipsUnknownFields ? "1" : "0");
+        fieldsInsert = Insert.json(schema, parameters);
+        // Otherwise a record that looks like a header would vanish if it happens to be the first of a batch.
+        parameters.putIfAbsent("input_format_csv_detect_header", "0");
+        parameters.putIfAbsent("input_format_tsv_detect_header", "0");
+        textInsert = options.textFormat == TextFormat.JSON ? fieldsInsert
+            : Insert.of(schema, List.of(), options.textFormat.format, parameters);
+        values = new Values(options.exactNumbers);
+    }
+
+    /** The statement that takes this record's row. */
+    Insert insert(SinkRecord record) {
+        return isText(record.value()) ? textInsert : fieldsInsert;
+    }
+
+    /**
+     * The record as a line for {@link #insert}; null if it has no row.
+     *
+     * @throws DataException if it does not fit
+     */
+    byte[] row(SinkRecord record, JsonRow json) {
+        Object value = record.value();
+        try {
+            if (isText(value)) {
+                return options.textFormat.lines(
+                    value instanceof String ? ((String) value).getBytes(StandardCharsets.UTF_8) : Values.bytes(value));
+            }
+            Map<String, Object> fields = options.debezium && ChangeEvent.is(value) ? change(new ChangeEvent(value))
+                : fields(record.valueSchema(), value);
+            return fields == null ? null : json.encode(fields);
+        } catch (IllegalArgumentException e) {
+            throw new DataException(e.getMessage(), e);
         }
     }
 
-    /** A field that is missing, or null where the column is not Nullable, gets the column's default. */
-    void encode(SinkRecord record, RowBinary row) {
-        Object value = record.value();
-        Set<String> unknown = new HashSet<>();
+    private static boolean isText(Object value) {
+        return value instanceof String || value instanceof byte[] || value instanceof ByteBuffer;
+    }
+
+    private Map<String, Object> change(ChangeEvent event) {
+        Object row = event.row();
+        if (row == null) {
+            return null;
+        }
+        Map<String, Object> fields = fields(null, row);
+        ChangeEvent.requireAvailable(fields);
+        if (columns.containsKey(ChangeEvent.VERSION)) {
+            fields.put(ChangeEvent.VERSION, event.version());
+        }
+        if (columns.containsKey(ChangeEvent.DELETED)) {
+            fields.put(ChangeEvent.DELETED, event.isDelete() ? 1 : 0);
+        } else if (event.isDelete()) {
+            throw new ConnectException(schema.name() + " cannot store a delete: add the column is_deleted UInt8");
+        }
+        return fields;
+    }
+
+    private Map<String, Object> fields(Schema valueSchema, Object value) {
+        Map<String, Object> fields = new LinkedHashMap<>();
+        Set<String> unknown = new TreeSet<>();
         if (value instanceof Struct) {
-            ((Struct) value).schema().fields().stream().map(Field::name).forEach(unknown::add);
+            Struct struct = (Struct) value;
+            for (Field field : struct.schema().fields()) {
+                add(field.name(), field.schema(), Values.field(struct, field), fields, unknown);
+            }
         } else if (value instanceof Map) {
-            ((Map<?, ?>) value).keySet().forEach(key -> unknown.add(String.valueOf(key)));
+            Schema ofValues = Values.partsOf(valueSchema);
+            ((Map<?, ?>) value).forEach((name, field) -> add(String.valueOf(name), ofValues, field, fields, unknown));
         } else {
             throw new DataException("the value is a " + value.getClass().getSimpleName()
                 + ", and not a record with fields. Use a converter such as JsonConverter");
         }
-        unknown.removeAll(columns.keySet());
-        if (!unknown.isEmpty()) {
+        if (!unknown.isEmpty() && !options.skipsUnknownFields) {
             throw new DataException("the table has no column for " + unknown
-                + ". Add it and restart the connector, or drop the field with ReplaceField");
+                + ". Add it, or set sink.unknown.fields=skip");
         }
-        columns.forEach((name, type) -> {
-            Object field = ValueEncoder.field(value, name);
-            boolean isDefault = field == null && !(type.name().equals("Nullable") && ValueEncoder.hasField(value, name));
-            row.bool(isDefault);
-            if (isDefault) {
-                return;
-            }
-            try {
-                encoder.encode(type, field, row);
-            } catch (RuntimeException e) {
-                throw new DataException("column " + name + ", " + type + ": " + e.getMessage(), e);
-            }
-        });
+        return fields;
+    }
+
+    private void add(String name, Schema fieldSchema, Object value, Map<String, Object> fields, Set<String> unknown) {
+        ClickHouseType type = columns.get(name);
+        if (type == null && !schema.accepts(name)) {
+            unknown.add(name);
+            return;
+        }
+        DateTimeFormatter format = options.timeFormats.get(name);
+        try {
+            fields.put(name, format != null && value instanceof String ? time((String) value, format)
+                : type == null ? values.nested(fieldSchema, value, part -> columns.get(name + "." + part))
+                : values.convert(fieldSchema, value, type));
+        } catch (RuntimeException e) {
+            throw new DataException("column " + name + (type == null ? "" : ", " + type) + ": " + e.getMessage(), e);
+        }
+    }
+
+    /** Without an offset it is a time in UTC. */
+    private static Object time(String text, DateTimeFormatter format) {
+        return format.withZone(ZoneOffset.UTC).parseBest(text, Instant::from, LocalDate::from);
     }
 }

@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.connect;
+
+import java.math.BigInteger;
+import java.nio.ByteBuffer;
+import java.nio.charset.StandardCharsets;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Map;
+import org.apache.kafka.connect.data.Struct;
+import org.apache.kafka.connect.errors.DataException;
+
+/** Debezium's envelope, with or without a schema, as a row of a ReplacingMergeTree(_version, is_deleted). */
+final class ChangeEvent {
+    static final String VERSION = "_version";
+    static final String DELETED = "is_deleted";
+    /** Debezium sends this for a large value that an update has not changed, and the database has not logged. */
+    private static final String UNAVAILABLE = "__debezium_unavailable_value";
+    private static final byte[] UNAVAILABLE_BYTES = UNAVAILABLE.getBytes(StandardCharsets.US_ASCII);
+
+    private final Object envelope;
+    private final String operation;
+
+    ChangeEvent(Object envelope) {
+        this.envelope = envelope;
+        operation = String.valueOf(get(envelope, "op"));
+    }
+
+    static boolean is(Object value) {
+        if (value instanceof Struct && String.valueOf(((Struct) value).schema().name()).endsWith(".Envelope")) {
+            return true;
+        }
+        Object source = get(value, "source");
+        return get(value, "op") instanceof String && (source instanceof Struct || source instanceof Map);
+    }
+
+    boolean isDelete() {
+        return operation.equals("d");
+    }
+
+    /** The row after the change, or the deleted one; null for a message, which changes nothing. */
+    Object row() {
+        if (operation.equals("m")) {
+            return null;
+        }
+        if (operation.equals("t")) {
+            throw new DataException("the source table was truncated, and a sink can only add rows. Truncate the table "
+                + "in ClickHouse, then skip this record");
+        }
+        Object row = get(envelope, isDelete() ? "before" : "after");
+        if (row == null) {
+            throw new DataException("the change event with op=" + operation + " has no row");
+        }
+        return row;
+    }
+
+    /** Such a row would replace the true value. */
+    static void requireAvailable(Map<String, Object> fields) {
+        fields.forEach((name, field) -> {
+            Object value = field instanceof List && ((List<?>) field).size() == 1 ? ((List<?>) field).get(0) : field;
+            boolean isBytes = value instanceof byte[] || value instanceof ByteBuffer;
+            if (UNAVAILABLE.equals(value) || isBytes && Arrays.equals(Values.bytes(value), UNAVAILABLE_BYTES)) {
+                throw new DataException("the change event lacks the value of " + name
+                    + ". In PostgreSQL, set REPLICA IDENTITY FULL on the table");
+            }
+        });
+    }
+
+    /**
+     * The position of the change in the database's log. It is the same when Debezium sends the event again, and never
+     * smaller than the version that ClickHouse's own connector gives it, so that a table can move from there.
+     */
+    BigInteger version() {
+        Object source = get(envelope, "source");
+        if (get(source, "lsn") instanceof Number) { // PostgreSQL
+            return BigInteger.valueOf(((Number) get(source, "lsn")).longValue());
+        }
+        if (get(source, "pos") instanceof Number) { // MySQL, MariaDB
+            return binlog(source);
+        }
+        if (get(source, "commit_lsn") != null) { // SQL Server
+            return sqlServer(get(source, "commit_lsn")).shiftLeft(Long.SIZE).or(sqlServer(get(source, "change_lsn")));
+        }
+        // Oracle. Among equal versions, ClickHouse keeps the row that was inserted last.
+        return get(source, "scn") == null ? BigInteger.ZERO : new BigInteger(get(source, "scn").toString());
+    }
+
+    /**
+     * The number of the binlog's file, then the position in it. The number in a GTID is no version: snapshots have
+     * none, and each server counts for itself.
+     */
+    private static BigInteger binlog(Object source) {
+        String file = String.valueOf(get(source, "file"));
+        String number = file.substring(file.lastIndexOf('.') + 1);
+        return (number.matches("[0-9]+") ? new BigInteger(number) : BigInteger.ZERO).shiftLeft(40)
+            .add(BigInteger.valueOf(((Number) get(source, "pos")).longValue()));
+    }
+
+    /** File, block and slot, such as 00000027:00000758:0005, in 64 bits. Large slots tie. */
+    private static BigInteger sqlServer(Object lsn) {
+        String[] parts = String.valueOf(lsn).split(":");
+        if (parts.length != 3) {
+            return BigInteger.ZERO;
+        }
+        return new BigInteger(parts[0], 16).shiftLeft(32).add(new BigInteger(parts[1], 16)).shiftLeft(8)
+            .add(new BigInteger(parts[2], 16).min(BigInteger.valueOf(0xFF)));
+    }
+
+    private static Object get(Object record, String name) {
+        if (record instanceof Struct) {
+            return ((Struct) record).schema().field(name) == null ? null : ((Struct) record).get(name);
+        }
+        return record instanceof Map ? ((Map<?, ?>) record).get(name) : null;
+    }
+}

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.connect;
+
+import chxa.client.ChxaClient;
+import chxa.client.ChxaException;
+import chxa.client.ErrorCode;
+import chxa.client.TableSchema;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.regex.Pattern;
+import org.apache.kafka.connect.sink.SinkRecord;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/** Which table a topic goes into, and the tables that a task has read. Thread-safe. */
+final class Tables {
+    private static final Logger LOG = LoggerFactory.getLogger(Tables.class);
+
+    private final Options options;
+    private final ChxaClient client;
+    private final Map<List<String>, Table> known = new ConcurrentHashMap<>(); // by database and name
+    private final Set<String> missing = ConcurrentHashMap.newKeySet(); // topics that the log has warned of
+
+    Tables(Options options, ChxaClient client) {
+        this.options = options;
+        this.client = client;
+    }
+
+    /** The topic that names the record's table. */
+    String topic(SinkRecord record) {
+        return options.routesByTransformedTopic ? record.topic() : record.originalTopic();
+    }
+
+    /** Null: it does not exist, and its records are to be skipped. */
+    Table of(String topic) throws ChxaException {
+        List<String> name = name(topic);
+        Table table = known.get(name);
+        if (table != null) {
+            return table;
+        }
+        try {
+            Table read = new Table(TableSchema.read(client, name.get(0), name.get(1)), options);
+            table = known.putIfAbsent(name, read);
+            return table == null ? read : table;
+        } catch (ChxaException e) {
+            if (e.code() != ErrorCode.TARGET_NOT_FOUND || !options.skipsMissingTables) {
+                throw e;
+            }
+            if (missing.add(topic)) {
+                LOG.warn("{}: skipping the records of {}: {}", options.name, topic, e.getMessage());
+            }
+            return null;
+        }
+    }
+
+    /** It is read again when it is needed. */
+    void forget(Table table) {
+        known.values().remove(table);
+    }
+
+    private List<String> name(String topic) {
+        String[] parts = options.databaseSeparator == null ? new String[0]
+            : topic.split(Pattern.quote(options.databaseSeparator));
+        String rest = parts.length == 2 ? parts[1] : topic;
+        return List.of(parts.length == 2 ? parts[0] : options.database,
+            options.tablesByTopic.getOrDefault(rest, options.table == null ? rest : options.table));
+    }
+}
