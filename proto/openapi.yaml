@@ -1008,6 +1008,8 @@ components:
             - blocked
             - detached_part
             - unnamed_part
+            - unexplained_part
+            - newer_folder
             - orphan_folder
             - finished_folder
             - foreign_folder

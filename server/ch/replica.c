@@ -356,14 +356,26 @@ static bool covers(const char *outer_name, const char *inner_name, bool old_synt
            outer.min_block <= inner.min_block && outer.max_block >= inner.max_block;
 }
 
-bool replica_covers(const char *names, const char *name)
+static bool any_covers(const char *names, const char *name, bool name_is_outer)
 {
     char *lines = mem_strdup(names);
-    bool covered = false;
-    for (char *line = lines, *next; !covered && (next = next_line(line)) != NULL; line = next)
-        covered = covers(line, name, false) || covers(line, name, true);
+    bool found = false;
+    for (char *line = lines, *next; !found && (next = next_line(line)) != NULL; line = next) {
+        const char *outer = name_is_outer ? name : line, *inner = name_is_outer ? line : name;
+        found = covers(outer, inner, false) || covers(outer, inner, true);
+    }
     free(lines);
-    return covered;
+    return found;
+}
+
+bool replica_covers(const char *names, const char *name)
+{
+    return any_covers(names, name, false);
+}
+
+bool replica_has_source(const char *names, const char *name)
+{
+    return any_covers(names, name, true);
 }
 
 static void parts_known(struct question *question, const struct ch_answer *answer)

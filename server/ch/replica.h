@@ -81,5 +81,7 @@ void replica_parts_load(struct ch_client *client, const struct replica *replica,
 bool replica_has(const char *names, const char *name);
 /* Pure. True if `name` may have been merged into one of `names`. */
 bool replica_covers(const char *names, const char *name);
+/* Pure. True if one of `names` may have been merged into `name`. */
+bool replica_has_source(const char *names, const char *name);
 
 #endif

@@ -12,17 +12,19 @@
  *   - After the decision, a blocked table does not hold up the other tables.
  *   - A part is attached at most once. Before each ATTACH we know that none of our ALTERs is
  *     running, and where every part is (part_todo). A part is identified by its directory's inode.
- *   - Committed is recorded only when every part is accounted for: seen in its table, merged away
- *     after the journal recorded its ATTACH, or given up by an operator.
+ *   - ClickHouse only gets clones. The staged parts stay until Committed is recorded.
+ *   - Committed is recorded only when every part is accounted for: durably in its table and done in
+ *     the journal, or given up by an operator. A missing part or journal proves nothing.
  *
  * After a crash in  recovery finds
  *   check … decide  the old state, or Committing with all parts staged.
- *   clone, move     Committing, with parts staged or in detached/. It moves the rest and attaches.
- *   send            the same, and the ALTER in the journal. From now on, a missing part may have
- *                   been attached and merged.
- *   attach          the same, and parts in the table or in detached/ as attaching_N or ignored_N.
- *                   It renames the latter back and attaches them.
- *   sync, record    Committing, with every part attached or merged away. It records Committed.
+ *   clone, move     Committing, with clones staged or in detached/. It moves the rest and attaches.
+ *   send            the same, and the ALTER in the journal. From now on, a missing clone is in
+ *                   doubt: it may have been attached and merged.
+ *   attach … sync   the same, and clones in the table or in detached/ as attaching_N or ignored_N.
+ *                   It renames the latter back and attaches them. A power cut can break a clone in
+ *                   the table. ClickHouse then moves it to detached/, or deletes it.
+ *   settle, record  Committing, with the attached parts done in the journal. It records Committed.
  *   resolve         Committing. If `discarding` was not stored, the operator must ask again.
  *   discard         Committing with `discarding`. It finds the unattachable parts again.
  *   clear           Committed, with a staging folder. recover.c removes it or sets it aside.
@@ -31,36 +33,39 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "op/promise.h"
 #include "sql/sql.h"
+#include "staging/part_attached.h"
 #include "staging/part_mark.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
-static op_step_run commit_decide, commit_attach, commit_verify, commit_sync, commit_record;
+static op_step_run commit_decide, commit_attach, commit_verify, commit_record;
 
-/* A normal commit skips the steps marked "-". See commit_replica.c and commit_blocked.c. */
+/* A normal commit skips the steps marked "-". The commit_*.c files have the other steps. */
 static const struct op_step commit_steps[] = {
     {"quiet", commit_quiet},     /* - after a crash or lost answer: wait for our ALTERs to end */
     {"check", commit_check},     /* check that the table exists and its schema fits the parts */
     {"replica", commit_replica}, /* - replicated: check that the replica is writable */
     {"look", commit_look},       /* locate the parts, unless known, and plan the work */
-    {"decide", commit_decide},   /* after the last table: record Committing; start pass two */
+    {"explain", commit_explain}, /* after the last table: look for parts that the record lacks */
+    {"decide", commit_decide},   /* record Committing; start pass two */
     {"mend", commit_mend},       /* - after a crash: rename attaching_N and ignored_N back to N */
-    {"clone", commit_clone},     /* - replicated: clone the parts; ClickHouse gets the clones */
-    {"move", commit_move},       /* rename parts from the staging area into the table's detached/ */
+    {"clone", commit_clone},     /* clone the parts; ClickHouse gets the clones */
+    {"move", commit_move},       /* rename the clones into the table's detached/ */
     {"send", commit_send},       /* record the coming ALTER in the journal, durably */
     {"attach", commit_attach},   /* ALTER TABLE … ATTACH PART …, ATTACH PART … */
-    {"verify", commit_verify},   /* find each part in the table; then the next chunk or table */
-    {"confirm", commit_confirm}, /* - replicated: ask ZooKeeper about clones that are in doubt */
-    {"settle", commit_settle},   /* - replicated: unstage attached parts, retry the others */
+    {"verify", commit_verify},   /* find each part in the table */
+    {"confirm", commit_confirm}, /* - find out about parts that are in doubt */
+    {"sync", commit_sync},       /* fsync the attached parts and the table's folders */
+    {"settle", commit_settle},   /* journal them as done; then the next chunk or table */
     {"retreat", commit_retreat}, /* - move unattached parts back to the staging area */
     {"block", commit_block},     /* - record the reason, answer the waiters, retry later */
     {"resolve", commit_resolve}, /* - record the operator's request to discard */
     {"discard", commit_discard}, /* - give up the unattachable parts; continue with the rest */
-    {"sync", commit_sync},       /* after the last table: fsync the tables' directories */
     {"follow", commit_follow},   /* - after a conversion: commit <xid>:converted */
     {"record", commit_record},   /* record Committed */
     {"clear", commit_clear},     /* remove the staging folder; given-up parts go to lost/ */
@@ -94,6 +99,7 @@ void commit_forget_tables(struct commit *commit)
         ch_table_clear(&table->now);
         free(table->parts);
         replica_free(table->replica);
+        part_list_clear(&table->listed);
         error_clear(&table->trouble);
     }
     free(commit->tables);
@@ -102,7 +108,8 @@ void commit_forget_tables(struct commit *commit)
     commit->chunk = NULL;
     commit->n_tables = commit->at = commit->n_chunk = 0;
     commit->n_lost = 0;
-    commit->hazard = false;
+    commit->hazard = commit->explained = commit->recheck = false;
+    error_clear(&commit->trouble);
 }
 
 static void read_tables(struct commit *commit)
@@ -127,6 +134,9 @@ static void read_tables(struct commit *commit)
         free(parts);
         table->now.metadata_version = TABLE_VERSION_UNREAD;
         table->unsure = txn->record.state != CHXA_PREPARED && txn->record.state != CHXA_INITIALIZED;
+        /* A store that was set back may have forgotten the decision. */
+        table->unsent = !table->unsure && !txn->coord->set_back &&
+                        txn->record.created_ms >= txn->coord->history_ms;
         commit_take_converted(commit, table);
     }
     free(targets);
@@ -137,29 +147,32 @@ static bool any_trouble(const struct commit *commit)
     for (size_t i = 0; i < commit->n_tables; i++)
         if (commit->tables[i].trouble.code)
             return true;
-    return false;
+    return commit->trouble.code != 0;
 }
 
-/* Continues with the first unfinished table from `at` on, or ends the pass. */
-static void take_turn(struct commit *commit)
+void commit_take_turn(struct commit *commit)
 {
     struct op *op = &commit->op;
     while (commit->at < commit->n_tables && commit->tables[commit->at].done)
         commit->at++;
     if (commit->at < commit->n_tables)
         op_goto(op, commit_table(commit)->unsure ? commit_quiet : commit_check);
+    else if (!commit->explained && !commit->trouble.code && !commit->obey)
+        op_goto(op, commit_explain);
     else if (any_trouble(commit) && !(op->txn->decide_anyway && !commit_is_decided(commit)))
         op_goto(op, commit_block);
     else if (!commit_is_decided(commit))
         op_goto(op, commit_decide);
+    else if (commit->obey)
+        op_goto(op, commit_clear);
     else
-        op_goto(op, commit->obey ? commit_clear : commit_sync);
+        op_goto(op, op->txn->record.converted_to ? commit_follow : commit_record);
 }
 
 void commit_next_table(struct commit *commit)
 {
     commit->at++;
-    take_turn(commit);
+    commit_take_turn(commit);
 }
 
 /* ---- check ---- */
@@ -180,8 +193,6 @@ static void table_lost(struct commit *commit, struct error *error)
     bool any_open = false;
     for (size_t i = 0; i < table->n_parts; i++) {
         struct commit_part *part = &table->parts[i];
-        if (part->fate == FATE_OPEN && part->todo == PART_DONE && part->place.active)
-            part->fate = FATE_SURE;
         part_place_clear(&part->place);
         part->hopeless = part->fate != FATE_SURE && part->fate != FATE_GIVEN_UP;
         any_open = any_open || part->hopeless;
@@ -257,7 +268,7 @@ void commit_check(struct op *op)
         read_tables(commit);
     if (commit->at >= commit->n_tables ||
         commit_table(commit)->done) { /* no rows, or all converted */
-        take_turn(commit);
+        commit_take_turn(commit);
         return;
     }
     const struct commit_table *table = commit_table(commit);
@@ -268,24 +279,17 @@ void commit_check(struct op *op)
 
 /* ---- look ---- */
 
-static bool is_stolen(const struct commit *commit, uint64_t number)
+static void plan_part(const struct commit_table *table, struct commit_part *part)
 {
-    for (size_t i = 0; i < commit->n_stolen; i++)
-        if (commit->stolen[i] == number)
-            return true;
-    return false;
-}
-
-static void plan_part(const struct commit *commit, struct commit_part *part)
-{
-    if (part->fate == FATE_AGAIN || part->fate == FATE_ANEW)
-        part->fate = FATE_OPEN; /* the previous attempt did not finish "settle" */
-    if (part->fate == FATE_SURE || part->fate == FATE_GIVEN_UP)
+    if (part->fate == FATE_SURE || part->fate == FATE_GIVEN_UP) {
         part->todo = PART_DONE;
-    else if (is_stolen(commit, part->part.number))
-        part->todo = PART_VANISHED;
-    else
-        part->todo = part_todo(&part->place);
+        return;
+    }
+    if (table->unsent)
+        part->place.untold = false;
+    part->todo = part_todo(&part->place);
+    /* This also ends a FATE_AGAIN that the previous attempt could not settle. */
+    part->fate = part->todo == PART_DONE ? FATE_SURE : FATE_OPEN;
 }
 
 /* Locates the given parts (indexes NULL: all). This is safe on a worker thread: the record's writes
@@ -305,7 +309,7 @@ static void read_places(struct op *op, const size_t *indexes, size_t n)
         struct commit_part *part = &table->parts[indexes ? indexes[i] : i];
         part_place_clear(&part->place);
         part->place = places[i];
-        plan_part(commit, part);
+        plan_part(table, part);
     }
     free(places);
     free(parts);
@@ -319,13 +323,9 @@ void commit_look_work(struct op *op)
         commit_note_seen(commit);
 }
 
-/* True if the part is certainly attached, or given up. A sent part that is missing has been merged,
- * unless another table has taken the name since: then its absence proves nothing. A cloned part is
- * exempt, because its staged original is removed only after the clone is attached. */
-static bool is_settled(const struct commit_part *part, bool same_table)
+static bool is_settled(const struct commit_part *part)
 {
-    return part->place.active || part->fate == FATE_SURE || part->fate == FATE_GIVEN_UP ||
-           (part->todo == PART_DONE && (same_table || part->place.note.inode));
+    return part->place.active || part->todo == PART_DONE;
 }
 
 static size_t count_todo(const struct commit_table *table, enum part_todo todo, size_t *ret_first)
@@ -347,17 +347,16 @@ static void commit_looked(struct op *op)
         return;
     const char *staged = table->target->schema, *now = table->now.schema;
     bool same_table = !table->refused || table_schema_same_table(staged, now);
-    /* For a replica, record on disk which parts are attached before the rest is given up or
-     * converted. */
+    /* Record on disk which parts are attached before the rest is given up or converted. */
     size_t first;
     bool doubted = count_todo(table, PART_DOUBTED, &first) != 0;
     if (table->refused && same_table && !commit->obey && (doubted || commit_is_unsettled(table))) {
-        op_goto(op, doubted ? commit_confirm : commit_settle);
+        op_goto(op, doubted ? commit_confirm : commit_sync);
         return;
     }
     bool all_settled = true;
     for (size_t i = 0; table->refused && i < table->n_parts; i++) {
-        table->parts[i].hopeless = !is_settled(&table->parts[i], same_table);
+        table->parts[i].hopeless = !is_settled(&table->parts[i]);
         all_settled = all_settled && !table->parts[i].hopeless;
     }
     if (commit->obey || !all_settled)
@@ -429,17 +428,11 @@ void commit_plan(struct commit *commit)
         commit_tell_vanished(commit, n_vanished, first);
         op_goto(op, commit_retreat);
     } else if (commit->n_chunk) {
-        op_goto(op, commit_chunk_has(commit, PART_RENAME)  ? commit_mend
-                    : !commit_chunk_has(commit, PART_MOVE) ? commit_send
-                    : table->now.replicated                ? commit_clone
-                                                           : commit_move);
-    } else if (count_todo(table, PART_DOUBTED, &first)) {
-        op_goto(op, commit_confirm);
-    } else if (table->now.replicated) {
-        op_goto(op, commit_settle);
+        op_goto(op, commit_chunk_has(commit, PART_RENAME) ? commit_mend
+                    : commit_chunk_has(commit, PART_MOVE) ? commit_clone
+                                                          : commit_send);
     } else {
-        table->done = true;
-        commit_next_table(commit);
+        op_goto(op, count_todo(table, PART_DOUBTED, &first) ? commit_confirm : commit_sync);
     }
 }
 
@@ -477,7 +470,7 @@ static void commit_decided(struct op *op, int code)
         op->txn->commit_waits = op->txn->decide_anyway = false;
         commit_forget_troubles(commit);
         commit->at = 0;
-        take_turn(commit);
+        commit_take_turn(commit);
     } else if (code == CHXA_E_STORE_CONFLICT) {
         commit_restart(commit);
     } else if (!txn_insists(op, code)) {
@@ -490,6 +483,8 @@ static void commit_decided(struct op *op, int code)
 
 static void commit_decide(struct op *op)
 {
+    if (promise_delays(op))
+        return;
     if (op->txn->give_way)
         txn_give_way(op);
     else if (op->txn->decide_anyway)
@@ -513,7 +508,7 @@ static void look_at_definition(struct commit_table *table)
                              : errno != ENOENT;
 }
 
-/* Clones the chunk's PART_MOVE parts, or moves them (or their clones) to detached/. */
+/* Clones the chunk's PART_MOVE parts, or moves their clones to detached/. */
 static void hand_out(struct op *op, bool clones)
 {
     const struct commit *commit = (const struct commit *)op;
@@ -546,6 +541,10 @@ static void send_work(struct op *op)
 {
     const struct commit *commit = (const struct commit *)op;
     struct commit_table *table = commit_table(commit);
+    uint64_t above = 0;
+    if (!table->now.replicated)
+        op->work_code = table_highest_block(table->paths, table->n_paths, table->now.old_syntax,
+                                            &above, &op->work_error);
     for (size_t disk = 0; op->work_code == 0 && disk < table->target->n_roots; disk++) {
         size_t n;
         struct chxa_part *parts = commit_chunk_parts(commit, disk, PART_DONE, &n);
@@ -555,7 +554,7 @@ static void send_work(struct op *op)
                                   op->coord->config->fsync, &op->work_error);
         if (n && op->work_code == 0)
             op->work_code = staged_note_sent(table->target->roots[disk], op->xid, parts, n,
-                                             table->now.replicated ? &table->counts : NULL,
+                                             table->now.replicated ? &table->counts : NULL, above,
                                              op->coord->config->fsync, &op->work_error);
         free(parts);
     }
@@ -593,17 +592,19 @@ void commit_move(struct op *op)
 
 void commit_send(struct op *op)
 {
+    commit_table((struct commit *)op)->unsent = false;
     act(op, send_work);
 }
 
 /* ---- attach ---- */
 
 /* True for transient errors, where ClickHouse lost its own ZooKeeper: NO_ZOOKEEPER,
- * TABLE_IS_READ_ONLY, UNEXPECTED_ZOOKEEPER_ERROR, UNKNOWN_STATUS_OF_INSERT, KEEPER_EXCEPTION. They
- * say nothing about the parts. */
-static bool is_passing(int ch_code)
+ * TABLE_IS_READ_ONLY, UNEXPECTED_ZOOKEEPER_ERROR, UNKNOWN_STATUS_OF_INSERT, KEEPER_EXCEPTION. Or
+ * it is overloaded. They say nothing about the parts. */
+static bool is_passing(int ch_code, const char *message)
 {
-    return ch_code == 225 || ch_code == 242 || ch_code == 244 || ch_code == 319 || ch_code == 999;
+    return ch_code == 225 || ch_code == 242 || ch_code == 244 || ch_code == 319 || ch_code == 999 ||
+           ch_is_overloaded(ch_code, message);
 }
 
 static void commit_attached(void *arg, const struct ch_answer *answer)
@@ -616,7 +617,8 @@ static void commit_attached(void *arg, const struct ch_answer *answer)
     }
     if (answer->code)
         error_set(&commit->rejection, CHXA_E_BLOCKED, "%s", error_message(answer->error));
-    commit->passing = answer->code && is_passing(answer->ch_code);
+    commit->passing =
+        answer->code && is_passing(answer->ch_code, error_message(&commit->rejection));
     op_next(&commit->op);
 }
 
@@ -647,37 +649,27 @@ static void commit_attach(struct op *op)
 
 /*
  * Finds the part that ClickHouse refused. ClickHouse attaches in the ALTER's order and stops at the
- * first failure: the part that the error names, or else the one after the last attached part. The
- * whole chunk was in detached/ before the ALTER. So a part that is missing from that point on was
- * removed by someone else ("stolen"). It is not attached, although the journal suggests so.
+ * first failure: the part that the error names, or one that is still in detached/. So a plain
+ * table's part that is missing from that point on was removed by someone else, and is not attached.
  */
 static void find_refused(struct commit *commit)
 {
     struct commit_table *table = commit_table(commit);
-    size_t refused = 0;
-    bool named = false;
-    for (size_t i = 0; i < commit->n_chunk; i++)
-        if (table->parts[commit->chunk[i]].place.active)
-            refused = i + 1;
-    for (size_t i = 0; i < commit->n_chunk && !named; i++)
-        if (strstr(commit->rejection.message, table->parts[commit->chunk[i]].part.name)) {
-            refused = i;
-            named = true;
-        }
-    if ((named || commit->n_chunk == 1) && refused < commit->n_chunk)
+    size_t named = 0, waiting = 0;
+    while (named < commit->n_chunk &&
+           !strstr(commit->rejection.message, table->parts[commit->chunk[named]].part.name))
+        named++;
+    while (waiting < commit->n_chunk && !table->parts[commit->chunk[waiting]].place.waits)
+        waiting++;
+    size_t refused = commit->n_chunk == 1 ? 0 : named;
+    if (refused < commit->n_chunk)
         table->parts[commit->chunk[refused]].hopeless = true;
-    for (size_t i = refused; i < commit->n_chunk; i++) {
+    for (size_t i = refused < waiting ? refused : waiting; i < commit->n_chunk; i++) {
         struct commit_part *part = &table->parts[commit->chunk[i]];
-        const struct part_place *place = &part->place;
-        if (place->active || place->waits || place->staged)
+        if (table->now.replicated || !commit_is_in_doubt(part))
             continue;
-        part->todo = PART_VANISHED;
-        part->hopeless = true;
-        if (is_stolen(commit, part->part.number))
-            continue;
-        commit->stolen =
-            mem_realloc(commit->stolen, (commit->n_stolen + 1) * sizeof *commit->stolen);
-        commit->stolen[commit->n_stolen++] = part->part.number;
+        part->fate = FATE_AGAIN;
+        part->hopeless = false;
     }
 }
 
@@ -729,6 +721,8 @@ static void commit_verified(struct op *op)
         op_goto(op, commit_retreat);
     } else if (commit->rejection.code && count_todo(commit_table(commit), PART_DOUBTED, &first)) {
         op_next(op);
+    } else if (commit->rejection.code && commit_is_unsettled(commit_table(commit))) {
+        op_goto(op, commit_sync);
     } else if (commit->rejection.code && commit->passing) {
         commit_wait_for_clickhouse(commit, &commit->rejection);
     } else if (commit->rejection.code) {
@@ -739,8 +733,9 @@ static void commit_verified(struct op *op)
         commit_table(commit)->looked = true;
         choose_chunk(commit);
         commit->overtaken = commit_table(commit)->altered;
-        if (commit->n_chunk || commit->overtaken)
-            op_goto(op, commit_check); /* recheck right before each ALTER */
+        commit->recheck = commit->n_chunk || commit->overtaken;
+        if (commit->recheck)
+            op_goto(op, commit_sync);
         else
             commit_plan(commit);
     }
@@ -763,63 +758,13 @@ static void commit_verify(struct op *op)
     op_blocking(op, all ? commit_look_work : verify_work, commit_verified);
 }
 
-/* ---- sync ---- */
-
-/* A missing folder is fine: the table was dropped after the parts were seen in it. */
-static int sync_if_there(const char *path, struct error *error)
-{
-    struct stat status;
-    if (stat(path, &status) != 0 && errno == ENOENT)
-        return 0;
-    return dir_sync(path, error);
-}
-
-static void sync_work(struct op *op)
-{
-    const struct commit *commit = (const struct commit *)op;
-    for (size_t i = 0; i < commit->n_tables; i++) {
-        const struct commit_table *table = &commit->tables[i];
-        for (size_t j = 0; table->paths && op->work_code == 0 && j < table->target->n_roots; j++) {
-            if (table->paths[j] == NULL)
-                continue;
-            char *detached = mem_printf("%s/detached", table->paths[j]);
-            op->work_code = sync_if_there(table->paths[j], &op->work_error);
-            if (op->work_code == 0)
-                op->work_code = sync_if_there(detached, &op->work_error);
-            free(detached);
-        }
-    }
-}
-
-/* All tables are done, so a failure retries only the sync. */
-static void commit_synced(struct op *op)
-{
-    if (op->work_code == 0) {
-        txn_note(op->txn, NULL);
-        op_goto(op, op->txn->record.converted_to ? commit_follow : commit_record);
-        return;
-    }
-    txn_note(op->txn, "cannot write the tables' folders to disk yet: %s",
-             error_message(&op->work_error));
-    commit_wait((struct commit *)op, NULL);
-}
-
-static void commit_sync(struct op *op)
-{
-    if (((struct commit *)op)->n_tables == 0 || !op->coord->config->fsync) {
-        op_goto(op, op->txn->record.converted_to ? commit_follow : commit_record);
-        return;
-    }
-    op_blocking(op, sync_work, commit_synced);
-    op_sent(op);
-}
-
 /* ---- record ---- */
 
 static void commit_recorded(struct op *op, int code)
 {
     struct commit *commit = (struct commit *)op;
     if (code == 0) {
+        txn_note(op->txn, NULL);
         op_next(op);
     } else if (code == CHXA_E_STORE_CONFLICT) {
         commit_restart(commit);
@@ -832,8 +777,10 @@ static void commit_recorded(struct op *op, int code)
 
 static void commit_record(struct op *op)
 {
-    txn_store_amended(op, CHXA_COMMITTED, ((struct commit *)op)->remark, false, commit_outcome,
-                      commit_recorded);
+    const struct commit *commit = (const struct commit *)op;
+    txn_store_amended(op, CHXA_COMMITTED,
+                      commit->unexplained ? commit->unexplained : commit->remark, false,
+                      commit_outcome, commit_recorded);
 }
 
 /* ---- clear ---- */
@@ -841,7 +788,8 @@ static void commit_record(struct op *op)
 static void clear_work(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
-    op->work_code = commit->obey || commit->n_lost || op->txn->record.n_discarded
+    const struct chxa_record *record = &op->txn->record;
+    op->work_code = commit->obey || commit->n_lost || record->n_discarded || record->heuristic
                         ? commit_set_aside(commit, &op->work_error)
                         : staged_remove(op->xid, commit->roots, commit->n_roots, &op->work_error);
 }
@@ -859,11 +807,18 @@ static void commit_cleared(struct op *op)
     op_next(op);
 }
 
+void commit_find_roots(struct commit *commit, bool with_node)
+{
+    mem_free_texts(commit->roots, commit->n_roots);
+    commit->roots = txn_roots(commit->op.txn, with_node, &commit->n_roots);
+}
+
 void commit_clear(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
-    if (commit->roots == NULL)
-        commit->roots = txn_roots(op->txn, false, &commit->n_roots);
+    if (promise_delays(op))
+        return;
+    commit_find_roots(commit, op->txn->record.heuristic == CHXA_HEURISTIC_HAZARD);
     if (commit->n_roots == 0) {
         op_next(op);
         return;
@@ -886,7 +841,7 @@ static void commit_release(struct op *op)
     mem_free_texts(commit->roots, commit->n_roots);
     error_clear(&commit->rejection);
     error_clear(&commit->doubt);
-    free(commit->stolen);
+    free(commit->unexplained);
     free(commit->remark);
     free(commit->lost);
     free(commit->block);

@@ -25,6 +25,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "op/promise.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
@@ -43,6 +44,14 @@ void commit_tell_vanished(struct commit *commit, size_t n, size_t first)
 {
     const struct commit_table *table = commit_table(commit);
     const struct chxa_part *part = &table->parts[first].part;
+    if (table->parts[first].place.untold && table->parts[first].place.staged) {
+        error_set(&commit->op.error, CHXA_E_BLOCKED,
+                  "hazard: the transaction's journal under %s/chxa is gone, so it is not known "
+                  "whether %zu parts of %s.%s were attached; the first is %s (%llu rows)",
+                  table->target->roots[part->disk], n, table->target->database,
+                  table->target->table, part->name, (unsigned long long)part->rows);
+        return;
+    }
     error_set(
         &commit->op.error, commit_is_decided(commit) ? CHXA_E_BLOCKED : CHXA_E_PARTS_LOST,
         "hazard: %zu staged parts of %s.%s are gone from the disk; the first is %s (%llu rows)", n,
@@ -219,9 +228,7 @@ static void mended(struct op *op)
     const struct commit *commit = (const struct commit *)op;
     if (commit_work_failed(op))
         return;
-    op_goto(op, !commit_chunk_has(commit, PART_MOVE)   ? commit_send
-                : commit_table(commit)->now.replicated ? commit_clone
-                                                       : commit_move);
+    op_goto(op, commit_chunk_has(commit, PART_MOVE) ? commit_clone : commit_send);
 }
 
 void commit_mend(struct op *op)
@@ -271,22 +278,6 @@ bool commit_work_failed(struct op *op)
 
 /* ---- retreat ---- */
 
-/* If the part was stolen from detached/, cancels its "sent" entry in the journal. */
-static int forget_stolen(struct commit *commit, const struct commit_part *part, struct error *error)
-{
-    const struct chxa_target *target = commit_table(commit)->target;
-    for (size_t i = 0; i < commit->n_stolen; i++) {
-        if (commit->stolen[i] != part->part.number)
-            continue;
-        int code = staged_note_back(target->roots[part->part.disk], commit->op.xid, &part->part,
-                                    false, commit->op.coord->config->fsync, error);
-        if (code == 0)
-            commit->stolen[i] = commit->stolen[--commit->n_stolen];
-        return code;
-    }
-    return 0;
-}
-
 static int move_back(const struct commit *commit, const struct commit_part *part,
                      struct error *error)
 {
@@ -308,9 +299,7 @@ static void retreat_work(struct op *op)
     const struct commit_table *table = commit_table(commit);
     for (size_t i = 0; i < table->n_parts; i++) {
         struct error error = {0};
-        int code = forget_stolen(commit, &table->parts[i], &error);
-        if (code == 0)
-            code = move_back(commit, &table->parts[i], &error);
+        int code = move_back(commit, &table->parts[i], &error);
         if (code && op->work_code == 0) {
             op->work_code = code;
             error_move(&op->work_error, &error);
@@ -356,12 +345,15 @@ static char *whole_reason(const struct commit *commit)
     }
     if (n > REASONS_MAX)
         buf_printf(&text, "; and %zu more tables", n - REASONS_MAX);
+    if (commit->trouble.code)
+        buf_printf(&text, "%s%s", n ? "; " : "", error_message(&commit->trouble));
     return buf_take(&text);
 }
 
 void commit_forget_troubles(struct commit *commit)
 {
     txn_note(commit->op.txn, NULL);
+    error_clear(&commit->trouble);
     for (size_t i = 0; i < commit->n_tables; i++) {
         error_clear(&commit->tables[i].trouble);
         for (size_t j = 0; j < commit->tables[i].n_parts; j++)
@@ -388,8 +380,9 @@ static void blocked_told(struct commit *commit)
     txn_pump(txn); /* serve requests that arrived meanwhile */
     bool now = decided ? txn->discard_asked : txn->give_way || txn->decide_anyway;
     commit_forget_troubles(commit);
+    commit->explained = false; /* someone may move files before the retry */
     for (size_t i = 0; i < commit->n_tables; i++)
-        commit->tables[i].looked = false; /* someone may move files before the retry */
+        commit->tables[i].looked = false;
     if (now)
         op_retry(op, commit_quiet, 0);
     else
@@ -414,10 +407,10 @@ static void block_stored(struct op *op, int code)
 static void refuse_one_phase(struct commit *commit)
 {
     struct op *op = &commit->op;
-    size_t i = 0;
-    while (commit->tables[i].trouble.code == 0)
-        i++;
-    struct error *trouble = &commit->tables[i].trouble;
+    struct error *trouble = &commit->trouble;
+    for (size_t i = commit->n_tables; i > 0; i--)
+        if (commit->tables[i - 1].trouble.code)
+            trouble = &commit->tables[i - 1].trouble;
     if (trouble->code == CHXA_E_TARGET_NOT_FOUND)
         trouble->code = CHXA_E_SCHEMA_CHANGED;
     error_move(&op->error, trouble);
@@ -428,6 +421,8 @@ void commit_block(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     const struct chxa_record *record = &op->txn->record;
+    if (promise_delays(op))
+        return;
     if (record->state == CHXA_INITIALIZED) {
         refuse_one_phase(commit);
         return;
@@ -565,7 +560,8 @@ static bool is_to_discard(const struct commit_part *part)
     return part->hopeless && part->fate != FATE_SURE && part->place.active == NULL;
 }
 
-/* A part that was sent and never came back may be attached, to a table that was renamed, say. */
+/* A part that was sent and never came back may be attached, to a table that was renamed, say. So
+ * may any part whose journal is lost: another replica can have it, even if the whole disk is gone. */
 static void discard_work(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
@@ -576,7 +572,8 @@ static void discard_work(struct op *op)
         for (size_t i = 0; i < table->n_parts; i++)
             if (table->parts[i].part.disk == disk && is_to_discard(&table->parts[i]))
                 numbers[n++] = table->parts[i].part.number;
-        if (n && staged_may_be_sent(table->target->roots[disk], op->xid, numbers, n))
+        if (n &&
+            staged_may_be_sent(table->target->roots[disk], op->xid, numbers, n, !table->unsent))
             commit->hazard = true;
     }
     free(numbers);
@@ -642,11 +639,13 @@ void commit_outcome(struct op *op, struct chxa_record *record)
     const struct commit *commit = (const struct commit *)op;
     const struct chxa_record *now = &op->txn->record;
     record->discarding = false;
+    if (commit->unexplained)
+        record->heuristic = CHXA_HEURISTIC_HAZARD;
     if (commit->n_lost == 0)
         return;
     bool converted = record->converted_to && !commit->unfollowed;
     struct chxa_totals sum = chxa_record_totals(now);
-    if (commit->hazard)
+    if (commit->hazard || commit->unexplained)
         record->heuristic = CHXA_HEURISTIC_HAZARD;
     else if (!converted || commit->n_lost > sum.discarded_parts)
         record->heuristic = !converted && commit->n_lost == sum.parts ? CHXA_HEURISTIC_ROLLED_BACK
@@ -657,12 +656,13 @@ void commit_outcome(struct op *op, struct chxa_record *record)
 
 int commit_set_aside(struct commit *commit, struct error *error)
 {
-    /* The folder must show that the parts were given up, even after the record has expired. */
-    int code = restore_note(commit->op.txn, NULL, error);
+    /* The folder must show that the parts were given up, even after the record has expired. But
+     * its own record may be the only one that names unexplained parts. */
+    const struct chxa_record *record = &commit->op.txn->record;
+    int code = record->n_discarded || commit->obey ? restore_note(commit->op.txn, NULL, error) : 0;
     for (size_t i = 0; code == 0 && i < commit->n_roots; i++) {
         bool kept;
-        code = restore_put_away(commit->roots[i], commit->op.xid, &commit->op.txn->record, &kept,
-                                error);
+        code = restore_put_away(commit->roots[i], commit->op.xid, record, &kept, error);
     }
     return code;
 }

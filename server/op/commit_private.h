@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The state of a commit. Private to commit.c (the main path), commit_replica.c (replicated tables),
- * commit_blocked.c (waiting, blocked commits, operator actions) and convert.c.
+ * The state of a commit. Private to commit.c (the main path), the commit_*.c files with its other
+ * steps, and convert.c.
  */
 #ifndef CHXA_OP_COMMIT_PRIVATE_H
 #define CHXA_OP_COMMIT_PRIVATE_H
@@ -9,12 +9,13 @@
 #include "op/txn.h"
 
 #include "ch/replica.h"
+#include "staging/part_attached.h"
 
 /* What we know about a part besides its location. */
 enum part_fate {
     FATE_OPEN,
     FATE_SURE,     /* attached, as the ATTACH's answer, ZooKeeper or the table's folder showed */
-    FATE_AGAIN,    /* the replica does not have it: send another clone */
+    FATE_AGAIN,    /* the table does not have it: send another clone */
     FATE_ANEW,     /* the same, but an identical clone would be dropped as a duplicate */
     FATE_GIVEN_UP, /* by an operator */
 };
@@ -25,6 +26,7 @@ struct commit_part {
     enum part_todo todo;
     enum part_fate fate;
     struct replica_trace trace; /* kept until the lists are read, which must happen after it */
+    struct part_room room;      /* where a plain table may have it by now */
     bool hopeless;              /* this attempt showed that the part cannot be attached */
 };
 
@@ -37,8 +39,10 @@ struct commit_table {
     struct ch_table now;          /* as of the last check */
     bool altered;                 /* the table was altered after that check */
     struct replica *replica;      /* NULL: not loaded yet */
+    struct part_list listed;      /* a read-only replica's parts, while ZooKeeper is asked */
     struct replica_counts counts; /* ZooKeeper's list lengths before this attempt's ALTERs */
     bool unsure;                  /* one of our ALTERs may still be running: start at "quiet" */
+    bool unsent;                  /* no part has left the staging area, whatever the disk says */
     bool looked;                  /* the parts' locations are up to date */
     bool refused;                 /* the table's schema does not fit the parts */
     bool done;                    /* every part is attached or given up */
@@ -57,8 +61,11 @@ struct commit {
     struct error doubt;     /* why clones are still in doubt after "confirm" */
     bool passing;           /* the rejection is transient: ClickHouse lost its ZooKeeper */
     bool one_by_one;        /* attach parts singly, to find out which one to discard */
-    uint64_t *stolen;       /* parts that someone removed from detached/; not in the journal yet */
-    size_t n_stolen;
+    uint64_t uptime_ms;     /* ClickHouse's, at "confirm" */
+    bool recheck;           /* after "settle", check the table before the next ALTER */
+    bool explained;         /* "explain" has run */
+    char *unexplained;      /* what it found, or NULL */
+    struct error trouble;   /* why the commit is blocked, besides its tables' reasons */
     bool overtaken;   /* the table was altered between the last check and the end of the ATTACH */
     char *remark;     /* stored with the outcome if that ALTER does not fit the parts */
     unsigned blocks;  /* failed attempts in a row */
@@ -84,11 +91,18 @@ static inline struct commit_table *commit_table(const struct commit *commit)
     return &commit->tables[commit->at];
 }
 
+static inline bool commit_is_in_doubt(const struct commit_part *part)
+{
+    return part->fate == FATE_OPEN && part->todo == PART_DOUBTED;
+}
+
 /* ---- commit.c ---- */
 
 op_step_run commit_check, commit_clear, commit_clone, commit_look, commit_move, commit_send;
 
-/* Continues with the next unfinished table, or ends the pass. */
+/* Continues with the first unfinished table from `at` on, or ends the pass. */
+void commit_take_turn(struct commit *commit);
+/* The same from the next table on. */
 void commit_next_table(struct commit *commit);
 /* Chooses the next step for the current table. The parts' locations must be up to date. */
 void commit_plan(struct commit *commit);
@@ -97,12 +111,48 @@ void commit_look_work(struct op *op);
 /* Frees the tables, which point into the record. Call it whenever the record is reread. */
 void commit_forget_tables(struct commit *commit);
 bool commit_chunk_has(const struct commit *commit, enum part_todo todo);
+/* Sets commit->roots, as txn_roots finds them. */
+void commit_find_roots(struct commit *commit, bool with_node);
+
+/* ---- commit_explain.c ---- */
+
+op_step_run commit_explain;
+
+/* ---- commit_settle.c ---- */
+
+/* What "confirm" finds out about a part in doubt. commit_replica.c explains BOTH and STRAY. */
+enum verdict {
+    VERDICT_ATTACHED,
+    VERDICT_AGAIN, /* not attached, and never will be */
+    VERDICT_ANEW,  /* published, but ClickHouse has since replaced it with an empty part */
+    VERDICT_BOTH,
+    VERDICT_STRAY,
+    VERDICT_UNKNOWN,
+    VERDICT_COUNT
+};
+
+/* The number of parts with one verdict, and the first of them. */
+struct tally {
+    size_t n;
+    const struct commit_part *first;
+};
+
+op_step_run commit_sync, commit_settle;
+/* Sets the part's fate, and counts it in tallies[verdict]. */
+void commit_give_verdict(struct commit_part *part, enum verdict verdict, struct tally *tallies);
+/* Sets commit->doubt if parts must wait for ClickHouse or for an operator. */
+void commit_tell_doubts(struct commit *commit, const struct tally *tallies);
+/* True if the steps "sync" and "settle" have work to do. */
+bool commit_is_unsettled(const struct commit_table *table);
+
+/* ---- commit_plain.c ---- */
+
+/* Runs the step "confirm" for a table that is not replicated. */
+void commit_confirm_plain(struct commit *commit);
 
 /* ---- commit_replica.c ---- */
 
-op_step_run commit_replica, commit_confirm, commit_settle;
-/* True if the step "settle" has work to do. */
-bool commit_is_unsettled(const struct commit_table *table);
+op_step_run commit_replica, commit_confirm;
 /* Writes the clones' names in the table to the journal, so that we can ask ZooKeeper about them
  * after they are gone. Best effort. Worker thread. */
 void commit_note_seen(const struct commit *commit);

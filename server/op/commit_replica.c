@@ -8,7 +8,7 @@
  *   stray        The part is on this replica and queries see it, but ZooKeeper does not have it.
  *                ClickHouse detaches it (ignored_…) some minutes later.
  *   rolled back  The part is back in detached/. 18.16 deletes it within 30 seconds (error 244).
- * So a replica only gets clones. The staged part is kept until its clone is certainly attached.
+ * Only ZooKeeper can tell whether the clone is attached, or another one must be sent.
  *
  * On newer servers, a mark gives each staged part a unique hash (staging/part_mark.h), and ZooKeeper's
  * lists (ch/replica.h) show whether that hash was ever published. The journal records their length
@@ -17,8 +17,8 @@
  */
 #include "op/commit_private.h"
 
-#include "base/log.h"
 #include "base/mem.h"
+#include "staging/part_attached.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -26,54 +26,83 @@
 #define READONLY_POLL_MS 200u
 /* A replica is read-only for a few seconds after a server start or a lost session. */
 #define READONLY_TRIES 25u
+#define STRAYS_MAX     5u    /* named in one reason; the next one names the rest */
 #define HASHES_MAX     1000u /* per query */
 
 /* ---- replica ---- */
 
-/* Returns a clone in the table's folder that may keep the table from loading, or NULL. */
-static const struct commit_part *find_stray(const struct commit_table *table)
+/* True if ZooKeeper has neither the part, nor one that it was merged into or from. */
+static bool is_stray(const char *registered, const char *name)
 {
-    for (size_t i = 0; i < table->n_parts; i++)
-        if (table->parts[i].place.kept && table->parts[i].place.active)
-            return &table->parts[i];
-    return NULL;
+    return !replica_covers(registered, name) && !replica_has_source(registered, name);
+}
+
+/* Says how to move the parts in the table's folder that ZooKeeper lacks. Returns their number. */
+static size_t put_strays(const struct commit_table *table, const char *registered, struct buf *text)
+{
+    const struct part_list *list = &table->listed;
+    size_t n = 0;
+    for (size_t i = 0; i < list->n_entries; i++) {
+        const struct part_entry *part = &list->entries[i];
+        char *rename = mem_printf("rename %s/%s to detached/ignored_%s", table->paths[part->disk],
+                                  part->name, part->name);
+        if (n < STRAYS_MAX && !strstr(buf_str(text), rename) && is_stray(registered, part->name))
+            buf_printf(text, "%s%s", n++ ? ", " : "", rename);
+        free(rename);
+    }
+    return n;
 }
 
 /* A published part must stay in place: advise a move only if ZooKeeper certainly lacks the part. */
-static void stray_known(void *arg, int code, struct error *error, const struct replica_parts *known)
+static void strays_known(void *arg, int code, struct error *error,
+                         const struct replica_parts *known)
 {
     struct commit *commit = arg;
     struct op *op = &commit->op;
-    const struct commit_table *table = commit_table(commit);
+    struct commit_table *table = commit_table(commit);
     const char *database = table->target->database, *name = table->target->table;
-    const struct commit_part *stray = code || known == NULL ? NULL : find_stray(table);
+    struct buf renames = {0};
     (void)error;
-    if (stray && !replica_has(known->registered, stray->place.active))
-        error_set(&op->error, CHXA_E_BLOCKED,
-                  "%s.%s is read-only. If ClickHouse was killed: it does not load the table, "
-                  "because most of its rows are in part %s, which its ZooKeeper does not know. 40 "
-                  "s after ClickHouse has started, rename %s/%s to detached/ignored_%s and run "
-                  "SYSTEM RESTART REPLICA %s.%s. The commit then continues",
-                  database, name, stray->place.active, table->paths[stray->part.disk],
-                  stray->place.active, stray->place.active, database, name);
-    else
+    if (code)
         error_set(
             &op->error, CHXA_E_BLOCKED,
             "%s.%s is read-only: ClickHouse has no session with the table's ZooKeeper, or did "
             "not load the table; then ClickHouse's log says why",
             database, name);
+    else if (put_strays(table, known->registered, &renames))
+        error_set(&op->error, CHXA_E_BLOCKED,
+                  "%s.%s is read-only. If ClickHouse was killed: it does not load the table, "
+                  "because most of its rows are in parts that its ZooKeeper does not know. 40 s "
+                  "after ClickHouse has started, %s and run SYSTEM RESTART REPLICA %s.%s. The "
+                  "commit then continues",
+                  database, name, buf_str(&renames), database, name);
+    else
+        error_set(
+            &op->error, CHXA_E_BLOCKED,
+            "%s.%s is read-only, although its ZooKeeper answers and knows all its parts. If "
+            "it still is 40 s after ClickHouse has started, run SYSTEM RESTART REPLICA %s.%s. "
+            "If that does not help, ClickHouse's log says why",
+            database, name, database, name);
+    buf_clear(&renames);
+    part_list_clear(&table->listed);
     commit_trouble(commit, &op->error);
 }
 
-static void readonly_looked(struct op *op)
+/* Before ZooKeeper is asked, so that a part published in between is not taken for a stray. */
+static void list_work(struct op *op)
+{
+    struct commit_table *table = commit_table((struct commit *)op);
+    part_list_clear(&table->listed);
+    op->work_code = table_parts_read(table->paths, table->n_paths, table->now.old_syntax,
+                                     &table->listed, &op->work_error);
+}
+
+static void listed(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
-    const struct commit_table *table = commit_table(commit);
-    if (op->work_code == 0 && find_stray(table))
-        replica_parts_load(op->coord->client, table->replica,
-                           op->coord->config->clickhouse_timeout_ms, stray_known, commit);
-    else
-        stray_known(commit, 0, NULL, NULL);
+    if (!commit_work_failed(op))
+        replica_parts_load(op->coord->client, commit_table(commit)->replica,
+                           op->coord->config->clickhouse_timeout_ms, strays_known, commit);
 }
 
 static void lists_known(void *arg, int code, struct error *error, const struct replica_lists *lists)
@@ -108,11 +137,12 @@ static void replica_known(void *arg, int code, struct error *error, struct repli
     replica_free(table->replica);
     table->replica = replica;
     if (replica->readonly && op->tries < READONLY_TRIES) {
-        txn_note(op->txn, "waiting until %s.%s is not read-only any more", replica->database,
-                 replica->table);
+        if (!op->txn->record.blocked) /* that reason says more, and what to do */
+            txn_note(op->txn, "waiting until %s.%s is not read-only any more", replica->database,
+                     replica->table);
         op_retry(op, NULL, READONLY_POLL_MS);
     } else if (replica->readonly) {
-        op_blocking(op, commit_look_work, readonly_looked);
+        op_blocking(op, list_work, listed);
     } else if (table->now.metadata_version == TABLE_VERSION_UNREAD) {
         op_goto(op, commit_check);                  /* ClickHouse has loaded the version since */
     } else if (!op->coord->caps.may_drop_repeats) { /* old server: parts have no marks */
@@ -145,33 +175,23 @@ void commit_note_seen(const struct commit *commit)
 {
     const struct commit_table *table = commit_table(commit);
     struct error ignored = {0};
-    for (size_t i = 0; i < table->n_parts; i++) {
+    for (size_t i = 0; table->now.replicated && i < table->n_parts; i++) {
         const struct commit_part *part = &table->parts[i];
         const struct part_place *place = &part->place;
-        if (place->kept && place->active && !place->note.hash[0] && part->fate == FATE_OPEN &&
-            (place->note.seen == NULL || strcmp(place->note.seen, place->active) != 0))
-            staged_note_seen(table->target->roots[part->part.disk], commit->op.xid, &part->part,
-                             place->active, &ignored);
+        if (!place->kept || !place->active || place->note.hash[0] || part->fate != FATE_OPEN ||
+            (place->note.seen && strcmp(place->note.seen, place->active) == 0))
+            continue;
+        /* If a power cut broke a published part, ZooKeeper would seem never to have had it. */
+        const char *root = table->target->roots[part->part.disk], *xid = commit->op.xid;
+        const struct attached_part attached = {part->part.number, place->active};
+        if (!commit->op.coord->config->fsync ||
+            attached_sync(root, xid, table->paths[part->part.disk], &attached, 1, &ignored) == 0)
+            staged_note_seen(root, xid, &part->part, place->active, &ignored);
     }
     error_clear(&ignored);
 }
 
 /* ---- confirm ---- */
-
-static bool is_in_doubt(const struct commit_part *part)
-{
-    return part->fate == FATE_OPEN && part->todo == PART_DOUBTED;
-}
-
-enum verdict {
-    VERDICT_ATTACHED,
-    VERDICT_AGAIN, /* not published, and never will be */
-    VERDICT_ANEW,  /* published, but ClickHouse has since replaced it with an empty part */
-    VERDICT_BOTH,
-    VERDICT_STRAY,
-    VERDICT_UNKNOWN,
-    VERDICT_COUNT
-};
 
 /* ZooKeeper forgets a published part after kept_ms. Its absence is proof only well before that. */
 static bool is_early(const struct part_place *place, uint64_t kept_ms)
@@ -206,6 +226,8 @@ static enum verdict judge_by_name(const struct part_place *place, const struct r
                                   const struct replica *replica)
 {
     const char *name = place->active ? place->active : place->note.seen;
+    if (place->note.plain) /* the table was not replicated yet */
+        return VERDICT_UNKNOWN;
     if (name && replica_has(known->registered, name))
         return VERDICT_ATTACHED;
     if (name && replica_has(known->active, name))
@@ -214,68 +236,6 @@ static enum verdict judge_by_name(const struct part_place *place, const struct r
         (name && !replica_covers(known->registered, name)))
         return VERDICT_AGAIN;
     return VERDICT_UNKNOWN;
-}
-
-/* The number of parts with one verdict, and the first of them. */
-struct tally {
-    size_t n;
-    const struct commit_part *first;
-};
-
-static void give_verdict(struct commit_part *part, enum verdict verdict, struct tally *tallies)
-{
-    part->fate = verdict == VERDICT_ATTACHED ? FATE_SURE
-                 : verdict == VERDICT_AGAIN  ? FATE_AGAIN
-                 : verdict == VERDICT_ANEW   ? FATE_ANEW
-                                             : FATE_OPEN;
-    part->hopeless = verdict == VERDICT_UNKNOWN;
-    if (tallies[verdict].n++ == 0)
-        tallies[verdict].first = part;
-}
-
-static void tell_unknown(struct commit *commit, const struct tally *tally)
-{
-    const struct chxa_target *target = commit_table(commit)->target;
-    const struct chxa_part *part = &tally->first->part;
-    char name[STAGING_DIR_BYTES_MAX + 1];
-    staging_dir_name(commit->op.xid, name);
-    error_set(&commit->doubt, CHXA_E_BLOCKED,
-              "hazard: it is no longer known whether %zu parts of %s.%s were attached; the "
-              "first is %s (%llu rows). "
-              "They are staged in %s/chxa/%s. Look for their rows in the table: if they are there, "
-              "remove the folder %llu; "
-              "if not, remove what the table has of them in detached/, and add the line 'back %llu "
-              ";' to the file journal",
-              tally->n, target->database, target->table, part->name, (unsigned long long)part->rows,
-              target->roots[part->disk], name, (unsigned long long)part->number,
-              (unsigned long long)part->number);
-}
-
-/* Sets commit->doubt if parts must wait for ClickHouse or for an operator. */
-static void tell_doubts(struct commit *commit, const struct tally *tallies)
-{
-    const struct chxa_target *target = commit_table(commit)->target;
-    const struct tally *both = &tallies[VERDICT_BOTH], *stray = &tallies[VERDICT_STRAY];
-    error_clear(&commit->doubt);
-    if (stray->n)
-        error_set(&commit->doubt, CHXA_E_BLOCKED,
-                  "%zu parts of %s.%s, the first is %s, are on this replica, but not in its "
-                  "ZooKeeper. ClickHouse moves them to detached/ within minutes, and the commit "
-                  "then continues",
-                  stray->n, target->database, target->table, stray->first->part.name);
-    if (both->n)
-        error_set(&commit->doubt, CHXA_E_BLOCKED,
-                  "%zu parts of %s.%s, the first is %s, are published, but ClickHouse has moved "
-                  "their files back to "
-                  "detached/. ClickHouse repairs this within minutes, and the commit then "
-                  "continues",
-                  both->n, target->database, target->table, both->first->part.name);
-    if (tallies[VERDICT_UNKNOWN].n)
-        tell_unknown(commit, &tallies[VERDICT_UNKNOWN]);
-    if (tallies[VERDICT_AGAIN].n + tallies[VERDICT_ANEW].n)
-        log_warn("ClickHouse dropped parts during ATTACH; retrying",
-                 "xid=%s table=\"%s.%s\" parts=%zu", commit->op.xid, target->database,
-                 target->table, tallies[VERDICT_AGAIN].n + tallies[VERDICT_ANEW].n);
 }
 
 /* ---- confirm, by name ---- */
@@ -290,10 +250,11 @@ static void parts_known(void *arg, int code, struct error *error, const struct r
         return;
     }
     for (size_t i = 0; i < table->n_parts; i++)
-        if (is_in_doubt(&table->parts[i]))
-            give_verdict(&table->parts[i],
-                         judge_by_name(&table->parts[i].place, known, table->replica), tallies);
-    tell_doubts(commit, tallies);
+        if (commit_is_in_doubt(&table->parts[i]))
+            commit_give_verdict(&table->parts[i],
+                                judge_by_name(&table->parts[i].place, known, table->replica),
+                                tallies);
+    commit_tell_doubts(commit, tallies);
     op_next(&commit->op);
 }
 
@@ -305,7 +266,7 @@ static struct commit_part **doubted_parts(const struct commit_table *table, size
     struct commit_part **parts = mem_array(HASHES_MAX, sizeof *parts);
     *ret_n = 0;
     for (size_t i = 0; i < table->n_parts && *ret_n < HASHES_MAX; i++)
-        if (is_in_doubt(&table->parts[i]) && table->parts[i].place.note.hash[0])
+        if (commit_is_in_doubt(&table->parts[i]) && table->parts[i].place.note.hash[0])
             parts[(*ret_n)++] = &table->parts[i];
     return parts;
 }
@@ -318,14 +279,14 @@ static void lists_read(void *arg, int code, struct error *error, const struct re
     size_t n;
     struct commit_part **parts = doubted_parts(commit_table(commit), &n);
     for (size_t i = 0; code == 0 && i < n; i++)
-        give_verdict(parts[i], judge_by_hash(&parts[i]->place, &parts[i]->trace, lists, replica),
-                     tallies);
+        commit_give_verdict(
+            parts[i], judge_by_hash(&parts[i]->place, &parts[i]->trace, lists, replica), tallies);
     free(parts);
     if (code) {
         commit_wait_for_clickhouse(commit, error);
         return;
     }
-    tell_doubts(commit, tallies);
+    commit_tell_doubts(commit, tallies);
     op_next(&commit->op);
 }
 
@@ -352,10 +313,7 @@ void commit_confirm(struct op *op)
     uint64_t timeout_ms = op->coord->config->clickhouse_timeout_ms;
     size_t n;
     if (!table->now.replicated) {
-        error_set(&op->error, CHXA_E_BLOCKED,
-                  "%s.%s is not replicated any more: its ZooKeeper cannot tell which parts it has",
-                  table->target->database, table->target->table);
-        commit_trouble(commit, &op->error);
+        commit_confirm_plain(commit);
         return;
     }
     struct commit_part **parts = doubted_parts(table, &n);
@@ -369,129 +327,4 @@ void commit_confirm(struct op *op)
         replica_parts_load(op->coord->client, table->replica, timeout_ms, parts_known, commit);
     free(hashes);
     free(parts);
-}
-
-/* ---- settle ---- */
-
-static bool goes_again(const struct commit_part *part)
-{
-    return part->fate == FATE_AGAIN || part->fate == FATE_ANEW;
-}
-
-/* ClickHouse may have detached a missing clone since we searched for it. Cancels the retry of such
- * a part: it is not lost, and the next "look" finds it. */
-static int keep_what_came_back(struct commit *commit, struct error *error)
-{
-    struct commit_table *table = commit_table(commit);
-    const struct chxa_target *target = table->target;
-    struct chxa_part *parts = mem_array(table->n_parts, sizeof *parts);
-    struct part_place *now = mem_array(table->n_parts, sizeof *now);
-    size_t n = 0, at = 0;
-    for (size_t i = 0; i < table->n_parts; i++)
-        if (goes_again(&table->parts[i]))
-            parts[n++] = table->parts[i].part;
-    int code = part_places_read(commit->op.xid, parts, n, table->paths, target->roots,
-                                target->n_roots, now, error);
-    for (size_t i = 0; code == 0 && i < table->n_parts; i++) {
-        struct commit_part *part = &table->parts[i];
-        if (!goes_again(part))
-            continue;
-        if (part->place.waits == NULL && (now[at].waits || now[at].active))
-            part->fate = FATE_OPEN;
-        part_place_clear(&now[at++]);
-    }
-    free(parts);
-    free(now);
-    return code;
-}
-
-static int take_back(const struct commit *commit, const struct commit_part *part,
-                     struct error *error)
-{
-    const struct commit_table *table = commit_table(commit);
-    const char *root = table->target->roots[part->part.disk];
-    bool fsync = commit->op.coord->config->fsync;
-    int code = 0;
-    if (part->place.waits)
-        code = staged_move_back(root, commit->op.xid, &part->part, table->paths[part->part.disk],
-                                part->place.waits, error);
-    if (code == 0 && (part->place.waits == NULL || part->fate == FATE_ANEW))
-        code = staged_note_back(root, commit->op.xid, &part->part, part->fate == FATE_ANEW, fsync,
-                                error);
-    return code;
-}
-
-static void settle_work(struct op *op)
-{
-    struct commit *commit = (struct commit *)op;
-    const struct commit_table *table = commit_table(commit);
-    op->work_code = keep_what_came_back(commit, &op->work_error);
-    for (size_t i = 0; op->work_code == 0 && i < table->n_parts; i++) {
-        const struct commit_part *part = &table->parts[i];
-        const char *root = table->target->roots[part->part.disk];
-        if (goes_again(part)) {
-            op->work_code = take_back(commit, part, &op->work_error);
-        } else if (part->fate == FATE_SURE && part->place.kept) {
-            /* The table has another copy, fetched from a replica that received the part in time. */
-            if (part->place.waits)
-                op->work_code = detached_remove(table->paths[part->part.disk], part->place.waits,
-                                                part->place.inode, &op->work_error);
-            if (op->work_code == 0)
-                op->work_code =
-                    staged_remove_part(op->xid, root, part->part.number, &op->work_error);
-        }
-    }
-}
-
-static void settled(struct op *op)
-{
-    struct commit *commit = (struct commit *)op;
-    struct commit_table *table = commit_table(commit);
-    bool again = false, doubt = commit->doubt.code != 0;
-    if (commit_work_failed(op)) {
-        error_clear(&commit->doubt); /* must not carry over to the next table */
-        return;
-    }
-    for (size_t i = 0; i < table->n_parts; i++) {
-        struct commit_part *part = &table->parts[i];
-        if (part->fate == FATE_SURE)
-            part->place.kept = false;
-        else if (part->fate != FATE_GIVEN_UP && part->todo != PART_DONE)
-            again = true; /* a PART_DONE part was unstaged by an earlier attempt */
-        if (goes_again(part))
-            part->fate = FATE_OPEN;
-    }
-    if (doubt) {
-        commit_trouble(commit, &commit->doubt);
-    } else if (!again) {
-        table->done = true;
-        commit_next_table(commit);
-    } else if (commit->rejection.code && !commit->passing) {
-        error_set(&op->error, CHXA_E_BLOCKED, "%s", error_message(&commit->rejection));
-        op_next(op); /* retreat */
-    } else {
-        table->unsure = true;
-        table->looked = false;
-        commit_wait(commit, commit_quiet);
-    }
-}
-
-bool commit_is_unsettled(const struct commit_table *table)
-{
-    for (size_t i = 0; i < table->n_parts; i++)
-        if (goes_again(&table->parts[i]) ||
-            (table->parts[i].fate == FATE_SURE && table->parts[i].place.kept))
-            return true;
-    return false;
-}
-
-void commit_settle(struct op *op)
-{
-    if (commit_is_unsettled(commit_table((struct commit *)op))) {
-        op_blocking(op, settle_work, settled);
-        op_sent(op);
-    } else {
-        op->work_code = 0;
-        settled(op);
-    }
 }

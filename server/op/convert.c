@@ -289,16 +289,16 @@ static void look_work(struct op *op)
         part_places_read(op->xid, convert->parts, convert->n_parts, convert->table_paths,
                          target->roots, target->n_roots, places, &op->work_error);
     size_t n = 0;
-    bool same = table_schema_same_table(target->schema, convert->now.schema);
     for (size_t i = 0; op->work_code == 0 && i < convert->n_parts; i++) {
         enum part_todo todo = part_todo(&places[i]);
-        if (places[i].active || ((same || places[i].note.inode) && todo == PART_DONE))
+        if (places[i].active || todo == PART_DONE)
             continue;
-        if (todo == PART_DOUBTED)
-            op->work_code = error_set(&op->work_error, CHXA_E_BLOCKED,
-                                      "it is not known yet whether part %s is in the table: try "
-                                      "again when the table has its ZooKeeper back",
-                                      convert->parts[i].name);
+        if (todo == PART_DOUBTED || (places[i].untold && op->txn->record.state != CHXA_PREPARED))
+            op->work_code =
+                error_set(&op->work_error, CHXA_E_BLOCKED,
+                          "it is not known yet whether part %s is in the table: see the "
+                          "transaction's reason",
+                          convert->parts[i].name);
         else if (!places[i].staged)
             op->work_code =
                 error_set(&op->work_error, CHXA_E_BLOCKED, "the staged part %s is missing on disk",

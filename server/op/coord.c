@@ -143,7 +143,7 @@ static void sweep(uv_timer_t *timer)
     struct txn *txn, *next;
     for (txn = TAILQ_FIRST(&coord->txns); txn; txn = next) {
         next = TAILQ_NEXT(txn, link);
-        if (txn->op || !txn->loaded || !txn_is_ours(txn))
+        if (txn->op || txn->newer || !txn->loaded || !txn_is_ours(txn))
             continue;
         if (txn->stale) {
             txn_pump(txn);
@@ -327,7 +327,7 @@ static bool anything_runs(const struct coord *coord)
 {
     const struct txn *txn;
     TAILQ_FOREACH (txn, &coord->txns, link)
-        if (txn->writes_in_flight || (txn->op && !op_sleeps(txn->op)) ||
+        if (txn->writes_in_flight || txn->promise || (txn->op && !op_sleeps(txn->op)) ||
             (txn->convert && !op_sleeps(txn->convert)))
             return true;
     return false;

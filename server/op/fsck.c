@@ -13,7 +13,9 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "proto/text.h"
 #include "sql/sql.h"
+#include "staging/part_explain.h"
 #include "staging/staging_survey.h"
 
 #include <errno.h>
@@ -349,9 +351,9 @@ static void compare_blocked(struct fsck *fsck, const struct chxa_record *record)
                        : "the commit was requested but cannot start. Nothing of it is visible, "
                          "and chxad retries it",
                NULL, NULL, mem_strdup(record->reason ? record->reason : "blocked"),
-               mem_printf("fix what the reason says, then: chxa commit %s. If it "
+               mem_printf("fix what the reason says, then: chxa commit %s%s. If it "
                           "cannot be fixed: " READ_ON "5",
-                          record->xid));
+                          chxa_dashes(record->xid), record->xid));
     for (size_t i = 0; decided && i < record->n_writes; i++)
         compare_write(fsck, record, &record->writes[i]);
 }
@@ -371,11 +373,12 @@ static void compare_detached(struct fsck *fsck, const struct fsck_detached *part
     char *message =
         mem_printf("%s in detached/ of %s.%s", part->name, table->database, table->table);
     if (record) {
-        tell_about(fsck, record, "detached_part",
-                   "a part of an open transaction is in its table's detached/, where any "
-                   "ATTACH PARTITION would publish it",
-                   part->name, path, message,
-                   mem_printf("chxa show %s says what to do", record->xid));
+        tell_about(
+            fsck, record, "detached_part",
+            "a part of an open transaction is in its table's detached/, where any "
+            "ATTACH PARTITION would publish it",
+            part->name, path, message,
+            mem_printf("chxa show %s%s says what to do", chxa_dashes(record->xid), record->xid));
         return;
     }
     struct fsck_finding *finding =
@@ -398,16 +401,41 @@ static void compare_folder(struct fsck *fsck, const struct staging_folder *folde
     const struct chxa_record *record = record_of_folder(fsck, folder);
     if (record == NULL || (record->state != CHXA_PREPARED && record->state != CHXA_COMMITTING))
         return;
-    for (size_t i = 0; i < folder->n_items; i++)
-        if (record_of_number(fsck, folder->items[i].number) != record)
+    struct part_numbers unexplained = {0};
+    struct error ignored = {0}; /* the commit reports this error itself */
+    bool known = staged_unexplained(folder->root, record, &unexplained, &ignored) == 0;
+    for (size_t i = 0; i < folder->n_items; i++) {
+        uint64_t number = folder->items[i].number;
+        if (record_of_number(fsck, number) == record)
+            continue;
+        char *path =
+            mem_printf("%s/chxa/%s/%llu", folder->root, folder->name, (unsigned long long)number);
+        if (known && !part_numbers_has(&unexplained, number))
             tell_about(fsck, record, "unnamed_part",
                        "rows of a write that failed before it was recorded; harmless, and removed "
                        "when the transaction ends",
-                       NULL,
-                       mem_printf("%s/chxa/%s/%llu", folder->root, folder->name,
-                                  (unsigned long long)folder->items[i].number),
+                       NULL, path,
                        mem_strdup("a staged part that no write of its transaction names"),
                        mem_strdup("nothing needs to be done"));
+        else
+            tell_about(fsck, record, "unexplained_part",
+                       "hazard: the record may have lost a write whose rows were promised. A "
+                       "commit will be blocked",
+                       NULL, path,
+                       mem_strdup("a staged part that neither record nor journal explains"),
+                       mem_strdup("see operations.md, \"Staged parts that nothing explains\""));
+    }
+    error_clear(&ignored);
+    free(unexplained.numbers);
+}
+
+static void tell_newer(struct fsck *fsck, const struct staging_folder *folder)
+{
+    tell(fsck, "newer_folder",
+         "a newer version of chxad wrote this folder. This one does not touch it, and cannot end "
+         "its transaction",
+         mem_strdup(folder->xid), area_path(folder), mem_strdup(folder->newer),
+         mem_strdup("run the version that wrote it"));
 }
 
 static void tell_set_aside(struct fsck *fsck, const struct staging_folder *folder)
@@ -433,9 +461,7 @@ static struct fsck_finding *tell_finished(struct fsck *fsck, const struct stagin
                                           const struct chxa_record *record)
 {
     bool given_up = record->abandoned_by || record->n_discarded;
-    bool committed = record->state == CHXA_COMMITTED && !given_up, parts = false;
-    for (size_t i = 0; i < folder->n_items; i++)
-        parts = parts || record_names_part(record, folder->items[i].number, folder->items[i].inode);
+    bool committed = record->state == CHXA_COMMITTED && !given_up, parts = folder->promised;
     return tell(
         fsck, "finished_folder",
         committed && parts
@@ -500,8 +526,12 @@ static void compare_all(struct fsck *fsck)
     for (size_t i = 0; i < fsck->n_detached; i++)
         compare_detached(fsck, &fsck->detached[i]);
     for (size_t i = 0; i < fsck->survey.n_folders; i++) {
-        const struct staging_folder *folder = &fsck->survey.folders[i];
-        if (folder->kind == STAGING_FOLDER)
+        struct staging_folder *folder = &fsck->survey.folders[i];
+        if (folder->newer)
+            tell_newer(fsck, folder);
+        else if (folder->kind == STAGING_FOLDER && !record_of_folder(fsck, folder))
+            folder->promised = restore_has_parts(folder->root, folder->name);
+        else if (folder->kind == STAGING_FOLDER)
             compare_folder(fsck, folder);
         else if (folder->kind == STAGING_SET_ASIDE)
             tell_set_aside(fsck, folder);
@@ -661,10 +691,13 @@ static void look_work(struct op *op)
 {
     struct fsck *fsck = (struct fsck *)op;
     const char *home;
-    for (size_t i = 0; op->work_code == 0 && i < fsck->n_records; i++)
+    for (size_t i = 0; op->work_code == 0 && i < fsck->n_records; i++) {
         if (fsck->records[i].state == CHXA_INITIALIZED)
             op->work_code = staged_writes_read(op->coord->roots, op->coord->n_roots,
                                                &fsck->records[i], &home, &op->work_error);
+        if (op->work_code == CHXA_E_INVALID_RECORD) /* a newer format: the survey finds it */
+            op->work_code = 0;
+    }
     for (size_t i = 0; op->work_code == 0 && i < op->coord->n_roots; i++)
         op->work_code = staging_survey_read(&fsck->survey, op->coord->roots[i], &op->work_error);
     for (size_t i = 0; i < fsck->n_tables; i++) {
@@ -704,7 +737,7 @@ static void fsck_judge(struct op *op)
     struct fsck *fsck = (struct fsck *)op;
     for (; fsck->next_folder < fsck->survey.n_folders; fsck->next_folder++) {
         const struct staging_folder *folder = &fsck->survey.folders[fsck->next_folder];
-        if (folder->kind != STAGING_FOLDER || record_of_folder(fsck, folder))
+        if (folder->kind != STAGING_FOLDER || folder->newer || record_of_folder(fsck, folder))
             continue;
         if (folder->xid) {
             store_get(op->coord->store, folder->xid, folder_judged, fsck);

@@ -13,6 +13,7 @@
  * If ClickHouse, the store or a disk fails, the step retries forever. Requests then get NOT_READY
  * with the reason.
  */
+#include "op/promise.h"
 #include "op/txn.h"
 #include "op/upgrade.h"
 
@@ -24,6 +25,7 @@
 #include "scratch/view_probe.h"
 #include "sql/sql.h"
 #include "staging/staging_lock.h"
+#include "staging/staging_request.h"
 #include "staging/staging_survey.h"
 
 #include <stdlib.h>
@@ -39,6 +41,8 @@ struct folder { /* a staging folder without an open transaction, or one in lost/
     char *root, *name;
     char *xid; /* NULL: unknown */
     bool in_lost;
+    char *newer;       /* the message if it is of a newer format */
+    char *request;     /* a commit that got 202 (promise.h), or NULL */
     char *promises[2]; /* in lost/: open transactions that may need it (restore_text), or NULL */
     enum { FOLDER_NEEDED, FOLDER_ORPHAN, FOLDER_ENDED } fate;
     struct chxa_record ended; /* FOLDER_ENDED: the store's record */
@@ -47,6 +51,7 @@ struct folder { /* a staging folder without an open transaction, or one in lost/
 struct unread { /* a journal to read; staged_writes_read fills it in by xid and created_ms */
     struct chxa_record record;
     const char *home;
+    bool newer;  /* its format is newer: "folders" sees to it */
     char *noted; /* the record that a prepare left beside it (restore_text), or NULL */
 };
 
@@ -72,6 +77,8 @@ static void folder_clear(struct folder *folder)
     free(folder->root);
     free(folder->name);
     free(folder->xid);
+    free(folder->newer);
+    free(folder->request);
     free(folder->promises[0]);
     free(folder->promises[1]);
     chxa_record_clear(&folder->ended);
@@ -480,6 +487,9 @@ static void journals_work(struct op *op)
         if (text) /* the record alone: its writes were just read */
             unread->noted = mem_strndup(text, strcspn(text, "\n"));
         free(text);
+        unread->newer = op->work_code == CHXA_E_INVALID_RECORD;
+        if (unread->newer)
+            op->work_code = 0;
         if (op->work_code && op->coord->history.rebooted) { /* "resume" rolls it back anyway */
             log_warn("cannot read a file after the reboot", "error=\"%s\"",
                      error_message(&op->work_error));
@@ -499,7 +509,7 @@ static bool has_none_yet(const struct txn *txn)
 
 static void journal_taken(struct txn *txn, struct unread *unread)
 {
-    if (!txn->unread && unread->record.n_writes == 0)
+    if (unread->newer || (!txn->unread && unread->record.n_writes == 0))
         return;
     if (!txn->record.has_writes)
         txn->coord->history.records_lost = true;
@@ -565,7 +575,14 @@ static void folders_work(struct op *op)
                 (struct folder){.root = mem_strdup(found->root),
                                 .name = mem_strdup(found->name),
                                 .xid = mem_strdup(found->xid),
+                                .newer = mem_strdup(found->newer),
                                 .in_lost = found->kind == STAGING_SET_ASIDE};
+        /* Only an earlier process's: this one knows its own. */
+        if (op->work_code == 0 && coord->noted_epoch == 0 && found->kind == STAGING_FOLDER &&
+            found->xid && !found->newer)
+            op->work_code = staged_request_read(found->root, found->xid,
+                                                &recover->folders[recover->n_folders - 1].request,
+                                                &op->work_error);
     }
     staging_survey_clear(&survey);
 }
@@ -613,8 +630,14 @@ static void folders_listed(struct op *op)
         struct txn *txn = folder.xid ? txn_find(op->coord, folder.xid) : NULL;
         if (txn && txn->home == NULL && !folder.in_lost)
             txn->home = mem_strdup(folder.root); /* so that it is removed, even without writes */
-        if (folder.in_lost ? is_to_put_back(op->coord, &folder)
-                           : !is_of_open_transaction(op->coord, &folder)) {
+        if (txn && folder.request)
+            mem_replace(&txn->request, folder.request);
+        if (txn && folder.newer && !folder.in_lost)
+            mem_replace(&txn->newer, folder.newer);
+        if (folder.newer) {
+            log_error("staged rows kept: their format is newer", "reason=\"%s\"", folder.newer);
+        } else if (folder.in_lost ? is_to_put_back(op->coord, &folder)
+                                  : !is_of_open_transaction(op->coord, &folder)) {
             recover->folders[kept++] = folder;
             continue;
         }
@@ -811,9 +834,10 @@ static void resume(struct op *op)
     TAILQ_FOREACH (txn, &coord->txns, link) {
         if (!coord->set_back && txn->record.created_ms >= coord->history_ms)
             mem_replace(&txn->noted, NULL);
-        if (txn->noted && !txn->stale && txn->op == NULL && txn_is_ours(txn) &&
+        if (txn->noted && !txn->newer && !txn->stale && txn->op == NULL && txn_is_ours(txn) &&
             txn->record.state == CHXA_INITIALIZED)
             prepare_again(txn);
+        promise_resume(txn);
         txn_pump(txn);
     }
     op_next(op);
@@ -836,8 +860,8 @@ static size_t abort_damaged(struct coord *coord)
     size_t n = 0;
     struct txn *txn;
     TAILQ_FOREACH (txn, &coord->txns, link) {
-        if (!txn->loaded || !txn_is_ours(txn) || txn->record.state != CHXA_INITIALIZED ||
-            (!txn->record.has_writes && txn->home == NULL))
+        if (!txn->loaded || txn->newer || !txn_is_ours(txn) ||
+            txn->record.state != CHXA_INITIALIZED || (!txn->record.has_writes && txn->home == NULL))
             continue;
         n++;
         if (txn->stale)

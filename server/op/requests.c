@@ -8,6 +8,7 @@
  * of arrival, except for reads and for a rollback that overtakes an undecided operation.
  */
 #include "op/batch.h"
+#include "op/promise.h"
 #include "op/txn.h"
 #include "store/store_settle.h"
 
@@ -408,6 +409,10 @@ static bool answer_waiter(struct waiter *waiter)
         answer_read(waiter);
         return true;
     }
+    if (txn->newer) {
+        waiter_answer_error(waiter, CHXA_E_INVALID_RECORD, "%s", txn->newer);
+        return true;
+    }
     if (waiter->joined && txn->op)
         return true;
     if (txn->op && txn->commit_waits && txn->record.state == CHXA_PREPARED) {
@@ -495,7 +500,8 @@ static bool is_wanted_aborted(const struct txn *txn)
  * the request. Waits for recovery to finish, because the rows may still be in lost/. */
 static void resume_decided(struct txn *txn)
 {
-    if (txn->op || !txn_is_ours(txn) || txn->coord->stopping || !txn->coord->recovered)
+    if (txn->op || txn->newer || !txn_is_ours(txn) || txn->coord->stopping ||
+        !txn->coord->recovered)
         return;
     bool obeys = txn->obey && txn->record.state == CHXA_COMMITTED;
     txn->obey = false;
@@ -510,8 +516,8 @@ static void resume_decided(struct txn *txn)
 /* Our open transactions stay in memory. All others are freed when idle. */
 static void txn_drop_if_idle(struct txn *txn)
 {
-    if (txn->op || txn->convert || txn->loading || txn->writes_in_flight || txn->obey ||
-        !TAILQ_EMPTY(&txn->waiters))
+    if (txn->op || txn->convert || txn->promise || txn->loading || txn->writes_in_flight ||
+        txn->obey || !TAILQ_EMPTY(&txn->waiters))
         return;
     if (txn_is_open(txn) && txn_is_ours(txn))
         return;
@@ -586,12 +592,23 @@ static void waiter_timed_out(uv_timer_t *timer)
         uv_timer_start(timer, waiter_timed_out, OVERDUE_POLL_MS, 0);
         return;
     }
-    if (txn->record.state != CHXA_UNKNOWN)
+    if (promise_is_pending(waiter))
+        return;
+    if (waiter->unpromised)
+        waiter_answer_error(waiter, CHXA_E_STORE_UNKNOWN,
+                            "the request is not done yet, and cannot be noted on the disk: send it "
+                            "again");
+    else if (txn->record.state != CHXA_UNKNOWN)
         waiter_answer_record(waiter, false, true);
     else
         waiter_answer_error(waiter, CHXA_E_STORE_UNAVAILABLE,
                             "the store did not answer within wait_ms");
     txn_pump(txn);
+}
+
+void txn_hurry(struct waiter *waiter)
+{
+    uv_timer_start(&waiter->timer, waiter_timed_out, 0, 0);
 }
 
 static struct waiter *waiter_add(struct coord *coord, struct access_caller *caller, const char *xid,

@@ -175,31 +175,57 @@ static int note_given_up(char *const *roots, const struct chxa_record *ended, st
     return code;
 }
 
+/* Checks whether the folder has a part of the record that is not attached. */
+static int has_staged(const char *root, const char *name, const struct chxa_record *record,
+                      bool *ret_has, struct error *error)
+{
+    size_t n = chxa_record_totals(record).parts;
+    bool *staged = mem_array(n, sizeof *staged), left = false;
+    int code = staged_look(root, false, name, record, staged, &left, error);
+    *ret_has = code || (n && memchr(staged, true, n));
+    free(staged);
+    return code;
+}
+
+bool restore_has_parts(const char *root, const char *name)
+{
+    char *text;
+    struct chxa_record record = {0};
+    struct error error = {0};
+    bool is_there, has = staged_record(root, false, name, &text, &is_there, &error) || text;
+    if (text && parse(text, &record) == 0)
+        has_staged(root, name, &record, &has, &error);
+    chxa_record_clear(&record);
+    error_clear(&error);
+    free(text);
+    return has;
+}
+
 int restore_put_away(const char *root, const char *xid, const struct chxa_record *ended,
                      bool *ret_kept, struct error *error)
 {
     char name[STAGING_DIR_BYTES_MAX + 1], *text;
     char *const roots[] = {(char *)(uintptr_t)root};
     struct chxa_record record = {0};
-    bool is_there, left = false;
+    bool is_there;
     staging_dir_name(xid, name);
     int code = staged_record(root, false, name, &text, &is_there, error);
-    bool keep = code || text;
+    bool keep = code || text, has_parts = false;
+    if (code == 0 && ended)
+        code = staged_remove_done(root, xid, &has_parts, error);
     /* Usually a finished transaction has no parts left: a crash just kept the folder from being
      * removed. */
-    if (text && ended && parse(text, &record) == 0) {
-        size_t n = chxa_record_totals(&record).parts;
-        bool *staged = mem_array(n, sizeof *staged);
+    if (code == 0 && text && ended && parse(text, &record) == 0) {
         bool is_same = record.created_ms == ended->created_ms; /* false: the xid was reused */
-        code = staged_look(root, false, name, &record, staged, &left, error);
-        keep = n && memchr(staged, true, n);
-        free(staged);
+        code = has_staged(root, name, &record, &keep, error);
         if (is_same && ended->state == CHXA_ABORTED && !was_given_up(ended))
             keep = false;
         else if (code == 0 && keep && is_same && was_given_up(ended) && !was_given_up(&record) &&
                  ended->n_writes)
             code = note_given_up(roots, ended, error);
     }
+    if (has_parts && ended->heuristic == CHXA_HEURISTIC_HAZARD) /* no record may name them */
+        keep = true;
     if (code == 0)
         code = keep ? staged_set_aside(root, name, error) : staged_remove(xid, roots, 1, error);
     chxa_record_clear(&record);
@@ -336,10 +362,15 @@ static void read_work(struct op *op)
     } else if (text && restore->xid == NULL) {
         op->work_code = error_set(&op->work_error, CHXA_E_IO_FAILED,
                                   "cannot read which transaction %s belongs to", restore->name);
-    } else if (text == NULL || parse(text, &restore->record) != 0) {
+    } else if (text == NULL) {
         op->work_code = error_set(&op->work_error, CHXA_E_WRONG_STATE,
                                   "%s was never prepared: its rows were not promised, and its "
                                   "client writes them again",
+                                  restore->name);
+    } else if (parse(text, &restore->record) != 0) {
+        op->work_code = error_set(&op->work_error, CHXA_E_WRONG_STATE,
+                                  "the record in %s cannot be read: it is of another version or "
+                                  "damaged; see \"Formats\" in install.md",
                                   restore->name);
     } else if (restore->record.converted_to) {
         op->work_code = error_set(

@@ -7,6 +7,7 @@
  *   after "decide"   Aborting. It resumes at "clear", which removes any remaining parts.
  */
 #include "op/batch.h"
+#include "op/promise.h"
 #include "op/txn.h"
 
 #include "base/mem.h"
@@ -130,6 +131,8 @@ static void rollback_cleared(struct op *op)
 static void rollback_clear(struct op *op)
 {
     struct rollback *rollback = (struct rollback *)op;
+    if (promise_delays(op))
+        return;
     if (restore_moves(op->coord, op->xid)) {
         op_retry(op, NULL, RESTORE_POLL_MS);
         return;

@@ -5,6 +5,7 @@
  */
 #include "op/txn.h"
 #include "op/batch.h"
+#include "op/promise.h"
 #include "op/quorum.h"
 
 #include "base/clock.h"
@@ -82,6 +83,8 @@ void txn_free(struct txn *txn)
     free(txn->home);
     free(txn->lost);
     free(txn->noted);
+    free(txn->newer);
+    free(txn->request);
     free(txn->encoded);
     free(txn->note);
     free(txn->new_meta);
@@ -207,8 +210,8 @@ void txn_note(struct txn *txn, const char *format, ...)
 char *txn_reason(const struct txn *txn)
 {
     struct error lost = {0};
-    if (txn->note)
-        return mem_strdup(txn->note);
+    if (txn->newer || txn->note)
+        return mem_strdup(txn->newer ? txn->newer : txn->note);
     if (txn->record.state != CHXA_INITIALIZED || !txn_is_ours(txn) || !batch_check(txn, &lost))
         return mem_strdup(txn->record.reason);
     char *reason = mem_strdup(error_message(&lost));
@@ -311,6 +314,8 @@ void txn_op_finished(struct txn *txn, struct op *op, enum txn_event event, int c
     txn_set_ender(txn, NULL);
     txn->discard_asked = txn->promised = false;
     txn->commit_waits = txn->give_way = txn->decide_anyway = false;
+    if (code && event == TXN_COMMIT && !txn->coord->stopping)
+        promise_take_back(txn);
     if (code) {
         log_warn("operation failed", "xid=%s op=%s step=%s state=%s code=%s error=\"%s\"",
                  txn_xid(txn), op->kind->name, op->kind->steps[op->at].name,

@@ -37,7 +37,9 @@ struct waiter {
     enum coord_resolve resolve; /* the operator's action; event is then TXN_COMMIT */
     bool started;               /* it started the operation, so its answer is not a replay */
     bool joined;                /* it waits for an operation that another request started */
-    bool told; /* answered 202 while queued: it keeps its turn, but gets no second answer */
+    bool told;       /* answered 202 while queued: it keeps its turn, but gets no second answer */
+    bool overdue;    /* its 202 waits for the disk (promise.h) */
+    bool unpromised; /* that disk has failed */
     coord_cb *done;
     void *arg;
     uv_timer_t timer;
@@ -76,6 +78,11 @@ struct txn {
     bool give_way;      /* a rollback arrived meanwhile and goes first */
     bool decide_anyway; /* an operator asked to discard: decide although it is blocked */
     bool deciding;      /* the decision was sent to the store; the outcome is not known yet */
+    /* A commit that got 202 before its decision, see promise.h */
+    struct op *promise; /* changes the note on the disk; or NULL */
+    enum { REQUEST_NONE, REQUEST_NOTED, REQUEST_UNSURE } request_note;
+    bool request_void; /* take the note back when `promise` has ended */
+    char *request;     /* the note that recovery has found, or NULL */
     /* Ended through another node while this one was down */
     bool obey;            /* as Committed: set the staged parts aside, attach nothing */
     bool ended_elsewhere; /* noticed on a reread: once idle, recovery cleans up its folder */
@@ -86,6 +93,7 @@ struct txn {
     size_t writes_in_flight;
     char *home;  /* root of the disk with the journal that lists its writes, or NULL */
     bool unread; /* recovery has not read that journal yet */
+    char *newer; /* the message if its folder is of a newer format: nothing may change it then */
     /* The record that a prepare saved beside the rows (restore_text), or NULL. Kept after recovery
      * only if the store may have lost that prepare; it then disables the timeouts. */
     char *noted;
@@ -197,6 +205,8 @@ struct waiter *txn_request(struct coord *coord, struct access_caller *caller, co
                            uint64_t wait_ms, coord_cb *done, void *arg);
 /* Serves the waiters on the next turn. */
 void txn_pump(struct txn *txn);
+/* Ends the waiter's wait_ms on the next turn. */
+void txn_hurry(struct waiter *waiter);
 /* The one setter of a record's state in memory: asserts the edge, traces it. */
 void txn_set_state(struct txn *txn, enum chxa_state state);
 /* Replaces the record in memory with one from the store. Takes ownership of its contents. */
@@ -305,6 +315,8 @@ char *restore_meta(const char *text);
  * this xid, or NULL. On failure, *ret_kept says whether it may have such rows. Worker thread. */
 int restore_put_away(const char *root, const char *xid, const struct chxa_record *ended,
                      bool *ret_kept, struct error *error);
+/* True if the staging folder `name` may have prepared rows that are in no table. Worker thread. */
+bool restore_has_parts(const char *root, const char *name);
 /* Moves lost/<name> back to the staging area (*ret_done) if it belongs to the transaction in `text`
  * (restore_text). Worker thread. */
 int restore_put_back(const char *root, const char *name, const char *text, bool *ret_done,

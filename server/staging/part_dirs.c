@@ -7,11 +7,13 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "staging/part_files.h"
+#include "staging/staging_format.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -51,6 +53,9 @@ int dirs_failed(struct error *error, int number, const char *what, const char *p
         return 0;
     const char *slash = name ? "/" : "";
     name = name ? name : "";
+    if (code == EPROTONOSUPPORT)
+        return error_set(error, CHXA_E_INVALID_RECORD, "cannot %s %s%s%s: a newer chxad wrote it",
+                         what, path, slash, name);
     if (code == EXDEV)
         return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
                          "cannot %s %s%s%s: the table and the root of its disk are on different "
@@ -100,6 +105,25 @@ int dirs_make_at(int dir, const char *name)
     return dirs_open_at(dir, name);
 }
 
+/* Opens a transaction's folder, and creates it if it is missing. One thread at a time, so that a
+ * concurrent write never finds it half made. Returns the descriptor or negative errno. */
+static int staged_make(int area, const char *name, const char *xid)
+{
+    static pthread_mutex_t making = PTHREAD_MUTEX_INITIALIZER;
+    pthread_mutex_lock(&making);
+    int fd = dirs_open_at(area, name), number = 0;
+    if (fd == -ENOENT) {
+        fd = mkdirat(area, name, 0700) == 0 ? dirs_open_at(area, name) : -errno;
+        number = fd < 0 ? 0 : staging_format_begin(fd);
+    }
+    if (fd >= 0 && number == 0 && strchr(name, '~') && faccessat(fd, XID_FILE, F_OK, 0) != 0)
+        number = dirs_put_file(fd, XID_FILE, xid, strlen(xid), 0600, false);
+    pthread_mutex_unlock(&making);
+    if (number)
+        dirs_close(&fd);
+    return number ? number : fd;
+}
+
 int dirs_open_staged(const char *root, const char *xid, bool create, int *ret_fd,
                      struct error *error)
 {
@@ -117,15 +141,12 @@ int dirs_open_staged(const char *root, const char *xid, bool create, int *ret_fd
     }
     int fd = area;
     if (area >= 0)
-        fd = create ? dirs_make_at(area, name) : dirs_open_at(area, name);
+        fd = create ? staged_make(area, name, xid) : dirs_open_at(area, name);
     dirs_close(&area);
-    if (fd >= 0 && create && strchr(name, '~') && faccessat(fd, XID_FILE, F_OK, 0) != 0) {
-        int number = dirs_put_file(fd, XID_FILE, xid, strlen(xid), 0600, false);
-        /* A concurrent write may have created the file first. */
-        if (number != 0 && faccessat(fd, XID_FILE, F_OK, 0) != 0) {
-            dirs_close(&fd);
-            fd = number;
-        }
+    int code = fd < 0 ? 0 : staging_format_check(fd, false, root, false, name, error);
+    if (code) {
+        dirs_close(&fd);
+        return code;
     }
     if (fd == -ENOENT && !create)
         fd = -1;

@@ -45,7 +45,7 @@ struct staged_entry_name staged_out_name(uint64_t number);
 uint64_t staged_entry_number(const char *name);
 
 /* Turns an errno of either sign into IO_FAILED, "cannot <what> <path>[/<name>]: <errno text>".
- * EXDEV becomes TARGET_UNSUPPORTED. Returns 0 for 0. */
+ * EXDEV becomes TARGET_UNSUPPORTED, and EPROTONOSUPPORT INVALID_RECORD. Returns 0 for 0. */
 int dirs_failed(struct error *error, int number, const char *what, const char *path,
                 const char *name);
 
@@ -59,7 +59,8 @@ int dirs_open_below(const char *path, const char *name);
 int dirs_make_at(int dir, const char *name);
 
 /* Opens the transaction's folder on a root. If it is missing, `create` makes it and the staging
- * area; without `create`, *ret_fd is -1. 0, IO_FAILED or INVALID_XID. */
+ * area; without `create`, *ret_fd is -1. 0, IO_FAILED, INVALID_XID, or INVALID_RECORD for
+ * a folder of a newer format. */
 int dirs_open_staged(const char *root, const char *xid, bool create, int *ret_fd,
                      struct error *error);
 

@@ -202,8 +202,12 @@ static int staged_fill(int staged, int from, const char *mark, int64_t metadata_
                        struct chxa_part *part)
 {
     struct staged_entry_name name = staged_part_name(part->number);
-    int to = dirs_link_part(from, staged, name.text, &part->bytes);
-    int result = to;
+    int result = staging_journal_link(staged, part->number);
+    if (result) {
+        dirs_close(&from);
+        return result;
+    }
+    int to = result = dirs_link_part(from, staged, name.text, &part->bytes);
     if (to >= 0)
         result = part_mark_staged(to, mark, metadata_version);
     if (result == 0)

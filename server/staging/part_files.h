@@ -6,7 +6,7 @@
  * The staging area of a disk is <root>/chxa (mode 0700 beneath). A transaction's folder is
  * <root>/chxa/<staging_dir_name(xid)>; in it a staged part is the directory <number>, a clone to be
  * moved out is <number>.out, and the journal (staging_journal.h) records what was sent to
- * ClickHouse.
+ * ClickHouse. staging_format.h has the folder's formats.
  *
  * Threads: everything here blocks; call it on a worker thread (uv_queue_work), never on the loop.
  * Different transactions may be handled concurrently. Xids are validated again before they become
@@ -15,7 +15,7 @@
  *
  * Errors: IO_FAILED, with path and errno text (ENOSPC, EACCES, …). The operation did not happen, or
  * only in part where a function says so. TARGET_UNSUPPORTED for EXDEV: the table and its disk's
- * root are on different filesystems.
+ * root are on different filesystems. INVALID_RECORD: the folder is of a newer format.
  */
 #ifndef CHXA_CH_PART_FILES_H
 #define CHXA_CH_PART_FILES_H
@@ -37,6 +37,7 @@ struct part_name {
     /* Length of the prefix: 202401, all, a hash, -5, 202401-0; old syntax: 20240101_20240131. */
     size_t partition_len;
     uint64_t min_block, max_block;
+    bool merged;  /* a merge has made it */
     bool mutated; /* an ALTER has rewritten it */
 };
 /* False when it is not a part's name (tmp_*, detached, delete_tmp_*, format_version.txt …). */
@@ -90,7 +91,7 @@ int part_link(const char *table_path, const char *entry_name, bool old_syntax, c
  * bad. */
 int staged_sync(const char *xid, char *const *roots, size_t n_roots, const struct chxa_part *parts,
                 size_t n_parts, size_t files_max, struct error *error);
-/* fsync of one directory, e.g. a table's folder or its detached/. */
+/* fsync of one directory. */
 int dir_sync(const char *path, struct error *error);
 
 /* ---- commit ---- */
@@ -100,6 +101,7 @@ struct part_place {
     bool staged; /* the staging directory exists, with the recorded inode */
     /* From the journal; `seen` is owned. If there is a clone, the fields below describe it. */
     struct staged_note note;
+    bool untold;    /* the journal is lost, so the note says nothing */
     bool kept;      /* cloned, and the staging directory is still there */
     bool out;       /* the clone is still in the staging area (<number>.out) */
     uint64_t inode; /* to look for outside the staging area: the clone's, else the part's */
@@ -120,7 +122,7 @@ enum part_todo {
     PART_MOVE,     /* move it out, attach it */
     PART_ATTACH,   /* it waits in detached/ */
     PART_RENAME,   /* rename it back to its own name in detached/, then attach it */
-    PART_DOUBTED,  /* only ZooKeeper knows whether its clone was attached */
+    PART_DOUBTED,  /* it may be attached: ZooKeeper or the table's other parts must tell */
     PART_VANISHED, /* stop: a hazard for the operator; never reported as Committed */
 };
 /* The next action for a part, in a live commit or in recovery. Pure. A missing part proves
@@ -133,9 +135,14 @@ enum part_todo part_todo(const struct part_place *place);
 int staged_move_out(const char *root, const char *xid, const struct chxa_part *parts, size_t n,
                     const char *table_path, struct error *error);
 /* Journals "sent" for these parts, all on one root; durably if `fsync`. Call it before the ALTER
- * that attaches them. counts: NULL unless the table is replicated. */
+ * that attaches them. counts: NULL unless the table is replicated. above: the highest block number
+ * of a plain table. */
 int staged_note_sent(const char *root, const char *xid, const struct chxa_part *parts, size_t n,
-                     const struct replica_counts *counts, bool fsync, struct error *error);
+                     const struct replica_counts *counts, uint64_t above, bool fsync,
+                     struct error *error);
+/* Journals that these parts are attached. Call it once that is durable (part_attached.h). */
+int staged_note_done(const char *root, const char *xid, const struct chxa_part *parts, size_t n,
+                     bool fsync, struct error *error);
 /* Journals that the part was not attached and will not be, so it may be sent again. With `anew`,
  * the next clone must differ from the last one, whose content ClickHouse remembers. */
 int staged_note_back(const char *root, const char *xid, const struct chxa_part *part, bool anew,
@@ -156,17 +163,19 @@ int staged_link_out(const char *root, const char *xid, const struct chxa_part *p
 
 /*
  * Clones parts as <number>.out with hard links; staged_move_out then moves the clones, and the
- * originals stay until they are removed. Replicas need this: they may destroy a part if ZooKeeper
- * fails during ATTACH. Journals the clones, durably if `fsync`. After a failure some clones may
- * exist; a retry remakes them.
+ * originals stay until the transaction has ended. ClickHouse may destroy what it is given: after a
+ * power cut, or if a replica loses ZooKeeper during ATTACH. Journals the clones, durably if `fsync`.
+ * After a failure some clones may exist; a retry remakes them.
  */
 int staged_clone(const char *root, const char *xid, const struct chxa_part *parts, size_t n,
                  bool fsync, struct error *error);
 /* Journals the name that the clone has in the table's folder. */
 int staged_note_seen(const char *root, const char *xid, const struct chxa_part *part,
                      const char *name, struct error *error);
-/* True if the journal lists one of these part numbers as sent, or cannot be read. */
-bool staged_may_be_sent(const char *root, const char *xid, const uint64_t *numbers, size_t n);
+/* True if the journal lists one of these part numbers as sent, or cannot be read. If it is lost,
+ * the result is `if_lost`. */
+bool staged_may_be_sent(const char *root, const char *xid, const uint64_t *numbers, size_t n,
+                        bool if_lost);
 
 /* ---- cleanup ---- */
 
@@ -175,6 +184,9 @@ bool staged_may_be_sent(const char *root, const char *xid, const uint64_t *numbe
 int staged_remove(const char *xid, char *const *roots, size_t n_roots, struct error *error);
 /* Removes one staged part (a write that was linked but could not be recorded). Missing is fine. */
 int staged_remove_part(const char *xid, const char *root, uint64_t number, struct error *error);
+/* Removes the staged originals of the parts that the journal calls attached. *ret_left says whether
+ * the folder has other parts. A missing folder is fine. */
+int staged_remove_done(const char *root, const char *xid, bool *ret_left, struct error *error);
 /* Returns the xid of a folder; the caller frees it. NULL: not a transaction's, or unknown. A disk
  * error also sets *failure to a negative errno. */
 char *staging_folder_xid(const char *root, bool in_lost, const char *name, int *failure);
@@ -197,7 +209,7 @@ int staged_note_record(const char *xid, char *const *roots, size_t n_roots, cons
 int staged_record(const char *root, bool in_lost, const char *name, char **ret_text,
                   bool *ret_was_there, struct error *error);
 /* Looks for the record's parts in that folder; a missing folder is fine. Sets staged[i] for each
- * part found, in the record's order. Sets *left if any part went to ClickHouse: the journal says
+ * part found and not attached, in the record's order. Sets *left if any part went to ClickHouse: the journal says
  * so, or the part was staged on this disk and is gone. */
 int staged_look(const char *root, bool in_lost, const char *name, const struct chxa_record *record,
                 bool *staged, bool *left, struct error *error);

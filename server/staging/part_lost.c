@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "staging/part_dirs.h"
+#include "staging/staging_format.h"
 #include "staging/staging_journal.h"
 
 #include <errno.h>
@@ -81,6 +82,12 @@ int staged_record(const char *root, bool in_lost, const char *name, char **ret_t
     int folder;
     int number = dirs_open_folder(root, in_lost, name, &folder);
     *ret_was_there = folder >= 0;
+    *ret_text = NULL;
+    int code = folder < 0 ? 0 : staging_format_check(folder, true, root, in_lost, name, error);
+    if (code) {
+        dirs_close(&folder);
+        return code;
+    }
     struct buf text = {0};
     if (number == 0 && folder >= 0)
         number = dirs_read_file(folder, RECORD_FILE, RECORD_BYTES_MAX, &text);
@@ -104,10 +111,10 @@ int staged_look(const char *root, bool in_lost, const char *name, const struct c
             const struct chxa_part *part = &record->writes[i].parts[j];
             struct staged_note note = staging_journal_note(&journal, part->number);
             if (dirs_inode(folder, staged_part_name(part->number).text, &number) == part->inode)
-                *staged = true;
+                *staged = *staged || !note.done;
             else if (strcmp(record->writes[i].target.roots[part->disk], root) == 0)
                 *left = true;
-            if (note.sent || note.inode)
+            if (note.sent || note.inode || note.done)
                 *left = true;
         }
     staging_journal_clear(&journal);

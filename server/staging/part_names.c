@@ -75,6 +75,7 @@ bool part_name_parse(const char *text, bool old_syntax, struct part_name *ret_na
         !number_read(&at, &name.max_block) || !number_read(&at, &level) ||
         (*at && !number_read(&at, &mutation)) || *at || name.min_block > name.max_block)
         return false;
+    name.merged = level != 0 || name.min_block != name.max_block;
     name.mutated = mutation != 0;
     *ret_name = name;
     return true;

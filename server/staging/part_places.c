@@ -89,7 +89,7 @@ static int disk_view_open(const char *xid, const char *table_path, const char *r
 }
 
 /* Guards against inode reuse. A clone is identified by its birth time: another part with its inode
- * would be younger. For a part that was sent without a clone, we trust the journal. Otherwise we
+ * would be younger. Without one, we trust the journal for a plain table's part. Otherwise we
  * compare the content, which 18.16 may alter in place, but not in detached/. */
 static bool is_same_part(int folder, const char *name, bool in_table, const struct looked *looked,
                          int *failure)
@@ -101,7 +101,7 @@ static bool is_same_part(int folder, const char *name, bool in_table, const stru
         *failure = number;
     if (birth_ns || (note->birth_ns && !in_table))
         return birth_ns == note->birth_ns;
-    return (in_table && note->sent && note->inode == 0) ||
+    return (in_table && note->sent && (note->inode == 0 || note->plain)) ||
            is_same_content(folder, name, looked->part, failure);
 }
 
@@ -183,6 +183,7 @@ static void place_read_staged(const struct disk_view *view, struct looked *looke
     if (view->staged >= 0)
         place->staged =
             dirs_inode(view->staged, staged_part_name(part->number).text, failure) == part->inode;
+    place->untold = view->journal.lost;
     place->inode = place->note.inode ? place->note.inode : part->inode;
     place->kept = place->note.inode && place->staged;
     place->out = place->kept && dirs_inode(view->staged, staged_out_name(part->number).text,
@@ -274,13 +275,14 @@ int part_places_read(const char *xid, const struct chxa_part *parts, size_t n_pa
  * matter. If the facts conflict, the earlier check gives the result that cannot duplicate rows. */
 enum part_todo part_todo(const struct part_place *place)
 {
-    /* The staged part was removed, by a commit that knew it was attached or by a person who found
-     * its rows. Its clone no longer matters. */
-    if (place->note.inode && place->note.sent && !place->staged)
+    const struct staged_note *note = &place->note;
+    if (note->done || (note->plain && place->active))
         return PART_DONE;
+    if (place->untold && !place->active) /* any clone of it may be in the table */
+        return PART_VANISHED;
     /* A clone with a hash may have been published even if it is in detached/. */
-    if (place->kept && !place->out &&
-        (place->active || !place->waits || (place->note.hash[0] && place->note.sent)))
+    if ((place->kept || (note->inode && note->sent)) && !place->out &&
+        (place->active || !place->waits || (note->hash[0] && note->sent)))
         return PART_DOUBTED;
     if (place->active)
         return PART_DONE;
@@ -288,7 +290,6 @@ enum part_todo part_todo(const struct part_place *place)
         return place->displaced ? PART_RENAME : PART_ATTACH;
     if (place->staged)
         return PART_MOVE;
-    /* The part is gone. If an ATTACH was ever sent, it was attached and then merged away. Otherwise
-     * somebody removed it from the staging area or from detached/. */
-    return place->note.sent ? PART_DONE : PART_VANISHED;
+    /* The part is gone. If an ATTACH was ever sent, it may be attached and merged away. */
+    return note->sent ? PART_DOUBTED : PART_VANISHED;
 }

@@ -6,7 +6,7 @@
  * A crash may interrupt these sequences anywhere:
  *   out    rename staged → detached, journal "sent" (both durable), ALTER
  *   back   rename detached → staged, sync both folders, journal "back"
- *   clone  make the clone, journal it (both durable), run "out" on it; remove the staged part once
+ *   clone  make the clone, journal it (both durable), run "out" on it; journal "done" once
  *          the clone is known to be attached
  * So the journal lists every part that ClickHouse was asked to attach, and a staged part is never
  * lost. A clone that is not in the journal was never moved, and is made again.
@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "staging/part_dirs.h"
 #include "staging/part_mark.h"
+#include "staging/staging_format.h"
 #include "staging/staging_journal.h"
 
 #include <errno.h>
@@ -83,12 +84,23 @@ static int journal_failed(struct error *error, int number, const char *root)
     return dirs_failed(error, number, "write the journal under", root, STAGING_AREA);
 }
 
+/* Opens the transaction's folder for a commit that will add to its journal. */
+static int open_to_commit(const char *root, const char *xid, int *ret_fd, struct error *error)
+{
+    int result = dirs_need_staged(root, xid, ret_fd, error);
+    if (result == 0)
+        result = journal_failed(error, staging_format_upgrade(*ret_fd), root);
+    if (result != 0)
+        dirs_close(ret_fd);
+    return result;
+}
+
 /* Appends "<what> <numbers>[ <more>] ;" to the journal. */
 static int note(const char *root, const char *xid, const char *what, const struct chxa_part *parts,
                 size_t n, const char *more, bool durable, struct error *error)
 {
     int staged = -1;
-    int result = dirs_need_staged(root, xid, &staged, error);
+    int result = open_to_commit(root, xid, &staged, error);
     if (result != 0)
         return result;
     struct buf line = {0};
@@ -103,13 +115,20 @@ static int note(const char *root, const char *xid, const char *what, const struc
 }
 
 int staged_note_sent(const char *root, const char *xid, const struct chxa_part *parts, size_t n,
-                     const struct replica_counts *counts, bool durable, struct error *error)
+                     const struct replica_counts *counts, uint64_t above, bool durable,
+                     struct error *error)
 {
-    char *more =
-        counts ? mem_printf("log %" PRIu64 " ids %" PRIu64, counts->log, counts->ids) : NULL;
+    char *more = counts ? mem_printf("log %" PRIu64 " ids %" PRIu64, counts->log, counts->ids)
+                        : mem_printf("above %" PRIu64, above);
     int result = note(root, xid, "sent", parts, n, more, durable, error);
     free(more);
     return result;
+}
+
+int staged_note_done(const char *root, const char *xid, const struct chxa_part *parts, size_t n,
+                     bool durable, struct error *error)
+{
+    return note(root, xid, "done", parts, n, NULL, durable, error);
 }
 
 int staged_note_back(const char *root, const char *xid, const struct chxa_part *part, bool anew,
@@ -124,38 +143,21 @@ int staged_note_seen(const char *root, const char *xid, const struct chxa_part *
     return note(root, xid, "seen", part, 1, name, true, error);
 }
 
-bool staged_may_be_sent(const char *root, const char *xid, const uint64_t *numbers, size_t n)
+bool staged_may_be_sent(const char *root, const char *xid, const uint64_t *numbers, size_t n,
+                        bool if_lost)
 {
     int staged = -1;
     struct error error = {0};
     struct staging_journal journal = {0};
     bool sent = dirs_open_staged(root, xid, false, &staged, &error) != 0 ||
                 (staged >= 0 && staging_journal_read(staged, &journal) != 0);
+    sent = sent || (if_lost && (staged < 0 || journal.lost));
     for (size_t i = 0; !sent && i < n; i++)
         sent = staging_journal_note(&journal, numbers[i]).sent;
     staging_journal_clear(&journal);
     error_clear(&error);
     dirs_close(&staged);
     return sent;
-}
-
-/* Journals "back" for parts that an earlier attempt sent and then moved back. This must be durable
- * before they move out again. */
-static int unsay_sent(int staged, const struct staging_journal *journal,
-                      const struct chxa_part *parts, size_t n)
-{
-    struct buf lines = {0};
-    int number = 0;
-    for (size_t i = 0; i < n; i++) {
-        struct staged_note note = staging_journal_note(journal, parts[i].number);
-        if (note.sent && note.inode == 0 &&
-            dirs_inode(staged, staged_part_name(parts[i].number).text, &number) == parts[i].inode)
-            buf_printf(&lines, "back %" PRIu64 " ;\n", parts[i].number);
-    }
-    if (number == 0 && lines.len)
-        number = staging_journal_add(staged, &lines, true);
-    buf_clear(&lines);
-    return number;
 }
 
 static int move_out(int staged, const struct staging_journal *journal, int detached,
@@ -172,15 +174,13 @@ int staged_move_out(const char *root, const char *xid, const struct chxa_part *p
 {
     int staged = -1, detached = -1;
     struct staging_journal journal = {0};
-    int result = dirs_need_staged(root, xid, &staged, error);
+    int result = open_to_commit(root, xid, &staged, error);
     if (result == 0)
         result = detached_open(table_path, &detached, error);
     if (result == 0) {
         int number = staging_journal_read(staged, &journal);
         if (number == 0)
             number = staging_journal_shorten(staged, &journal);
-        if (number == 0)
-            number = unsay_sent(staged, &journal, parts, n);
         result = journal_failed(error, number, root);
     }
     for (size_t i = 0; result == 0 && i < n; i++)
@@ -305,8 +305,6 @@ static int clone_make(int staged, const struct chxa_part *part, struct staged_no
         result = -errno;
     if (result == -EBADMSG) /* damaged: ClickHouse will say so */
         result = 0;
-    if (result == 0 && durable && fsync(to) != 0)
-        result = -errno;
     dirs_close(&to);
     if (result == 0)
         result = dirs_identity(staged, name.text, &note->inode, &note->birth_ns);
@@ -331,6 +329,19 @@ static int clone_one(int staged, const struct staging_journal *journal,
     return number;
 }
 
+/* After all clones are made, because the first fsync then does the work for all. 0 or negative
+ * errno. */
+static int clones_sync(int staged, const struct chxa_part *parts, size_t n)
+{
+    int number = 0;
+    for (size_t i = 0; number == 0 && i < n; i++) {
+        int clone = dirs_open_at(staged, staged_out_name(parts[i].number).text);
+        number = clone < 0 ? clone : fsync(clone) != 0 ? -errno : 0;
+        dirs_close(&clone);
+    }
+    return number;
+}
+
 int staged_clone(const char *root, const char *xid, const struct chxa_part *parts, size_t n,
                  bool durable, struct error *error)
 {
@@ -338,7 +349,7 @@ int staged_clone(const char *root, const char *xid, const struct chxa_part *part
     size_t at = 0;
     struct buf lines = {0};
     struct staging_journal journal = {0};
-    int result = dirs_need_staged(root, xid, &staged, error);
+    int result = open_to_commit(root, xid, &staged, error);
     if (result != 0)
         return result;
     int number = staging_journal_read(staged, &journal);
@@ -346,6 +357,8 @@ int staged_clone(const char *root, const char *xid, const struct chxa_part *part
         at = i;
         number = clone_one(staged, &journal, &parts[i], durable, &lines);
     }
+    if (number == 0 && lines.len && durable)
+        number = clones_sync(staged, parts, n);
     if (number == 0 && lines.len)
         number = staging_journal_add(staged, &lines, durable);
     result = dirs_failed(error, number, "clone a staged part under", root,
@@ -385,7 +398,11 @@ static int remove_folder(const char *root, bool in_lost, const char *name, bool 
 int staged_remove_set_aside(const char *root, const char *name, bool *ret_was_there,
                             struct error *error)
 {
-    return remove_folder(root, true, name, ret_was_there, error);
+    int folder;
+    dirs_open_folder(root, true, name, &folder); /* a failure shows again below */
+    int result = folder < 0 ? 0 : staging_format_check(folder, true, root, true, name, error);
+    dirs_close(&folder);
+    return result ? result : remove_folder(root, true, name, ret_was_there, error);
 }
 
 int staged_remove(const char *xid, char *const *roots, size_t n_roots, struct error *error)
@@ -411,6 +428,36 @@ int staged_remove_part(const char *xid, const char *root, uint64_t number, struc
     int failed = dirs_remove_tree(staged, name.text);
     dirs_close(&staged);
     return dirs_failed(error, failed, "remove a staged part under", root, name.text);
+}
+
+struct pruning {
+    struct staging_journal journal;
+    bool left;
+};
+
+static int remove_if_done(void *arg, int dir, const struct dirent64 *entry)
+{
+    struct pruning *pruning = arg;
+    uint64_t number = staged_entry_number(entry->d_name);
+    if (number && staging_journal_note(&pruning->journal, number).done)
+        return dirs_remove_tree(dir, entry->d_name);
+    pruning->left = pruning->left || number;
+    return 0;
+}
+
+int staged_remove_done(const char *root, const char *xid, bool *ret_left, struct error *error)
+{
+    int staged = -1;
+    struct pruning pruning = {.left = false};
+    int result = dirs_open_staged(root, xid, false, &staged, error);
+    int number = staged < 0 ? 0 : staging_journal_read(staged, &pruning.journal);
+    if (staged >= 0 && number == 0)
+        number = dirs_each(staged, remove_if_done, &pruning);
+    else
+        dirs_close(&staged);
+    staging_journal_clear(&pruning.journal);
+    *ret_left = pruning.left;
+    return result ? result : dirs_failed(error, number, "remove attached parts under", root, NULL);
 }
 
 char *staging_folder_xid(const char *root, bool in_lost, const char *name, int *failure)

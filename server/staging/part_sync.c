@@ -15,6 +15,7 @@
 #include "staging/part_files.h"
 
 #include "staging/part_dirs.h"
+#include "staging/staging_format.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -120,11 +121,10 @@ static int sync_parts(struct syncing *syncing, enum sync_visit does)
     return result;
 }
 
-/* Syncs the files that are needed if the store is lost. Either may be missing. 0 or an error
- * code. */
+/* Syncs the files beside the parts. Each may be missing. 0 or an error code. */
 static int sync_notes(struct syncing *syncing)
 {
-    static const char *const names[] = {XID_FILE, RECORD_FILE};
+    static const char *const names[] = {XID_FILE, RECORD_FILE, JOURNAL_FILE, FORMAT_FILE};
     int number = 0;
     for (size_t i = 0; number == 0 && i < sizeof names / sizeof names[0]; i++) {
         int fd = openat(syncing->staged, names[i], O_RDONLY | O_NOFOLLOW | O_CLOEXEC);

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "staging/part_dirs.h"
+#include "staging/staging_format.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -59,17 +60,25 @@ static struct staged_note *note_of(struct staging_journal *journal, uint64_t num
     return &journal->notes[at];
 }
 
-enum event { EVENT_SENT, EVENT_BACK, EVENT_ANEW };
+enum event { EVENT_LINK, EVENT_SENT, EVENT_DONE, EVENT_BACK, EVENT_ANEW };
 
-static void note_event(struct staged_note *note, enum event event, struct replica_counts counts)
+/* `sent` has the details of an EVENT_SENT. */
+static void note_event(struct staged_note *note, enum event event, const struct staged_note *sent)
 {
-    unsigned anew = note->anew;
-    if (event == EVENT_SENT) {
+    if (event == EVENT_LINK) {
+        note->linked = true;
+    } else if (event == EVENT_DONE) {
+        note->done = true;
+    } else if (event == EVENT_SENT) {
         note->sent = true;
-        note->counts = counts;
-        return;
+        note->counts = sent->counts;
+        note->plain = sent->plain;
+        note->above = sent->above;
+    } else {
+        *note = (struct staged_note){.number = note->number,
+                                     .linked = note->linked,
+                                     .anew = note->anew + (event == EVENT_ANEW)};
     }
-    *note = (struct staged_note){.number = note->number, .anew = anew + (event == EVENT_ANEW)};
 }
 
 static bool read_number(const char **text, uint64_t *ret_number)
@@ -82,22 +91,21 @@ static bool read_number(const char **text, uint64_t *ret_number)
     return ok;
 }
 
-/* " 1000 1001 [log 17 ids 30]" */
+/* " 1000 1001 [log 17 ids 30 | above 16]" */
 static void read_numbers(struct staging_journal *journal, const char *text, enum event event)
 {
     uint64_t number;
-    struct replica_counts sent = {0, 0};
-    const char *counts = strstr(text, " log ");
-    const char *end = counts ? counts : text + strlen(text);
-    if (text + strspn(text, " 0123456789") < end)
+    struct staged_note sent = {.number = 0};
+    const char *more = text + strspn(text, " 0123456789");
+    sent.plain = sscanf(more, "above %" SCNu64, &sent.above) == 1;
+    if (*more && !sent.plain &&
+        sscanf(more, "log %" SCNu64 " ids %" SCNu64, &sent.counts.log, &sent.counts.ids) != 2)
         return;
-    if (counts && sscanf(counts, " log %" SCNu64 " ids %" SCNu64, &sent.log, &sent.ids) != 2)
-        return;
-    while (*text == ' ' && text != counts) {
+    while (*text == ' ') {
         text++;
         if (!read_number(&text, &number))
             return;
-        note_event(note_of(journal, number), event, sent);
+        note_event(note_of(journal, number), event, &sent);
     }
 }
 
@@ -118,6 +126,7 @@ static void read_clone(struct staging_journal *journal, const char *text)
     clone.age_ms = same_boot ? (int64_t)(now_ms - made_ms) : -1;
     struct staged_note *note = note_of(journal, clone.number);
     clone.anew = note->anew;
+    clone.linked = note->linked;
     *note = clone;
 }
 
@@ -142,6 +151,10 @@ static void read_line(void *arg, char *line)
     journal->bytes += strlen(line) + sizeof LINE_END; /* sizeof's NUL counts for the newline */
     if (strncmp(line, "sent ", 5) == 0)
         read_numbers(journal, line + 4, EVENT_SENT);
+    else if (strncmp(line, "link ", 5) == 0)
+        read_numbers(journal, line + 4, EVENT_LINK);
+    else if (strncmp(line, "done ", 5) == 0)
+        read_numbers(journal, line + 4, EVENT_DONE);
     else if (strncmp(line, "back ", 5) == 0)
         read_numbers(journal, line + 4, EVENT_BACK);
     else if (strncmp(line, "anew ", 5) == 0)
@@ -153,7 +166,7 @@ static void read_line(void *arg, char *line)
 }
 
 /* Calls visit for each complete line, without its LINE_END. The lines point into *ret_text, which
- * the caller frees. A missing journal reads as empty. 0 or negative errno. */
+ * the caller frees. A missing journal reads as empty, with *ret_text NULL. 0 or negative errno. */
 static int lines_read(int staged, void (*visit)(void *arg, char *line), void *arg, char **ret_text)
 {
     struct buf text = {0};
@@ -161,6 +174,10 @@ static int lines_read(int staged, void (*visit)(void *arg, char *line), void *ar
     *ret_text = NULL;
     if (number != 0)
         return number == -ENOENT ? 0 : number;
+    if (staging_format_of_journal(buf_str(&text)) > JOURNAL_FORMAT) {
+        buf_clear(&text);
+        return -EPROTONOSUPPORT;
+    }
     size_t left = text.len, end_len = strlen(LINE_END);
     char *line = *ret_text = buf_take(&text);
     while (left) { /* go by length: a power cut can replace a line with zeros */
@@ -177,10 +194,40 @@ static int lines_read(int staged, void (*visit)(void *arg, char *line), void *ar
     return 0;
 }
 
+/* A folder of format 1 need not have a journal. But it has a record, unless it lost its files. */
+static int judge_missing(int staged, struct staging_journal *journal)
+{
+    int format = staging_format_of_folder(staged);
+    if (format < 0)
+        return format;
+    journal->lost = format > 1 || faccessat(staged, RECORD_FILE, F_OK, 0) != 0;
+    return format == 1 && journal->lost && errno != ENOENT ? -errno : 0;
+}
+
+/* In format 1, a commit removed the staged original instead of saying "done". */
+static int infer_done(int staged, struct staging_journal *journal)
+{
+    int failure = 0;
+    for (size_t i = 0; i < journal->n_notes; i++) {
+        struct staged_note *note = &journal->notes[i];
+        if (note->sent && note->inode &&
+            dirs_inode(staged, staged_part_name(note->number).text, &failure) == 0)
+            note->done = true;
+    }
+    return failure;
+}
+
 int staging_journal_read(int staged, struct staging_journal *ret_journal)
 {
-    *ret_journal = (struct staging_journal){0};
-    return lines_read(staged, read_line, ret_journal, &ret_journal->text);
+    *ret_journal = (struct staging_journal){.format = 1};
+    int number = lines_read(staged, read_line, ret_journal, &ret_journal->text);
+    if (number)
+        return number;
+    ret_journal->missing = ret_journal->text == NULL;
+    if (ret_journal->missing)
+        return judge_missing(staged, ret_journal);
+    ret_journal->format = staging_format_of_journal(ret_journal->text);
+    return ret_journal->format == 1 ? infer_done(staged, ret_journal) : 0;
 }
 
 void staging_journal_clear(struct staging_journal *journal)
@@ -225,6 +272,8 @@ int staging_journal_add(int staged, const struct buf *lines, bool durable)
 
 void staging_journal_write(const struct staged_note *note, struct buf *lines)
 {
+    if (note->linked)
+        buf_printf(lines, "link %" PRIu64 " ;\n", note->number);
     for (unsigned i = 0; i < note->anew; i++)
         buf_printf(lines, "anew %" PRIu64 " ;\n", note->number);
     if (note->inode)
@@ -236,9 +285,13 @@ void staging_journal_write(const struct staged_note *note, struct buf *lines)
                    note->age_ms < 0 ? "-" : clock_boot_id());
     if (note->seen)
         buf_printf(lines, "seen %" PRIu64 " %s ;\n", note->number, note->seen);
-    if (note->sent)
+    if (note->plain)
+        buf_printf(lines, "sent %" PRIu64 " above %" PRIu64 " ;\n", note->number, note->above);
+    else if (note->sent)
         buf_printf(lines, "sent %" PRIu64 " log %" PRIu64 " ids %" PRIu64 " ;\n", note->number,
                    note->counts.log, note->counts.ids);
+    if (note->done)
+        buf_printf(lines, "done %" PRIu64 " ;\n", note->number);
 }
 
 int staging_journal_shorten(int staged, const struct staging_journal *journal)
@@ -247,6 +300,7 @@ int staging_journal_shorten(int staged, const struct staging_journal *journal)
         journal->writes_bytes < LONG_WRITES_BYTES)
         return 0;
     struct buf lines = {0};
+    buf_puts(&lines, JOURNAL_HEAD);
     for (size_t i = 0; i < journal->n_notes; i++)
         staging_journal_write(&journal->notes[i], &lines);
     int number = dirs_put_file(staged, JOURNAL_FILE, lines.data, lines.len, 0600, true);
@@ -256,15 +310,46 @@ int staging_journal_shorten(int staged, const struct staging_journal *journal)
 
 /* ---- the writes of an Initialized transaction ---- */
 
+int staging_journal_link(int staged, uint64_t number)
+{
+    int fd = openat(staged, JOURNAL_FILE, O_WRONLY | O_APPEND | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0)
+        return errno == ENOENT ? 0 : -errno;
+    struct buf line = {0};
+    buf_printf(&line, "link %" PRIu64 LINE_END "\n", number);
+    int result = append(fd, &line);
+    buf_clear(&line);
+    close(fd);
+    return result;
+}
+
+/* -ENOENT if the journal lists no writes: the folder was removed, and a write has made it anew. */
+static int check_begun(int staged, int fd)
+{
+    static const char anew[] = JOURNAL_HEAD "\nlink ";
+    char head[sizeof anew] = "";
+    if (pread(fd, head, sizeof head - 1, 0) < 0)
+        return -errno;
+    if (strcmp(head, anew) != 0)
+        return 0;
+    struct buf text = {0}; /* "begin" is rarely further down: when the id is used again */
+    int number = dirs_read_file(staged, JOURNAL_FILE, JOURNAL_BYTES_MAX, &text);
+    if (number == 0 && memmem(buf_str(&text), text.len, "\nbegin ", strlen("\nbegin ")) == NULL)
+        number = -ENOENT;
+    buf_clear(&text);
+    return number;
+}
+
 /* Appends a line to the journal in `staged`, and closes `staged`. */
-static int writes_say(int staged, int more_flags, const struct buf *line, const char *root,
+static int writes_say(int staged, bool begins, const struct buf *line, const char *root,
                       struct error *error)
 {
-    int fd = openat(staged, JOURNAL_FILE, O_WRONLY | O_APPEND | O_NOFOLLOW | O_CLOEXEC | more_flags,
-                    0600);
+    int fd = openat(staged, JOURNAL_FILE, O_RDWR | O_APPEND | O_NOFOLLOW | O_CLOEXEC);
+    int number = fd < 0 ? -errno : begins ? 0 : check_begun(staged, fd);
     off_t end = fd < 0 ? -1 : lseek(fd, 0, SEEK_END);
     bool full = end > 0 && (size_t)end + line->len > WRITES_BYTES_MAX;
-    int number = fd < 0 ? -errno : full ? 0 : append(fd, line);
+    if (number == 0 && !full)
+        number = append(fd, line);
     dirs_close(&fd);
     dirs_close(&staged);
     if (full) /* the commit could not read a longer journal */
@@ -280,9 +365,14 @@ int staged_writes_begin(const char *root, const char *xid, int64_t created_ms, s
     int result = dirs_open_staged(root, xid, true, &staged, error);
     if (result != 0)
         return result;
+    int number = faccessat(staged, JOURNAL_FILE, F_OK, 0) == 0 ? 0 : staging_format_begin(staged);
+    if (number) { /* an earlier attempt has left the folder without a journal */
+        dirs_close(&staged);
+        return dirs_failed(error, number, "create a journal under", root, STAGING_AREA);
+    }
     struct buf line = {0};
     buf_printf(&line, "begin %" PRId64 LINE_END "\n", created_ms);
-    result = writes_say(staged, O_CREAT, &line, root, error);
+    result = writes_say(staged, true, &line, root, error);
     buf_clear(&line);
     return result;
 }
@@ -299,7 +389,7 @@ int staged_writes_add(const char *root, const char *xid, const struct chxa_write
     if (result == 0) {
         struct buf line = {0};
         buf_printf(&line, "write %s" LINE_END "\n", text);
-        result = writes_say(staged, 0, &line, root, error);
+        result = writes_say(staged, false, &line, root, error);
         buf_clear(&line);
     }
     free(text);

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "staging/part_dirs.h"
 #include "staging/part_files.h"
+#include "staging/staging_format.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -21,6 +22,7 @@ void staging_survey_clear(struct staging_survey *survey)
     for (size_t i = 0; i < survey->n_folders; i++) {
         free(survey->folders[i].name);
         free(survey->folders[i].xid);
+        free(survey->folders[i].newer);
         free(survey->folders[i].items);
     }
     free(survey->folders);
@@ -88,6 +90,18 @@ static int folder_look(struct staging_folder *folder, int dir, const char *name)
     return number == -ENOENT ? 0 : number;
 }
 
+/* A disk error is left to whoever uses the folder: each use checks the format again. */
+static void format_look(struct staging_folder *folder, int dir)
+{
+    struct error error = {0};
+    int fd = dirs_open_at(dir, folder->name);
+    if (fd >= 0 && staging_format_check(fd, true, folder->root, folder->kind == STAGING_SET_ASIDE,
+                                        folder->name, &error) == CHXA_E_INVALID_RECORD)
+        folder->newer = mem_strdup(error_message(&error));
+    error_clear(&error);
+    dirs_close(&fd);
+}
+
 /* Ends the listing with an error that names the entry, unless number is 0. */
 static int entry_failed(struct surveying *surveying, int number, const char *name)
 {
@@ -123,7 +137,9 @@ static int area_visit(void *arg, int dir, const struct dirent64 *entry)
     int number = 0;
     if (is_folder)
         folder.xid = staging_folder_xid(folder.root, surveying->in_lost, name, &number);
-    if (is_folder && number == 0 && !survey->names_only)
+    if (is_folder)
+        format_look(&folder, dir);
+    if (is_folder && number == 0 && !survey->names_only && folder.newer == NULL)
         number = folder_look(&folder, dir, name);
     survey->folders = mem_grow(survey->folders, survey->n_folders, sizeof *survey->folders);
     survey->folders[survey->n_folders++] = folder;

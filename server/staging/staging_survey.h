@@ -28,9 +28,11 @@ struct staging_folder {
     enum staged_kind kind;
     const char *root; /* borrowed */
     char *name;
-    char *xid; /* NULL: unknown */
+    char *xid;   /* NULL: unknown */
+    char *newer; /* the message if its format is newer than ours; it then has no items */
     struct staged_item *items;
     size_t n_items;
+    bool promised;       /* for the caller to set: it has prepared parts that are not attached */
     uint64_t bytes;      /* total file size; only for set-aside folders */
     int64_t modified_ms; /* wall clock */
 };

@@ -165,7 +165,11 @@ def test_a_refusal_after_the_answer(client, engine, xid):
     table = engine.make("a", "key UInt32, value UInt8", "ENGINE = MergeTree ORDER BY key")
     client.written(xid, table, b"1\t2\n")
     engine.query(f"ALTER TABLE {table} MODIFY COLUMN value String")
-    client.commit(xid, wait_ms=0).ok(202)
+    engine.server.freeze()  # or the refusal may come before the 202 is safe on the disk
+    try:
+        client.commit(xid, wait_ms=0).ok(202)
+    finally:
+        engine.server.thaw()
     until(lambda: client.get(xid).ok()["reason"] is not None, seconds=10)
     found = client.get(xid).ok()
     assert found["state"] == "Initialized" and "column value was" in found["reason"]
@@ -214,7 +218,9 @@ def in_the_alter(engine, start_node, hook, **options):
 
 
 def test_stolen_while_the_journal_cannot_be_written(engine, start_node, xid):
-    """A part is taken from detached/ within the ATTACH, and that cannot be noted: still it does not count as attached."""
+    """A part is taken from detached/ within the ATTACH, and that cannot be noted: still it does not count as attached,
+    although the table gets others that equal it."""
+    until(lambda: int(engine.value("SELECT uptime()")) >= 2)  # after a restart of ClickHouse, it would be sent again
     engine.make("a", COLUMNS, DEFINITION)
     detached = engine.paths("a")[0] / "detached"
     journal = next(root / "chxa" / f"t-{xid}" / "journal" for root in engine.roots())
@@ -230,8 +236,7 @@ def test_stolen_while_the_journal_cannot_be_written(engine, start_node, xid):
         client.commit(xid).fails("BLOCKED")
         time.sleep(1)  # tries again meanwhile
         assert client.get(xid).ok()["state"] == "Committing"
-    client.commit(xid).fails("BLOCKED")
-    assert "gone from the disk" in client.get(xid).ok()["reason"]
+    until(lambda: "no longer known" in client.commit(xid).fails("BLOCKED").error["message"], node.log_tail)
     proxy.close()
     answer = post(client, xid, "resolve", {"action": "discard", "reason": "stolen"}).ok()
     assert answer["discarded_parts"] == 1 and engine.count(engine.table("a")) == answer["rows"] - answer["discarded_rows"]
@@ -328,9 +333,10 @@ def test_a_part_that_cannot_be_moved_back(engine, start_node, xid, stuck):
 
         def damage():
             path = sorted(detached.iterdir())[stuck]
-            (path / "checksums.txt").unlink()
-            (path / "columns.txt").unlink()
-            (path / "columns.txt").write_bytes(b"broken")
+            for part in (path, engine.roots()[0] / "chxa" / engine.staged_parts()[stuck]):  # and its original
+                (part / "checksums.txt").unlink()
+                (part / "columns.txt").unlink()
+                (part / "columns.txt").write_bytes(b"broken")
             stack.enter_context(undeletable(path))
 
         proxy, node = in_the_alter(engine, start_node, damage, commit_retry_ms=60000)

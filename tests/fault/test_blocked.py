@@ -104,9 +104,11 @@ def test_another_table_under_the_name(half, how):
 
 @pytest.mark.parametrize("engine_name,store_name", PAIRS)
 def test_deleted_from_detached_while_nobody_runs(half):
-    """Moved, and never given to ClickHouse: what is gone is lost, not merged away. Put back, it is attached."""
+    """Moved, and never given to ClickHouse: what is gone is not merged away. If the staged part is gone, too, it is lost
+    until that is put back."""
     detached = next(path / "detached" for path in half.engine.paths(half.name))
-    part = next(detached.iterdir())
+    shutil.rmtree(detached / min(path.name for path in detached.iterdir()))
+    part = half.engine.roots()[0] / "chxa" / half.engine.staged_parts()[0]
     part.rename(half.life.server.folder / part.name)
     for _ in range(2):
         half.start()
@@ -114,7 +116,7 @@ def test_deleted_from_detached_while_nobody_runs(half):
         record = half.life.client.get(half.xid).ok()
         assert record["state"] == "Committing" and "hazard: 1 staged parts" in record["reason"]
         half.life.stop()
-    (half.life.server.folder / part.name).rename(detached / part.name)
+    (half.life.server.folder / part.name).rename(part)
     half.start()
     half.ends_well()
 
@@ -238,11 +240,12 @@ def test_a_plain_table_under_a_replica_s_name(replicated, engine):
 
 
 @pytest.mark.parametrize("engine_name,store_name", PAIRS)
-def test_a_staged_folder_that_a_person_removed(replicated, engine):
+def test_a_part_that_a_person_calls_done(replicated, engine):
     """He found its rows in the table, as the reason had asked him to: its clone in detached/ is not attached again."""
     half = replicated("commit.send:after")
     staged = next(path for root in engine.roots() for path in (root / "chxa").glob("t-*/*") if path.name.isdigit())
-    shutil.rmtree(staged)
+    with open(staged.with_name("journal"), "a") as journal:
+        journal.write(f"done {staged.name} ;\n")
     half.start()
     half.life.client.commit(half.xid).ok()
     assert 0 < engine.count(half.table) < 20

@@ -36,12 +36,12 @@ VISITS_MAX = 200
 # Steps without an effect of their own: they only decide, or wait for other operations.
 WITHOUT_EFFECT = {
     "write.admit", "write.compare", "write.access", "write.batch", "prepare.drain", "prepare.limits",
-    "rollback.drain", "recover.sweep", "recover.resume", "sink_recover.end", "convert.hold", "convert.clean", "convert.forget",
+    "rollback.drain", "recover.sweep", "recover.upgrade", "recover.resume", "sink_recover.end", "convert.hold", "convert.clean", "convert.forget",
     "convert.begin", "convert.write", "convert.prepare", "convert.undo",
 }
 # Effects that are not announced (op_sent): a question, or work on a thread that can be killed at its end only.
 WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
-    "write.fence", "write.target", "write.views", "write.scratch", "prepare.check", "commit.quiet", "commit.check", "commit.replica", "commit.look", "commit.verify", "commit.confirm",
+    "write.fence", "write.target", "write.views", "write.scratch", "prepare.check", "commit.quiet", "commit.check", "commit.replica", "commit.look", "commit.verify", "commit.confirm", "commit.explain",
     "recover.probe", "recover.lock", "recover.views", "recover.pool", "recover.history", "recover.list", "recover.load", "recover.journals", "recover.folders",
     "recover.judge", "recover.gap", "recover.clean", "sink_recover.list", "sink_recover.owners", "sink_recover.read",
     "commit.discard", "restore.judge", "abandon.read", "fsck.load", "fsck.tables", "fsck.look", "fsck.judge",
@@ -50,7 +50,8 @@ WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
 # They ask ClickHouse about a table only while it is new, or was changed (ch/table_cache.h): not each time.
 ASK_ONCE = {"write.target", "prepare.check", "commit.check"}
 # Retention runs beside all, and begins anew after each start: in test_retention.c.
-ELSEWHERE = "retention."
+# The migrations have their faults in tests/upgrade.
+ELSEWHERE = ("retention.", "upgrade_node.", "upgrade_store.")
 
 _numbers = itertools.count(1)
 
@@ -198,6 +199,17 @@ def story_chunks(world, fault):
     world.end(xid, firsts[0], "prepare", "commit")
     for first in firsts[1:]:
         world.expect(first)
+
+
+def story_promise(world, fault):
+    """The client does not wait for its commit, and asks again and again."""
+    xid = f"hasty:{next(_numbers)}"
+    world.begin(xid)
+    first = world.write(xid)
+    world.end(xid, first, "prepare")
+    world.life.arm(fault)
+    world.life.call(lambda c: c.commit(xid, wait_ms=0)).ok()
+    world.end(xid, first, "commit")
 
 
 def story_rollback(world, fault):
@@ -515,6 +527,7 @@ def story_fsck(world, fault):
 STORIES = {
     "commit": story_commit,
     "chunks": story_chunks,
+    "promise": story_promise,
     "rollback": story_rollback,
     "views": story_views,
     "batch": story_batch,
@@ -531,7 +544,7 @@ STORIES = {
 }
 DIES = ("recover", "half", "blocked", "discard")  # once without any fault
 # Heads of the names of the steps for which a story is told: these differ from the others in them.
-ONLY = {"chunks": "commit.", "views": ("write.", "prepare.", "commit."), "batch": ("begin.", "write.", "prepare.", "rollback."), "half": ("commit.", "rollback."), "blocked": "commit.", "undecided": "commit.", "discard": "commit.", "convert": ("convert.", "commit.follow"), "restore": "restore.", "abandon": ("abandon.", "sink_recover."), "fsck": "fsck."}
+ONLY = {"promise": "promise.", "chunks": "commit.", "views": ("write.", "prepare.", "commit."), "batch": ("begin.", "write.", "prepare.", "rollback."), "half": ("commit.", "rollback."), "blocked": "commit.", "undecided": "commit.", "discard": "commit.", "convert": ("convert.", "commit.follow"), "restore": "restore.", "abandon": ("abandon.", "sink_recover."), "fsck": "fsck."}
 
 
 # ---- the matrix ----
@@ -594,7 +607,7 @@ def visited_by(world, story, key):
         visits.update({name: n for name, n in told[0].items() if name.startswith("write.scratch:") and name not in visits})
         heads = ONLY.get(story, "")
         visits = collections.Counter(
-            {name: n for name, n in visits.items() if name.startswith(heads) and not name.startswith("retention.")}
+            {name: n for name, n in visits.items() if name.startswith(heads) and not name.startswith(ELSEWHERE)}
         )
         _visited[story, key] = visits
         world.check()
@@ -671,6 +684,7 @@ def test_every_step_of_the_tables_is_visited(world, engine_name, store_name):
 SAMPLE = {  # heads of the names of steps
     "commit": "",
     "chunks": ("commit.check", "commit.look", "commit.clone", "commit.move", "commit.send", "commit.attach", "commit.verify"),
+    "promise": "",
     "rollback": "",
     "views": ("write.views", "write.scratch", "write.insert", "write.link", "write.record", "prepare.", "commit.decide", "commit.attach"),
     "batch": ("write.", "prepare."),

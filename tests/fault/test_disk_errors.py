@@ -215,8 +215,8 @@ def test_a_lookup_fails_after_a_refusal(engine, store, home):
     proxy = Proxy(engine.server.http_port, b"ATTACH PART", lambda: shutil.rmtree(next(detached.iterdir())))
     life = Life(home, store, engine, "commit.verify:before:error", clickhouse=proxy.url)
     life.client.prepared("x", f"INSERT INTO {table} FORMAT CSV", b"1\n")
-    until(lambda: "gone from the disk" in life.client.commit("x").fails("BLOCKED").error["message"])
-    assert life.fired()
+    until(lambda: life.client.commit("x").status == 200, life.server.log_tail)
+    assert life.fired() and engine.count(table) == 1
     life.stop()
     proxy.close()
     engine.clean_staged()

@@ -10,6 +10,7 @@ CHXA_KILL_ROUNDS: rounds for each (default 4; before a release 50). CHXA_KILL_SE
 import itertools
 import os
 import random
+import re
 import signal
 import time
 
@@ -376,11 +377,11 @@ def test_stray_part_that_a_merge_covers(kill_lab, settings):
         answer = kill_lab.client.get(xid).ok()
     if settings:
         assert answer["state"] == "Committing" and "hazard" in answer["reason"], answer
-        assert len(kill_lab.engines[0].staged_parts()) == 1
+        assert "whether 1 parts" in answer["reason"], answer
         # The operator sees that the table lacks the rows, and says so.
-        folder, number = kill_lab.engines[0].staged_parts()[0].split("/")
-        with open(kill_lab.engines[0].roots()[0] / "chxa" / folder / "journal", "a") as journal:
-            journal.write(f"back {number} ;\n")
+        path, line = re.search(r"the file (\S+)\. If .*'(back \d+ ;)'", answer["reason"]).groups()
+        with open(path, "a") as journal:
+            journal.write(f"{line}\n")
         kill_lab.client.commit(xid).ok()
     kill_lab.committed(xid)
     kill_lab.check(name, table)

@@ -209,7 +209,7 @@ static void move_out(const struct ch_table *target, const struct staged *staged)
         const struct chxa_part *part = &staged->parts[i];
         const struct ch_disk *disk = &target->disks[part->disk];
         ck_assert_msg(staged_move_out(disk->root, XID, part, 1, disk->table_path, &error) == 0 &&
-                          staged_note_sent(disk->root, XID, part, 1, NULL, true, &error) == 0,
+                          staged_note_sent(disk->root, XID, part, 1, NULL, 0, true, &error) == 0,
                       "%s", error_message(&error));
     }
 }

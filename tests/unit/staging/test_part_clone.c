@@ -208,6 +208,7 @@ START_TEST(test_name_taken)
 START_TEST(test_journal_is_a_link)
 {
     make_file(base, "precious", "not ours");
+    ck_assert_int_eq(unlink(JOURNAL), 0);
     ck_assert_int_eq(symlink(path_of(base, "precious"), JOURNAL), 0);
     ck_assert_int_eq(staged_clone(root, XID, &part, 1, false, &err), CHXA_E_IO_FAILED);
     struct stat status;
@@ -219,7 +220,7 @@ START_TEST(test_another_part_is_staged)
 {
     part.inode++;
     ck_assert_int_eq(staged_clone(root, XID, &part, 1, false, &err), CHXA_E_IO_FAILED);
-    ck_assert(!exists(OUT) && !exists(JOURNAL));
+    ck_assert(!exists(OUT) && look().note.inode == 0);
     ck_assert_int_eq(staged_clone(root, "nobody", &part, 1, false, &err), CHXA_E_IO_FAILED);
     ck_assert(!exists(path_of(root, "chxa/t-nobody")));
 }
@@ -278,7 +279,7 @@ START_TEST(test_attached_and_let_go)
     ck_assert_int_eq(staged_move_out(root, XID, &part, 1, target, &err), 0);
     const char *out = path_of(path_of(target, "detached"), part.name);
     ck_assert_int_eq(
-        staged_note_sent(root, XID, &part, 1, &(struct replica_counts){7, 9}, true, &err), 0);
+        staged_note_sent(root, XID, &part, 1, &(struct replica_counts){7, 9}, 0, true, &err), 0);
     ck_assert_int_eq(rename(out, path_of(target, "all_9_9_0")), 0);
     struct part_place place = look();
     ck_assert(place.note.counts.log == 7 && place.note.counts.ids == 9);

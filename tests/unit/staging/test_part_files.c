@@ -439,8 +439,8 @@ START_TEST(test_sync_at_once_that_the_disk_refuses)
     struct chxa_part part = link_part("all_1_1_0", 5);
     char *const roots[] = {root};
     ck_assert_int_eq(staged_note_record(XID, roots, 1, "promised", false, &err), 0);
-    /* three files of the part, and the record */
-    ck_assert_int_eq(sync_refused_each(&asks_until_refused, 0, &part), 4);
+    /* three files of the part, the record, the journal and the format */
+    ck_assert_int_eq(sync_refused_each(&asks_until_refused, 0, &part), 6);
     ck_assert_int_eq(sync_refused_each(&fsyncs_until_refused, 0, &part), 1);
     /* It failed, and not for our files: they are made durable one by one. */
     syncfs_refuses = true;

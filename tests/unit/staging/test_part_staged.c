@@ -24,7 +24,7 @@ START_TEST(test_move)
     ck_assert(!place.staged && !place.note.sent && place.waits && !place.displaced);
     part_place_clear(&place);
     for (int again = 0; again < 2; again++)
-        ck_assert_int_eq(staged_note_sent(root, XID, &part, 1, NULL, again, &err), 0);
+        ck_assert_int_eq(staged_note_sent(root, XID, &part, 1, NULL, 0, again, &err), 0);
     place = place_of(&part);
     ck_assert(place.note.sent && place.waits);
     part_place_clear(&place);
@@ -32,16 +32,17 @@ START_TEST(test_move)
         ck_assert_int_eq(staged_move_back(root, XID, &part, target, part.name, &err), 0);
     place = place_of(&part);
     ck_assert(place.staged && !place.note.sent && !place.waits);
-    /* A move back that died before the journal said so: moved out again, it is not sent. */
-    ck_assert_int_eq(staged_note_sent(root, XID, &part, 1, NULL, true, &err), 0);
+    /* A move back that died before the journal said so: its next clone is not sent. */
+    ck_assert_int_eq(staged_note_sent(root, XID, &part, 1, NULL, 0, true, &err), 0);
+    ck_assert_int_eq(staged_clone(root, XID, &part, 1, true, &err), 0);
     ck_assert_int_eq(staged_move_out(root, XID, &part, 1, target, &err), 0);
     place = place_of(&part);
     ck_assert(place.waits && !place.note.sent);
     part_place_clear(&place);
-    ck_assert_int_eq(staged_note_sent(root, XID, &part, 1, NULL, true, &err), 0);
+    ck_assert_int_eq(staged_note_sent(root, XID, &part, 1, NULL, 0, true, &err), 0);
     ck_assert_int_eq(staged_note_back(root, XID, &part, false, true, &err), 0);
     place = place_of(&part);
-    ck_assert(place.waits && !place.note.sent);
+    ck_assert(place.staged && !place.note.sent);
     ck_assert_ptr_null(place.active);
     part_place_clear(&place);
     chxa_part_clear(&part);
@@ -122,7 +123,7 @@ START_TEST(test_places_inode_used_again)
     make_file(path_of(target, "all_3_3_0"), "checksums.txt", "altered");
     place = place_of(&part);
     ck_assert_ptr_null(place.active);
-    ck_assert_int_eq(staged_note_sent(root, XID, &part, 1, NULL, false, &err), 0);
+    ck_assert_int_eq(staged_note_sent(root, XID, &part, 1, NULL, 0, false, &err), 0);
     place = place_of(&part);
     ck_assert_str_eq(place.active, "all_3_3_0");
     part_place_clear(&place);

@@ -25,9 +25,9 @@ START_TEST(each_place_has_its_action)
             ck_assert_int_eq(todo, PART_DONE);
         /* never given up while the rows are somewhere */
         ck_assert((todo == PART_VANISHED) == (!anywhere && !place.note.sent));
-        /* never called done while it waits outside the table */
+        /* never called done because it is missing */
         if (todo == PART_DONE)
-            ck_assert(place.active || !anywhere);
+            ck_assert(place.active);
         if (!place.active && place.waits)
             ck_assert_int_eq(todo, place.displaced ? PART_RENAME : PART_ATTACH);
         if (!place.active && !place.waits && place.staged)
@@ -94,14 +94,17 @@ START_TEST(killed_after_each_effect_a_part_is_attached_once)
         run_with_deaths(die);
 }
 
-START_TEST(merged_away_counts_as_attached_only_when_sent)
+START_TEST(a_missing_part_or_journal_proves_nothing)
 {
-    ck_assert_int_eq(part_todo(&(struct part_place){.note.sent = true}), PART_DONE);
+    ck_assert_int_eq(part_todo(&(struct part_place){.note.sent = true}), PART_DOUBTED);
+    ck_assert_int_eq(part_todo(&(struct part_place){.note.done = true}), PART_DONE);
+    ck_assert_int_eq(part_todo(&(struct part_place){.staged = true, .untold = true}),
+                     PART_VANISHED);
     ck_assert_int_eq(part_todo(&(struct part_place){0}), PART_VANISHED);
 }
 
 /* The staged part is there for its sake: nothing is believed of a clone that ZooKeeper was not asked about. */
-START_TEST(a_clone_is_done_when_it_was_let_go)
+START_TEST(a_clone_is_done_when_the_journal_says_so)
 {
     struct part_place place = {.staged = true, .note = {.sent = true, .inode = 1}, .kept = true};
     ck_assert_int_eq(part_todo(&place), PART_DOUBTED);
@@ -117,6 +120,8 @@ START_TEST(a_clone_is_done_when_it_was_let_go)
         ck_assert_int_eq(part_todo(&place), both ? PART_DOUBTED : PART_RENAME);
     }
     place.staged = place.kept = false;
+    ck_assert_int_eq(part_todo(&place), PART_DOUBTED);
+    place.note.done = true;
     ck_assert_int_eq(part_todo(&place), PART_DONE);
 }
 
@@ -124,6 +129,6 @@ int main(void)
 {
     return suite_main(0, NULL, NULL, {each_place_has_its_action, 1},
                       {killed_after_each_effect_a_part_is_attached_once, 1},
-                      {merged_away_counts_as_attached_only_when_sent, 1},
-                      {a_clone_is_done_when_it_was_let_go, 1});
+                      {a_missing_part_or_journal_proves_nothing, 1},
+                      {a_clone_is_done_when_the_journal_says_so, 1});
 }

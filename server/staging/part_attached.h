@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Parts in a table's own folder: making attached ones durable, and what the folder shows about a
+ * part that is not there.
+ *
+ * A plain table gives each new part the next block number, and a merged part's name has the range
+ * of its sources. So the journal notes the highest number before an ATTACH. If the part was
+ * attached and merged away, some part of its partition has a higher number in its range that no
+ * other part has to itself.
+ *
+ * Threads: any worker; everything blocks. Errors: IO_FAILED. A NULL among the paths is skipped.
+ */
+#ifndef CHXA_STAGING_PART_ATTACHED_H
+#define CHXA_STAGING_PART_ATTACHED_H
+
+#include "staging/part_files.h"
+
+/* A staged part, and its name in the table's folder. */
+struct attached_part {
+    uint64_t number;
+    const char *name;
+};
+
+/* Makes the ATTACH of these parts durable: the files that ClickHouse wrote into them, their
+ * folders, the table's folder and its detached/. ClickHouse syncs none of them. Whatever is gone
+ * by now, by a merge or a DROP, is fine. */
+int attached_sync(const char *root, const char *xid, const char *table_path,
+                  const struct attached_part *parts, size_t n, struct error *error);
+
+/* Lists all parts in the table's folders, also the outdated ones, sorted by their highest block.
+ * Only name, blocks and disk are set, and `mutated`, which here includes merged parts. */
+int table_parts_read(char *const *paths, size_t n_paths, bool old_syntax,
+                     struct part_list *ret_list, struct error *error);
+/* Reads the highest block number that the table has used; 0: it has no parts. */
+int table_highest_block(char *const *paths, size_t n_paths, bool old_syntax, uint64_t *ret_block,
+                        struct error *error);
+
+/* Where the table may have a missing part by now. With neither, it does not have the part. */
+struct part_room {
+    /* Block numbers that a merged or mutated part of its partition covers, and that no other part
+     * has to itself. */
+    uint64_t blocks;
+    bool copy; /* another disk has an equal part: a storage policy moves a part by copying it */
+};
+/* Looks only at the block numbers after `above`. */
+int table_room_for(const struct part_list *list, char *const *paths, const struct chxa_part *part,
+                   uint64_t above, struct part_room *ret_room, struct error *error);
+
+#endif

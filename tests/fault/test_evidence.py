@@ -1,0 +1,264 @@
+# SPDX-License-Identifier: Apache-2.0
+"""No outcome without evidence: a part or a journal that is missing proves nothing, and a 202 outlives the process."""
+import contextlib
+import operator
+import re
+import shutil
+import sqlite3
+
+import pytest
+
+import servers
+from life import Life
+from rest import until
+from tables import Engine
+from test_blocked import COLUMNS, DEFINITION, Half, forgets_soon
+from test_crash import PAIRS, dies, rows_of
+from test_resolve import discard, lost_parts
+
+ONE_PAIR = [("18.16", "sqlite")]
+BOTH_ENGINES = [("18.16", "sqlite"), ("26.7", "sqlite")]
+
+
+@pytest.fixture
+def own(home, engine_name):
+    """A ClickHouse that the test may kill."""
+    server = (servers.ClickHouse18 if engine_name == "18.16" else servers.ClickHouse26)(home / "clickhouse").start()
+    engine = Engine(server, "own")
+    engine.create()
+    yield engine
+    server.kill()
+
+
+def folder_of(half):
+    [folder] = [folder for root in half.engine.roots() for folder in root.glob(f"chxa/t-{half.xid}")]
+    return folder
+
+
+def empty(folder):
+    for part in folder.iterdir():
+        shutil.rmtree(part)
+
+
+def insert_and_merge(half):
+    """Other rows in each of the transaction's partitions."""
+    half.engine.query(f"INSERT INTO {half.table} FORMAT CSV", body=rows_of(1000, 3))
+    half.engine.query(f"OPTIMIZE TABLE {half.table} FINAL")
+
+
+def until_only_merged_parts(half):
+    [path] = half.engine.paths(half.name)
+    until(lambda: not list(path.glob("2024*_0")), seconds=60)
+
+
+def answer_doubts(half, word):
+    """The operator has looked in the table, and adds the lines that the reasons ask for."""
+    for _ in range(3):
+        reason = half.life.client.commit(half.xid).fails("BLOCKED").error["message"]
+        assert "hazard: it is no longer known" in reason
+        journal, line = re.search(rf"the file (\S+)\. If .*'({word} \d+ ;)'", reason).groups()
+        with open(journal, "a") as file:
+            file.write(f"{line}\n")
+        until(lambda line=line: line.split()[1] not in str(half.life.client.commit(half.xid)))
+
+
+@pytest.mark.parametrize("engine_name,store_name", BOTH_ENGINES)
+@pytest.mark.parametrize("others_write", [False, True])
+def test_detached_is_emptied_while_clickhouse_is_down(own, store, home, others_write):
+    """Every block number since belongs to another part, so ours were never attached. They are sent again."""
+    half = Half(own, store, home, fault="commit.send:after")
+    [path] = own.paths(half.name)
+    own.server.kill()
+    empty(path / "detached")
+    own.server.spawn()
+    own.server.wait_up()
+    if others_write:
+        insert_and_merge(half)
+    half.start()
+    half.ends_well()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name,store_name", ONE_PAIR)
+def test_a_restart_and_merges_hide_what_happened(own, store, home):
+    half = Half(own, store, home, DEFINITION + forgets_soon(own), fault="commit.send:after")
+    [path] = own.paths(half.name)
+    own.server.kill()
+    empty(path / "detached")
+    own.server.spawn()
+    own.server.wait_up()
+    half.engine.query(f"INSERT INTO {half.table} FORMAT CSV", body=rows_of(2000, 3))
+    insert_and_merge(half)
+    until_only_merged_parts(half)
+    half.start()
+    answer_doubts(half, "back")
+    half.ends_well()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name,store_name", BOTH_ENGINES)
+def test_attached_and_merged_away(engine, store, home):
+    until(lambda: int(engine.value("SELECT uptime()")) >= 2)
+    half = Half(engine, store, home, DEFINITION + " SETTINGS old_parts_lifetime = 0", fault="commit.attach:after")
+    insert_and_merge(half)
+    until_only_merged_parts(half)
+    half.start()
+    half.ends_well()
+
+
+@pytest.mark.parametrize("engine_name,store_name", ONE_PAIR)
+def test_attached_and_dropped(engine, store, home):
+    """It looks like an emptied detached/. The rows must not come back unless somebody says so."""
+    until(lambda: int(engine.value("SELECT uptime()")) >= 2)
+    half = Half(engine, store, home, fault="commit.attach:after")
+    engine.query(f"TRUNCATE TABLE {half.table}")
+    until_only_merged_parts(half)
+    half.start()
+    answer_doubts(half, "done")
+    assert half.life.client.commit(half.xid).ok()["heuristic"] is None and engine.count(half.table) == 0
+    half.life.stop()
+
+
+@pytest.mark.parametrize("engine_name,store_name", ONE_PAIR)
+@pytest.mark.parametrize("lost", ["disk", "journal", "files"])
+def test_the_journal_is_lost(engine, store, home, lost):
+    """The parts are attached. They are neither sent again nor called rolled back."""
+    definition = DEFINITION.replace("MergeTree", f"ReplicatedMergeTree('/tables/{home.name}', 'r1')")
+    half = Half(engine, store, home, definition, fault="commit.attach:after")
+    folder = folder_of(half)
+    if lost == "disk":
+        shutil.rmtree(folder)
+    for file in folder.glob("journal" if lost == "journal" else "[a-z]*"):
+        file.unlink()
+    half.start()
+    assert "hazard" in half.life.client.commit(half.xid).fails("BLOCKED").error["message"]
+    assert discard(half.life.client, half.xid).ok()["heuristic"] == "hazard"
+    assert engine.count(half.table) == 20
+    half.life.stop()
+
+
+@pytest.mark.parametrize("engine_name,store_name", ONE_PAIR)
+def test_the_staged_part_and_its_clone_are_gone(engine, store, home):
+    definition = DEFINITION.replace("MergeTree", f"ReplicatedMergeTree('/tables/{home.name}', 'r1')")
+    half = Half(engine, store, home, definition, fault="commit.send:after")
+    empty(engine.paths(half.name)[0] / "detached")
+    for part in folder_of(half).glob("[0-9]*"):
+        shutil.rmtree(part)
+    half.start()
+    until(lambda: "gone from the disk" in half.life.client.commit(half.xid).fails("BLOCKED").error["message"])
+    half.life.stop()
+
+
+# ---- a commit that was answered 202 ----
+
+
+@pytest.fixture
+def life(engine, store, home):
+    life = Life(home, store, engine)
+    yield life
+    life.stop()
+
+
+def held_commit(life, engine, prepared):
+    """The commit has got 202, and has not even looked at its table."""
+    table = engine.make("t", COLUMNS, DEFINITION)
+    (life.client.prepared if prepared else life.client.written)("a", f"INSERT INTO {table} FORMAT CSV", rows_of(0, 20))
+    life.arm("commit.check:before:delay=60000")
+    life.client.commit("a", wait_ms=0, meta={"offset": 7}).ok(202)
+    return table
+
+
+def kill_and_start(life):
+    life.server.kill()
+    life.buried()
+
+
+@pytest.mark.parametrize("engine_name,store_name", PAIRS)
+@pytest.mark.parametrize("prepared", [True, False])
+def test_a_restart_continues_the_commit(life, engine, prepared):
+    table = held_commit(life, engine, prepared)
+    until(life.fired)
+    kill_and_start(life)
+    until(lambda: life.client.get("a").ok()["state"] == "Committed", life.server.log_tail)
+    assert engine.count(table) == 20
+    assert prepared or life.client.get("a")["meta"] == {"offset": 7}
+    until(lambda: not engine.staged())
+
+
+@pytest.mark.parametrize("engine_name,store_name", ONE_PAIR)
+def test_a_rollback_takes_the_commit_back(life, engine):
+    """Who got 202 for a rollback must never find the rows in the table."""
+    table = held_commit(life, engine, prepared=True)
+    life.client.rollback("a", wait_ms=0).ok(202)
+    kill_and_start(life)
+    assert life.client.rollback("a").ok()["state"] == "Aborted" and engine.count(table) == 0
+
+
+@pytest.mark.parametrize("engine_name,store_name", ONE_PAIR)
+def test_a_commit_that_failed_is_not_continued(life, engine):
+    table, away = engine.make("t", COLUMNS, DEFINITION), engine.table("away")
+    life.client.written("a", f"INSERT INTO {table} FORMAT CSV", rows_of(0, 20))
+    engine.query(f"RENAME TABLE {table} TO {away}")
+    life.arm("prepare.check:before:delay=200")
+    life.client.commit("a", wait_ms=0).ok(202)
+    until(lambda: life.client.get("a").ok()["reason"])
+    engine.query(f"RENAME TABLE {away} TO {table}")
+    life.restart()
+    assert life.client.rollback("a").ok()["state"] == "Aborted" and engine.count(table) == 0
+
+
+# ---- staged parts that the record does not name ----
+
+
+def kinds(life):
+    return [finding["kind"] for finding in life.client.request("GET", "/v1/fsck").ok()["findings"]]
+
+
+@pytest.mark.parametrize("engine_name,store_name", ONE_PAIR)
+def test_what_a_crashed_write_leaves_is_harmless(life, engine):
+    table = engine.make("t", COLUMNS, DEFINITION)
+    write = operator.methodcaller("write", "a", f"INSERT INTO {table} FORMAT CSV", rows_of(0, 20), write_id="w")
+    life.client.begin("a").ok(201)
+    life.arm("write.link:after")
+    dies(life, write)
+    life.start()
+    write(life.client).ok()
+    life.client.prepare("a").ok()
+    assert kinds(life) == ["unnamed_part"] * 3
+    assert life.client.commit("a").ok()["heuristic"] is None
+    assert engine.count(table) == 20 and not engine.staged()
+
+
+@pytest.mark.parametrize("engine_name,store_name", ONE_PAIR)
+@pytest.mark.parametrize("death", ["", "commit.clear:before"])
+def test_the_record_has_lost_its_writes(life, engine, store, death):
+    """The commit would have nothing to attach, and would delete the rows."""
+    table = engine.make("t", COLUMNS, DEFINITION)
+    life.client.prepared("a", f"INSERT INTO {table} FORMAT CSV", rows_of(0, 20))
+    life.stop()
+    with contextlib.closing(sqlite3.connect(store.partition(":")[2], isolation_level=None)) as db:
+        db.execute("UPDATE txns SET record = json_remove(record, '$.has_writes')")
+    life.start()
+    assert kinds(life) == ["unexplained_part"] * 3
+    assert "hazard" in life.client.commit("a").fails("BLOCKED").error["message"]
+    assert life.client.get("a").ok()["state"] == "Prepared" and len(engine.staged_parts()) == 3
+    life.arm(death)
+    assert life.call(lambda client: discard(client, "a")).ok()["heuristic"] == "hazard"
+    assert len(lost_parts(engine)) == 3
+    restored = life.client.request("POST", "/v1/lost?name=t-a").ok()["xid"]
+    life.client.commit(restored).ok()
+    assert engine.count(table) == 20
+
+
+@pytest.mark.parametrize("engine_name,store_name", ONE_PAIR)
+@pytest.mark.parametrize("prepared", [True, False])
+def test_a_part_from_nowhere(life, engine, prepared):
+    table = engine.make("t", COLUMNS, DEFINITION)
+    (life.client.prepared if prepared else life.client.written)("a", f"INSERT INTO {table} FORMAT CSV", rows_of(0, 20))
+    staged = engine.roots()[0] / "chxa" / engine.staged_parts()[0]
+    stranger = shutil.copytree(staged, staged.with_name("17"))
+    assert str(stranger) in life.client.commit("a").fails("BLOCKED" if prepared else "PARTS_LOST").error["message"]
+    assert engine.count(table) == 0
+    shutil.rmtree(stranger)
+    assert until(lambda: (answer := life.client.commit("a")).status == 200 and answer)["heuristic"] is None
+    assert engine.count(table) == 20
