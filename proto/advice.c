@@ -109,6 +109,16 @@ static void put_rows(FILE *out, const json_t *counts)
         fputs("its rows", out);
 }
 
+/* Prints a line with a command. An id that starts with a dash must come last, behind "--". */
+static void put_command(FILE *out, const char *verb, const char *xid, const char *option)
+{
+    const char *dashes = chxa_dashes(xid), *space = *option ? " " : "";
+    if (*dashes)
+        fprintf(out, "chxa %s %s%s%s%s", verb, option, space, dashes, xid);
+    else
+        fprintf(out, "chxa %s %s%s%s", verb, xid, space, option);
+}
+
 /* Prints what is at stake: "12 000 rows, Prepared for 5m". */
 static void put_stake(FILE *out, const json_t *record)
 {
@@ -154,16 +164,16 @@ static void advise_copy(FILE *why, FILE *next, const json_t *record)
         fprintf(why, "no client knows it: it has the converted rows of %.*s", bytes, xid);
         fprintf(next,
                 "do not commit it: its rows could double. %.*s commits it, or makes it anew:\n"
-                "chxa show %.*s\n"
+                "chxa show %s%.*s\n"
                 "Only if that one has ended, roll this one back (",
-                bytes, xid, bytes, xid);
+                bytes, xid, chxa_dashes(xid), bytes, xid);
     } else {
         fputs("no client knows it: it was restored from rows that had been given up", why);
         fprintf(next,
                 "find out whether its rows were loaded again since. If not, publish them:\n"
-                "chxa commit %s\n"
+                "chxa commit %s%s\n"
                 "If they were, roll it back (",
-                xid);
+                chxa_dashes(xid), xid);
     }
     put_stake(next, record);
     fputc(')', next);
@@ -171,7 +181,7 @@ static void advise_copy(FILE *why, FILE *next, const json_t *record)
 
 static void advise_prepared(FILE *why, FILE *next, const json_t *record, const json_t *sink)
 {
-    const char *name = member_text(record, "sink");
+    const char *name = member_text(record, "sink"), *xid = member_text(record, "xid");
     if (advice_copy_of(record, CHXA_TAIL_RESTORED) || advice_copy_of(record, CHXA_TAIL_CONVERTED)) {
         advise_copy(why, next, record);
         return;
@@ -180,9 +190,9 @@ static void advise_prepared(FILE *why, FILE *next, const json_t *record, const j
     if (member_true(record, "passed")) {
         fprintf(next,
                 "commit it before you start its client (sink %s), which may roll it back and go on "
-                "behind the later one:\nchxa commit %s\n"
+                "behind the later one:\nchxa commit %s%s\n"
                 "Only if its rows were written again, roll it back (",
-                name, member_text(record, "xid"));
+                name, chxa_dashes(xid), xid);
         put_stake(next, record);
         fputs("): " DECIDE, next);
         return;
@@ -193,9 +203,9 @@ static void advise_prepared(FILE *why, FILE *next, const json_t *record, const j
         fputs("its client commits or rolls back", next);
     fprintf(next,
             ". Decide for it only if it never comes back. If its checkpoint has completed:\n"
-            "chxa commit %s\n"
+            "chxa commit %s%s\n"
             "If not, a rollback drops the rows (",
-            member_text(record, "xid"));
+            chxa_dashes(xid), xid);
     put_stake(next, record);
     fputs("): " DECIDE, next);
 }
@@ -207,10 +217,14 @@ static void advise_blocked(FILE *why, FILE *next, const json_t *record)
     fputs(reason, why);
     fprintf(next,
             "%sfix what the reason says. The commit then continues by itself. To try at once:\n"
-            "chxa commit %s\n",
-            advice_is(record, "Prepared") ? "nothing of it is visible yet; " : "", xid);
-    if (advice_converts(record))
-        fprintf(next, "If the table stays as it is now:\nchxa resolve %s --convert\n", xid);
+            "chxa commit %s%s\n",
+            advice_is(record, "Prepared") ? "nothing of it is visible yet; " : "", chxa_dashes(xid),
+            xid);
+    if (advice_converts(record)) {
+        fputs("If the table stays as it is now:\n", next);
+        put_command(next, "resolve", xid, "--convert");
+        fputc('\n', next);
+    }
     fputs("At stake: ", next);
     put_stake(next, record);
     fputs(". If it cannot be fixed: " GIVE_UP, next);
@@ -230,7 +244,7 @@ static void advise_decided(FILE *why, FILE *next, const json_t *record)
                         : "it finishes by itself",
                 advice_is(record, "Aborting") ? "" : "; to wait for it");
     if (!advice_is(record, "Aborting"))
-        fprintf(next, ":\nchxa commit %s", xid);
+        fprintf(next, ":\nchxa commit %s%s", chxa_dashes(xid), xid);
 }
 
 /* The owner is down. It has the rows, so no other node can end the transaction. */
@@ -259,11 +273,11 @@ static void advise_finished(FILE *why, FILE *next, const json_t *record)
         return;
     }
     fprintf(why, "heuristic end (%s): an operator gave rows up. %s", heuristic, reason);
-    fprintf(next, "%s:\nchxa show %s --parts",
+    fprintf(next, "%s:\n",
             strcmp(heuristic, "hazard") == 0
                 ? "look in its tables which rows are there, and load the others"
-                : "load again the rows that were given up, but no others",
-            member_text(record, "xid"));
+                : "load again the rows that were given up, but no others");
+    put_command(next, "show", member_text(record, "xid"), "--parts");
 }
 
 /* The writer is still active, or a timeout will end it. A reason means that it cannot continue. */
@@ -464,9 +478,12 @@ char *advice_given_up(const json_t *records)
     if (n) {
         FILE *out = say(&text);
         const char *before = away ? "on the disk of node " : "in lost/ on node ";
-        fprintf(out, "%s%s row%s in %zu transaction%s will not appear. They are ",
-                unsure ? "up to " : "", human_count(HUMAN_ROOM, (uint64_t)rows),
-                rows == 1 ? "" : "s", n, n == 1 ? "" : "s");
+        fprintf(out, "%s%s row%s in %zu transaction%s will not appear. %s ", unsure ? "up to " : "",
+                human_count(HUMAN_ROOM, (uint64_t)rows), rows == 1 ? "" : "s", n, n == 1 ? "" : "s",
+                unsure
+                    ? "Some or all of them may be in their tables: look there before you load or "
+                      "publish them again. What is left of them is"
+                    : "They are");
         json_t *ignored;
         json_object_foreach (nodes, name, ignored) {
             fprintf(out, "%s%s", before, name);
