@@ -375,6 +375,24 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/SinkRecovered"}}}
         default: {$ref: "#/components/responses/Failed"}
 
+  /v1/target:
+    get:
+      tags: [transactions]
+      operationId: describeTarget
+      summary: The columns, settings and limits that apply to a write; changes nothing
+      description: The caller needs the right to run this INSERT.
+      parameters:
+        - name: query
+          in: query
+          required: true
+          description: The head of the INSERT, as for a write.
+          schema: {type: string, example: INSERT INTO db.t FORMAT CSV}
+      responses:
+        "200":
+          description: What this node and its ClickHouse would use.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Target"}}}
+        default: {$ref: "#/components/responses/Failed"}
+
   /v1/fsck:
     get:
       tags: [cluster]
@@ -977,6 +995,35 @@ components:
           format: uri
           description: The owner's present address.
         error: {$ref: "#/components/schemas/ErrorDetail"}
+    Target:
+      type: object
+      required: [clickhouse, columns, settings, limits]
+      properties:
+        clickhouse: {type: string, description: ClickHouse's version.}
+        columns:
+          type: array
+          description: All columns of the table, as in system.columns.
+          items:
+            type: object
+            required: [name, type, default_kind, default_expression]
+            properties:
+              name: {type: string}
+              type: {type: string}
+              default_kind: {type: string}
+              default_expression: {type: string}
+        settings:
+          type: object
+          description: ClickHouse's settings for reading a body, with the values of the node's account.
+          additionalProperties: {type: string}
+        limits:
+          type: object
+          description: The node's settings of these names.
+          required: [writes_per_transaction_max, parts_per_partition_max, body_bytes_max]
+          properties:
+            writes_per_transaction_max: {$ref: "#/components/schemas/Count"}
+            parts_per_partition_max: {$ref: "#/components/schemas/Count"}
+            body_bytes_max: {$ref: "#/components/schemas/Count"}
+
     Fsck:
       type: object
       required: [node, transactions, folders, tables, truncated, findings]

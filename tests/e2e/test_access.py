@@ -130,6 +130,12 @@ def test_who_may_insert_may_do_it_in_a_transaction(guarded, clients, xid):
     assert guarded.count(guarded.table("clicks")) == 1
 
 
+def test_only_who_may_insert_sees_the_columns(guarded, clients):
+    path = "/v1/target?" + urllib.parse.urlencode({"query": INSERT})
+    assert [column["name"] for column in clients["alice"].request("GET", path).ok()["columns"]] == ["day", "url"]
+    clients["bob"].request("GET", path).fails("ACCESS_DENIED")
+
+
 def test_who_may_not_insert_is_told_the_grant(guarded, clients, node, xid):
     bob = clients["bob"]
     bob.begin(xid).ok(201)

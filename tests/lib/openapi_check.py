@@ -73,6 +73,8 @@ def problems(value, schema, where="body"):
         for name, member in value.items():
             if name in schema.get("properties", {}):
                 yield from problems(member, schema["properties"][name], f"{where}.{name}")
+            elif isinstance(schema.get("additionalProperties"), dict):
+                yield from problems(member, schema["additionalProperties"], f"{where}.{name}")
             else:
                 yield f"{where} has {name}, which is not described"
     elif kind == "array":

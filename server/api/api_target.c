@@ -1,0 +1,152 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * GET /v1/target: what a client must know to check its rows before it writes them.
+ *
+ * The node asks ClickHouse with its own account, because that account's settings and default
+ * database apply to a write. The caller needs the right to run the INSERT.
+ */
+#include "api/api_private.h"
+
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "proto/member.h"
+#include "sql/insert_head.h"
+#include "sql/sql.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+struct inquiry {
+    struct api_call *call;
+    const char *query;
+    struct insert_head head;
+    char *database; /* the head's, or the default */
+    json_t *answer;
+};
+
+static void inquiry_end(struct inquiry *inquiry, int code, const char *message)
+{
+    if (code)
+        api_answer_error(inquiry->call, code, "%s", message);
+    else
+        api_answer_json(inquiry->call, 200, json_incref(inquiry->answer));
+    json_decref(inquiry->answer);
+    insert_head_clear(&inquiry->head);
+    free(inquiry->database);
+    free(inquiry);
+}
+
+/* Returns the rows of a JSONCompact answer, for the caller to decref. NULL ends the inquiry. */
+static json_t *rows_of(struct inquiry *inquiry, const struct ch_answer *answer)
+{
+    if (answer->code) {
+        inquiry_end(inquiry, answer->code, error_message(answer->error));
+        return NULL;
+    }
+    json_t *whole = json_loadb(answer->body, answer->body_bytes, 0, NULL);
+    json_t *rows = json_incref(json_object_get(whole, "data"));
+    json_decref(whole);
+    if (rows == NULL)
+        inquiry_end(inquiry, CHXA_E_CLICKHOUSE_UNAVAILABLE, "ClickHouse's answer is not JSON");
+    return rows;
+}
+
+static void ask(struct inquiry *inquiry, struct buf *sql, ch_answer_cb *done)
+{
+    const struct api *api = inquiry->call->api;
+    buf_puts(sql, " FORMAT JSONCompact");
+    ch_ask_tables(api->clickhouse, buf_str(sql), api->config->clickhouse_timeout_ms, done, inquiry);
+    buf_clear(sql);
+}
+
+static void columns_came(void *arg, const struct ch_answer *answer)
+{
+    struct inquiry *inquiry = arg;
+    json_t *rows = rows_of(inquiry, answer), *row;
+    if (rows == NULL)
+        return;
+    json_t *columns = json_array();
+    size_t i;
+    json_array_foreach (rows, i, row)
+        json_array_append_new(columns,
+                              json_pack("{s:s, s:s, s:s, s:s}", "name", member_at(row, 0), "type",
+                                        member_at(row, 1), "default_kind", member_at(row, 2),
+                                        "default_expression", member_at(row, 3)));
+    json_decref(rows);
+    json_object_set_new(inquiry->answer, "columns", columns);
+    struct buf message = {0};
+    buf_printf(&message, "table %s.%s does not exist", inquiry->database, inquiry->head.table);
+    inquiry_end(inquiry, json_array_size(columns) ? 0 : CHXA_E_TARGET_NOT_FOUND, buf_str(&message));
+    buf_clear(&message);
+}
+
+static void access_told(void *arg, int code, struct error *error)
+{
+    struct inquiry *inquiry = arg;
+    if (code) {
+        inquiry_end(inquiry, code, error_message(error));
+        return;
+    }
+    struct buf sql = {0};
+    buf_puts(&sql, "SELECT name, type, default_kind, default_expression FROM system.columns"
+                   " WHERE database = ");
+    sql_string(&sql, inquiry->database);
+    buf_puts(&sql, " AND table = ");
+    sql_string(&sql, inquiry->head.table);
+    ask(inquiry, &sql, columns_came);
+}
+
+static void settings_came(void *arg, const struct ch_answer *answer)
+{
+    struct inquiry *inquiry = arg;
+    const struct insert_head *head = &inquiry->head;
+    json_t *rows = rows_of(inquiry, answer), *row;
+    if (rows == NULL)
+        return;
+    json_t *settings = json_object();
+    size_t i;
+    json_array_foreach (rows, i, row)
+        json_object_set_new(settings, member_at(row, 0), json_string(member_at(row, 1)));
+    json_object_set_new(inquiry->answer, "settings", settings);
+    row = json_array_get(rows, 0);
+    json_object_set_new(inquiry->answer, "clickhouse", json_string(member_at(row, 2)));
+    inquiry->database = mem_strdup(head->database ? head->database : member_at(row, 3));
+    json_decref(rows);
+
+    char *clauses =
+        mem_strndup(inquiry->query + head->target_end, head->source_begin - head->target_end);
+    const struct access_insert insert = {
+        .database = inquiry->database, .table = head->table, .clauses = clauses};
+    if (access_insert(inquiry->call->caller, &insert, access_told, inquiry))
+        access_told(inquiry, 0, NULL);
+    free(clauses);
+}
+
+void api_target(struct api_call *call)
+{
+    const struct config *config = call->api->config;
+    const char *query = http_request_param(call->request, "query");
+    struct inquiry *inquiry = mem_alloc(sizeof *inquiry);
+    struct error error = {0};
+    *inquiry = (struct inquiry){.call = call, .query = query};
+    if (query == NULL)
+        error_set(&error, CHXA_E_INVALID_REQUEST, "the parameter query is missing");
+    else if (insert_head_parse(query, strlen(query), &inquiry->head, &error) == 0 &&
+             (inquiry->head.reads || inquiry->head.source == INSERT_SELECT))
+        error_set(&error, CHXA_E_INVALID_QUERY, "the INSERT must take its rows from a body");
+    if (error.code) {
+        inquiry_end(inquiry, error.code, error_message(&error));
+        error_clear(&error);
+        return;
+    }
+    inquiry->answer =
+        json_pack("{s:{s:I, s:I, s:I}}", "limits", "writes_per_transaction_max",
+                  (json_int_t)config->writes_per_transaction_max, "parts_per_partition_max",
+                  (json_int_t)config->parts_per_partition_max, "body_bytes_max",
+                  (json_int_t)config->body_bytes_max);
+    struct buf sql = {0};
+    buf_puts(&sql, "SELECT name, value, version(), currentDatabase() FROM system.settings WHERE"
+                   " match(name, '^(input_format_|format_csv_|format_tsv_|date_time_input_)')"
+                   " OR name = 'max_partitions_per_insert_block'");
+    ask(inquiry, &sql, settings_came);
+}
