@@ -19,6 +19,8 @@ foreach(source ${fuzz_targets})
   target_include_directories(${target} PRIVATE ${CMAKE_SOURCE_DIR}/tests)
   if(thing MATCHES "^client_")
     target_link_libraries(${target} PRIVATE chxa_static PkgConfig::CURL PkgConfig::JANSSON)
+  elseif(thing MATCHES "^load_")
+    target_link_libraries(${target} PRIVATE chxa_tool_files)
   else()
     target_link_libraries(${target} PRIVATE chxa_api)
   endif()
@@ -102,8 +104,10 @@ add_executable(raw_store bench/raw_store.c)
 target_link_libraries(raw_store PRIVATE chxa_flags PkgConfig::SQLITE ${ZOOKEEPER_LIBRARY} Threads::Threads)
 
 # The pure files of the operator's command.
-foreach(test args text)
-  target_link_libraries(unit_tool_test_${test} PRIVATE chxa_tool_files)
+file(GLOB tool_tests CONFIGURE_DEPENDS unit/tool/test_*.c)
+foreach(source ${tool_tests})
+  get_filename_component(name ${source} NAME_WE)
+  target_link_libraries(unit_tool_${name} PRIVATE chxa_tool_files)
 endforeach()
 
 # A transaction manager over the XA switch, driven by tests/e2e/test_xa.py; against the shared library, as others will be.

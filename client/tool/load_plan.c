@@ -24,7 +24,7 @@ static const struct suffix formats[] = {
     {".csv", "CSV"},         {".tsv", "TabSeparated"},   {".jsonl", "JSONEachRow"},
     {".parquet", "Parquet"}, {".ndjson", "JSONEachRow"}, {".orc", "ORC"},
     {".avro", "Avro"},       {".arrow", "Arrow"},        {".native", "Native"},
-    {".bin", "RowBinary"}};
+    {".bin", "RowBinary"},   {".json", "JSONEachRow"},   {".tab", "TabSeparated"}};
 
 /* If the first *bytes bytes of text end in a listed suffix, subtracts its length from *bytes and
  * returns its name. Otherwise returns NULL. */
@@ -54,19 +54,6 @@ char *load_write_id(const char *path)
 
 /* ---- the statement ---- */
 
-static const char *quote(const char *name, size_t bytes)
-{
-    char *quoted = tool_alloc(2 * bytes + 3), *at = quoted;
-    *at++ = '`';
-    for (size_t i = 0; i < bytes; i++) {
-        if (name[i] == '`' || name[i] == '\\')
-            *at++ = '\\';
-        *at++ = name[i];
-    }
-    *at = '`';
-    return quoted;
-}
-
 static bool is_word(const char *text)
 {
     if (*text == '\0' || isdigit((unsigned char)*text))
@@ -84,15 +71,16 @@ static char *statement(const char *table, const char *format)
     if (strpbrk(table, "`\""))
         return tool_printf("INSERT INTO %s FORMAT %s", table, format);
     if (table[database] == '\0')
-        return tool_printf("INSERT INTO %s FORMAT %s", quote(table, database), format);
+        return tool_printf("INSERT INTO %s FORMAT %s", load_quote(table, database, '`'), format);
     const char *name = table + database + 1;
-    return tool_printf("INSERT INTO %s.%s FORMAT %s", quote(table, database),
-                       quote(name, strlen(name)), format);
+    return tool_printf("INSERT INTO %s.%s FORMAT %s", load_quote(table, database, '`'),
+                       load_quote(name, strlen(name), '`'), format);
 }
 
 /* ---- the plan ---- */
 
-static const char *plan_file(const struct tool_options *options, struct load_file *file)
+static const char *plan_file(const struct tool_options *options, struct load_plan *plan,
+                             struct load_file *file)
 {
     const char *path = file->path;
     size_t stem = strlen(path);
@@ -106,6 +94,7 @@ static const char *plan_file(const struct tool_options *options, struct load_fil
     if (options->content_encoding)
         file->encoding =
             strcmp(options->content_encoding, "none") == 0 ? NULL : options->content_encoding;
+    file->is_encoding_given = options->content_encoding != NULL;
     file->write_id = options->write_id ? options->write_id : load_write_id(path);
     if (options->query)
         file->query = options->query;
@@ -115,6 +104,12 @@ static const char *plan_file(const struct tool_options *options, struct load_fil
         return tool_printf("load: '%.150s' is not the name of a format", format);
     else
         file->query = statement(options->table, format);
+    if (!options->as_is && load_query_parse(file->query, &plan->query))
+        file->format = load_format_named(plan->query.format, options->format || options->query);
+    if (options->no_header)
+        file->format.header = LOAD_HEADER_POSSIBLE;
+    bool is_text = file->format.family != LOAD_AS_IS && file->format.family != LOAD_PARQUET;
+    plan->has_text = plan->has_text || is_text;
     return NULL;
 }
 
@@ -122,7 +117,6 @@ const char *load_plan_make(const struct tool_options *options, const char *const
                            size_t n_operands, struct load_plan *ret_plan)
 {
     static const char *const standard_input = "-";
-    const char *problem = NULL;
     if ((options->table == NULL) == (options->query == NULL))
         return "load needs --table and --format, or --query";
     if (options->query && options->format)
@@ -135,16 +129,25 @@ const char *load_plan_make(const struct tool_options *options, const char *const
     }
     if (n_operands > 1 && options->write_id)
         return "load: --write-id is for one file";
-    *ret_plan = (struct load_plan){tool_alloc(n_operands * sizeof *ret_plan->files), n_operands};
+    *ret_plan = (struct load_plan){
+        .files = tool_alloc(n_operands * sizeof *ret_plan->files),
+        .n_files = n_operands,
+        .needs_reading = options->delimiter || options->encoding || options->skip_lines.value ||
+                         options->no_header || options->decimal_comma || options->date_order};
     json_t *seen = tool_keep_json(json_object()); /* number of files per write id */
-    for (size_t i = 0; i < n_operands && problem == NULL; i++) {
+    for (size_t i = 0; i < n_operands; i++) {
         struct load_file *file = &ret_plan->files[i];
         file->path = operands[i];
-        problem = plan_file(options, file);
+        const char *problem = plan_file(options, ret_plan, file);
+        if (problem)
+            return problem;
         int64_t n = member_number(seen, file->write_id) + 1;
         json_object_set_new(seen, file->write_id, json_integer(n));
         if (n > 1)
             file->write_id = tool_printf("%s:%" PRId64, file->write_id, n);
     }
-    return problem;
+    if (ret_plan->needs_reading && !ret_plan->has_text)
+        return "load: --delimiter, --encoding and the like are for CSV, TSV and JSON, without "
+               "--as-is, and with a plain INSERT … FORMAT";
+    return NULL;
 }

@@ -14,11 +14,13 @@ _chxa() {
     kind=${help%%$'\n'*} # usage: chxa show [OPTION…] XID…
     kind=${kind##* }
     [[ $word == -* ]] && kind=OPTION
-    [[ $before == -* && $help =~ \ "$before"(, --[a-z-]+)?\ ([A-Z.]+)\  ]] && kind=${BASH_REMATCH[2]}
+    [[ $before == -* && $help =~ \ "$before"(, --[a-z-]+)?\ ([A-Z.=]+)\  ]] && kind=${BASH_REMATCH[2]}
     case ${kind//[^A-Z]/} in
     ARGUMENT | COMMAND) values="$commands --version" ;;
     OPTION) [[ $word == -* ]] && values=$(sed -n 's/^ .* \(--[a-z-]*\) .*  .*/\1/p' <<< "$help") ;;
     STATE) values='Initialized Prepared Committing Committed Aborting Aborted' ;;
+    CHARSET) values='utf-8 utf-16 windows-1252 windows-1251 iso-8859-1 iso-8859-15 shift_jis gb18030 binary' ;;
+    ORDER) values='dmy mdy' ;;
     XID) values=$(chxa list -q --limit 200 --deadline 1s 2> /dev/null) ;;
     FILE) # not as words: compgen -W would expand what is in their names
         mapfile -t COMPREPLY < <(compgen -f -- "$word")

@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A running `chxa load`, as its files share it:
+ *
+ *   cmd_load.c      the transaction, from the begin to the commit
+ *   load_plan.c     the files, their formats and write ids
+ *   load_target.c   asks the node about the table
+ *   load_resume.c   decides whether an existing transaction is this load's
+ *   load_write.c    sends the files, each through load_input.h
+ *   load_report.c   errors and notes
+ *   load_preview.c  --dry-run
+ */
+#ifndef CHXA_TOOL_LOAD_H
+#define CHXA_TOOL_LOAD_H
+
+#include "load_input.h"
+#include "progress.h"
+
+struct load {
+    struct tool *tool;
+    struct load_plan plan;
+    struct load_reading reading;
+    struct chxa_txn *txn;
+    const char *xid, *owner_url;
+    const char *state; /* of the transaction before this run; "": it did not exist */
+    const char *past;  /* if already closed for writes: "was committed at …"; otherwise "" */
+    struct progress progress;
+    /* the node's limits; 0: none */
+    uint64_t writes_max, body_bytes_max;
+    /* Many files share writes, so that they make few parts. */
+    size_t files_per_write; /* 0: each has its own */
+    json_t *unmatched;      /* ids of writes from an earlier run that no file has matched yet */
+    json_t *notes;          /* lines to print when all files are staged */
+    bool is_over_limit;     /* of parts: the same files would fail again */
+    /* totals */
+    uint64_t rows, bytes, parts, body_bytes;
+    int64_t started_ms;
+};
+
+/* All functions that return int return an exit code, and have reported a failure. */
+
+/* Fills load->reading.table and the limits. */
+int load_target_ask(struct load *load);
+
+/* With --txn, the transaction may already exist. Only the same load may resume it. */
+int load_resume_look(struct load *load);
+/* Sets files_per_write, unless an earlier run has. */
+void load_resume_plan(struct load *load);
+/* The id of the shared write that begins with this file. */
+const char *load_resume_shared_id(const struct load *load, size_t first);
+/* The id belongs to another load; nothing was changed. */
+int load_resume_refuse(struct load *load, const char *why);
+
+/* Stages all files, or has the node compare them with what it has. */
+int load_write_files(struct load *load);
+
+int load_preview(struct load *load);
+
+/* "standard input", or the path. */
+const char *load_name_of(const struct load_file *file);
+/* `detected` is from load_input_describe, or NULL. */
+int load_report_fault(struct load *load, const struct load_file *file,
+                      const struct load_fault *fault, const char *detected);
+/* Remembers what is to be said about a file that was read to its end. */
+void load_report_note(struct load *load, const struct load_file *file, const char *detected,
+                      bool has_rows);
+void load_report_notes(struct load *load);
+
+#endif

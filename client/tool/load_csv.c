@@ -1,0 +1,382 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See load_csv.h.
+ */
+#include "load_csv.h"
+
+#include "load_dialect.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#define AS_QUOTED "--format CSV --delimiter tab"
+
+struct load_csv_field {
+    struct load_column column; /* of kind LOAD_BYTES if it is spare, or holds binary strings */
+    struct load_value value;
+};
+
+/* ---- opening ---- */
+
+/* Text in an old encoding has no control characters. Hashes and packed numbers have. */
+static bool looks_binary(const struct load_field *field)
+{
+    if (!field->is_high || load_utf8_prefix(field->at, field->len) == field->len)
+        return false;
+    for (size_t i = 0; i < field->len; i++) {
+        unsigned char c = (unsigned char)field->at[i];
+        if ((c < ' ' && c != '\t' && c != '\n' && c != '\r' && c != '\033') ||
+            (c == '\\' && field->has_escapes && field->at[i + 1] == '0'))
+            return true;
+    }
+    return false;
+}
+
+static void describe_fields(struct load_csv *csv)
+{
+    const struct load_layout *layout = &csv->layout;
+    const char *encoding = csv->reading->encoding;
+    bool is_binary = encoding && strcasecmp(encoding, "binary") == 0;
+    csv->fields = tool_alloc(layout->width * sizeof *csv->fields);
+    for (size_t i = 0; i < layout->width; i++) {
+        struct load_column *column = &csv->fields[i].column;
+        if (layout->columns[i] != LOAD_NO_COLUMN)
+            *column = csv->reading->table.columns[layout->columns[i]];
+        if (layout->columns[i] == LOAD_NO_COLUMN || (is_binary && column->kind == LOAD_TEXT))
+            column->kind = LOAD_BYTES;
+    }
+    struct load_sample sample = load_sample_start(csv->text, layout->dialect);
+    while (encoding == NULL && load_sample_next(&sample, SIZE_MAX))
+        for (size_t i = 0; i < layout->width && i < sample.record.n; i++)
+            if (csv->fields[i].column.kind == LOAD_TEXT && looks_binary(&sample.record.fields[i]))
+                csv->fields[i].column.kind = LOAD_BYTES;
+    load_sample_end(&sample);
+}
+
+static int by_column(const void *left, const void *right, void *columns)
+{
+    size_t a = ((size_t *)columns)[*(const size_t *)left];
+    size_t b = ((size_t *)columns)[*(const size_t *)right];
+    return (a > b) - (a < b);
+}
+
+static void plan_output(struct load_csv *csv)
+{
+    const struct load_layout *layout = &csv->layout;
+    const struct load_dialect *dialect = &layout->dialect;
+    bool is_joining = csv->reading->is_joining, is_tsv = load_dialect_is_tsv(dialect);
+    bool all_nullable = true, all_strings = true;
+    csv->order = tool_alloc(layout->width * sizeof *csv->order);
+    for (size_t i = 0; i < layout->width; i++) {
+        if (layout->columns[i] == LOAD_NO_COLUMN)
+            continue;
+        csv->order[csv->n_sent++] = i;
+        all_nullable = all_nullable && csv->fields[i].column.is_nullable;
+        all_strings = all_strings && csv->fields[i].column.is_string;
+    }
+    if (is_joining)
+        qsort_r(csv->order, csv->n_sent, sizeof *csv->order, by_column, layout->columns);
+    /* ClickHouse's CSV takes tabs and spaces for padding. */
+    bool needs_comma = is_joining || dialect->delimiter == '\t' || dialect->delimiter == ' ';
+    bool may_quote = !is_tsv && dialect->quoting != LOAD_NO_QUOTES;
+    csv->delimiter = (char)(may_quote && needs_comma ? ',' : dialect->delimiter);
+    csv->rewrites_all = csv->delimiter != dialect->delimiter || csv->n_sent < layout->width;
+    for (size_t i = 0; i < csv->n_sent; i++)
+        csv->rewrites_all = csv->rewrites_all || csv->order[i] != i;
+    /* Databases write a row of NULLs this way, and ClickHouse's TSV a row of empty strings. */
+    csv->keeps_blank = all_nullable || (is_tsv && all_strings);
+}
+
+bool load_csv_open(struct load_csv *csv, const struct load_reading *reading,
+                   struct load_format format, struct load_text *text, struct load_fault *fault)
+{
+    *csv = (struct load_csv){.reading = reading, .format = format, .text = text};
+    if (!load_layout_detect(reading, format, text, &csv->layout, fault))
+        return false;
+    describe_fields(csv);
+    plan_output(csv);
+    load_strays_init(&csv->strays, reading, &csv->layout);
+    return true;
+}
+
+void load_csv_close(struct load_csv *csv)
+{
+    free(csv->record.fields);
+    *csv = (struct load_csv){0};
+}
+
+/* ---- checking ---- */
+
+enum outcome { COPY, REWRITE, SKIP, REFUSE };
+
+/* ClickHouse keeps the backslash before other characters; old servers drop it. */
+static bool is_escape(const char *at, const char *end)
+{
+    return at + 1 < end &&
+           ((unsigned char)at[1] < ' ' || strchr("abefnrtvx0N\\'\"`/=", at[1]) != NULL);
+}
+
+/* Spreadsheets write TSV with quotes, and leave backslashes as they are. */
+static enum outcome check_tsv(struct load_csv *csv, const struct load_field *field,
+                              struct load_fault *fault)
+{
+    const char *at = field->at, *end = at + field->len;
+    uint64_t line = csv->text->line;
+    if (field->len > 2 && at[0] == '"' && end[-1] == '"' &&
+        (memmem(at + 1, field->len - 2, "\"\"", 2) ||
+         (!csv->format.is_given && memchr(at, ',', field->len)))) {
+        load_refuse(fault, line,
+                    "if they are not part of it, load with " AS_QUOTED
+                    ". If they are, with --as-is",
+                    "%s is in quotes, as spreadsheets write a value", load_excerpt(at, field->len));
+        return REFUSE;
+    }
+    bool has_stray = false, has_letter = false;
+    for (const char *next = at; field->has_escapes && next < end; next++) {
+        if (*next != '\\')
+            continue;
+        has_stray = has_stray || !is_escape(next, end);
+        has_letter = has_letter || (is_escape(next, end) && next[1] >= 'a');
+        next += is_escape(next, end);
+    }
+    bool has_drive = field->len > 3 && at[0] >= 'C' && at[0] <= 'H' && at[1] == ':' &&
+                     at[2] == '\\' && at[3] != '\\';
+    if (has_letter && (has_stray || has_drive)) {
+        load_refuse(
+            fault, line,
+            "if a backslash is just a backslash, load with " AS_QUOTED ". If not, with --as-is",
+            "TSV would read backslashes in \"%s\" as escapes", load_excerpt(at, field->len));
+        return REFUSE;
+    }
+    return has_stray ? REWRITE : COPY;
+}
+
+static enum outcome check_field(struct load_csv *csv, size_t i, struct load_fault *fault)
+{
+    struct load_field *field = &csv->record.fields[i];
+    const struct load_column *column = &csv->fields[i].column;
+    struct load_value *value = &csv->fields[i].value;
+    if (column->kind == LOAD_TEXT && field->is_high &&
+        !load_text_check(csv->text, field->at, field->len, fault))
+        return REFUSE;
+    if (column->kind <= LOAD_BYTES) {
+        bool is_text = column->is_string && column->kind == LOAD_TEXT;
+        return is_text && csv->layout.dialect.quoting == LOAD_ESCAPES ? check_tsv(csv, field, fault)
+                                                                      : COPY;
+    }
+    switch (
+        load_value_check(&csv->reading->notation, column, field->at, field->len, false, value)) {
+    case LOAD_VALUE_GOOD:
+        return COPY;
+    case LOAD_VALUE_RESPELLED:
+        field->at = value->text;
+        field->len = (uint32_t)strlen(value->text);
+        return REWRITE;
+    default:
+        if (csv->strays.rows == 1 && csv->layout.header_line == 0 && value->advice == NULL)
+            value->advice = "if the line is a header, its names must be the table's. To load by "
+                            "position, pass over it with --skip-lines";
+        load_value_refuse(column, field->at, field->len, value,
+                          load_text_line_of(csv->text, field->at), fault);
+        return REFUSE;
+    }
+}
+
+static enum outcome refuse_width(struct load_csv *csv, struct load_fault *fault)
+{
+    const struct load_layout *layout = &csv->layout;
+    const char *begin = load_text_begin(csv->text);
+    size_t n = csv->record.n;
+    const char *advice = n > layout->width ? "a value with a separator in it needs quotes"
+                                           : "the file may be cut short, or the line is no row";
+    if (csv->strays.rows == 0)
+        advice = tool_printf("the fields were split at %s. --delimiter names another separator, "
+                             "and --skip-lines passes over a title",
+                             load_delimiter_name(layout->dialect.delimiter));
+    else if (load_dialect_is_tsv(&layout->dialect))
+        advice = "if the file has quotes or plain backslashes, load it with " AS_QUOTED;
+    load_refuse(fault, csv->text->line, advice, "%zu field%s, but the %s has %zu: \"%s\"", n,
+                n == 1 ? "" : "s", layout->header_line ? "header" : "table", layout->width,
+                load_excerpt(begin, strcspn(begin, "\r\n")));
+    return REFUSE;
+}
+
+/* Handles a record that is blank, or has another width. */
+static enum outcome check_shape(struct load_csv *csv, struct load_fault *fault)
+{
+    struct load_record *record = &csv->record;
+    size_t filled = load_record_width(record), width = csv->layout.width;
+    bool is_quoted = record->fields[0].quote && (width == 1 || !csv->layout.header_line);
+    if (filled == 0 && (record->n != width || !(csv->keeps_blank || is_quoted))) {
+        csv->blank_lines++;
+        return SKIP;
+    }
+    if (record->n == width)
+        return COPY;
+    if (record->n > width && filled <= width)
+        return REWRITE;
+    /* The header ends with a separator, and this row does not. */
+    if (record->n + 1 == width && csv->layout.names.n && !*csv->layout.names.items[record->n]) {
+        record->fields[record->n] = (struct load_field){.at = ""};
+        return REWRITE;
+    }
+    return refuse_width(csv, fault);
+}
+
+static enum outcome check_record(struct load_csv *csv, struct load_fault *fault)
+{
+    const struct load_record *record = &csv->record;
+    const struct load_field *fields = record->fields;
+    const size_t width = csv->layout.width;
+    enum outcome outcome = COPY;
+    if (record->n != width || fields[0].len == 0 || (unsigned char)*fields[0].at <= ' ')
+        outcome = check_shape(csv, fault);
+    if (outcome >= SKIP)
+        return outcome;
+    if (!load_strays_check(&csv->strays, record, csv->text->line, fault))
+        return REFUSE;
+    for (size_t i = 0; i < width; i++) {
+        const struct load_field *field = &fields[i];
+        if (!field->is_high && !field->has_escapes && *field->at != '"' &&
+            load_value_is_plain(&csv->reading->notation, &csv->fields[i].column, field->at,
+                                field->len))
+            continue;
+        enum outcome own = check_field(csv, i, fault);
+        if (own == REFUSE)
+            return REFUSE;
+        outcome = own > outcome ? own : outcome;
+    }
+    return csv->rewrites_all || !record->has_own_end ? REWRITE : outcome;
+}
+
+static bool refuse_split(struct load_csv *csv, enum load_split result, struct load_fault *fault)
+{
+    const struct load_record *record = &csv->record;
+    if (result == LOAD_SPLIT_TOO_WIDE)
+        return load_refuse(fault, csv->text->line, NULL, "more than %u fields", LOAD_FIELDS_MAX);
+    uint64_t line = load_text_line_of(csv->text, record->quote);
+    const char *excerpt = load_excerpt(record->quote, strcspn(record->quote, "\r\n"));
+    const char *advice = "close the quote, and double those within a value. If quotes are plain "
+                         "characters, say --setting format_csv_allow_double_quotes=0";
+    if (result == LOAD_SPLIT_OPEN_QUOTE)
+        return load_refuse(fault, line, advice, "a quote never ends: %s", excerpt);
+    uint64_t last = load_text_line_of(csv->text, record->next);
+    if (last == line)
+        return load_refuse(fault, line, advice, "text follows the closing quote: %s", excerpt);
+    return load_refuse(fault, line, advice,
+                       "a quote never ends, or ends within a value of line %" PRIu64 ": %s", last,
+                       excerpt);
+}
+
+/* ---- writing ---- */
+
+static char *put_tsv(char *to, const struct load_field *field)
+{
+    for (const char *at = field->at, *end = at + field->len; at < end; at++) {
+        if (*at == '\\' && field->has_escapes)
+            *to++ = *(is_escape(at, end) ? at++ : at);
+        *to++ = *at;
+    }
+    return to;
+}
+
+static char *put_csv(char *to, const struct load_field *field, char delimiter)
+{
+    const char *at = field->at;
+    size_t len = field->len;
+    if (field->quote) {
+        *to++ = field->quote;
+        to = mempcpy(to, at, len);
+        *to++ = field->quote;
+        return to;
+    }
+    if (memchr(at, delimiter, len) == NULL)
+        return mempcpy(to, at, len);
+    load_trim(&at, &len);
+    *to++ = '"';
+    for (size_t i = 0; i < len; i++) {
+        if (at[i] == '"')
+            *to++ = '"';
+        *to++ = at[i];
+    }
+    *to++ = '"';
+    return to;
+}
+
+static void rewrite(const struct load_csv *csv, struct load_bytes *out)
+{
+    const struct load_record *record = &csv->record;
+    size_t len = (size_t)(record->next - load_text_begin(csv->text));
+    char *to = load_bytes_reserve(out, 2 * len + csv->n_sent * 16);
+    bool is_tsv = load_dialect_is_tsv(&csv->layout.dialect);
+    for (size_t i = 0; i < csv->n_sent; i++) {
+        const struct load_field *field = &record->fields[csv->order[i]];
+        if (is_tsv && field->has_escapes)
+            to = put_tsv(to, field);
+        else if (is_tsv || (!field->quote && csv->delimiter == csv->layout.dialect.delimiter))
+            to = mempcpy(to, field->at, field->len);
+        else
+            to = put_csv(to, field, csv->delimiter);
+        *to++ = csv->delimiter;
+    }
+    to[-1] = '\n';
+    out->len = (size_t)(to - out->data);
+}
+
+/* Passes on a record of another width, for the user's settings to judge. */
+static bool is_left_to_server(const struct load_csv *csv)
+{
+    size_t filled = csv->reading->is_lenient ? load_record_width(&csv->record) : 0;
+    return filled && !csv->rewrites_all &&
+           (csv->record.n < csv->layout.width || filled > csv->layout.width);
+}
+
+/* Rows are copied in runs. Copies the run that ends at the text's position. */
+static void copy_run(const struct load_text *text, size_t from, struct load_rows *rows)
+{
+    load_bytes_add(&rows->out, text->window.data + from, text->at - from);
+}
+
+bool load_csv_read(struct load_csv *csv, struct load_rows *rows, struct load_fault *fault)
+{
+    struct load_text *text = csv->text;
+    struct load_record *record = &csv->record;
+    const char *end = load_text_end(text);
+    size_t run = text->at;
+    while (text->at < text->window.len && !load_rows_are_enough(rows)) {
+        const char *at = load_text_begin(text);
+        /* `cat` leaves byte order marks within a file, and DOS ends one with Ctrl-Z. */
+        size_t mark = memcmp(at, "\xef\xbb\xbf", 3) == 0 ? 3 : *at == '\x1a' && at + 1 == end;
+        if (mark == 3 || (mark && text->ended)) {
+            copy_run(text, run, rows);
+            run = text->at += mark;
+            continue;
+        }
+        enum load_split result = load_split(&csv->layout.dialect, at, end, text->ended, record);
+        if (result == LOAD_SPLIT_MORE)
+            break;
+        if (result != LOAD_SPLIT_DONE)
+            return refuse_split(csv, result, fault);
+        bool is_left = record->n != csv->layout.width && is_left_to_server(csv);
+        enum outcome outcome = is_left ? COPY : check_record(csv, fault);
+        if (outcome == REFUSE)
+            return false;
+        if (outcome != COPY || !record->has_own_end) {
+            copy_run(text, run, rows);
+            run = (size_t)(record->next - text->window.data);
+            csv->has_bare_cr = csv->has_bare_cr || record->next[-1] == '\r';
+        }
+        if (outcome == REWRITE)
+            rewrite(csv, &rows->out);
+        if (is_left && !record->has_own_end) {
+            load_bytes_add(&rows->out, at, strcspn(at, "\r\n"));
+            load_bytes_put(&rows->out, '\n');
+        }
+        if (outcome != SKIP)
+            load_rows_count(rows, text->line);
+        text->line += record->lines;
+        text->at = (size_t)(record->next - text->window.data);
+    }
+    copy_run(text, run, rows);
+    return !text->ended || text->at < text->window.len || load_strays_end(&csv->strays, fault);
+}

@@ -1,0 +1,238 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See load_json.h.
+ */
+#include "load_json.h"
+
+#include <stdlib.h>
+#include <strings.h>
+
+static bool has_key(const struct load_member *member, const char *key)
+{
+    return member->key_len == strlen(key) && memcmp(member->key, key, member->key_len) == 0;
+}
+
+/* Moves into the array "data", if the file is a document with one and its keys are no columns. */
+static void enter_document(struct load_json *json)
+{
+    struct load_text *text = json->text;
+    const char *at = load_text_begin(text), *end = load_text_end(text), *data = NULL;
+    while (at < end && strchr(" \t\r\n", *at))
+        at++;
+    if (*at != '{' || load_object_scan(at, end, &json->object) == LOAD_SCAN_WRONG)
+        return;
+    bool has_meta = json->object.n > 1 && has_key(&json->object.members[0], "meta") &&
+                    has_key(&json->object.members[1], "data");
+    bool has_columns = false;
+    for (size_t i = 0; i < json->object.n; i++) {
+        const struct load_member *member = &json->object.members[i];
+        const char *key = tool_printf("%.*s", (int)member->key_len, member->key);
+        enum load_match match;
+        has_columns |= load_table_find(&json->reading->table, key, &match) != LOAD_NO_COLUMN;
+        if (has_key(member, "data") && member->value && !member->is_string && *member->value == '[')
+            data = member->value;
+    }
+    const struct load_member *meta = &json->object.members[0];
+    has_meta = has_meta && meta->value && memmem(meta->value, meta->value_len, "\"type\"", 6);
+    if (data && (has_meta || !has_columns)) {
+        load_text_skip_to(text, data + 1);
+        json->place = LOAD_JSON_DATA;
+        json->opened_line = text->line;
+    }
+}
+
+void load_json_open(struct load_json *json, const struct load_reading *reading,
+                    struct load_text *text)
+{
+    *json = (struct load_json){.reading = reading,
+                               .text = text,
+                               .keys.table = &reading->table,
+                               .is_binary = reading->encoding &&
+                                            strcasecmp(reading->encoding, "binary") == 0};
+    enter_document(json);
+}
+
+void load_json_close(struct load_json *json)
+{
+    free(json->object.members);
+    load_keys_free(&json->keys);
+    *json = (struct load_json){0};
+}
+
+/* ---- an object ---- */
+
+/* Copies the text up to `at`, and puts `with` in the place of the next `len` bytes. */
+static void replace(const char **copied, const char *at, size_t len, const char *with,
+                    struct load_rows *rows)
+{
+    load_bytes_add(&rows->out, *copied, (size_t)(at - *copied));
+    load_bytes_add(&rows->out, with, strlen(with));
+    *copied = at + len;
+}
+
+static bool check_value(struct load_json *json, const struct load_column *column,
+                        const struct load_member *member, const char **copied,
+                        struct load_rows *rows, struct load_fault *fault)
+{
+    struct load_value value;
+    if (column->kind == LOAD_TEXT)
+        return json->is_binary ||
+               load_text_check(json->text, member->value, member->value_len, fault);
+    switch (load_value_check(&json->reading->notation, column, member->value, member->value_len,
+                             !member->is_string, &value)) {
+    case LOAD_VALUE_GOOD:
+        return true;
+    case LOAD_VALUE_RESPELLED:
+        replace(copied, member->value, member->value_len, value.text, rows);
+        return true;
+    default:
+        return load_value_refuse(column, member->value, member->value_len, &value,
+                                 load_text_line_of(json->text, member->value), fault);
+    }
+}
+
+static bool take_object(struct load_json *json, struct load_rows *rows, struct load_fault *fault)
+{
+    const struct load_object *object = &json->object;
+    struct load_text *text = json->text;
+    const char *copied = load_text_begin(text);
+    if (!load_keys_match(&json->keys, object, text->line, fault))
+        return false;
+    for (size_t i = 0; i < object->n; i++) {
+        const struct load_member *member = &object->members[i];
+        const struct load_key *key = &json->keys.keys[i];
+        if (key->spelling)
+            replace(&copied, member->key, member->key_len, key->spelling, rows);
+        if (key->column == NULL ||
+            (!member->is_high && load_value_is_plain(&json->reading->notation, key->column,
+                                                     member->value, member->value_len)))
+            continue;
+        if (!check_value(json, key->column, member, &copied, rows, fault))
+            return false;
+    }
+    load_bytes_add(&rows->out, copied, (size_t)(object->next - copied));
+    rows->out.data[rows->out.len++] = '\n'; /* into the padding; the next addition renews it */
+    load_rows_count(rows, text->line);
+    json->objects++;
+    if (object->has_lines)
+        load_text_skip_to(text, object->next);
+    text->at = (size_t)(object->next - text->window.data);
+    return true;
+}
+
+/* ---- between objects ---- */
+
+static bool refuse_at(struct load_json *json, const char *at, const char *expected,
+                      struct load_fault *fault)
+{
+    const char *advice = json->objects || json->place ? NULL
+                         : *at == '<'                 ? "it looks like a web page: a download may "
+                                                        "have failed"
+                                                      : "--format names another format, and "
+                                                        "--skip-lines passes over a title";
+    uint64_t line = load_text_line_of(json->text, at);
+    const char *excerpt = load_excerpt(at, strcspn(at, "\r\n"));
+    if (line == json->text->line)
+        return load_refuse(fault, line, advice, "expected %s, not: %s", expected, excerpt);
+    return load_refuse(fault, json->text->line, "it may be cut short, or a quote is not closed",
+                       "the object does not end: expected %s in line %llu, not: %s", expected,
+                       (unsigned long long)line, excerpt);
+}
+
+/* What follows "data" is short: counts and statistics, or the error that ended an export. */
+static bool end_document(struct load_json *json, struct load_fault *fault)
+{
+    struct load_text *text = json->text;
+    const char *at = load_text_begin(text);
+    const char *whole = tool_printf("{\"data\": []%.*s", (int)(load_text_end(text) - at), at);
+    const json_t *rest = tool_keep_json(json_loads(whole, JSON_DECODE_INT_AS_REAL, NULL));
+    if (rest == NULL)
+        return load_refuse(fault, text->line, NULL, "the document does not end after its data");
+    if (json_object_get(rest, "exception"))
+        return load_refuse(fault, text->line, member_text(rest, "exception"),
+                           "the export ended with an error");
+    load_text_skip_to(text, load_text_end(text));
+    json->place = LOAD_JSON_TOP;
+    return true;
+}
+
+static bool end_file(struct load_json *json, struct load_fault *fault)
+{
+    if (json->place == LOAD_JSON_AFTER_DATA && !end_document(json, fault))
+        return false;
+    if (json->place != LOAD_JSON_TOP)
+        return load_refuse(fault, json->opened_line, "the file may be cut short",
+                           "the array never ends");
+    if (json->objects && !json->keys.any_key)
+        return load_refuse(fault, 1, NULL, "the objects have no keys");
+    return load_keys_end(&json->keys, fault);
+}
+
+/* Returns the length of what may stand between objects, or 0. */
+static size_t pass_between(struct load_json *json, const char *at)
+{
+    if (*at == '\n' || *at == '\r') {
+        json->text->line++;
+        return *at == '\r' && at[1] == '\n' && at + 1 < load_text_end(json->text) ? 2 : 1;
+    }
+    if (*at == '[' && json->place == LOAD_JSON_TOP) {
+        json->place = LOAD_JSON_ARRAY;
+        json->opened_line = json->text->line;
+        return 1;
+    }
+    if (*at == ']' && json->place != LOAD_JSON_TOP) {
+        json->place = json->place == LOAD_JSON_DATA ? LOAD_JSON_AFTER_DATA : LOAD_JSON_TOP;
+        return 1;
+    }
+    if (memcmp(at, "\xef\xbb\xbf", 3) == 0) /* `cat` leaves byte order marks within a file */
+        return 3;
+    return *at == ' ' || *at == '\t' || *at == ',' || *at == ';' || *at == '\x1e';
+}
+
+/* With the user's input_format_allow_errors_…, a line that is no object goes to ClickHouse. */
+static bool pass_bad_line(struct load_json *json, struct load_rows *rows)
+{
+    struct load_text *text = json->text;
+    bool high = false;
+    const char *at = load_text_begin(text), *end = load_find(at, '\n', '\n', &high);
+    if (end == load_text_end(text) && !text->ended)
+        return false;
+    load_bytes_add(&rows->out, at, (size_t)(end - at));
+    load_bytes_put(&rows->out, '\n');
+    load_rows_count(rows, text->line);
+    load_text_skip_to(text, end);
+    return true;
+}
+
+bool load_json_read(struct load_json *json, struct load_rows *rows, struct load_fault *fault)
+{
+    struct load_text *text = json->text;
+    const char *end = load_text_end(text);
+    while (text->at < text->window.len && json->place != LOAD_JSON_AFTER_DATA) {
+        const char *at = load_text_begin(text);
+        if (load_rows_are_enough(rows) || (!text->ended && *at != '\n' && end - at < 3))
+            return true;
+        size_t between = *at == '{' ? 0 : pass_between(json, at);
+        text->at += between;
+        if (between)
+            continue;
+        enum load_scan result =
+            *at == '{' ? load_object_scan(at, end, &json->object) : LOAD_SCAN_WRONG;
+        if (result == LOAD_SCAN_MORE && !text->ended)
+            return true;
+        if (result != LOAD_SCAN_DONE && json->reading->is_lenient) {
+            if (!pass_bad_line(json, rows))
+                return true;
+        } else if (result == LOAD_SCAN_MORE) {
+            return load_refuse(fault, text->line,
+                               "the file may be cut short, or a quote is not closed",
+                               "the object never ends");
+        } else if (result == LOAD_SCAN_WRONG) {
+            return *at == '{' ? refuse_at(json, json->object.next, json->object.expected, fault)
+                              : refuse_at(json, at, "an object", fault);
+        } else if (!take_object(json, rows, fault)) {
+            return false;
+        }
+    }
+    return !text->ended || end_file(json, fault);
+}

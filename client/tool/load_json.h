@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads the objects of a JSON file, checks them, and writes them as JSONEachRow. They may follow
+ * each other, be in an array, or be the "data" of a document in ClickHouse's format JSON.
+ */
+#ifndef CHXA_TOOL_LOAD_JSON_H
+#define CHXA_TOOL_LOAD_JSON_H
+
+#include "load_keys.h"
+#include "load_reading.h"
+#include "load_rows.h"
+#include "load_text.h"
+
+enum load_json_place {
+    LOAD_JSON_TOP,
+    LOAD_JSON_ARRAY,
+    LOAD_JSON_DATA,      /* in the array "data" */
+    LOAD_JSON_AFTER_DATA /* in the rest of its document */
+};
+
+struct load_json {
+    const struct load_reading *reading;
+    struct load_text *text;
+    struct load_object object;
+    struct load_keys keys;
+    enum load_json_place place;
+    uint64_t opened_line; /* of the array */
+    uint64_t objects;
+    bool is_binary;
+};
+
+/* The text and the reading must outlive *json. */
+void load_json_open(struct load_json *json, const struct load_reading *reading,
+                    struct load_text *text);
+/* Moves the whole objects of the text's window to `rows`. */
+bool load_json_read(struct load_json *json, struct load_rows *rows, struct load_fault *fault);
+void load_json_close(struct load_json *json);
+
+#endif

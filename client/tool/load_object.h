@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Cuts one JSON object into its members. Copies nothing, and leaves the finer points of the syntax
+ * to ClickHouse: it only has to agree on where keys, values and the object end.
+ */
+#ifndef CHXA_TOOL_LOAD_OBJECT_H
+#define CHXA_TOOL_LOAD_OBJECT_H
+
+#include "load_bytes.h"
+
+#define LOAD_MEMBERS_MAX 100000U
+
+struct load_member {
+    const char *key, *value; /* a string without its quotes; escapes are still there */
+    uint32_t key_len, value_len;
+    bool is_string;
+    bool is_high; /* the value has bytes that are not ASCII */
+};
+
+/* Starts zeroed, and is used again for each object. Free `members`. */
+struct load_object {
+    struct load_member *members;
+    size_t n, room;
+    const char *next;     /* after the closing brace; or the byte that is wrong */
+    const char *expected; /* at that byte */
+    bool has_lines;       /* there is a line end within it */
+};
+
+enum load_scan { LOAD_SCAN_DONE, LOAD_SCAN_MORE, LOAD_SCAN_WRONG };
+
+/* *at is '{', and [at, end) is sealed (load_bytes.h). With MORE, the members so far are there; the
+ * last one has a key, and perhaps a value that does not end. */
+enum load_scan load_object_scan(const char *at, const char *end, struct load_object *object);
+
+#endif

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Takes the INSERT of a load apart, and puts one together for the rows that the tool has read.
+ *
+ * It knows only INSERT INTO [TABLE] [db.]table [(columns)] [SETTINGS name = value, …] FORMAT name.
+ * Files for any other statement are sent as they are. All strings are kept (tool.h).
+ */
+#ifndef CHXA_TOOL_LOAD_QUERY_H
+#define CHXA_TOOL_LOAD_QUERY_H
+
+#include "tool.h"
+
+struct load_query {
+    const char *database; /* unquoted; NULL: the default */
+    const char *table;    /* unquoted */
+    const char *target;   /* both, as written */
+    struct tool_list columns;
+    json_t *format_settings;    /* those that say how to read the file, by name */
+    const char *other_settings; /* " SETTINGS …" with the rest, or "" */
+    const char *format;
+};
+
+/* False if the statement has another form. */
+bool load_query_parse(const char *text, struct load_query *ret_query);
+/* The INSERT with these columns (none: all) and this format. A comment with query->format sets it
+ * apart from the statement of a file that was sent as it is, or under another format's name. */
+char *load_query_make(const struct load_query *query, const struct tool_list *columns,
+                      const char *format);
+
+/* Puts the first `len` bytes between quotes: '`' for a name, '\'' for a string. */
+char *load_quote(const char *text, size_t len, char quote);
+/* "`a`, `b`" */
+char *load_quote_list(const struct tool_list *names, char quote);
+
+#endif

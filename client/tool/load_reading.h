@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * How the files of a load are to be read: the user's options and settings, and the table.
+ */
+#ifndef CHXA_TOOL_LOAD_READING_H
+#define CHXA_TOOL_LOAD_READING_H
+
+#include "load_query.h"
+#include "load_value.h"
+
+enum load_family {
+    LOAD_AS_IS, /* the tool does not look into the file */
+    LOAD_CSV,
+    LOAD_TSV,
+    LOAD_RAW_TSV,
+    LOAD_JSON,
+    LOAD_PARQUET
+};
+
+enum load_header { LOAD_HEADER_POSSIBLE, LOAD_HEADER_NAMES, LOAD_HEADER_NAMES_AND_TYPES };
+
+struct load_format {
+    enum load_family family;
+    enum load_header header;
+    const char *name;
+    bool is_given; /* by the user, not by the file's suffix */
+};
+
+struct load_reading {
+    struct load_query query;
+    struct load_table table; /* without columns, every file is sent as it is */
+    struct load_notation notation;
+    char delimiter;       /* 0: detect it */
+    const char *encoding; /* NULL: detect it */
+    uint64_t skip_lines;
+    bool no_header;
+    bool is_lenient;  /* the user's settings say what happens to rows of another width */
+    bool has_several; /* there is more than one file */
+    bool is_joining;  /* files share writes, so their rows must have one shape */
+};
+
+/* What the tool makes of one of ClickHouse's format names. */
+struct load_format load_format_named(const char *name, bool is_given);
+
+/* Takes the options. Returns NULL, or the text of a usage error. */
+const char *load_reading_init(struct load_reading *reading, const struct tool_options *options);
+/* Applies the settings that the tool must know, once reading->table is filled. */
+void load_reading_settle(struct load_reading *reading);
+
+#endif

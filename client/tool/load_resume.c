@@ -1,0 +1,143 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Decides whether an existing transaction is this load's, and how files share writes.
+ *
+ * A file's write id comes from its name. A shared write has the id
+ *
+ *     files:<hash of the names of all files that share>:<files per write>:<number of its first>
+ *
+ * so only the same files in the same order can resume it, and they are divided as before. No file's
+ * own id has that form.
+ */
+#include "ask.h"
+#include "load.h"
+#include "proto/advice.h"
+#include "text.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+/* Large files and views need parts too, so shared writes take a tenth of the node's limit. */
+#define SHARE_OF_LIMIT 10U
+
+int load_resume_refuse(struct load *load, const char *why)
+{
+    struct chxa_error error = {.code = CHXA_ERR_WRONG_STATE};
+    snprintf(error.message, sizeof error.message, "%s", why);
+    if (load->tool->document)
+        json_object_set_new(load->tool->document, "error", ask_error_json(&error));
+    tool_complain("%s. Nothing was loaded: give each load a --txn of its own", error.message);
+    return TOOL_REFUSED;
+}
+
+/* ---- shared writes ---- */
+
+/* "files:<hash>:", by FNV-1a. */
+static const char *shared_prefix(const struct load_plan *plan)
+{
+    uint64_t hash = UINT64_C(0xcbf29ce484222325);
+    for (size_t i = 0; i < plan->n_files; i++) {
+        const char *id = plan->files[i].write_id;
+        for (size_t j = 0, n = strlen(id); j <= n && load_file_may_share(&plan->files[i]); j++)
+            hash = (hash ^ (unsigned char)id[j]) * UINT64_C(0x100000001b3);
+    }
+    return tool_printf("files:%016" PRIx64 ":", hash);
+}
+
+const char *load_resume_shared_id(const struct load *load, size_t first)
+{
+    size_t number = 0;
+    for (size_t i = 0; i <= first; i++)
+        number += load_file_may_share(&load->plan.files[i]);
+    return tool_printf("%s%zu:%zu", shared_prefix(&load->plan), load->files_per_write, number);
+}
+
+void load_resume_plan(struct load *load)
+{
+    size_t n = 0, writes = (size_t)(load->writes_max / SHARE_OF_LIMIT);
+    for (size_t i = 0; i < load->plan.n_files; i++)
+        n += load_file_may_share(&load->plan.files[i]);
+    writes = writes ? writes : 1;
+    if (load->files_per_write == 0 && load->writes_max && n > 1 &&
+        load->plan.n_files > load->writes_max / 2)
+        load->files_per_write = (n + writes - 1) / writes;
+}
+
+/* ---- the transaction ---- */
+
+/* Marks the files that are staged. Returns a write that is none of this load's, or NULL. */
+static const json_t *find_writes(struct load *load, const json_t *record)
+{
+    json_t *writes = load->unmatched, *write;
+    size_t i;
+    json_array_foreach (json_object_get(record, "writes"), i, write)
+        if (*member_text(write, "view") == '\0') /* not written by a materialized view */
+            json_object_set(writes, member_text(write, "write_id"), write);
+    for (i = 0; i < load->plan.n_files; i++) {
+        struct load_file *file = &load->plan.files[i];
+        file->is_staged = json_object_del(writes, file->write_id) == 0;
+    }
+    const char *prefix = shared_prefix(&load->plan), *id;
+    json_object_foreach (writes, id, write) {
+        if (strncmp(id, prefix, strlen(prefix)) != 0)
+            return write;
+        load->files_per_write = strtoul(id + strlen(prefix), NULL, 10);
+    }
+    return NULL;
+}
+
+/* "was committed at 2026-11-30 03:04:05 UTC"; "" for one that is open for writes. */
+static const char *past_of(const json_t *record)
+{
+    const char *at = text_time(member_number(record, "changed_ms"));
+    return advice_is(record, "Prepared")     ? tool_printf("was prepared at %s", at)
+           : advice_is(record, "Committing") ? tool_printf("has been committing since %s", at)
+           : advice_is(record, "Committed")  ? tool_printf("was committed at %s", at)
+           : strncmp(advice_state(record), "Abort", 5) == 0
+               ? tool_printf("was rolled back at %s", at)
+               : "";
+}
+
+/* Returns NULL, or why the transaction belongs to another load or client. */
+static const char *judge(struct load *load, const json_t *record)
+{
+    const char *sink = load->tool->options->sink ? load->tool->options->sink : "";
+    if (member_true(record, "batch"))
+        return "was begun with batch, which keeps no record of single files";
+    if (strcmp(member_text(record, "sink"), sink) != 0)
+        return tool_printf("belongs to sink '%s'", member_text(record, "sink"));
+    if (strncmp(load->state, "Abort", 5) == 0)
+        return load->past;
+    const json_t *other = find_writes(load, record);
+    if (other && strncmp(member_text(other, "write_id"), "files:", 6) == 0)
+        return "was begun with other files, or with these in another order";
+    if (other)
+        return tool_printf("has a write %s into %s.%s; none of these files has that name",
+                           member_text(other, "write_id"), member_text(other, "database"),
+                           member_text(other, "table"));
+    for (size_t i = 0; i < load->plan.n_files && *load->past; i++) {
+        const struct load_file *file = &load->plan.files[i];
+        if (!file->is_staged && !(load->files_per_write && load_file_may_share(file)))
+            return tool_printf("%s, without %s", load->past, load_name_of(file));
+    }
+    return NULL;
+}
+
+int load_resume_look(struct load *load)
+{
+    struct chxa_error error;
+    json_t *record;
+    const char *path = ask_txn_path(load->xid, "");
+    int rc = ask(load->tool, NULL, "GET", path, NULL, &record, &error);
+    if (rc == TOOL_OK && advice_is(record, "Initialized")) /* only its owner knows the writes */
+        rc = ask(load->tool, member_text(record, "owner_url"), "GET", path, NULL, &record, &error);
+    if (rc == TOOL_NOT_FOUND)
+        return TOOL_OK;
+    if (rc != TOOL_OK)
+        return ask_failed(load->tool, load->xid, &error);
+    load->state = advice_state(record);
+    load->past = past_of(record);
+    load->owner_url = member_text(record, "owner_url");
+    const char *why = judge(load, record);
+    return why ? load_resume_refuse(load, tool_printf("%s %s", load->xid, why)) : TOOL_OK;
+}

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds lines among the rows of a CSV or TSV file that are no rows, although ClickHouse would store
+ * them: a second header, as `cat` leaves it, and a spreadsheet's totals in the last line.
+ */
+#ifndef CHXA_TOOL_LOAD_STRAYS_H
+#define CHXA_TOOL_LOAD_STRAYS_H
+
+#include "load_layout.h"
+
+/* Columns are added up in files of so many rows. In longer ones, totals need their label. */
+#define LOAD_SUMMED_ROWS 2000U
+
+struct load_strays {
+    const struct load_reading *reading;
+    const struct load_layout *layout;
+    /* For each first byte of a record, the lengths of a first field that deserve a closer look. */
+    uint32_t suspects[256];
+    uint64_t rows;
+    double *sums;                     /* of each field; kept (tool.h) */
+    uint64_t totals_row, totals_line; /* the last row that looked like totals */
+};
+
+void load_strays_init(struct load_strays *strays, const struct load_reading *reading,
+                      const struct load_layout *layout);
+bool load_strays_inspect(struct load_strays *strays, const struct load_record *record,
+                         uint64_t line, struct load_fault *fault);
+/* Call it after the last row. */
+bool load_strays_end(const struct load_strays *strays, struct load_fault *fault);
+
+/* Call it for each row, before its values are checked. The record has the layout's width. */
+static inline bool load_strays_check(struct load_strays *strays, const struct load_record *record,
+                                     uint64_t line, struct load_fault *fault)
+{
+    const struct load_field *first = &record->fields[0];
+    uint32_t length = UINT32_C(1) << (first->len < 31 ? first->len : 31);
+    if (++strays->rows > LOAD_SUMMED_ROWS && first->len &&
+        (strays->suspects[(unsigned char)*first->at] & length) == 0)
+        return true;
+    return load_strays_inspect(strays, record, line, fault);
+}
+
+#endif

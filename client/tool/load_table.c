@@ -1,0 +1,208 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See load_table.h.
+ */
+#include "load_table.h"
+
+#include "load_bytes.h"
+#include "tool.h"
+
+#include <stdlib.h>
+#include <strings.h>
+#include <wctype.h>
+
+#define NAME_BYTES_MAX 1000U
+#define NAMES_SHOWN    8U
+
+/* ---- columns ---- */
+
+static bool take(const char **text, const char *prefix)
+{
+    size_t len = strlen(prefix);
+    bool is_there = strncmp(*text, prefix, len) == 0;
+    *text += is_there ? len : 0;
+    return is_there;
+}
+
+static void set_days(struct load_column *column, enum load_kind kind, bool is_wide, bool is_old)
+{
+    column->kind = kind;
+    column->is_wide = is_wide;
+    /* West of Greenwich, the time 0 is on the last day of 1969. */
+    column->first_day = is_wide ? 19000101 : kind == LOAD_TIME ? 19691231 : 19700101;
+    column->last_day = is_wide             ? 22991231
+                       : is_old            ? 21051231
+                       : kind == LOAD_TIME ? 21060207
+                                           : 21490606;
+}
+
+static void read_type(struct load_column *column, bool is_old)
+{
+    const char *type = column->type;
+    if (take(&type, "SimpleAggregateFunction(") && strstr(type, ", "))
+        type = strstr(type, ", ") + 2;
+    take(&type, "LowCardinality(");
+    column->is_nullable = take(&type, "Nullable(");
+    column->is_signed = type[0] == 'I';
+    if ((take(&type, "UInt") || take(&type, "Int")) && load_is_digit(*type)) {
+        column->kind = LOAD_INTEGER;
+        column->bits = (unsigned)strtoul(type, NULL, 10);
+        unsigned digits = (column->bits - column->is_signed) * 3 / 10;
+        column->safe_digits = digits < 30 ? digits : 30;
+    } else if (take(&type, "Float") || take(&type, "BFloat") || take(&type, "Decimal")) {
+        column->kind = LOAD_REAL;
+    } else if (take(&type, "DateTime")) {
+        set_days(column, LOAD_TIME, take(&type, "64"), is_old);
+    } else if (take(&type, "Date")) {
+        set_days(column, LOAD_DATE, take(&type, "32"), is_old);
+    } else if (take(&type, "UUID")) {
+        column->kind = is_old ? LOAD_UUID : LOAD_TEXT; /* newer servers check it themselves */
+    } else if (strstr(type, "FixedString") || take(&type, "AggregateFunction")) {
+        column->kind = LOAD_BYTES;
+    } else {
+        column->is_string = take(&type, "String");
+    }
+}
+
+static bool is_filler(uint32_t point)
+{
+    return point == ' ' || point == '_' || point == '-' || (point >= '\t' && point <= '\r') ||
+           point == 0xa0 || point == 0x200b || point == 0xfeff;
+}
+
+/* Writes the name in lower case and without fillers, three bytes a character. */
+static void fold(const char *name, char to[static 3 * NAME_BYTES_MAX + 1])
+{
+    for (size_t left = strnlen(name, NAME_BYTES_MAX); left;) {
+        uint32_t point = 0;
+        size_t n = load_utf8_decode(name, left, &point);
+        point = n ? (uint32_t)towlower((wint_t)point) : 0x110000U + (unsigned char)*name;
+        for (unsigned shift = 0; shift < 21 && !is_filler(point); shift += 7)
+            *to++ = (char)(0x80 | (point >> shift & 0x7f));
+        name += n ? n : 1;
+        left -= n ? n : 1;
+    }
+    *to = '\0';
+}
+
+/* Moves a column to the end of the expected ones. */
+static void expect(struct load_table *table, size_t i)
+{
+    struct load_column column = table->columns[i], *to = &table->columns[table->n_expected];
+    memmove(to + 1, to, (i - table->n_expected++) * sizeof *to);
+    *to = column;
+    to->role = LOAD_EXPECTED;
+}
+
+void load_table_add(struct load_table *table, const char *name, const char *type,
+                    const char *default_kind, const char *default_expression)
+{
+    char folded[3 * NAME_BYTES_MAX + 1];
+    fold(name, folded);
+    table->columns = tool_grow(table->columns, table->n_columns, sizeof *table->columns);
+    struct load_column *column = &table->columns[table->n_columns++];
+    *column = (struct load_column){
+        .name = name,
+        .type = type,
+        .definition =
+            tool_printf("%s%s%s", default_kind, *default_expression ? " " : "", default_expression),
+        .role = strcmp(default_kind, "EPHEMERAL") == 0 ? LOAD_OPTIONAL : LOAD_IGNORED,
+        .folded = tool_strdup(folded)};
+    read_type(column, table->is_old);
+    if (*default_kind == '\0' || strcmp(default_kind, "DEFAULT") == 0)
+        expect(table, table->n_columns - 1);
+}
+
+const char *load_table_restrict(struct load_table *table, const char *const *names, size_t n)
+{
+    table->n_expected = 0;
+    for (size_t i = 0; i < n; i++) {
+        size_t j = table->n_expected;
+        while (j < table->n_columns && strcmp(table->columns[j].name, names[i]) != 0)
+            j++;
+        if (j == table->n_columns || table->columns[j].role == LOAD_IGNORED)
+            return names[i];
+        expect(table, j);
+    }
+    for (size_t i = n; i < table->n_columns; i++)
+        table->columns[i].role = LOAD_IGNORED;
+    return NULL;
+}
+
+/* ---- settings ---- */
+
+const char *load_table_given(const struct load_table *table, const char *name)
+{
+    return json_string_value(json_object_get(table->given, name));
+}
+
+const char *load_table_setting(const struct load_table *table, const char *name)
+{
+    const char *given = load_table_given(table, name);
+    return given ? given : json_string_value(json_object_get(table->settings, name));
+}
+
+bool load_setting_is_on(const char *value)
+{
+    return value && strcmp(value, "0") != 0 && strcasecmp(value, "false") != 0;
+}
+
+/* ---- names ---- */
+
+size_t load_table_find(const struct load_table *table, const char *name, enum load_match *ret_match)
+{
+    char folded[3 * NAME_BYTES_MAX + 1];
+    fold(name, folded);
+    size_t found = LOAD_NO_COLUMN;
+    enum load_match best = LOAD_MATCH_NONE;
+    for (size_t i = 0; i < table->n_columns; i++) {
+        const struct load_column *column = &table->columns[i];
+        if (column->folded[0] != folded[0] || strcmp(column->folded, folded) != 0)
+            continue;
+        enum load_match match = strcmp(column->name, name) == 0       ? LOAD_MATCH_EXACT
+                                : strcasecmp(column->name, name) == 0 ? LOAD_MATCH_CASE
+                                : *folded                             ? LOAD_MATCH_LOOSE
+                                                                      : LOAD_MATCH_NONE;
+        if (match >= best)
+            found = match > best ? i : LOAD_NO_COLUMN;
+        best = match > best ? match : best;
+    }
+    *ret_match = found == LOAD_NO_COLUMN ? LOAD_MATCH_NONE : best;
+    return found;
+}
+
+bool load_column_is_within(const struct load_column *column, const char *name)
+{
+    size_t len = strlen(name);
+    return strncmp(column->name, name, len) == 0 && column->name[len] == '.';
+}
+
+bool load_table_refuse_names(const struct load_table *table, const char *what, const char *example,
+                             uint64_t line, const char *advice, struct load_fault *fault)
+{
+    const char *names = "";
+    for (size_t i = 0; i < table->n_expected && i < NAMES_SHOWN; i++)
+        names = tool_printf("%s%s%.30s", names, i ? ", " : "", table->columns[i].name);
+    advice = tool_printf("the columns are %s%s. %s", names,
+                         table->n_expected > NAMES_SHOWN ? " …" : "", advice);
+    return load_refuse(fault, line, advice, "%s no column of %.80s: \"%s\"", what, table->name,
+                       load_excerpt(example, strlen(example)));
+}
+
+bool load_table_allow_unknown(const struct load_table *table, const char *unknown,
+                              const struct load_column *missing, uint64_t line, const char *advice,
+                              struct load_fault *fault)
+{
+    const char *given = load_table_given(table, "input_format_skip_unknown_fields");
+    if (given ? load_setting_is_on(given) : missing == NULL)
+        return true;
+    unknown = load_excerpt(unknown, strlen(unknown));
+    if (given)
+        return load_refuse(fault, line, NULL, "\"%s\" is no column of %.80s", unknown, table->name);
+    return load_refuse(fault, line,
+                       tool_printf("if they are the same, rename it%s. If not, --setting "
+                                   "input_format_skip_unknown_fields=1 loads the other columns",
+                                   advice),
+                       "\"%s\" is no column of %.80s, and column %.80s is missing", unknown,
+                       table->name, missing->name);
+}

@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What a load knows about its target: the columns, and the settings that ClickHouse reads with.
+ * Pure, except that it allocates kept memory (tool.h). load_server.h fills it.
+ */
+#ifndef CHXA_TOOL_LOAD_TABLE_H
+#define CHXA_TOOL_LOAD_TABLE_H
+
+#include "load_fault.h"
+
+#include <jansson.h>
+#include <stddef.h>
+
+#define LOAD_NO_COLUMN SIZE_MAX
+
+/* Types, as far as they are checked differently. */
+enum load_kind {
+    LOAD_TEXT,  /* must be UTF-8, and nothing else: String, Enum, Array … */
+    LOAD_BYTES, /* anything: FixedString, AggregateFunction */
+    LOAD_INTEGER,
+    LOAD_REAL,
+    LOAD_DATE,
+    LOAD_TIME,
+    LOAD_UUID
+};
+
+/* How an INSERT treats a column. */
+enum load_role {
+    LOAD_EXPECTED, /* a file without a header has it */
+    LOAD_OPTIONAL, /* EPHEMERAL: written only if a header names it */
+    LOAD_IGNORED   /* MATERIALIZED, ALIAS, or not in the list of --query */
+};
+
+struct load_column {
+    const char *name, *type;
+    const char *definition; /* "DEFAULT 1", or "" */
+    enum load_role role;
+    enum load_kind kind;
+    bool is_nullable, is_string, is_signed;
+    bool is_wide;                 /* Date32, DateTime64 */
+    unsigned bits;                /* of an integer */
+    unsigned safe_digits;         /* so many digits always fit an integer; at most 30 */
+    uint32_t first_day, last_day; /* as in 19700101 */
+    const char *folded;           /* the name as load_table_find compares it */
+};
+
+enum load_date_order { LOAD_ORDER_UNKNOWN, LOAD_DAY_FIRST, LOAD_MONTH_FIRST };
+
+struct load_table {
+    const char *name; /* for messages */
+    /* The expected columns come first, in the order of a file without a header. */
+    struct load_column *columns;
+    size_t n_columns, n_expected;
+    bool is_old;      /* ClickHouse 18: it reads dates without looking at their characters */
+    json_t *settings; /* the server's, by name */
+    json_t *given;    /* the user's, by name */
+};
+
+/* Adds a column, in the terms of system.columns. Set is_old first. */
+void load_table_add(struct load_table *table, const char *name, const char *type,
+                    const char *default_kind, const char *default_expression);
+/* Makes these the only columns that are written, in this order. Returns NULL, or a name that is
+ * not a writable column. */
+const char *load_table_restrict(struct load_table *table, const char *const *names, size_t n);
+
+/* The user's value, else the server's. NULL if the server has no such setting. */
+const char *load_table_setting(const struct load_table *table, const char *name);
+/* The user's value, or NULL. */
+const char *load_table_given(const struct load_table *table, const char *name);
+/* False for NULL, "0" and "false". */
+bool load_setting_is_on(const char *value);
+
+/* From worst to best. */
+enum load_match {
+    LOAD_MATCH_NONE,
+    LOAD_MATCH_LOOSE, /* apart from case, spaces, '_' and '-': "Order ID" is order_id */
+    LOAD_MATCH_CASE,  /* apart from case */
+    LOAD_MATCH_EXACT
+};
+
+/* Finds the one column that a name means best, or returns LOAD_NO_COLUMN. */
+size_t load_table_find(const struct load_table *table, const char *name,
+                       enum load_match *ret_match);
+/* True if the column is a part of this field: `a.b` of a. */
+bool load_column_is_within(const struct load_column *column, const char *name);
+
+/* Refuses a file in which no name is a column. `what` is "the header names", "the keys name" … */
+bool load_table_refuse_names(const struct load_table *table, const char *what, const char *example,
+                             uint64_t line, const char *advice, struct load_fault *fault);
+/*
+ * Judges a name that is no column. `missing` is an expected column that the file lacks, or NULL.
+ * Either alone is fine; together they look like a renamed column. The user's
+ * input_format_skip_unknown_fields overrides this. `advice` is added to the usual one.
+ */
+bool load_table_allow_unknown(const struct load_table *table, const char *unknown,
+                              const struct load_column *missing, uint64_t line, const char *advice,
+                              struct load_fault *fault);
+
+#endif

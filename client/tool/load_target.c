@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Asks the node for the table's columns, ClickHouse's settings and the node's limits.
+ */
+#include "ask.h"
+#include "load.h"
+
+#include <stdlib.h>
+
+static bool needs_table(const struct load *load)
+{
+    for (size_t i = 0; i < load->plan.n_files; i++)
+        if (load->plan.files[i].format.family != LOAD_AS_IS)
+            return true;
+    return false;
+}
+
+static void take_answer(struct load *load, json_t *answer)
+{
+    struct load_table *table = &load->reading.table;
+    const json_t *limits = json_object_get(answer, "limits"), *column;
+    size_t i;
+    table->is_old = strtoul(member_text(answer, "clickhouse"), NULL, 10) < 19;
+    table->settings = json_object_get(answer, "settings");
+    json_array_foreach (json_object_get(answer, "columns"), i, column)
+        load_table_add(table, member_text(column, "name"), member_text(column, "type"),
+                       member_text(column, "default_kind"),
+                       member_text(column, "default_expression"));
+    int64_t writes = member_number(limits, "writes_per_transaction_max");
+    int64_t parts = member_number(limits, "parts_per_partition_max");
+    load->writes_max = (uint64_t)(writes < parts ? writes : parts);
+    load->body_bytes_max = (uint64_t)member_number(limits, "body_bytes_max");
+}
+
+int load_target_ask(struct load *load)
+{
+    struct load_reading *reading = &load->reading;
+    const struct load_query *query = &reading->query;
+    if (!needs_table(load))
+        return TOOL_OK;
+    struct chxa_error error;
+    json_t *answer;
+    const char *path =
+        ask_query_add("/v1/target", "query", load_query_make(query, &query->columns, "CSV"));
+    /* Any node can answer for a finished transaction, even if its owner is gone. */
+    const char *node = strcmp(load->state, "Committed") == 0 ? NULL : load->owner_url;
+    if (ask(load->tool, node, "GET", path, NULL, &answer, &error) != TOOL_OK) {
+        if (error.code == CHXA_ERR_TARGET_NOT_FOUND && *load->past)
+            return TOOL_OK; /* nothing is written, and the comparison says what differs */
+        bool is_older = error.code == CHXA_ERR_ROUTE_NOT_FOUND;
+        bool may_come = error.code == CHXA_ERR_TARGET_NOT_FOUND && load->tool->options->dry_run;
+        if ((!is_older && !may_come) || (is_older && load->plan.needs_reading))
+            return ask_failed(load->tool, query->target, &error);
+        tool_complain("the files are not checked: %s",
+                      is_older ? "chxad is older than this tool" : error.message);
+        return TOOL_OK;
+    }
+    reading->table.name = query->table;
+    take_answer(load, answer);
+    const char *unknown =
+        query->columns.n
+            ? load_table_restrict(&reading->table, query->columns.items, query->columns.n)
+            : NULL;
+    if (unknown) /* ClickHouse decides what the list means */
+        reading->table.n_expected = 0;
+    json_object_update(reading->table.given, query->format_settings);
+    load_reading_settle(reading);
+    return TOOL_OK;
+}

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Checks that ClickHouse will read a number or a date as it was meant.
+ *
+ * ClickHouse stores 4294967297 in a UInt32 as 1, and 2024-25-11 as 1970-01-01. Such values are
+ * refused. ClickHouse still parses all others; at most their spelling changes, as from 12,5 to 12.5.
+ */
+#ifndef CHXA_TOOL_LOAD_VALUE_H
+#define CHXA_TOOL_LOAD_VALUE_H
+
+#include "load_bytes.h"
+#include "load_table.h"
+
+/* How the values of a file are written. */
+struct load_notation {
+    bool decimal_comma;
+    enum load_date_order date_order;
+    bool is_old;       /* as in struct load_table */
+    bool reads_freely; /* date_time_input_format is best_effort or best_effort_us */
+    bool is_unchecked; /* the user's settings say what happens to bad values */
+    const char *null;  /* the user's text for NULL; or NULL */
+};
+
+enum load_verdict { LOAD_VALUE_GOOD, LOAD_VALUE_RESPELLED, LOAD_VALUE_BAD };
+
+struct load_value {
+    char text[128];               /* RESPELLED: what to send instead */
+    const char *problem, *advice; /* BAD: "is out of range"; advice may be NULL */
+};
+
+/* is_json_number: the value has no quotes in JSON, where a number may stand for a date. */
+enum load_verdict load_value_check(const struct load_notation *notation,
+                                   const struct load_column *column, const char *at, size_t len,
+                                   bool is_json_number, struct load_value *ret_value);
+/* Reports a BAD value. Returns false. */
+bool load_value_refuse(const struct load_column *column, const char *at, size_t len,
+                       const struct load_value *value, uint64_t line, struct load_fault *fault);
+
+/* ---- the common case, inline: true means GOOD, false means "ask load_value_check" ---- */
+
+static inline unsigned load_two_digits(const char *at)
+{
+    return (unsigned)(at[0] - '0') * 10 + (unsigned)(at[1] - '0');
+}
+
+/* The digits are in their places already. */
+static inline bool load_day_is_plain(const char *at)
+{
+    static const unsigned char days[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
+    unsigned year = load_two_digits(at) * 100 + load_two_digits(at + 2);
+    unsigned month = load_two_digits(at + 5) - 1, day = load_two_digits(at + 8) - 1;
+    return at[4] == '-' && at[7] == '-' && year - 1970 < 136 && month < 12 && day < days[month];
+}
+
+/* The text must be sealed (load_bytes.h). */
+static inline bool load_value_is_plain(const struct load_notation *notation,
+                                       const struct load_column *column, const char *at, size_t len)
+{
+    if (column->kind <= LOAD_BYTES)
+        return true;
+    if (len - 1 >= 31)
+        return false;
+    uint32_t others = load_non_digits(at, len);
+    uint32_t minus = (uint32_t)(*at == '-') & (uint32_t)(len > 1);
+    switch (column->kind) {
+    case LOAD_INTEGER:
+        return others == (minus & column->is_signed) && len - minus <= column->safe_digits;
+    case LOAD_REAL: /* at most one point, and not at the end */
+        others &= ~minus;
+        return others == 0 || ((others & (others - 1)) == 0 && others >> (len - 1) == 0 &&
+                               at[__builtin_ctz(others)] == '.' && !notation->decimal_comma);
+    case LOAD_DATE: /* 2024-01-31 */
+        return len == 10 && others == 0x90 && load_day_is_plain(at);
+    case LOAD_TIME: /* 2024-01-31 23:59:59 */
+        return len == 19 && others == 0x12490 && load_day_is_plain(at) &&
+               (at[10] == ' ' || at[10] == 'T') && at[13] == ':' && at[16] == ':' &&
+               load_two_digits(at + 11) < 24 && at[14] < '6' && at[17] < '6';
+    default:
+        return false;
+    }
+}
+
+#endif

@@ -1,0 +1,318 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Sends the files of a load: one write for each, or one for several if there are very many.
+ *
+ * A fault in a file cancels the upload, so the node keeps none of that write's rows. The library
+ * repeats a write that the node could not take; the body then starts again at its first file.
+ */
+#include "ask.h"
+#include "load.h"
+#include "load_rejection.h"
+#include "text.h"
+
+#include <inttypes.h>
+
+/* One file's part of a write. */
+struct share {
+    uint64_t rows_before; /* in the write */
+    uint64_t bytes;       /* read from the file */
+    const char *detected;
+};
+
+struct body {
+    struct load *load;
+    const struct load_file *files; /* those that it may take, in a row */
+    size_t n_most;
+    size_t n; /* those that it has taken; the last one is being read */
+    struct share *shares;
+    const char *write_id;
+    bool as_is;
+    bool is_counted;   /* the tool knows its rows */
+    const char *shape; /* the statement and the settings, which all files must have in common */
+    struct load_input input;
+    struct load_rows rows;
+    size_t handed; /* bytes of rows.out that the library has */
+    uint64_t sent; /* bytes in all */
+    bool ended;
+    struct load_fault fault; /* of the last file */
+};
+
+/* ---- the body ---- */
+
+static const char *shape_of(const struct load_input *input)
+{
+    return tool_printf("%s %s", input->statement, load_quote_list(&input->settings, '\''));
+}
+
+static bool start_file(struct body *body, size_t i)
+{
+    const struct load_file *file = &body->files[i];
+    const char *slash = strrchr(file->path, '/');
+    body->n = i + 1;
+    body->shares[i] = (struct share){.rows_before = body->rows.n};
+    if (body->input.file != file) {
+        load_input_close(&body->input);
+        if (!load_input_open(&body->input, &body->load->reading, file, &body->fault))
+            return false;
+    }
+    bool is_started = load_input_start(&body->input, body->as_is, &body->fault);
+    progress_start(&body->load->progress, text_safe(slash ? slash + 1 : load_name_of(file)),
+                   body->input.source.size);
+    return is_started;
+}
+
+/* Starts at the first byte of the first file. False without a fault: it cannot be read again. */
+static bool start_body(struct body *body)
+{
+    if (body->input.file == &body->files[0] && !load_input_rewind(&body->input))
+        return false;
+    load_rows_free(&body->rows);
+    body->handed = 0;
+    body->sent = 0;
+    body->ended = false;
+    body->fault = (struct load_fault){0};
+    bool is_started = start_file(body, 0);
+    body->is_counted = body->input.family != LOAD_AS_IS && body->input.family != LOAD_PARQUET;
+    return is_started;
+}
+
+static int rewind_body(void *context)
+{
+    struct body *body = context;
+    bool is_same = body->fault.code == 0 && start_body(body) &&
+                   strcmp(shape_of(&body->input), body->shape) == 0;
+    return is_same ? 0 : -1;
+}
+
+/* Goes on with the next file if it can share the write. Otherwise the body ends. */
+static bool end_file(struct body *body)
+{
+    size_t n = body->n;
+    uint64_t most = body->load->body_bytes_max;
+    body->shares[n - 1].bytes = body->input.source.at;
+    body->shares[n - 1].detected = load_input_describe(&body->input);
+    body->ended = n == body->n_most || !body->is_counted;
+    if (body->ended)
+        return true;
+    if (!start_file(body, n))
+        return false;
+    body->ended = strcmp(shape_of(&body->input), body->shape) != 0 ||
+                  (most && body->sent + body->input.source.size > most / 2);
+    body->n = body->ended ? n : n + 1;
+    return true;
+}
+
+static ptrdiff_t read_body(void *context, void *buffer, size_t room)
+{
+    struct body *body = context;
+    struct load_bytes *out = &body->rows.out;
+    while (body->handed == out->len && !body->ended) {
+        body->handed = out->len = 0;
+        if (load_interrupted || body->fault.code ||
+            !(body->input.ended ? end_file(body)
+                                : load_input_read(&body->input, &body->rows, &body->fault)))
+            return -1;
+        progress_set(&body->load->progress, body->input.source.at);
+    }
+    size_t n = out->len - body->handed < room ? out->len - body->handed : room;
+    if (n)
+        memcpy(buffer, out->data + body->handed, n);
+    else
+        progress_say(&body->load->progress, "sent; waiting for ClickHouse");
+    body->handed += n;
+    body->sent += n;
+    return (ptrdiff_t)n;
+}
+
+static int send_body(struct body *body, struct chxa_written *ret_written, struct chxa_error *error)
+{
+    struct load *load = body->load;
+    const struct load_input *input = &body->input;
+    if (!start_body(body)) {
+        /* A long pipe was read already, and the answer to that stands. */
+        error->code = body->fault.code ? body->fault.code : error->code;
+        return error->code;
+    }
+    body->shape = shape_of(input);
+    bool can_rewind = input->source.is_file || input->source.copy >= 0;
+    int code = chxa_txn_set_settings(load->txn, input->settings.items, input->settings.n, error);
+    if (code == CHXA_OK)
+        code = chxa_write_from(load->txn, input->statement, read_body,
+                               can_rewind ? rewind_body : NULL, body, input->compression,
+                               body->write_id, load->tool->options->views_skip, ret_written, error);
+    return code;
+}
+
+/* ---- results ---- */
+
+static void add_results(struct body *body, const struct chxa_written *written)
+{
+    struct load *load = body->load;
+    load->rows += written->rows;
+    load->bytes += written->bytes;
+    load->parts += written->parts;
+    json_object_del(load->unmatched, body->write_id);
+    for (size_t i = 0; i < body->n; i++) {
+        const struct share *share = &body->shares[i];
+        uint64_t read =
+            (i + 1 < body->n ? share[1].rows_before : body->rows.n) - share->rows_before;
+        bool has_rows = body->is_counted ? read > 0 : written->rows > 0 || written->replay;
+        load->body_bytes += share->bytes;
+        load_report_note(load, &body->files[i], share->detected, has_rows);
+        if (load->tool->document == NULL)
+            continue;
+        json_array_append_new(json_object_get(load->tool->document, "files"),
+                              json_pack("{s:s, s:s, s:I, s:I, s:I, s:b, s:s?}", "file",
+                                        text_safe(body->files[i].path), "write_id", body->write_id,
+                                        "rows", (json_int_t)(body->n > 1 ? read : written->rows),
+                                        "bytes", (json_int_t)(i ? 0 : written->bytes), "parts",
+                                        (json_int_t)(i ? 0 : written->parts), "replay",
+                                        written->replay, "detected",
+                                        share->detected ? text_safe(share->detected) : NULL));
+    }
+    if (written->replay && *load->past == '\0' && load->tool->document == NULL)
+        tool_complain("%s%s is staged already; skipped", load_name_of(&body->files[0]),
+                      body->n > 1 ? tool_printf(", with %zu more files,", body->n - 1) : "");
+}
+
+/* "a.csv", or "one of the 11 files from a.csv on" */
+static const char *name_of(const struct body *body, size_t n)
+{
+    const char *name = load_name_of(&body->files[0]);
+    return n > 1 ? tool_printf("one of the %zu files from %s on", n, name) : name;
+}
+
+/* The node has another body, or another statement, under this write id. */
+static int refuse_changed(struct body *body)
+{
+    struct load *load = body->load;
+    const char *name = name_of(body, body->n_most);
+    if (*load->past)
+        return load_resume_refuse(
+            load, tool_printf("%s %s; %s differs from what was loaded then (rows, table or format)",
+                              load->xid, load->past, name));
+    return load_resume_refuse(
+        load, tool_printf("%s differs from what %s has staged of it (rows, table or format)", name,
+                          load->xid));
+}
+
+static int report_rejection(struct body *body, const struct chxa_error *error)
+{
+    struct load_fault fault = {0};
+    uint64_t row = load_rejection_read(error->message, &fault);
+    size_t i = body->n - 1;
+    while (i > 0 && body->shares[i].rows_before >= row)
+        i--;
+    fault.line = body->is_counted && row ? load_rows_line(&body->rows, row) : 0;
+    if (row && fault.line == 0)
+        snprintf(
+            fault.cause, sizeof fault.cause, "%s",
+            tool_printf("row %" PRIu64 ": %s", row - body->shares[i].rows_before, fault.cause));
+    struct load_file file = body->files[i];
+    file.path = row || body->n == 1 ? file.path : name_of(body, body->n);
+    int rc = load_report_fault(body->load, &file, &fault, NULL);
+    if (body->load->tool->document) /* with all of ClickHouse's words */
+        json_object_set_new(body->load->tool->document, "error", ask_error_json(error));
+    return rc;
+}
+
+static int report_failure(struct body *body, const struct chxa_error *error)
+{
+    struct load *load = body->load;
+    bool is_bad_rows = body->fault.code == CHXA_ERR_CLICKHOUSE_REJECTED;
+    if (load_interrupted && !is_bad_rows)
+        return TOOL_INTERRUPTED;
+    if (body->fault.code)
+        return load_report_fault(load, &body->files[body->n - 1], &body->fault,
+                                 body->input.statement ? load_input_describe(&body->input) : NULL);
+    if (error->code == CHXA_ERR_WRITE_ID_REUSED ||
+        (error->code == CHXA_ERR_WRONG_STATE && *load->past))
+        return refuse_changed(body);
+    if (error->code == CHXA_ERR_CLICKHOUSE_REJECTED)
+        return report_rejection(body, error);
+    load->is_over_limit = error->code == CHXA_ERR_TOO_MANY_PARTS;
+    return ask_failed(load->tool, load_name_of(&body->files[0]), error);
+}
+
+/* ---- a write ---- */
+
+/*
+ * The transaction has the file as it is: an earlier version of the tool staged it, unchecked. Reads
+ * it again, so that rows which ClickHouse misread are not committed now.
+ */
+static int check_staged(struct body *body, const struct chxa_written *written)
+{
+    struct load *load = body->load;
+    char buffer[16384];
+    body->as_is = false;
+    if (strncmp(load->state, "Commit", 6) == 0 || (!start_body(body) && body->fault.code == 0))
+        return TOOL_OK;
+    while (body->fault.code == 0 && read_body(body, buffer, sizeof buffer) > 0)
+        continue;
+    progress_end(&load->progress);
+    if (load_interrupted)
+        return TOOL_INTERRUPTED;
+    bool has_other_rows = body->is_counted && written->rows > body->rows.n;
+    if (body->fault.code)
+        load_report_fault(load, &body->files[0], &body->fault, NULL);
+    else if (!has_other_rows && !load_input_needs_help(&body->input))
+        return TOOL_OK;
+    return load_resume_refuse(
+        load, tool_printf("%s has %s unchecked, and ClickHouse may have misread it (--as-is "
+                          "accepts that). Roll it back",
+                          load->xid, load_name_of(&body->files[0])));
+}
+
+static int write_body(struct body *body)
+{
+    struct chxa_written written;
+    struct chxa_error error = {.code = CHXA_ERR_WRITE_ID_REUSED};
+    const struct load_file *file = &body->files[0];
+    /* The node refuses another statement before it reads the body, so this costs little. */
+    body->as_is = file->is_staged && file->format.family != LOAD_AS_IS;
+    int code = body->as_is ? send_body(body, &written, &error) : CHXA_ERR_WRITE_ID_REUSED;
+    bool is_unchecked = code == CHXA_OK;
+    if (code == CHXA_ERR_WRITE_ID_REUSED || code == CHXA_ERR_UNSUPPORTED_ENCODING) {
+        body->as_is = false;
+        code = send_body(body, &written, &error);
+    }
+    progress_end(&body->load->progress);
+    if (code != CHXA_OK)
+        return report_failure(body, &error);
+    int rc = is_unchecked ? check_staged(body, &written) : TOOL_OK;
+    if (rc == TOOL_OK)
+        add_results(body, &written);
+    return rc;
+}
+
+int load_write_files(struct load *load)
+{
+    const struct load_plan *plan = &load->plan;
+    int rc = TOOL_OK;
+    load_resume_plan(load);
+    for (size_t i = 0; i < plan->n_files && rc == TOOL_OK;) {
+        size_t mark = tool_mark(), n = 0;
+        while (n < load->files_per_write && i + n < plan->n_files &&
+               load_file_may_share(&plan->files[i + n]))
+            n++;
+        load->reading.is_joining = n > 0;
+        struct body body = {.load = load,
+                            .files = &plan->files[i],
+                            .n_most = n ? n : 1,
+                            .shares = tool_alloc((n + 1) * sizeof *body.shares),
+                            .write_id =
+                                n ? load_resume_shared_id(load, i) : plan->files[i].write_id};
+        rc = write_body(&body);
+        i += body.n;
+        load_input_close(&body.input);
+        load_rows_free(&body.rows);
+        load->progress.label = load->xid;
+        tool_release(mark);
+    }
+    if (rc == TOOL_OK && json_object_size(load->unmatched) > 0)
+        return load_resume_refuse(
+            load, tool_printf("%s has rows that none of these files has any more", load->xid));
+    if (rc == TOOL_OK)
+        load_report_notes(load);
+    return rc;
+}

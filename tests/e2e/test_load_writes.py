@@ -1,0 +1,134 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The writes of chxa load: very many files, resuming, an overloaded node, and what the node says about a target."""
+
+import json
+import urllib.parse
+
+import pytest
+
+from fixtures import sqlite as store_name  # noqa: F401 (a fixture)
+from loading import GOOD, NAMED, PEOPLE, SALES, Loader
+from proxies import Relay
+from rest import Client, split_url
+
+once = pytest.mark.parametrize("engine_name", ["26.7"])
+
+
+def test_more_files_than_a_transaction_may_have_parts(engine, start_node, tmp_path):
+    node = start_node(engine, "sqlite", parts_per_partition_max=30)
+    table = Loader(engine, node, tmp_path, "t", "id UInt32, code FixedString(3)")
+    forms = ("id,code\n{},abc\n", "Code;ID\r\nabc;{}", "\ufeff{},abc\n\n")
+    paths = [table.file(f"{i:02}.csv", forms[i % 3].format(i)) for i in range(50)]
+    load = (*table.words, "--txn", "many")
+    paths[40].write_text("id,code\n\n40,too long\n")
+    assert "40.csv, line 3: column code" in table.tool(*load, *paths, exit=1).err
+    assert "another order" in table.tool(*load, *reversed(paths), exit=5).err
+    assert "other files" in table.tool(*load, *paths[:-1], exit=5).err
+    paths[40].write_text("40,abc\n")
+    files = table.tool.json(*load, *paths)["files"]
+    assert [(file["rows"], file["replay"]) for file in files] == [(1, True)] * 34 + [(1, False)] * 16
+    assert len(Client(node.url).get("many")["writes"]) == 3
+    assert "nothing was loaded again" in table.tool(*load, *paths).out
+    paths[20].write_text("99,abc\n")
+    assert "differs" in table.tool(*load, *paths, exit=5).err
+    assert sorted(table.take_rows()) == [[i, "abc"] for i in range(50)]
+
+
+@once
+def test_files_that_cannot_share_a_write_get_advice_that_works(engine, start_node, tmp_path):
+    table = Loader(engine, start_node(engine, "sqlite", parts_per_partition_max=2), tmp_path, "t", "id UInt8")
+    paths = [table.file(f"{i}.bin", bytes([i])) for i in range(3)]
+    done = table.tool(*table.words, "--txn", "x", *paths, exit=5)
+    assert "several transactions" in done.err
+    assert "resumes" not in done.err
+
+
+@pytest.mark.parametrize("state", ["Initialized", "Prepared", "Committed"])
+@once
+def test_a_load_that_was_begun_with_unchanged_files_is_resumed(engine, node, client, tmp_path, state):
+    """Earlier releases sent each file as it is, with this statement and under its name."""
+    people = Loader(engine, node, tmp_path, "people")
+    contents = {"a.csv": b"city,name\r\nOslo,Ann\r\n", "stdin": b"name,city\nBo,Rome\n"}
+    client.begin("old").ok(201)
+    for name in list(contents)[: 1 if state == "Initialized" else 2]:
+        client.write("old", f"INSERT INTO {people.table} FORMAT CSVWithNames", contents[name], write_id=name).ok()
+    if state != "Initialized":
+        (client.prepare if state == "Prepared" else client.commit)("old").ok()
+    load = (*people.words, *NAMED, "--txn", "old", people.file("a.csv", contents["a.csv"]), "-")
+    for _ in range(2):
+        assert people.tool.json(*load, input=contents["stdin"])["rows"] == 2
+    assert people.take_rows() == PEOPLE
+
+
+@once
+def test_rows_that_were_misread_earlier_are_not_committed(engine, node, tmp_path):
+    sales = Loader(engine, node, tmp_path, "sales")
+    load = (*sales.words, *NAMED, "--txn", "old", sales.file("a.csv", GOOD.replace(",", ";")))
+    sales.tool(*load, "--as-is", "--prepare-only")
+    assert "may have misread" in sales.tool(*load, exit=5).err
+    assert sales.take_rows() == []
+
+
+class Overloaded(Relay):
+    """Before a node: answers the first writes with 503, when their whole body has arrived."""
+
+    def __init__(self, refusals):
+        self.refusals, self.swallowed = refusals, {}
+        super().__init__()
+
+    def passed(self, way, data, source, to):
+        if way == "up" and self.refusals and b"/writes?" in data[:200]:
+            self.refusals -= 1
+            self.swallowed[source] = b""
+        if source not in self.swallowed:
+            return super().passed(way, data, source, to)
+        self.swallowed[source] = self.swallowed[source][-10:] + data
+        if not self.swallowed[source].endswith(b"\r\n0\r\n\r\n"):
+            return True
+        error = {"code": "BUSY", "message": "too many queries", "retryable": True, "outcome": "known"}
+        body = json.dumps({"error": error})
+        head = f"HTTP/1.1 503 Busy\r\nRetry-After: 0\r\nConnection: close\r\nContent-Length: {len(body)}\r\n\r\n"
+        source.sendall((head + body).encode())
+        return False
+
+
+@once
+def test_a_load_waits_for_an_overloaded_node(engine, start_node, tmp_path):
+    relay = Overloaded(0)
+    try:
+        node = start_node(engine, "sqlite", advertise=relay.url)
+        relay.target = split_url(node.url)
+        sales = Loader(engine, relay, tmp_path, "sales")
+        for name in ("a.csv", "-"):
+            relay.refusals = 2
+            sales.loads(name, (GOOD + "\n" * 300_000).encode("utf-16"), SALES, *NAMED)
+            assert relay.refusals == 0
+    finally:
+        relay.close()
+
+
+def test_the_node_describes_a_target(engine, client):
+    table = engine.make("t", "id UInt32, note String DEFAULT 'x'", "ENGINE = MergeTree ORDER BY id")
+
+    def ask(query):
+        return client.request("GET", "/v1/target?" + urllib.parse.urlencode({"query": query}))
+
+    target = ask(f"INSERT INTO {table} FORMAT CSV").ok()
+    assert [list(column.values()) for column in target["columns"]] == [
+        ["id", "UInt32", "", ""],
+        ["note", "String", "DEFAULT", "'x'"],
+    ]
+    assert target["clickhouse"].startswith(engine.name)
+    assert target["settings"]["format_csv_delimiter"] == ","
+    assert target["limits"]["parts_per_partition_max"] == 1000
+    ask(f"INSERT INTO {engine.table('other')} FORMAT CSV").fails("TARGET_NOT_FOUND")
+    ask(f"INSERT INTO {table} SELECT 1, 'a'").fails("INVALID_QUERY")
+    client.request("GET", "/v1/target").fails("INVALID_REQUEST")
+
+
+@once
+def test_the_quorum_is_passed_on(engine, node, client, tmp_path):
+    people = Loader(engine, node, tmp_path, "people")
+    assert "not replicated" in people.run("a.csv", "Ann,Oslo\n", ("--txn", "x", "--quorum", "2"), 1).err
+    assert client.get("x")["quorum"] == 2
+    client.rollback("x").ok()
