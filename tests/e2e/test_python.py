@@ -4,11 +4,13 @@ import datetime
 import decimal
 import gzip
 import io
+import subprocess
 
 import pytest
 
 from python_package import chxa, connect, engine_name, library, shop, store_name  # noqa: F401
 from rest import at_once
+from servers import BUILD
 
 errors = chxa.errors
 
@@ -91,6 +93,23 @@ def test_after_a_success_nothing_is_loaded_and_other_rows_are_reported(shop, cli
         client.forget("day-1")
 
 
+def test_the_same_rows_for_another_database_are_reported(shop, engine, node):
+    other = connect(node.url, engine)
+    other.database = "default"
+    with chxa.transaction(shop.client, "day-1") as txn:
+        txn.raw_insert("orders", insert_block="1,row 1\n", fmt="CSV")
+    for target, settings in ((other, None), (shop.client, {"format_csv_delimiter": " "})):
+        with pytest.raises(errors.WriteIdReused), chxa.transaction(target, "day-1") as txn:
+            txn.raw_insert("orders", insert_block="1,row 1\n", fmt="CSV", settings=settings)
+
+
+def test_a_retired_name_loads_again(shop, node):
+    shop.load("day-1", [1])
+    subprocess.run([BUILD / "chxa", "retire", "once:day-*", "--force", "--url", node.url], check=True)
+    assert not shop.load("day-1", [2]).replay
+    assert shop.numbers() == [1, 2]
+
+
 def test_a_prepared_load_waits_for_its_decision(shop, client):
     txn = chxa.transaction(shop.client, "day-1")
     shop.write(txn, [1, 2])
@@ -164,6 +183,11 @@ def test_a_refused_write_leaves_no_rows(shop):
             txn.insert("orders", [[7, "row 7"], [-1, "negative"]])
         shop.write(txn, [1])
     assert shop.numbers() == [1]
+
+
+def test_a_refusal_arrives_while_a_url_node_still_sends(node):
+    with pytest.raises(errors.TargetNotFound), chxa.transaction(chxa.Node(node.url, retry_seconds=0), "day-1") as txn:
+        txn.raw_insert("nowhere", insert_block=b"7,row 7\n" * 8_000_000, fmt="CSV")
 
 
 def test_a_refused_commit_is_rolled_back(shop, engine, client):

@@ -26,12 +26,13 @@ class Rows:
     chunks: Callable[[], Iterator[bytes]]  # from the beginning, at each call
     encoding: str | None = None  # Content-Encoding
     compress: bool = False  # the chunks are not compressed yet
-    sha256: str = ""  # of the statement and the chunks, once all were read
+    context: str = ""  # what else decides their meaning
+    sha256: str = ""  # of the context, the statement and the chunks, once all were read
     failure: Exception | None = None  # why they could not be read
     maybe_staged: bool = False  # the answer to an attempt was lost
 
     def read(self) -> Iterator[bytes]:
-        digest = hashlib.sha256(f"{self.query}\n".encode())
+        digest = hashlib.sha256(f"{self.context}\n{self.query}\n".encode())
         try:
             for chunk in self.chunks():
                 digest.update(chunk)

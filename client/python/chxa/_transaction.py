@@ -158,6 +158,9 @@ class Transaction:
             self._expect("write into", Phase.OPEN)
             self._unsettled += 1
             write_id = next(self._write_ids)
+        # The same bytes are other rows in another database, or under other settings.
+        client = self._node.client
+        rows.context = repr((client and client.database, sorted((k, str(v)) for k, v in (settings or {}).items())))
         try:
             self._stage(rows, {**(settings or {}), "chxa_write_id": write_id})
         except Exception as error:
