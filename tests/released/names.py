@@ -72,8 +72,12 @@ def java_names(root: pathlib.Path, is_release: bool) -> Names:
             owner, member, overrides = line.split("\t")
             if not (is_release and overrides == "true"):  # the supertype offers it, and is listed itself
                 yield f"Java {owner}", member
-    yield from each("Flink option", r'\bkey\(\s*"([^"]+)"', read(root, "client/java/flink/src/main/**/*.java"))
-    yield from each("Connect setting", r'\.define\(\s*"([^"]+)"', read(root, "client/java/connect/src/main/**/*.java"))
+    for where, module, call in (("Flink option", "flink", "key"), ("Connect setting", "connect", "define")):
+        text = read(root, f"client/java/{module}/src/main/**/*.java")
+        constants = dict(re.findall(r'\bString (\w+) = "([^"]+)";', text))
+        for literal, constant in re.findall(rf'\b{call}\(\s*(?:"([^"]+)"|(\w+))', text):
+            if literal or constant in constants:
+                yield where, literal or constants[constant]
 
 
 def resolve(document: Any, node: Any) -> Any:
