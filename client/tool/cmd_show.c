@@ -158,6 +158,10 @@ static void put_record(const struct tool *tool, const json_t *record)
     if (member_true(record, "batch") && advice_is(record, "Initialized"))
         put_field(tool, "batches",
                   "small writes; their rows are counted when their INSERT has ended");
+    int64_t quorum = member_number(record, "quorum");
+    if (quorum > 0)
+        put_field(tool, "quorum",
+                  tool_printf("%" PRId64 " replica%s", quorum, quorum == 1 ? "" : "s"));
     put_sums(tool, record);
     put_who(tool, "ended by", member_text(record, "ended_by"), member_text(record, "ended_from"));
     put_field(tool, "reason", member_text(record, "given_reason"));

@@ -195,9 +195,12 @@ static int do_prepare(void)
     return chxa_prepare(client, word(1), word(2), word(3), number(4), &error);
 }
 
-/* commit xid owner_url one_phase deadline_ms */
+/* commit xid owner_url one_phase deadline_ms quorum */
 static int do_commit(void)
 {
+    if (word(5))
+        return chxa_commit_quorum(client, word(1), word(2), number(3) != 0, (unsigned)number(5),
+                                  number(4), &error);
     return chxa_commit(client, word(1), word(2), number(3) != 0, number(4), &error);
 }
 
@@ -355,7 +358,7 @@ static int say_sink(int code)
     return code;
 }
 
-/* sink_open sink name query state pending_max deadline_ms; the state as hex */
+/* sink_open sink name query state pending_max deadline_ms quorum; the state as hex */
 static int do_sink_open(void)
 {
     struct chxa_sink_options options;
@@ -368,6 +371,7 @@ static int do_sink_open(void)
     options.stream.query = words[3];
     options.pending_max = word(5) ? (unsigned)number(5) : options.pending_max;
     options.commit_deadline_ms = word(6) ? number(6) : options.commit_deadline_ms;
+    options.quorum = (unsigned)number(7);
     int code = chxa_sink_open(client, &options, len ? state : NULL, len, sink(), &error);
     free(state);
     return say_sink(code);
