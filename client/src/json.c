@@ -3,14 +3,16 @@
  * Reading JSON with jansson.
  */
 #include "client/src/internal.h"
+#include "proto/json_exact.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 int cx_json_parse(const char *text, json_t **ret_value, json_error_t *where)
 {
-    *ret_value = json_loads(text, JSON_DECODE_ANY, where);
+    *ret_value = chxa_json_load(text, strlen(text), JSON_DECODE_ANY, where);
     if (*ret_value == NULL) /* retry: jansson reports some failed allocations as bad syntax */
-        *ret_value = json_loads(text, JSON_DECODE_ANY, where);
+        *ret_value = chxa_json_load(text, strlen(text), JSON_DECODE_ANY, where);
     if (*ret_value)
         return 0;
     enum json_error_code code = json_error_code(where);
@@ -46,7 +48,7 @@ char *cx_json_dump(const json_t *value, bool *failed)
 {
     if (value == NULL || json_is_null(value))
         return NULL;
-    char *text = json_dumps(value, JSON_ENCODE_ANY | JSON_COMPACT), *copy = cx_strdup(text);
+    char *text = chxa_json_dump(value, JSON_ENCODE_ANY | JSON_COMPACT), *copy = cx_strdup(text);
     free(text);
     if (copy == NULL)
         *failed = true;

@@ -5,6 +5,7 @@
 #include "ask.h"
 
 #include "proto/errors.h"
+#include "proto/json_exact.h"
 #include "proto/text.h"
 #include "text.h"
 #include "waiting.h"
@@ -186,14 +187,14 @@ int ask_failed(struct tool *tool, const char *what, const struct chxa_error *err
 int ask(struct tool *tool, const char *base_url, const char *method, const char *path,
         const json_t *body, json_t **ret_answer, struct chxa_error *ret_error)
 {
-    char *sent = body ? json_dumps(body, JSON_COMPACT) : NULL, *answer = NULL;
+    char *sent = body ? chxa_json_dump(body, JSON_COMPACT) : NULL, *answer = NULL;
     size_t bytes = 0;
     waiting_begin();
     int code = chxa_request(tool->client, base_url, method, path, sent, &answer, &bytes, ret_error);
     waiting_end();
     free(sent);
     json_t *json =
-        answer ? json_loadb(answer, bytes, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL) : NULL;
+        answer ? chxa_json_load(answer, bytes, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL) : NULL;
     chxa_free(answer);
     if (code == CHXA_OK && !json_is_object(json)) {
         ret_error->code = CHXA_ERR_BAD_ANSWER;

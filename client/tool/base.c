@@ -2,6 +2,7 @@
  *
  * Helpers for the whole tool: allocation that cannot fail, error messages, ranking of exit codes.
  */
+#include "proto/json_exact.h"
 #include "text.h"
 #include "tool.h"
 
@@ -108,7 +109,7 @@ void tool_list_add(struct tool_list *list, const char *item)
 
 const char *tool_json_text(const json_t *value, size_t flags)
 {
-    return value ? tool_keep(json_dumps(value, flags | JSON_ENCODE_ANY)) : "null";
+    return value ? tool_keep(chxa_json_dump(value, flags | JSON_ENCODE_ANY)) : "null";
 }
 
 int64_t tool_clock_ms(clockid_t clock)

@@ -197,12 +197,29 @@ START_TEST(a_long_message_keeps_both_ends)
     cx_buf_clear(&text);
 }
 
+START_TEST(a_meta_keeps_its_numbers)
+{
+#define META "[18446744073709551615,0.1,1e400,\"0.1\"]"
+    static const struct fake_step steps[] = {
+        ANSWERS(200, "{\"xid\":\"x\",\"owner\":\"n1\",\"state\":\"Prepared\",\"meta\":" META "}")};
+    struct fake *fake = fake_start(steps);
+    struct chxa_client *client = fake_client(fake->url, NULL, 20000);
+    struct chxa_txn_record *record;
+    ck_assert_int_eq(chxa_prepare(client, "x", NULL, META, 0, &error), 0);
+    ck_assert_str_eq(fake_request(fake, 0).body, "{\"meta\":" META "}");
+    ck_assert_int_eq(chxa_get(client, "x", &record, &error), 0);
+    ck_assert_str_eq(record->meta, META);
+    chxa_record_free(record);
+    chxa_client_close(client);
+    fake_stop(fake);
+}
+
 int main(void)
 {
     return suite_main(
         60, NULL, NULL, {quorum_is_sent_only_if_set, 1},
         {a_sink_begins_with_its_quorum_and_a_short_retention, 1}, {settings_go_with_each_write, 1},
-        {retry_after_holds_for_its_node, 2}, {retry_after_does_not_hold_for_other_nodes, 1},
-        {a_call_waits_for_a_connection, 1}, {a_longer_struct_is_taken_unless_it_sets_more, 1},
-        {a_long_message_keeps_both_ends, 3});
+        {a_meta_keeps_its_numbers, 1}, {retry_after_holds_for_its_node, 2},
+        {retry_after_does_not_hold_for_other_nodes, 1}, {a_call_waits_for_a_connection, 1},
+        {a_longer_struct_is_taken_unless_it_sets_more, 1}, {a_long_message_keeps_both_ends, 3});
 }

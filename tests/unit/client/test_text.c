@@ -95,7 +95,9 @@ START_TEST(escapes)
 /* What jansson refuses is never taken for want of memory. */
 START_TEST(json)
 {
-    static const char *const taken[] = {"{}",
+    static const char *const taken[] = {"1e999",
+                                        "99999999999999999999",
+                                        "{}",
                                         "[]",
                                         " 1 ",
                                         "-0.5e+3",
@@ -103,31 +105,10 @@ START_TEST(json)
                                         "null",
                                         "\"\\ud83d\\ude00x\"",
                                         "[1,{\"a\":[true,false]}]"};
-    static const char *const refused[] = {"",
-                                          "{",
-                                          "[1,]",
-                                          "{\"a\"}",
-                                          "{a:1}",
-                                          "01",
-                                          "1.",
-                                          "+1",
-                                          "tru",
-                                          "\"\n\"",
-                                          "\"\\x\"",
-                                          "[1]x",
-                                          "\"\\ud800\"",
-                                          "\"\x80\"",
-                                          "[",
-                                          "{\"a\":}",
-                                          "nul",
-                                          "1 2",
-                                          "'a'",
-                                          "[1 2]",
-                                          "{\"a\":1,}",
-                                          "1e999",
-                                          "99999999999999999999",
-                                          "\"\\u0000\"",
-                                          "\"abc"};
+    static const char *const refused[] = {
+        "",    "{",      "[1,]",    "{\"a\"}", "{a:1}",       "01",          "1.",   "+1",
+        "tru", "\"\n\"", "\"\\x\"", "[1]x",    "\"\\ud800\"", "\"\x80\"",    "[",    "{\"a\":}",
+        "nul", "1 2",    "'a'",     "[1 2]",   "{\"a\":1,}",  "\"\\u0000\"", "\"abc"};
     json_error_t where;
     json_t *value;
     for (size_t i = 0; i < sizeof taken / sizeof taken[0]; i++) {
