@@ -3,7 +3,7 @@
  * See mirror.h. All statements are built first, then run in sequence. Next the graph is reloaded,
  * because a copy is useless if its original was altered meanwhile. That check is reliable:
  * ClickHouse changes a table's structure and its ALTER count together, and the count only grows.
- * Finally a query fetches the directories of the copies.
+ * Finally a query fetches the directories of the copies, and a worker thread syncs them.
  */
 #include "scratch/mirror.h"
 
@@ -14,9 +14,11 @@
 #include "staging/part_dirs.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 struct statement {
     char *sql;
@@ -32,6 +34,8 @@ struct making {
     size_t n_statements, at, n_sent;
     struct error refusal; /* why ClickHouse refused a copy; the cause may be an ALTER */
     int refusal_number;
+    uv_work_t work;
+    struct error sync_error;
 };
 
 #define CH_UNKNOWN_TABLE    60
@@ -175,6 +179,7 @@ static void making_end(struct making *making, int code, struct error *error, str
         free(making->statements[i].sql);
     free(making->statements);
     error_clear(&making->refusal);
+    error_clear(&making->sync_error);
     free(making);
 }
 
@@ -228,6 +233,39 @@ static int read_copies(struct making *making, const json_t *rows, struct error *
     return 0;
 }
 
+/* ClickHouse syncs a new table's definition, but not this file. 18.16 does not start if a power cut
+ * leaves it empty. */
+static int sync_format_version(const char *folder, struct error *error)
+{
+    static const char name[] = "format_version.txt";
+    char *path = mem_printf("%s/%s", folder, name);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    int number = fd < 0 || fsync(fd) != 0 ? errno : 0;
+    free(path);
+    if (fd >= 0)
+        close(fd);
+    if (number == ENOENT) /* only one of a table's disks has it */
+        return 0;
+    return number ? dirs_failed(error, number, "fsync", folder, name) : dir_sync(folder, error);
+}
+
+static void sync_copies(uv_work_t *work)
+{
+    struct making *making = work->data;
+    for (size_t i = 0; i < making->params.graph->n_tables; i++)
+        for (size_t j = 0; j < making->copies[i].n_paths; j++)
+            if (sync_format_version(making->copies[i].paths[j], &making->sync_error))
+                return;
+}
+
+static void copies_synced(uv_work_t *work, int status)
+{
+    struct making *making = work->data;
+    if (status != 0)
+        error_set(&making->sync_error, CHXA_E_CANCELLED, "the node is stopping");
+    making_end(making, making->sync_error.code, &making->sync_error, NULL);
+}
+
 static void paths_answered(void *arg, const struct ch_answer *answer)
 {
     struct making *making = arg;
@@ -240,7 +278,12 @@ static void paths_answered(void *arg, const struct ch_answer *answer)
         code = read_copies(making, json_object_get(root, "data"), &error);
         json_decref(root);
     }
-    making_end(making, code, &error, NULL);
+    making->work.data = making;
+    if (code == 0 && making->params.fsync)
+        uv_queue_work(ch_client_loop(making->params.client), &making->work, sync_copies,
+                      copies_synced);
+    else
+        making_end(making, code, &error, NULL);
     error_clear(&error);
 }
 

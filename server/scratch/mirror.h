@@ -37,6 +37,7 @@ struct mirror_params {
     const char *database;     /* the scratch database; must exist */
     const char *name;         /* never used before */
     uint64_t timeout_ms;
+    bool fsync;
     struct ch_request **running; /* set while a statement runs, for ch_request_cancel */
     /* Each statement gets a new id, because ClickHouse may still list the previous one as running.
      * NULL after an error: the first statement was not sent or was denied, so nothing needs a

@@ -44,6 +44,7 @@ struct scratch_config {
     uint64_t idle_ms;
     size_t parts_max;
     uint64_t timeout_ms; /* per statement */
+    bool fsync;
 };
 
 int scratch_pool_new(uv_loop_t *loop, struct ch_client *client, const struct scratch_config *config,
