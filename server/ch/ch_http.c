@@ -134,6 +134,8 @@ struct ch_client {
     uv_timer_t kick;       /* runs client_progress on the next turn */
     size_t n_handles;      /* open libuv handles: both timers and the watches */
     char *url;             /* scheme://host:port/? and the parameters that are always sent */
+    struct buf overrides;  /* more parameters, see ch_client_override */
+    size_t shared_bytes;   /* the start of them that uploads get */
     struct curl_slist *query_headers, *upload_headers;
     char *ca_file; /* or NULL */
     struct ch_client_config config;
@@ -610,6 +612,7 @@ static void handle_gone(struct ch_client *client)
     curl_slist_free_all(client->upload_headers);
     free(client->ca_file);
     free(client->url);
+    buf_clear(&client->overrides);
     free(client);
     curl_global_cleanup();
     if (on_closed)
@@ -810,9 +813,13 @@ static bool put_param(struct buf *url, const char *name, const char *value)
 /* Returns false for the same reasons as put_param. */
 static bool set_url(struct ch_request *request, const struct ch_statement *statement)
 {
+    const struct ch_client *client = request->client;
     struct buf url = {0};
     bool fits = true;
-    buf_puts(&url, request->client->url);
+    buf_puts(&url, client->url);
+    if (statement->n_account == 0)
+        buf_append(&url, buf_str(&client->overrides),
+                   request->kind == REQUEST_QUERY ? client->overrides.len : client->shared_bytes);
     if (statement->query_id)
         fits = put_param(&url, "query_id", statement->query_id);
     for (size_t i = 0; i < statement->n_params; i++)
@@ -1303,6 +1310,19 @@ void ch_params_free(struct ch_param *params, size_t n_params)
         mem_free_text(params[i].value);
     }
     free(params);
+}
+
+void ch_client_override(struct ch_client *client, const struct ch_param *settings, size_t n,
+                        size_t n_shared)
+{
+    buf_clear(&client->overrides);
+    client->shared_bytes = 0;
+    for (size_t i = 0; i < n; i++) {
+        if (!put_param(&client->overrides, settings[i].name, settings[i].value))
+            abort(); /* out of memory, as in base/mem.h */
+        if (i < n_shared)
+            client->shared_bytes = client->overrides.len;
+    }
 }
 
 uv_loop_t *ch_client_loop(const struct ch_client *client)

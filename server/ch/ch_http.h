@@ -78,6 +78,11 @@ struct ch_param {
 struct ch_param *ch_params_copy(const struct ch_param *params, size_t n_params);
 void ch_params_free(struct ch_param *params, size_t n_params);
 
+/* Sends these settings with every later query of the node's account, and the first n_shared also
+ * with uploads. A statement's own params come after them, and win. */
+void ch_client_override(struct ch_client *client, const struct ch_param *settings, size_t n,
+                        size_t n_shared);
+
 struct ch_answer {
     int code;         /* 0 or an error above */
     int http_status;  /* 0 when there was no response */

@@ -28,7 +28,6 @@ struct ch_caps {
     bool has_zookeeper_names;     /* tables may be on several ZooKeepers, and say which */
     bool has_replicated_settings; /* system.replicated_merge_tree_settings */
     bool has_drop_sync;           /* database_atomic_wait_for_drop_and_detach_synchronously */
-    bool has_drop_limits;         /* max_table_size_to_drop can be set for one statement */
     bool has_parallel_quorum;     /* insert_quorum_parallel, and the function getSetting */
     bool has_lazy_tables;         /* databases may have lazy_load_tables, and would say so */
     bool has_query_cache;         /* use_query_cache */
@@ -40,6 +39,8 @@ struct ch_caps {
     /* Settings for a scratch table's CREATE, so that no check refuses the target's definition. */
     struct ch_param *create_params;
     size_t n_create_params;
+    struct ch_param *drop_params; /* for its DROP: at once, and whatever its size */
+    size_t n_drop_params;
     struct ch_param *insert_params; /* settings for an INSERT into a scratch table */
     size_t n_insert_params;
     struct ch_param *guest_params; /* the same, if the user may not read with the node's rights */
@@ -104,7 +105,8 @@ int ch_table_check_listed(const struct ch_table *table, struct error *error);
 #define TABLE_VERSION_NONE   (-1)
 #define TABLE_VERSION_UNREAD (-2)
 
-/* Probes the server. Errors as in ch_http.h, and TARGET_UNSUPPORTED if it has no local disk. caps
+/* Probes the server, and overrides the profile for this client. Errors as in ch_profile.h, and
+ * TARGET_UNSUPPORTED if it has no local disk. caps
  * is valid during the callback, and may be moved out. */
 typedef void ch_caps_cb(void *arg, int code, struct error *error, struct ch_caps *caps);
 void ch_caps_probe(struct ch_client *client, uint64_t timeout_ms, ch_caps_cb *done, void *arg);

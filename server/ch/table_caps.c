@@ -5,6 +5,7 @@
 #include "ch/table.h"
 
 #include "base/mem.h"
+#include "ch/ch_profile.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
@@ -76,10 +77,16 @@ static const struct setting guest_settings[] = {
     {"format_schema_source", "file"},
 };
 
+/* Scratch tables never hold data worth protecting. */
+static const struct setting drop_settings[] = {
+    {"database_atomic_wait_for_drop_and_detach_synchronously", "1"},
+    {"max_table_size_to_drop", "0"},
+    {"max_partition_size_to_drop", "0"},
+};
+
 /* Other settings that we probe for. */
-static const char *const query_settings[] = {
-    "database_atomic_wait_for_drop_and_detach_synchronously", "max_table_size_to_drop",
-    "insert_keeper_max_retries", "insert_quorum_parallel", "use_query_cache"};
+static const char *const query_settings[] = {"insert_keeper_max_retries", "insert_quorum_parallel",
+                                             "use_query_cache"};
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -90,6 +97,7 @@ void ch_caps_clear(struct ch_caps *caps)
     mem_free_texts(caps->roots, caps->n_roots);
     free(caps->scratch_settings);
     ch_params_free(caps->create_params, caps->n_create_params);
+    ch_params_free(caps->drop_params, caps->n_drop_params);
     ch_params_free(caps->insert_params, caps->n_insert_params);
     ch_params_free(caps->guest_params, caps->n_guest_params);
     free(caps->views_trouble);
@@ -123,6 +131,7 @@ static char *caps_sql(void)
                    " WHERE match(name, '" CREATE_PATTERN "')"
                    " UNION ALL SELECT 'setting', name FROM system.settings WHERE name IN (");
     put_names(&sql, create_settings, COUNT(create_settings));
+    put_names(&sql, drop_settings, COUNT(drop_settings));
     put_names(&sql, insert_settings, COUNT(insert_settings));
     put_names(&sql, guest_settings, COUNT(guest_settings));
     for (size_t i = 0; i < COUNT(query_settings); i++)
@@ -195,7 +204,6 @@ static void caps_read(const char *body, struct ch_caps *caps)
     caps->has_replicated_settings = has_line(body, "table", "replicated_merge_tree_settings");
     caps->has_drop_sync =
         has_line(body, "setting", "database_atomic_wait_for_drop_and_detach_synchronously");
-    caps->has_drop_limits = has_line(body, "setting", "max_table_size_to_drop");
     caps->has_parallel_quorum = has_line(body, "setting", "insert_quorum_parallel");
     caps->has_lazy_tables = has_line(body, "column databases", "engine_full");
     caps->has_query_cache = has_line(body, "setting", "use_query_cache");
@@ -205,6 +213,7 @@ static void caps_read(const char *body, struct ch_caps *caps)
         add_param(&caps->create_params, &caps->n_create_params, name_of(at, create), "1");
     add_known(body, create_settings, COUNT(create_settings), &caps->create_params,
               &caps->n_create_params);
+    add_known(body, drop_settings, COUNT(drop_settings), &caps->drop_params, &caps->n_drop_params);
     add_known(body, insert_settings, COUNT(insert_settings), &caps->insert_params,
               &caps->n_insert_params);
     add_known(body, guest_settings, COUNT(guest_settings), &caps->guest_params,
@@ -217,6 +226,7 @@ struct caps_probe {
     ch_caps_cb *done;
     void *arg;
     struct ch_caps caps;
+    size_t n_tried; /* lists of settings */
 };
 
 static void probe_end(struct caps_probe *probe, int code, struct error *error)
@@ -224,6 +234,28 @@ static void probe_end(struct caps_probe *probe, int code, struct error *error)
     probe->done(probe->arg, code, error, &probe->caps);
     ch_caps_clear(&probe->caps);
     free(probe);
+}
+
+/* Tries each list of settings against the account's constraints. Only an INSERT needs all of its
+ * own. Without one of the others, at worst a statement for an unusual table fails. */
+static void try_settings(void *arg, int code, struct error *error)
+{
+    struct caps_probe *probe = arg;
+    struct ch_caps *caps = &probe->caps;
+    const struct {
+        struct ch_param *params;
+        size_t *n, n_needed;
+    } lists[] = {
+        {caps->insert_params, &caps->n_insert_params, caps->n_insert_params},
+        {caps->create_params, &caps->n_create_params, 0},
+        {caps->drop_params, &caps->n_drop_params, 0},
+    };
+    size_t i = probe->n_tried++;
+    if (code || i == COUNT(lists))
+        probe_end(probe, code, error);
+    else
+        ch_profile_try(probe->client, lists[i].params, lists[i].n, lists[i].n_needed,
+                       probe->timeout_ms, try_settings, probe);
 }
 
 static void disks_answered(void *arg, const struct ch_answer *answer)
@@ -240,7 +272,7 @@ static void disks_answered(void *arg, const struct ch_answer *answer)
     free(text);
     if (code == 0 && caps->n_roots == 0)
         code = error_set(answer->error, CHXA_E_TARGET_UNSUPPORTED, "ClickHouse has no local disk");
-    probe_end(probe, code, answer->error);
+    try_settings(probe, code, answer->error);
 }
 
 static void caps_answered(void *arg, const struct ch_answer *answer)
@@ -273,12 +305,23 @@ static void caps_answered(void *arg, const struct ch_answer *answer)
     ch_query(probe->client, &statement, disks_answered, probe);
 }
 
+static void overridden(void *arg, int code, struct error *error)
+{
+    struct caps_probe *probe = arg;
+    if (code) {
+        probe_end(probe, code, error);
+        return;
+    }
+    char *sql = caps_sql();
+    struct ch_statement statement = {.sql = sql, .timeout_ms = probe->timeout_ms};
+    ch_query(probe->client, &statement, caps_answered, probe);
+    free(sql);
+}
+
 void ch_caps_probe(struct ch_client *client, uint64_t timeout_ms, ch_caps_cb *done, void *arg)
 {
     struct caps_probe *probe = mem_alloc(sizeof *probe);
-    *probe = (struct caps_probe){client, timeout_ms, done, arg, {0}};
-    char *sql = caps_sql();
-    struct ch_statement statement = {.sql = sql, .timeout_ms = timeout_ms};
-    ch_query(client, &statement, caps_answered, probe);
-    free(sql);
+    *probe =
+        (struct caps_probe){.client = client, .timeout_ms = timeout_ms, .done = done, .arg = arg};
+    ch_profile_override(client, timeout_ms, overridden, probe);
 }

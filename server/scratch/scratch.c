@@ -180,23 +180,14 @@ static void move_borrowers(struct scratch_pool *pool, const struct view_graph *f
 static struct ch_request *pool_query(struct scratch_pool *pool, ch_answer_cb *done, void *arg,
                                      const char *format, ...)
 {
-    struct ch_param params[3];
-    size_t n_params = 0;
-    if (pool->caps->has_drop_sync)
-        params[n_params++] =
-            (struct ch_param){"database_atomic_wait_for_drop_and_detach_synchronously", "1"};
-    if (pool->caps->has_drop_limits) { /* scratch tables never hold data worth protecting */
-        params[n_params++] = (struct ch_param){"max_table_size_to_drop", "0"};
-        params[n_params++] = (struct ch_param){"max_partition_size_to_drop", "0"};
-    }
     struct buf sql = {0};
     va_list args;
     va_start(args, format);
     sql_vput(&sql, format, args);
     va_end(args);
     struct ch_statement statement = {.sql = buf_str(&sql),
-                                     .params = params,
-                                     .n_params = n_params,
+                                     .params = pool->caps->drop_params,
+                                     .n_params = pool->caps->n_drop_params,
                                      .timeout_ms = pool->config.timeout_ms};
     struct ch_request *request = ch_query(pool->client, &statement, done, arg);
     buf_clear(&sql);
@@ -366,6 +357,7 @@ static struct entry *entry_create(struct scratch_pool *pool, struct view_graph *
         .database = pool->database,
         .name = entry->name,
         .timeout_ms = pool->config.timeout_ms,
+        .fsync = pool->config.fsync,
         .running = &entry->request,
         .query_id = &entry->query_id,
     };
