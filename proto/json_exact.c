@@ -87,7 +87,7 @@ json_t *chxa_json_load(const char *text, size_t len, size_t flags, json_error_t 
 {
     bool has_nul = false;
     size_t marked_len = mark_numbers(text, text + len, NULL, &has_nul);
-    if (marked_len == len || (has_nul && !(flags & JSON_ALLOW_NUL)))
+    if (marked_len <= len || (has_nul && !(flags & JSON_ALLOW_NUL)))
         return json_loadb(text, len, flags, where);
     char *marked = malloc(marked_len);
     if (marked == NULL) {
@@ -127,16 +127,19 @@ bool chxa_json_is_text(const json_t *value)
     return json_is_string(value) && (*json_string_value(value) || json_string_length(value) == 0);
 }
 
-size_t chxa_json_depth(const char *text)
+struct chxa_json_shape chxa_json_measure(const char *text, size_t len)
 {
-    const char *end = text + strlen(text);
-    size_t depth = 0, deepest = 0;
+    struct chxa_json_shape shape = {.values = 1};
+    const char *at = text, *end = text + len;
+    size_t depth = 0;
     bool has_nul = false;
-    for (const char *at = text; at < end;
-         at = *at == '"' ? skip_string(at, end, &has_nul) : at + 1) {
-        depth += *at == '[' || *at == '{';
+    while (at < end) {
+        bool opens = *at == '[' || *at == '{';
+        shape.values += opens || *at == ',';
+        depth += opens;
         depth -= depth && (*at == ']' || *at == '}');
-        deepest = depth > deepest ? depth : deepest;
+        shape.depth = depth > shape.depth ? depth : shape.depth;
+        at = *at == '"' ? skip_string(at, end, &has_nul) : at + 1;
     }
-    return deepest;
+    return shape;
 }

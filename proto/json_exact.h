@@ -20,7 +20,12 @@ json_t *chxa_json_load(const char *text, size_t len, size_t flags, json_error_t 
 char *chxa_json_dump(const json_t *value, size_t flags);
 /* True for a string, but not for a number that is kept as one. */
 bool chxa_json_is_text(const json_t *value);
-/* How many arrays and objects lie within each other in a JSON text. */
-size_t chxa_json_depth(const char *text);
+
+/* What parsing a text would take. It costs no memory to find out. */
+struct chxa_json_shape {
+    size_t depth;  /* of arrays and objects within each other */
+    size_t values; /* at most; an empty array or object counts twice */
+};
+struct chxa_json_shape chxa_json_measure(const char *text, size_t len);
 
 #endif

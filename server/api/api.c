@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/metrics.h"
+#include "proto/json_exact.h"
 #include "proto/text.h"
 
 #include <stdlib.h>
@@ -107,11 +108,49 @@ static int read_fields(struct api_call *call, json_t *body, struct error *error)
                          "reason must be 1-%u bytes of UTF-8 text without control characters",
                          CHXA_REASON_BYTES_MAX);
     value = json_object_get(body, "meta");
-    call->meta = json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY);
+    call->meta = chxa_json_dump(value, JSON_COMPACT | JSON_ENCODE_ANY);
     if (value && strlen(call->meta) > call->api->config->meta_bytes_max)
-        return error_set(error, CHXA_E_INVALID_REQUEST, "meta is longer than %zu bytes",
+        return error_set(error, CHXA_E_INVALID_REQUEST,
+                         "meta is longer than %zu bytes (meta_bytes_max)",
                          call->api->config->meta_bytes_max);
     return 0;
+}
+
+/* The Java client reads answers up to 100 levels deep, and a meta lies a few levels down. */
+#define META_DEPTH_MAX 90u
+/* Besides meta: a recover's two lists of 10 000 ids, with room to report a list that is longer. */
+#define BODY_VALUES_MAX 30000u
+
+static size_t meta_bytes_max(const struct api_call *call)
+{
+    return chxa_has_word(call->route->fields, "meta", strncmp) ? call->api->config->meta_bytes_max
+                                                               : 0;
+}
+
+static size_t body_bytes_max(const struct api_call *call)
+{
+    /* JSON may escape each byte of meta as \u00XX. */
+    return call->route->body_bytes + 6 * meta_bytes_max(call);
+}
+
+/* A parsed value takes up to a hundred times the memory of its text, so count them first. */
+static int parse_body(struct api_call *call, const char *text, size_t len, struct error *error)
+{
+    struct chxa_json_shape shape = chxa_json_measure(text, len);
+    size_t values_max = BODY_VALUES_MAX + meta_bytes_max(call);
+    json_error_t where = {0};
+    if (shape.depth > 1 + META_DEPTH_MAX)
+        return error_set(error, CHXA_E_INVALID_REQUEST,
+                         "a field of the body, such as meta, may be nested at most %u levels deep",
+                         META_DEPTH_MAX);
+    if (shape.values > values_max)
+        return error_set(error, CHXA_E_INVALID_REQUEST, "the body has more than %zu JSON values",
+                         values_max);
+    call->body = len ? chxa_json_load(text, len, JSON_REJECT_DUPLICATES, &where) : json_object();
+    if (!json_is_object(call->body))
+        return error_set(error, CHXA_E_INVALID_REQUEST, "the body must be a JSON object: %s",
+                         where.text);
+    return read_fields(call, call->body, error);
 }
 
 static void body_read(struct http_request *request, void *arg, int code, const char *text,
@@ -119,16 +158,14 @@ static void body_read(struct http_request *request, void *arg, int code, const c
 {
     struct api_call *call = arg;
     struct error error = {0};
-    json_error_t where = {0};
-    json_t *body = call->body =
-        len ? json_loadb(text, len, JSON_REJECT_DUPLICATES, &where) : json_object();
     (void)request;
-    if (code)
+    if (code == CHXA_E_BODY_TOO_LARGE)
+        error_set(&error, code, "the body is larger than %zu bytes, the most for this request%s",
+                  body_bytes_max(call), meta_bytes_max(call) ? " (set by meta_bytes_max)" : "");
+    else if (code)
         error_set(&error, code, "%s", chxa_error_text(code));
-    else if (!json_is_object(body))
-        error_set(&error, CHXA_E_INVALID_REQUEST, "the body must be a JSON object: %s", where.text);
     else
-        read_fields(call, body, &error);
+        parse_body(call, len ? text : "", len, &error);
     if (error.code)
         api_answer_error(call, error.code, "%s", error_message(&error));
     else
@@ -138,14 +175,10 @@ static void body_read(struct http_request *request, void *arg, int code, const c
 
 static void read_body(struct api_call *call)
 {
-    const struct api_route *route = call->route;
-    /* JSON may escape each byte of meta as \u00XX. */
-    size_t meta_bytes =
-        chxa_has_word(route->fields, "meta", strncmp) ? 6 * call->api->config->meta_bytes_max : 0;
-    if (route->body_bytes)
-        http_request_collect(call->request, route->body_bytes + meta_bytes, body_read, call);
+    if (call->route->body_bytes)
+        http_request_collect(call->request, body_bytes_max(call), body_read, call);
     else
-        route->handler(call);
+        call->route->handler(call);
 }
 
 /* ---- routing ---- */

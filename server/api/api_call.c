@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "http/reply.h"
+#include "proto/json_exact.h"
 #include "proto/text.h"
 
 #include <stdlib.h>
@@ -68,7 +69,7 @@ static void answer_json_with(struct api_call *call, int status, const struct htt
         return;
     }
     old_names_add(value);
-    char *text = json_dumps(value, JSON_COMPACT);
+    char *text = chxa_json_dump(value, JSON_COMPACT);
     json_decref(value);
     struct buf line = {0}; /* ends with a newline, for terminals */
     buf_printf(&line, "%s\n", text);
@@ -209,7 +210,8 @@ static json_t *checkpoint_json(const struct store_checkpoint *last)
 {
     if (last->xid == NULL)
         return json_null();
-    json_t *meta = last->meta ? json_loads(last->meta, JSON_DECODE_ANY, NULL) : NULL;
+    json_t *meta =
+        last->meta ? chxa_json_load(last->meta, strlen(last->meta), JSON_DECODE_ANY, NULL) : NULL;
     return json_pack("{s:s,s:I,s:I,s:I,s:I,s:o}", "xid", last->xid, "epoch",
                      (json_int_t)last->epoch, "sink_number", (json_int_t)last->number, "created_ms",
                      (json_int_t)last->created_ms, "committed_ms", (json_int_t)last->committed_ms,

@@ -798,9 +798,11 @@ static void body_end(struct http_request *request, void *arg)
 static void body_abort(struct http_request *request, void *arg, int code)
 {
     struct proxy *proxy = arg;
+    struct error error = {0};
     switch (proxy->state) {
     case PROXY_SNIFFING:
-        api_answer_code(proxy->call, code);
+        write_request_abort_error(proxy->api->config, code, &error);
+        answer_failure(proxy, &error);
         break;
     case PROXY_WRITING:
         write_request_body.on_abort(request, &proxy->in, code);

@@ -171,6 +171,9 @@ static void add_record(struct visit *visit, const struct chxa_record *record, en
     json_array_append_new(visit->page.records, api_record_json(visit->call, record, shown));
 }
 
+static void list_after(struct visit *visit, const char *token);
+
+/* The store scans a bounded number of records for one page of its own, which may then be empty. */
 static void listed(void *arg, const struct store_result *result)
 {
     struct visit *visit = arg;
@@ -182,15 +185,19 @@ static void listed(void *arg, const struct store_result *result)
         coord_tell_reason(visit->call->api->coord, &result->records[i]);
         add_record(visit, &result->records[i], CHXA_SHOWN_LISTED);
     }
+    if (result->next && json_array_size(visit->page.records) < PAGE_RECORDS &&
+        !coord_not_ready(visit->call->api->coord)) {
+        list_after(visit, result->next);
+        return;
+    }
     visit->page.next = mem_strdup(result->next);
     visit->page.is_whole = strcmp(visit->page.show, "doubt") == 0 && result->next == NULL &&
                            http_request_param(visit->call->request, "page") == NULL;
     ask_sinks(visit);
 }
 
-static void read_list(struct visit *visit)
+static void list_after(struct visit *visit, const char *token)
 {
-    struct http_request *request = visit->call->request;
     bool is_sink = visit->put == page_put_sink, is_open = strcmp(visit->page.show, "open") == 0;
     struct store_filter filter = {
         .states = is_sink   ? 0
@@ -200,10 +207,15 @@ static void read_list(struct visit *visit)
         .sink = is_sink ? visit->page.xid : NULL,
         .unfinished = true,
         .skip_unreadable = true, /* fsck reports them */
-        .after = http_request_param(request, "page"),
-        .limit = PAGE_RECORDS,
+        .after = token,
+        .limit = PAGE_RECORDS - json_array_size(visit->page.records),
     };
     store_list(coord_store(visit->call->api->coord), &filter, listed, visit);
+}
+
+static void read_list(struct visit *visit)
+{
+    list_after(visit, http_request_param(visit->call->request, "page"));
 }
 
 static void got(void *arg, const struct coord_reply *reply)
@@ -493,14 +505,18 @@ static void form_came(struct http_request *request, void *arg, int code, const c
     (void)request;
     if (code == 0 && strlen(body) != len)
         code = CHXA_E_INVALID_REQUEST;
+    if (code == CHXA_E_BODY_TOO_LARGE)
+        error_set(&error, code, "the form is larger than %zu bytes: select fewer transactions",
+                  FORM_BYTES_MAX);
+    else if (code)
+        error_set(&error, code, "%s", chxa_error_text(code));
     if (code == 0 && read_form(visit, body, &error)) {
         visit->read = read_named;
         store_nodes(coord_store(call->api->coord), nodes_came, visit);
         return;
     }
     visit_free(visit);
-    api_answer_error(call, code ? code : error.code, "%s",
-                     code ? chxa_error_text(code) : error_message(&error));
+    api_answer_error(call, error.code, "%s", error_message(&error));
     error_clear(&error);
 }
 

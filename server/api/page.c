@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "proto/advice.h"
 #include "proto/human.h"
+#include "proto/json_exact.h"
 #include "proto/member.h"
 #include "proto/text.h"
 
@@ -520,8 +521,9 @@ static void flatten(json_t *into, const char *path, const json_t *value, size_t 
             free(name);
         }
     } else if (json_object_size(into) < META_SHOWN && value && !json_is_null(value)) {
-        char *text = json_is_string(value) ? mem_strdup(json_string_value(value))
-                                           : json_dumps(value, JSON_ENCODE_ANY | JSON_COMPACT);
+        char *text = chxa_json_is_text(value)
+                         ? mem_strdup(json_string_value(value))
+                         : chxa_json_dump(value, JSON_ENCODE_ANY | JSON_COMPACT);
         json_object_set_new(into, path, json_string(text));
         free(text);
     }
@@ -697,6 +699,16 @@ static void put_parts(struct buf *out, const json_t *record)
     const json_t *write, *part;
     size_t i, j, n = 0;
     json_array_foreach (json_object_get(record, "writes"), i, write) {
+        /* A finished record keeps only the number of parts. */
+        if (json_array_size(json_object_get(write, "parts")) == 0 &&
+            member_number(write, "part_count") && n < PARTS_SHOWN) {
+            html_put(out, "<tr><td>%s.%s</td><td>%s part%s</td><td>%s</td><td>%s</td></tr>\n",
+                     member_text(write, "database"), member_text(write, "table"),
+                     COUNT(member_number(write, "part_count")),
+                     PLURAL(member_number(write, "part_count")),
+                     COUNT(member_number(write, "rows")), SIZE(member_number(write, "bytes")));
+            n++;
+        }
         json_array_foreach (json_object_get(write, "parts"), j, part) {
             if (n++ == PARTS_SHOWN)
                 html_put(

@@ -168,12 +168,26 @@ static void body_end(struct http_request *request, void *arg)
     feed(in);
 }
 
+void write_request_abort_error(const struct config *config, int code, struct error *error)
+{
+    if (code == CHXA_E_BODY_TOO_LARGE)
+        error_set(error, code,
+                  "the body, as it is sent, is larger than %llu bytes (body_bytes_max): split it "
+                  "into several writes",
+                  (unsigned long long)config->body_bytes_max);
+    else
+        error_set(error, code, "%s", chxa_error_text(code));
+}
+
 static void body_abort(struct http_request *request, void *arg, int code)
 {
     struct write_request *in = arg;
+    struct error error = {0};
     (void)request;
+    write_request_abort_error(in->call->api->config, code, &error);
     if (in->write)
-        coord_write_fail(in->write, code, chxa_error_text(code));
+        coord_write_fail(in->write, code, error_message(&error));
+    error_clear(&error);
 }
 
 const struct http_body_handler write_request_body = {body_data, body_end, body_abort};

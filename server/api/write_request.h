@@ -67,6 +67,8 @@ int write_request_writer(struct write_request *in, const char *sink, const char 
 /* Starts the INSERT; done is as for coord_write_start. It may be called again after
  * api_asks_operator, because a refused write has consumed none of the body. */
 void write_request_start(struct write_request *in, coord_cb *done, void *arg);
+/* Describes why the HTTP layer gave up a body. */
+void write_request_abort_error(const struct config *config, int code, struct error *error);
 /* A caller that reads the body itself forwards its callbacks here once the INSERT has started. */
 extern const struct http_body_handler write_request_body;
 

@@ -20,12 +20,18 @@
 #include <strings.h>
 #include <zlib.h>
 #include <zstd.h>
+#include <zstd_errors.h>
 
 /* Largest window a zstd body may ask for, as browsers and ClickHouse accept: 128 MiB. */
 #define ZSTD_WINDOW_LOG_MAX 27
 /* Limit for a native block, compressed or not. ClickHouse and its clients make blocks of about 1
  * MiB. */
 #define BLOCK_BYTES_MAX ((size_t)16 * 1024 * 1024)
+
+/* A step's problem with a body that is valid. */
+static const char window_too_large[] =
+    "decompressing the body needs too much memory: its zstd window is larger than 128 MiB. "
+    "Compress it without --long, or with --long=27 at most";
 
 struct body_decoder {
     const struct coding *coding;
@@ -150,6 +156,8 @@ static const char *zstd_step(struct body_decoder *decoder, char *to, size_t room
     size_t result = ZSTD_decompressStream(decoder->state.zstd, &out, &in);
     decoder->at += in.pos;
     *ret_len = out.pos;
+    if (ZSTD_getErrorCode(result) == ZSTD_error_frameParameter_windowTooLarge)
+        return window_too_large;
     if (ZSTD_isError(result))
         return "invalid data";
     decoder->begun = result != 0;
@@ -440,6 +448,8 @@ int body_decoder_take(struct body_decoder *decoder, void *to, size_t room, size_
     while (left_len(decoder) || decoder->begun) {
         size_t at = decoder->at;
         const char *problem = decoder->coding->step(decoder, to, room, ret_len);
+        if (problem == window_too_large)
+            return error_set(error, CHXA_E_UNSUPPORTED_ENCODING, "%s", problem);
         if (problem)
             return error_set(error, CHXA_E_UNSUPPORTED_ENCODING, "the body is not %s: %s",
                              decoder->coding->name ? decoder->coding->name

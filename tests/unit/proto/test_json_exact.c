@@ -52,10 +52,12 @@ START_TEST(integers_and_strings_are_as_usual)
 }
 END_TEST
 
-START_TEST(depth_ignores_strings)
+START_TEST(the_shape_ignores_strings)
 {
-    ck_assert_uint_eq(chxa_json_depth("7"), 0);
-    ck_assert_uint_eq(chxa_json_depth("[{\"[[\\\"[\":[]},[]]"), 3);
+    static const char text[] = "[{\"[[\\\",[\":[1]},2]";
+    struct chxa_json_shape shape = chxa_json_measure(text, strlen(text));
+    ck_assert_uint_eq(shape.depth, 3);
+    ck_assert_uint_eq(shape.values, 5);
 }
 END_TEST
 
@@ -63,5 +65,5 @@ int main(void)
 {
     return suite_main(10, NULL, NULL, {a_text_comes_back, ROWS(kept)},
                       {bad_json_stays_bad, ROWS(refused)}, {integers_and_strings_are_as_usual, 1},
-                      {depth_ignores_strings, 1});
+                      {the_shape_ignores_strings, 1});
 }
