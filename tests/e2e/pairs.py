@@ -7,6 +7,7 @@ that names its engine or its store itself runs as it says. CHXA_ALL_PAIRS=1 runs
 import os
 import zlib
 
+PAIR = {"engine_name", "store_name"}
 USUAL = (("18.16", "zookeeper"), ("26.7", "sqlite"))
 ONLY = {"only_18": "18.16", "only_26": "26.7"}
 
@@ -20,7 +21,14 @@ def named_by_test(item):
     return names
 
 
-def is_wanted(item):
+def turn(item, cases):
+    """A number that a case has on every pair, and in every run. cases: of each test, those seen so far."""
+    seen = cases.setdefault((item.parent.nodeid, item.originalname), {})
+    case = tuple(id(value) for name, value in item.callspec.params.items() if name not in PAIR)
+    return zlib.crc32(item.originalname.encode()) + seen.setdefault(case, len(seen))
+
+
+def is_wanted(item, cases):
     params = item.callspec.params if hasattr(item, "callspec") else {}
     if "engine_name" not in params:
         return True
@@ -28,18 +36,20 @@ def is_wanted(item):
     only = [ONLY[name] for name in item.fixturenames if name in ONLY]
     if only and engine not in only:
         return False
-    if item.get_closest_marker("all_pairs") or named_by_test(item) & {"engine_name", "store_name"}:
+    if item.get_closest_marker("all_pairs") or named_by_test(item) & PAIR:
         return True
     if store is not None and (engine, store) not in USUAL:
         return False
     if item.get_closest_marker("any_pair") and not only:
-        # By the name, so that the tests of a file share out the pairs, and each always gets the same.
-        return engine == USUAL[zlib.crc32(item.originalname.encode()) % len(USUAL)][0]
+        return engine == USUAL[turn(item, cases) % len(USUAL)][0]
     return True
 
 
 def pytest_collection_modifyitems(config, items):
     if os.environ.get("CHXA_ALL_PAIRS") == "1":
         return
-    config.hook.pytest_deselected(items=[item for item in items if not is_wanted(item)])
-    items[:] = filter(is_wanted, items)
+    cases, kept, dropped = {}, [], []
+    for item in items:
+        (kept if is_wanted(item, cases) else dropped).append(item)
+    config.hook.pytest_deselected(items=dropped)
+    items[:] = kept

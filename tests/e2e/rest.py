@@ -99,6 +99,12 @@ def split_url(url):
     return parts.hostname, parts.port
 
 
+# For Client.metrics.
+COMMIT_STEPS = r'step_seconds_count\{op="commit"'
+STORE_FAILURES = r'store_operations_total\{kind="\w+",result="(?!ok")'
+LENT_TABLES = r'scratch_tables\{condition="lent"'
+
+
 class Client:
     """One node of chxa. Each request has a connection of its own."""
 
@@ -110,6 +116,16 @@ class Client:
 
     def connect(self, host=None, port=None):
         return http.client.HTTPConnection(host or self.host, port or self.port, timeout=self.timeout)
+
+    def metrics(self, pattern):
+        """The values of the metrics whose name and labels begin so, after "chxa_"; a regular expression."""
+        text = self.request("GET", "/metrics").ok().body.decode()
+        return [float(value) for value in re.findall(rf"^chxa_(?:{pattern}).* (\S+)$", text, re.M)]
+
+    def wait_for_more(self, pattern, more=1):
+        """Waits until the highest of these counters has grown by so much."""
+        before = max(self.metrics(pattern), default=0)
+        until(lambda: max(self.metrics(pattern), default=0) >= before + more, f"{more} more of {pattern}")
 
     def request(self, method, target, body=None, headers=None):
         """target: path and query as they go on the wire. body: bytes, a file, an iterator (chunked)."""

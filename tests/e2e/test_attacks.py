@@ -2,11 +2,10 @@
 """What others do to the node behind its back, or through it, and must not get: rows of somebody else's write, a
 second statement, a false Committed, a dead server."""
 import shutil
-import time
 
 import pytest
 from proxies import Relay
-from rest import Client, until
+from rest import COMMIT_STEPS, Client, until
 
 COLUMNS = "key UInt32"
 DEFINITION = "ENGINE = MergeTree ORDER BY key PARTITION BY tuple()"
@@ -122,7 +121,7 @@ def test_part_deleted_from_detached_before_its_attach(engine, table, store_name,
         client.write(xid, f"INSERT INTO {table} FORMAT TabSeparated", b"%d\n" % key).ok()
     client.prepare(xid).ok()
     assert "hazard" in client.commit(xid).fails("BLOCKED").error["message"]
-    time.sleep(0.5)  # tries again meanwhile
+    client.wait_for_more(COMMIT_STEPS, 3)  # it tries again
     assert client.get(xid)["state"] == "Committing"
     assert client.get(xid)["blocked"] is True
     assert client.commit(xid).fails("BLOCKED")

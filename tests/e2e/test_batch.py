@@ -3,7 +3,6 @@
 import collections
 import os
 import random
-import time
 
 import pytest
 
@@ -89,8 +88,9 @@ def test_a_time_out_keeps_what_was_lost(engine, start_node, store_name, xid, ins
     client = Client(start_node(engine, store_name, idle_timeout_ms=1000).url)
     client.written(xid, insert, b"2024-01-01\tno number\tx\n", batch=True)
     client.prepare(xid).fails("ROLLBACK_ONLY")
-    time.sleep(2)  # a GET is a request for it, too
-    until(lambda: client.get(xid).ok()["state"] == "Aborted", pause=1.5)
+    # Not by a GET, which is a request for it, too.
+    until(lambda: sum(client.metrics(r'transitions_total\{state="Aborted"')))
+    assert client.get(xid).ok()["state"] == "Aborted"
     reason = client.get(xid)["reason"]
     assert "time-out" in reason and "INSERT of a batch" in reason
 

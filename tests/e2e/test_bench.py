@@ -14,6 +14,7 @@ BENCH = servers.ROOT / "tests" / "bench" / "run"
 
 @pytest.mark.big
 @pytest.mark.memory
+@pytest.mark.slow
 def test_every_comparison(tmp_path):
     done = subprocess.run([BENCH, "--smoke", "--no-build", "--out", tmp_path], check=False, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -11,7 +11,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from rest import Client, until
+from rest import COMMIT_STEPS, STORE_FAILURES, Client, until
 from test_attacks import Proxy
 from test_operator import COLUMNS, DEFINITION, ROWS, lost, post
 from test_states import undeletable
@@ -153,7 +153,7 @@ def test_what_was_promised_is_recorded_in_the_end(engine, store_name, start_node
     other = sqlite3.connect(node.store.partition(":")[2], isolation_level=None)
     other.execute("BEGIN IMMEDIATE")
     getattr(client, verb)(xid, wait_ms=0).ok(202)
-    time.sleep(1.5)
+    until(lambda: sum(client.metrics(STORE_FAILURES)), node.log_tail)
     other.execute("ROLLBACK")
     other.close()
     until(lambda: client.get(xid).ok()["state"] == end, node.log_tail)
@@ -234,7 +234,7 @@ def test_stolen_while_the_journal_cannot_be_written(engine, start_node, xid):
         client = Client(node.url)
         prepared(client, engine, xid, ["a"] * 4)
         client.commit(xid).fails("BLOCKED")
-        time.sleep(1)  # tries again meanwhile
+        client.wait_for_more(COMMIT_STEPS, 3)  # it tries again
         assert client.get(xid).ok()["state"] == "Committing"
     until(lambda: "no longer known" in client.commit(xid).fails("BLOCKED").error["message"], node.log_tail)
     proxy.close()

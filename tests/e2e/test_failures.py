@@ -10,7 +10,7 @@ import time
 import urllib.parse
 
 import pytest
-from rest import Client, read_response, until
+from rest import LENT_TABLES, Client, read_response, until
 
 COLUMNS = "key UInt64"
 DEFINITION = "ENGINE = MergeTree PARTITION BY key % 2 ORDER BY key"
@@ -160,6 +160,7 @@ CUTS = {
 
 
 @pytest.mark.parametrize("cut", CUTS)
+@pytest.mark.any_pair
 def test_body_cut_short_then_half_closed(writes, cut):
     """The client shuts its side down and still listens: it is told that nothing was kept."""
     headers, body = CUTS[cut]
@@ -174,6 +175,7 @@ def test_body_cut_short_then_half_closed(writes, cut):
 
 @pytest.mark.parametrize("cut", ["content-length", "no last chunk", "inside a chunk"])
 @pytest.mark.parametrize("how", ["close", "reset"])
+@pytest.mark.any_pair
 def test_client_vanishes(writes, cut, how):
     headers, body = CUTS[cut]
     connection = writes.client.raw()
@@ -195,7 +197,7 @@ def test_client_vanishes_in_a_large_body(writes):
         connection.sendall(b"%x\r\n" % len(block) + block + b"\r\n")
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     connection.close()
-    time.sleep(0.5)
+    until(lambda: not sum(writes.client.metrics(LENT_TABLES)))
 
 
 def test_client_vanishes_before_the_answer(engine, table, client, xid):
@@ -226,6 +228,7 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("fault", BROKEN)
+@pytest.mark.any_pair
 def test_broken_framing(writes, fault):
     headers, body = BROKEN[fault]
     with writes.client.raw() as connection:

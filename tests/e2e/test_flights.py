@@ -51,6 +51,7 @@ def test_flights(engine, client, xid, flights, form):
 
 
 @pytest.mark.parametrize("form", ["Native", "RowBinary"])
+@pytest.mark.slow
 def test_three_million_flights(engine, client, xid, flights, form):
     for name in ("flights", "expected"):
         engine.make(name, FLIGHTS_COLUMNS, FLIGHTS_TABLE)

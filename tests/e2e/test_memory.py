@@ -58,9 +58,15 @@ def write_volume(engine, node, xid, total):
 
 
 @pytest.mark.memory
+@pytest.mark.slow
 def test_five_gigabytes(engine, node, xid):
     most = write_volume(engine, node, xid, 5 * 1024 * MB)
     assert most < LIMIT
+
+
+@pytest.mark.memory
+def test_four_times_the_limit(engine, node, xid):
+    assert write_volume(engine, node, xid, 4 * LIMIT) < LIMIT
 
 
 @pytest.mark.memory

@@ -29,6 +29,7 @@ def prepared(client, engine, xid, table="t"):
 
 @pytest.mark.parametrize("verb", ["commit", "rollback"])
 @pytest.mark.parametrize("where", ["body", "parameter"])
+@pytest.mark.any_pair
 def test_reason_is_kept(engine, table, client, node, xid, verb, where):
     prepared(client, engine, xid)
     why = 'ticket 4711: "gone" €'
@@ -59,6 +60,7 @@ def test_no_reason(engine, table, client, xid):
     [b"x", b"[]", b'{"reason": 1}', b'{"reason": ""}', b'{"reason": null}', b'{"reasons": "x"}', b'{"action": "retry"}',
      b'{"reason": "a\\u0000b"}', b'{"reason": "a\\nb"}', json.dumps({"reason": "x" * 1025}).encode(), b'{"reason": "\xff"}'],
 )
+@pytest.mark.any_pair
 def test_bad_reason(engine, table, client, xid, body):
     """It is refused before anything is done."""
     prepared(client, engine, xid)
@@ -490,6 +492,7 @@ def test_fsck_finds_nothing(engine, table, client, xid):
     assert answer["truncated"] is False
 
 
+@pytest.mark.all_pairs
 def test_fsck_finds_what_is_wrong(engine, table, client, xid):
     """Each thing that can be out of order, made by hand."""
     engine.make("gone", COLUMNS, DEFINITION)

@@ -69,6 +69,7 @@ def xid(number):
 @pytest.mark.big
 @pytest.mark.memory
 @pytest.mark.parametrize("engine_name", ["26.7"])
+@pytest.mark.slow
 def test_ten_thousand_prepared(engine, store_name, start_node, capsys):
     table = engine.make("t", "a UInt64", "ENGINE = MergeTree ORDER BY a")
     node = start_node(engine, store_name, session_timeout_ms=SESSION_MS)

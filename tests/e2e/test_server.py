@@ -9,7 +9,7 @@ import time
 
 import pytest
 import servers
-from rest import Client, read_response, until
+from rest import LENT_TABLES, Client, read_response, until
 
 CHXAD = servers.BUILD / "chxad"
 
@@ -167,10 +167,9 @@ def test_not_ready_without_clickhouse(lonely):
     assert lonely.stop() == 0
 
 
+@pytest.mark.parametrize("store_name", ["sqlite"])
 def test_clickhouse_falls_silent(engine, store_name, start_node):
     """/readyz says it after a while, and says when it is back; what needs no ClickHouse is served."""
-    if store_name != "sqlite":
-        pytest.skip("the store does not matter")
     client = Client(start_node(engine, store_name, clickhouse_down_ms=1000).url)
     assert "chxa_clickhouse_up 1" in client.request("GET", "/metrics").body.decode()
     engine.server.freeze()
@@ -200,7 +199,7 @@ def test_sigterm_lets_a_write_finish(engine, node, client, xid):
     statement = f"INSERT INTO {table} FORMAT TabSeparated"
     thread = threading.Thread(target=lambda: answers.append(client.write(xid, statement, body(), write_id="w")))
     thread.start()
-    time.sleep(0.3)
+    until(lambda: answers or sum(client.metrics(LENT_TABLES)), pause=0.01)
     node.process.send_signal(signal.SIGTERM)
     assert node.process.wait(20) == 0
     thread.join()

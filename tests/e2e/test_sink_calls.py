@@ -14,6 +14,8 @@ from rest import Client
 from tables import Engine
 from test_client import FIRST, Driver
 
+pytestmark = pytest.mark.any_pair  # the subject is the client
+
 DEFINITION = "ENGINE = MergeTree ORDER BY n"
 
 _numbers = itertools.count(1)

@@ -12,7 +12,7 @@ import pytest
 from fixtures import sqlite as store_name
 import view_battery
 from clickhouse_http import ask
-from rest import Client
+from rest import Client, until
 from tables import Engine, literal, quoted
 from tool import Tool
 
@@ -230,9 +230,9 @@ def test_a_view_that_takes_too_long(engine, start_node, xid):
     insert = f"INSERT INTO {source} FORMAT TSV"
     client.begin(xid).ok(201)
     client.write(xid, insert, b"7\n" * 28, "a").fails("CLICKHOUSE_UNAVAILABLE")
-    for write_id in ("a", "b"):
-        client.write(xid, insert, b"8\n", write_id).ok()
-        time.sleep(1)
+    client.write(xid, insert, b"8\n", "a").ok()
+    until(lambda: engine.value("SELECT count() FROM system.processes WHERE query LIKE 'INSERT%'") == "0")
+    client.write(xid, insert, b"8\n", "b").ok()
     client.commit(xid).ok()
     assert engine.query(f"SELECT k FROM {source}") == "8\n8\n"
     assert engine.value(f"SELECT any(k), sum(n) FROM {sums}") == "8\t2"

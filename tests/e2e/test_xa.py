@@ -9,6 +9,8 @@ import pytest
 from rest import Client, until
 from servers import BUILD, memcheck
 
+pytestmark = pytest.mark.any_pair  # the subject is the client
+
 COLUMNS = "key UInt64"
 DEFINITION = "ENGINE = MergeTree ORDER BY key"
 # As main() of xa_tm makes ids: format id 4711, gtrid and bqual in hex.
