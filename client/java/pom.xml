@@ -99,6 +99,15 @@
                     <include>chxa:chxa-client</include>
                   </includes>
                 </artifactSet>
+                <filters>
+                  <filter>
+                    <artifact>chxa:chxa-client</artifact>
+                    <excludes>
+                      <exclude>META-INF/LICENSE</exclude>
+                      <exclude>META-INF/MANIFEST.MF</exclude>
+                    </excludes>
+                  </filter>
+                </filters>
               </configuration>
             </execution>
           </executions>

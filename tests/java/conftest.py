@@ -55,7 +55,7 @@ def compile_programs(module, classpath, *sources):
     """Compiles tests/java/<module>/*.java, or other sources; returns the class path to run them with."""
     classes = OUT / module
     sources = sources or sources_in(module)
-    run(["javac", "--release", "11", "-Xlint:all,-options,-processing,-path,-classfile", "-Werror", "-d", classes, "-cp", classpath, *sources])
+    run(["javac", "-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", "--release", "11", "-Xlint:all,-options,-processing,-path,-classfile", "-Werror", "-d", classes, "-cp", classpath, *sources])
     return f"{classes}:{classpath}"
 
 
@@ -97,6 +97,76 @@ def classes(jars, flink):
     services.mkdir(parents=True, exist_ok=True)
     (services / "org.apache.flink.metrics.reporter.MetricReporterFactory").write_text("Metrics\n")
     return f"{classes}:{jars['flink']}"
+
+
+@pytest.fixture(scope="session")
+def sql_sessions():
+    """By Flink's version: a JVM that runs the scripts of all tests. It takes longer to start than most of them."""
+    sessions = {}
+    yield sessions
+    for session in sessions.values():
+        session.kill()
+        session.wait()
+
+
+@pytest.fixture
+def sql(classes, flink, jars, sql_sessions, tmp_path):
+    """sql(statements, version, mode, restart): runs them up to the first error; returns 0 or 1, and the output."""
+
+    def run_script(statements, version=NEWEST, mode="streaming", restart="none"):
+        script = tmp_path / "script.sql"
+        script.write_text(";\n".join(statements) + ";\n")
+        session = sql_sessions.pop(version, None)  # a test that ends in the middle must not leave it to the next one
+        if session is None:
+            classpath = f"{classes}:{flink(version)}" + (f":{jars['pipeline']}" if version == NEWEST else "")  # for Kafka's connector
+            command = [*JVM, *OPENS, "-Dfile.encoding=UTF-8", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classpath, "Sql"]
+            session = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace")
+        output = ""
+        try:
+            print(mode, restart, script, file=session.stdin, flush=True)
+            while not (line := session.stdout.readline()).startswith("-- status "):
+                assert line, output[-6000:]
+                output += line
+        except BaseException:
+            session.kill()
+            raise
+        sql_sessions[version] = session
+        return int(line.split()[-1]), output
+
+    return run_script
+
+
+def options(engine, node, table, **more):
+    """The WITH of a Flink table that writes into this one. Two underscores in a keyword are a dot."""
+    given = {"connector": "chxa", "url": node.url, "database-name": engine.database, "table-name": table, "sink.name": table, **more}
+    return with_options({key.replace("__", "."): value for key, value in given.items()})
+
+
+def with_options(given):
+    return "WITH (" + ", ".join(f"'{key}' = '{value}'" for key, value in given.items()) + ")"
+
+
+def converse(command, engines, steps=None):
+    """Runs a program, and does what it asks for in lines that begin with "? ": a step, or a statement for each ClickHouse."""
+    output = ""
+    with subprocess.Popen([*JVM, *command], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as java:
+        try:
+            for line in java.stdout:
+                output += line
+                print(line, end="")  # for the report of a test that hangs
+                if not line.startswith("? "):
+                    continue
+                wish = line[2:].strip()
+                if wish in (steps or {}):
+                    steps[wish]()
+                else:
+                    for engine in engines:
+                        engine.query(wish, settings={} if engine.is_old else {"enable_time_time64_type": 1})
+                print(file=java.stdin, flush=True)
+            assert java.wait() == 0, "\n".join(line for line in output.splitlines() if not line.startswith("\tat org."))[-6000:]
+        finally:
+            java.kill()
+    return output
 
 
 class JavaServer(servers.Server):

@@ -4,14 +4,13 @@ import http.server
 import json
 import select
 import socket
-import subprocess
 import threading
 import time
 
 import pytest
 
 from certificates import Authority
-from conftest import JVM, compile_programs, run
+from conftest import compile_programs, converse, run
 from rest import Client, until
 from tables import Engine
 
@@ -21,37 +20,20 @@ def program(jars):
     return compile_programs("batches", jars["core"])
 
 
-def converse(program, urls, engines, *methods, steps=None, properties=()):
-    """Runs methods of Batches.java, and the statements and steps that they ask for."""
-    command = [*JVM, *properties, "-cp", program, "Batches", urls, engines[0].database if engines else "none", *methods]
-    output = ""
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                          text=True) as java:
-        try:
-            for line in java.stdout:
-                output += line
-                if not line.startswith("? "):
-                    continue
-                wish = line[2:].strip()
-                if wish in (steps or {}):
-                    steps[wish]()
-                else:
-                    for engine in engines:
-                        engine.query(wish, settings={} if engine.is_old else {"enable_time_time64_type": 1})
-                print(file=java.stdin, flush=True)
-            assert java.wait() == 0, output[-6000:]
-        finally:
-            java.kill()
+def call(program, urls, engines, *methods, steps=None, properties=()):
+    """Runs methods of Batches.java."""
+    database = engines[0].database if engines else "none"
+    converse([*properties, "-cp", program, "Batches", urls, database, *methods], engines, steps)
 
 
 def test_rows(program, engine, node):
-    converse(program, node.url, [engine], "types", "values", "floats", "refusedRows", "manyPartitions", "changedTable")
+    call(program, node.url, [engine], "types", "values", "floats", "refusedRows", "manyPartitions", "changedTable")
     assert engine.staged() == []
 
 
 @pytest.mark.parametrize("engine_name", ["18.16"])
 def test_old_server(program, engine, node):
-    converse(program, node.url, [engine], "floats")
+    call(program, node.url, [engine], "floats")
 
 
 def test_dead_nodes(program, start_pair):
@@ -72,7 +54,7 @@ def test_dead_nodes(program, start_pair):
     steps = {"freeze clickhouse": clickhouse.freeze, "kill clickhouse": clickhouse.kill,
              "freeze chxad": nodes[0].freeze, "mend": mend}
     try:
-        converse(program, ",".join(node.url for node in nodes), engines, "deadNodes", steps=steps)
+        call(program, ",".join(node.url for node in nodes), engines, "deadNodes", steps=steps)
         assert [engine.count("shared.t") for engine in engines] == [0, 3]
     finally:
         mend()
@@ -82,7 +64,7 @@ def test_dead_nodes(program, start_pair):
 
 def test_nodes_with_stores_of_their_own(program, engine, node, start_node, lab):
     other = start_node(lab.clickhouse("18.16"), "sqlite", group=1)
-    converse(program, f"{node.url},{other.url}", [], "strangers")
+    call(program, f"{node.url},{other.url}", [], "strangers")
 
 
 def serve(handler):
@@ -112,7 +94,7 @@ def test_overload(program):
         do_PUT = do_POST = answer  # noqa: N815
 
     with serve(Handler) as node:
-        converse(program, f"http://127.0.0.1:{node.server_port}", [], "overload")
+        call(program, f"http://127.0.0.1:{node.server_port}", [], "overload")
         node.shutdown()
     begin, *writes = requests
     assert (json.loads(begin[1]), begin[2]) == ({"sink": "job", "epoch": 1, "quorum": 2}, "checkpoint")
@@ -142,6 +124,6 @@ def test_own_stores_through_a_proxy(program, engine, start_node, tmp_path):
 
     with serve(Proxy) as proxy:
         given = [f"-Dtrusted={authority.certificate},{trusted}", f"-Dkey={own}", f"-Dproxy={proxy.server_port}"]
-        converse(program, node.url, [], "ownStores", properties=given)
+        call(program, node.url, [], "ownStores", properties=given)
         proxy.shutdown()
     assert tunnels == [node.url.removeprefix("https://")] * 3

@@ -70,7 +70,7 @@ def test_readme(engine, node, jars, flink):
     assert engine.rows(f"SELECT uniqExact(n), count() FROM {engine.table('numbers')}") == [["1000000", "1000000"]]
 
 
-@pytest.mark.parametrize("version", [OLDEST, NEWEST])
+@pytest.mark.parametrize("version", [OLDEST, pytest.param(NEWEST, marks=pytest.mark.slow)])
 def test_failures(jobs, version):
     """The job fails within a snapshot, and after a complete checkpoint."""
     output = jobs.run(version=version, rows=200_000, failSnapshot=4, failComplete=9)
@@ -84,6 +84,7 @@ def test_failures(jobs, version):
     assert sum(int(value) for name, value in metrics if name == "chxa.rolledBackAtRestore") > 0
 
 
+@pytest.mark.slow
 def test_halts_and_rescaling(jobs):
     """The process ends between "this checkpoint is complete" and its commits; the next one has another parallelism, or Flink."""
     checkpoint = None
@@ -95,6 +96,7 @@ def test_halts_and_rescaling(jobs):
     jobs.check(160_000)
 
 
+@pytest.mark.slow
 def test_an_older_checkpoint_is_refused(jobs):
     jobs.run(137, rows=100_000, halt="before commit 9")
     newest = jobs.newest_checkpoint()
@@ -108,6 +110,7 @@ def test_an_older_checkpoint_is_refused(jobs):
     assert jobs.engine.rows(f"SELECT count() > uniqExact(n), uniqExact(n) FROM {jobs.table}") == [["1", "100000"]]
 
 
+@pytest.mark.slow
 def test_savepoint(jobs):
     """It names what was committed with it, also when chxad has removed those records since."""
     output = jobs.run(rows=100_000, stopAfter=3, failSnapshot=2)
@@ -121,6 +124,7 @@ def test_savepoint(jobs):
     jobs.check(100_000)
 
 
+@pytest.mark.slow
 def test_start_without_state(jobs):
     """What the old job has left prepared goes, and its rows come again: nobody can tell which of them are wanted."""
     jobs.run(137, rows=50_000, parallelism=1, halt="before commit 1")  # a second subtask could commit while the first one halts
@@ -129,6 +133,7 @@ def test_start_without_state(jobs):
     jobs.check(50_000)
 
 
+@pytest.mark.slow
 def test_another_job_takes_over(jobs):
     """The older one says so, and does not restart. It would take over again."""
     old = jobs.start(rows=1_000_000, rate=1000)
@@ -140,6 +145,7 @@ def test_another_job_takes_over(jobs):
     assert old.returncode == 1 and "another job with the sink name numbers has started" in output, output[-5000:]
 
 
+@pytest.mark.slow
 def test_missing_table(jobs):
     jobs.engine.query(f"DROP TABLE {jobs.table}")
     output = jobs.run(1, rows=10)
@@ -163,6 +169,7 @@ def test_chxad_is_killed(jobs):
     jobs.check(100_000)
 
 
+@pytest.mark.slow
 def test_two_nodes(flink, classes, start_pair, tmp_path):
     """Transactions alternate between the nodes. Each has its share of the rows."""
     pair, nodes = start_pair("26.7")
@@ -181,14 +188,16 @@ def test_two_nodes(flink, classes, start_pair, tmp_path):
         engine.drop()
 
 
+@pytest.mark.slow
 def test_quiet_source(jobs):
-    """A row comes now and then: the INSERT ends, the transaction goes on, and the next row opens another INSERT."""
+    """A row comes now and then: the batch is sent, the transaction goes on, and the next row begins another batch."""
     jobs.run(rows=20, rate=4, interval="2 s", idle=50, parallelism=1)
     jobs.check(20)
     assert re.search(r"to=Prepared writes=([2-9]|1[0-9]) ", jobs.nodes[0].log_tail(1000)), "no transaction had two INSERTs"
 
 
 @pytest.mark.parametrize("version", [OLDEST, NEWEST])
+@pytest.mark.slow
 def test_no_checkpoints(jobs, version):
     """Nothing appears before the end, and the job says so when it starts."""
     output = jobs.run(version=version, rows=1000, rate=1_000_000, noCheckpoints="true")
@@ -196,6 +205,7 @@ def test_no_checkpoints(jobs, version):
     jobs.check(1000)
 
 
+@pytest.mark.slow
 def test_at_least_once(jobs):
     jobs.run(rows=50_000, atLeastOnce="true", failSnapshot=2)
     count, distinct = jobs.engine.rows(f"SELECT count(), uniqExact(n) FROM {jobs.table}")[0]

@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """'connector' = 'chxa': every type, tables that do not fit, a topic of Kafka with aborted transactions, updates and deletes."""
 import re
-import subprocess
 
 import pytest
-from conftest import JAVA, JVM, NEWEST, OLDEST, OPENS
+from conftest import JAVA, NEWEST, OLDEST, options, with_options
 
 # ClickHouse's type, Flink's type, a value in Flink's SQL, and what ClickHouse shows then
 TYPES = """
@@ -66,31 +65,6 @@ JSON | STRING | '{"a": {"b": 1}}' | {"a":{"b":1}}
 TYPES = [[cell.strip() for cell in line.split(" | ")] for line in TYPES.strip().splitlines()]
 
 
-@pytest.fixture
-def sql(classes, flink, jars, node, tmp_path):
-    """sql(statements, version, mode, **properties): runs them; returns exit status and output."""
-
-    def run(statements, version=NEWEST, mode="streaming", **properties):
-        script = tmp_path / "script.sql"
-        script.write_text(";\n".join(statements) + ";\n")
-        classpath = f"{classes}:{flink(version)}" + (f":{jars['pipeline']}" if version == NEWEST else "")  # for Kafka's connector
-        given = {"mode": mode, "org.slf4j.simpleLogger.defaultLogLevel": "warn", **properties}
-        command = [*JVM, *OPENS, *(f"-D{key}={value}" for key, value in given.items()), "-cp", classpath, "Sql", script]
-        done = subprocess.run([str(word) for word in command], capture_output=True, text=True, check=False)
-        return done.returncode, done.stdout + done.stderr
-
-    return run
-
-
-def options(engine, node, table, **more):
-    given = {"connector": "chxa", "url": node.url, "database-name": engine.database, "table-name": table, "sink.name": table, **more}
-    return with_options({key.replace("__", "."): value for key, value in given.items()})
-
-
-def with_options(given):
-    return "WITH (" + ", ".join(f"'{key}' = '{value}'" for key, value in given.items()) + ")"
-
-
 @pytest.mark.parametrize("engine_name", ["18.16"])
 def test_readme(engine, node, sql):
     """What people copy has to run, with the oldest ClickHouse too."""
@@ -105,7 +79,7 @@ def test_readme(engine, node, sql):
         engine.query(f"TRUNCATE TABLE {engine.table('orders')}")
 
 
-@pytest.mark.parametrize("version", [OLDEST, NEWEST])
+@pytest.mark.parametrize("version", [pytest.param(OLDEST, marks=pytest.mark.slow), NEWEST])
 def test_types(engine, node, sql, version):
     columns = ", ".join(f"c{i} {row[0]}" for i, row in enumerate(TYPES))
     settings = {"enable_time_time64_type": 1, "allow_suspicious_low_cardinality_types": 1}
@@ -169,6 +143,7 @@ def test_options(engine, node, sql):
     )
 
 
+@pytest.mark.slow
 def test_kafka(engine, node, sql, broker, feed):
     """Half of the topic was aborted, and the job fails once in the middle."""
     engine.make("t", "n Int64, s String", "ENGINE = MergeTree ORDER BY n")

@@ -54,6 +54,7 @@ def test_xa(engine, node, tables, jdbc):
     nothing_open(node)
 
 
+@pytest.mark.slow
 def test_flinks_xa_sink(engine, node, tables, jdbc):
     options = ["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-DfailSnapshot=3", "-DfailComplete=7"]
     run([*JVM, *OPENS, *options, "-cp", jdbc, "XaJob", node.url, engine.database, 50_000])

@@ -128,6 +128,7 @@ def pipeline(engine, node, broker, classpath, tmp_path):
     pipeline.gateway.stop()
 
 
+@pytest.mark.slow
 def test_gateway(pipeline):
     """It ends when Kafka has an event and the sender has no answer. Later Kafka itself is killed."""
     with concurrent.futures.ThreadPoolExecutor(1) as senders:
@@ -147,6 +148,7 @@ def test_gateway(pipeline):
     pipeline.check()
 
 
+@pytest.mark.slow
 def test_job(pipeline):
     """It ends with rows that are prepared before the checkpoint is complete, and with rows that are committed behind its back."""
     pipeline.gateway.start()
@@ -181,6 +183,7 @@ def test_view(pipeline):
     pipeline.check()
 
 
+@pytest.mark.slow
 def test_readme(engine, node, jars, tmp_path):
     """Its commands run as they are, with other ports and fewer webhooks."""
     setup, webhooks, _, count = re.findall(r"```sh\n(.*?)```", README.read_text(), re.S)

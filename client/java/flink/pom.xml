@@ -33,6 +33,55 @@
     <plugins>
       <plugin>
         <artifactId>maven-shade-plugin</artifactId>
+        <executions>
+          <!-- The sink gets a copy of the client under another name, so that another version of chxa-client in a job does not disturb it.
+               Only the classes that encoders and the builder name stay where they are. -->
+          <execution>
+            <id>default</id>
+            <configuration>
+              <relocations>
+                <relocation>
+                  <pattern>chxa.client.</pattern>
+                  <shadedPattern>chxa.flink.shaded.client.</shadedPattern>
+                  <excludes>
+                    <exclude>chxa.client.RowBinary</exclude>
+                    <exclude>chxa.client.RowLayout*</exclude>
+                    <exclude>chxa.client.ClickHouseType*</exclude>
+                    <exclude>chxa.client.WriteMode</exclude>
+                  </excludes>
+                </relocation>
+              </relocations>
+            </configuration>
+          </execution>
+          <!-- Jobs have always found the whole client in this jar, under its own name. -->
+          <execution>
+            <id>public-client</id>
+            <phase>package</phase>
+            <goals>
+              <goal>shade</goal>
+            </goals>
+            <configuration>
+              <createDependencyReducedPom>false</createDependencyReducedPom>
+              <artifactSet>
+                <includes>
+                  <include>chxa:chxa-client</include>
+                </includes>
+              </artifactSet>
+              <filters>
+                <filter>
+                  <artifact>chxa:chxa-client</artifact>
+                  <excludes>
+                    <exclude>META-INF/**</exclude>
+                    <exclude>chxa/client/RowBinary*</exclude>
+                    <exclude>chxa/client/RowLayout*</exclude>
+                    <exclude>chxa/client/ClickHouseType*</exclude>
+                    <exclude>chxa/client/WriteMode*</exclude>
+                  </excludes>
+                </filter>
+              </filters>
+            </configuration>
+          </execution>
+        </executions>
       </plugin>
     </plugins>
   </build>

@@ -167,7 +167,7 @@ public final class Batches {
     static void changedTable() throws Exception {
         TableSchema table = table("d Decimal(18, 2), t Tuple(a Int8, `b  c` Tuple(x Int8)), unused Int8", "");
         Batch<Void> batch = new Batch<>(Insert.binary(table, List.of("d", "t"), Map.of()));
-        batch.add(new RowBinary().decimal(new BigDecimal("12.34"), 18, 2).int8(1).int8(2));
+        batch.add(new RowBinary().decimal(new BigDecimal("12.34"), 18, 2).int8(1).int8(2), null);
         ask("ALTER TABLE $t DROP COLUMN unused");
         expect(false, table.isCurrent(chxa));
         commit(batch);

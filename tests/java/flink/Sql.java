@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import org.apache.flink.configuration.Configuration;
@@ -6,22 +8,39 @@ import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 import org.apache.flink.table.api.EnvironmentSettings;
 import org.apache.flink.table.api.bridge.java.StreamTableEnvironment;
 
-/** Runs the statements of a file, as Flink's SQL client does, and waits for each job. */
+/**
+ * Runs the statements of files, as Flink's SQL client does, and waits for each job. Each line of its input is a runtime mode, a restart
+ * strategy and a file. It answers with "-- status 0", or with the error and "-- status 1".
+ */
 public final class Sql {
     public static void main(String[] args) throws Exception {
+        BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
+        for (String line; (line = input.readLine()) != null;) {
+            String[] words = line.split(" ", 3);
+            try {
+                run(words[0], words[1], Path.of(words[2]));
+                System.out.println("-- status 0");
+            } catch (Exception e) {
+                e.printStackTrace(System.out);
+                System.out.println("-- status 1");
+            }
+        }
+        System.exit(0);
+    }
+
+    private static void run(String mode, String restart, Path script) throws Exception {
         Configuration conf = new Configuration();
         conf.setString("execution.checkpointing.interval", "200 ms");
-        conf.setString("restart-strategy.type", System.getProperty("restart", "none"));
+        conf.setString("restart-strategy.type", restart);
+        conf.setString("restart-strategy.fixed-delay.delay", "100 ms");
         conf.setString("table.local-time-zone", "UTC");
-        conf.setString("execution.runtime-mode", System.getProperty("mode"));
+        conf.setString("execution.runtime-mode", mode);
         StreamTableEnvironment table = StreamTableEnvironment.create(StreamExecutionEnvironment.createLocalEnvironment(1, conf),
             EnvironmentSettings.newInstance().withConfiguration(conf).build());
-        for (String statement : Files.readString(Path.of(args[0])).split(";\n")) {
+        for (String statement : Files.readString(script).split(";\n")) {
             if (!statement.isBlank()) {
                 table.executeSql(statement).await();
             }
         }
-        System.out.println("finished");
-        System.exit(0);
     }
 }

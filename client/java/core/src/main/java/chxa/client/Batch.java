@@ -19,6 +19,7 @@ public final class Batch<R> {
     private byte[] bytes = new byte[256];
     private int[] ends = new int[8];
     private int rows;
+    private R nextTag;
     /** Each write is a row. */
     private final OutputStream asRow = new OutputStream() {
         @Override
@@ -28,7 +29,9 @@ public final class Batch<R> {
 
         @Override
         public void write(byte[] from, int offset, int length) {
-            add(from, offset, length, null);
+            if (length > 0) {
+                add(from, offset, length, nextTag);
+            }
         }
     };
 
@@ -82,8 +85,9 @@ public final class Batch<R> {
         add(row, 0, row.length, tag);
     }
 
-    /** Takes the row that was encoded, and leaves the encoder empty. It has no tag. */
-    public void add(RowBinary row) throws IOException {
+    /** Takes the row that was encoded, and leaves the encoder empty. An encoder that is empty adds no row. */
+    public void add(RowBinary row, R tag) throws IOException {
+        nextTag = tag;
         row.writeTo(asRow);
     }
 

@@ -74,6 +74,17 @@ public final class ClickHouseType implements Serializable {
         return text == null ? ofServer : text;
     }
 
+    /** Whether each value of the other type, in RowBinary, means the same in this one. An enum may have got more values, say. */
+    public boolean readsBytesOf(ClickHouseType other) {
+        boolean same = name.equals(other.name) && numbers.equals(other.numbers) && types.size() == other.types.size()
+            && values.entrySet().containsAll(other.values.entrySet()) && fieldNames.equals(other.fieldNames)
+            && (!OPAQUE.contains(name) || definition.equals(other.definition));
+        for (int i = 0; same && i < types.size(); i++) {
+            same = types.get(i).readsBytesOf(other.types.get(i));
+        }
+        return same;
+    }
+
     /** As ClickHouse writes it. */
     @Override
     public String toString() {

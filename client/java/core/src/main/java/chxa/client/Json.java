@@ -26,13 +26,22 @@ public final class Json {
 
     /** @throws IllegalArgumentException if the text is not one JSON object */
     public static Json parse(String text) {
-        Reader reader = new Reader(text);
-        Object value = reader.value(0);
-        reader.skipBlanks();
-        if (!(value instanceof Map) || reader.at != text.length()) {
+        Object value = parseValue(text);
+        if (!(value instanceof Map)) {
             throw new IllegalArgumentException("not a JSON object: " + text);
         }
         return new Json(asMap(value), text);
+    }
+
+    /** One value of any kind, as {@link #get} has them. */
+    static Object parseValue(String text) {
+        Reader reader = new Reader(text);
+        Object value = reader.value(0);
+        reader.skipBlanks();
+        if (reader.at != text.length()) {
+            throw reader.wrong();
+        }
+        return value;
     }
 
     /** The text as a JSON string, in quotes. */

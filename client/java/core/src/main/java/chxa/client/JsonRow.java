@@ -50,6 +50,17 @@ public final class JsonRow {
         private static final long serialVersionUID = 1;
     }
 
+    /** A value that is JSON already, and is written as it is. */
+    public static final class Verbatim {
+        private final String json;
+
+        /** @throws IllegalArgumentException if the text is not one JSON value */
+        public Verbatim(String json) {
+            Json.parseValue(json);
+            this.json = json;
+        }
+    }
+
     public JsonRow(TableSchema table) {
         this.table = table;
         columns = table.columns();
@@ -150,6 +161,8 @@ public final class JsonRow {
             map((Map<?, ?>) value, type, depth + 1);
         } else if (value instanceof Collection || value.getClass().isArray()) {
             list(asList(value), type, depth + 1);
+        } else if (value instanceof Verbatim) {
+            add(((Verbatim) value).json);
         } else if (value instanceof Enum || value instanceof Character) {
             text(value instanceof Enum ? ((Enum<?>) value).name() : value.toString(), type);
         } else {

@@ -12,6 +12,7 @@ import java.nio.charset.StandardCharsets;
 import java.time.Instant;
 import java.time.LocalDate;
 import java.util.Arrays;
+import java.util.Map;
 import java.util.UUID;
 
 /**
@@ -26,6 +27,8 @@ public final class RowBinary {
     private static final BigInteger[] POWERS_OF_TEN = new BigInteger[77];
     private byte[] bytes = new byte[1024];
     private int length;
+    private RowLayout layout; // null: nothing is checked
+    private byte[] marks; // for the layout, one for each byte
 
     static {
         for (int i = 0; i < POWERS_OF_TEN.length; i++) {
@@ -33,10 +36,30 @@ public final class RowBinary {
         }
     }
 
+    /**
+     * An encoder for one row at a time. Its {@link #writeTo} throws IllegalStateException if the row does not match these columns: a
+     * value is missing or too many, has another length or scale, or is a float for an integer.
+     */
+    public static RowBinary checked(Map<String, ClickHouseType> columns) {
+        RowBinary row = new RowBinary();
+        row.layout = new RowLayout(columns);
+        row.marks = new byte[row.bytes.length];
+        return row;
+    }
+
     private void reserve(int n) {
         if (bytes.length - length < n) {
             bytes = Arrays.copyOf(bytes, Math.max(bytes.length * 2, length + n));
+            marks = marks == null ? null : Arrays.copyOf(marks, bytes.length);
         }
+    }
+
+    /** Says what the last bytes were. */
+    private RowBinary mark(int n, int kind) {
+        if (marks != null) {
+            marks[length - n] = (byte) kind;
+        }
+        return this;
     }
 
     private RowBinary littleEndian(long value, int n) {
@@ -44,7 +67,7 @@ public final class RowBinary {
         for (int i = 0; i < n; i++) {
             bytes[length++] = (byte) (value >>> 8 * i);
         }
-        return this;
+        return mark(n, RowLayout.INTEGER);
     }
 
     /** Before each value of a Nullable column. If it is true, the value itself is left out. */
@@ -94,15 +117,15 @@ public final class RowBinary {
             int at = bigEndian.length - 1 - i;
             bytes[length++] = at >= 0 ? bigEndian[at] : (byte) (value.signum() < 0 ? -1 : 0);
         }
-        return this;
+        return mark(bits / 8, RowLayout.INTEGER);
     }
 
     public RowBinary float32(float value) {
-        return littleEndian(Float.floatToIntBits(value), 4);
+        return littleEndian(Float.floatToIntBits(value), 4).mark(4, RowLayout.FLOAT);
     }
 
     public RowBinary float64(double value) {
-        return littleEndian(Double.doubleToLongBits(value), 8);
+        return littleEndian(Double.doubleToLongBits(value), 8).mark(8, RowLayout.FLOAT);
     }
 
     /** The precision and scale are the column's. Digits behind the scale are rounded half up. */
@@ -111,8 +134,8 @@ public final class RowBinary {
         if (unscaled.abs().compareTo(POWERS_OF_TEN[precision]) >= 0) {
             throw new ArithmeticException(value + " does not fit into Decimal(" + precision + ", " + scale + ")");
         }
-        return precision <= 9 ? littleEndian(unscaled.longValue(), 4)
-            : precision <= 18 ? littleEndian(unscaled.longValue(), 8) : integer(unscaled, precision <= 38 ? 128 : 256, false);
+        int width = precision <= 9 ? 4 : precision <= 18 ? 8 : precision <= 38 ? 16 : 32;
+        return (width <= 8 ? littleEndian(unscaled.longValue(), width) : integer(unscaled, 8 * width, false)).mark(width, RowLayout.SCALED + scale);
     }
 
     public RowBinary string(String value) {
@@ -196,7 +219,7 @@ public final class RowBinary {
     public RowBinary dateTime64(Instant value, int precision) {
         long ticks = POWERS_OF_TEN[precision].longValue();
         return int64(Math.addExact(Math.multiplyExact(value.getEpochSecond(), ticks),
-            value.getNano() / POWERS_OF_TEN[9 - precision].longValue()));
+            value.getNano() / POWERS_OF_TEN[9 - precision].longValue())).mark(8, RowLayout.SCALED + precision);
     }
 
     private static long range(long number, long max, Object value) {
@@ -216,12 +239,18 @@ public final class RowBinary {
 
     /** Passes everything on, and is empty then. */
     public void writeTo(OutputStream out) throws IOException {
+        if (layout != null && length > 0) {
+            layout.check(bytes, marks, length);
+        }
         out.write(bytes, 0, length);
-        length = 0;
+        clear();
     }
 
     /** Drops what was encoded since the last {@link #writeTo}. */
     public void clear() {
+        if (marks != null) {
+            Arrays.fill(marks, 0, length, (byte) 0);
+        }
         length = 0;
     }
 }

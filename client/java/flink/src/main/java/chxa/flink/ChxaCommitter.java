@@ -48,19 +48,19 @@ final class ChxaCommitter implements Committer<Committable> {
                 }
             } catch (ChxaException e) {
                 if (e.isRetryable()) {
-                    LOG.warn("{}: not committed yet, retrying: {}", committable.id, e.getMessage());
-                    request.retryLater();
+                    // The client has tried for the whole deadline. With retryLater, Flink would wait that long many times over.
+                    LOG.warn("{}: not committed yet; the job restarts, and tries again: {}", committable.id, e.getMessage());
                 } else {
                     LOG.error("{}: its {} rows are in the checkpoint, and cannot be committed: {}", committable.id, committable.rows,
                         e.getMessage());
-                    request.signalFailedWithUnknownReason(e);
                 }
+                request.signalFailedWithUnknownReason(e);
             }
             commitMillis = (System.nanoTime() - started) / 1_000_000;
         }
     }
 
-    /** chxad removes a record some days after the commit, and Flink asks for that commit again whenever it restores this state. */
+    /** chxad removes a record an hour after the commit, and Flink asks for that commit again whenever it restores this state. */
     private Json commit(Committable committable) throws ChxaException {
         try {
             return client.transaction(committable.id, committable.ownerUrl).commit();

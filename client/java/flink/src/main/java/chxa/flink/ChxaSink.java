@@ -2,6 +2,7 @@
 package chxa.flink;
 
 import chxa.client.ChxaClient;
+import chxa.client.TableSchema;
 import chxa.client.WriteMode;
 import java.io.IOException;
 import java.io.Serializable;
@@ -9,6 +10,7 @@ import java.time.Duration;
 import java.util.Collection;
 import java.util.Collections;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Objects;
 import java.util.UUID;
 import java.util.stream.Collectors;
@@ -29,7 +31,7 @@ import org.slf4j.LoggerFactory;
 /**
  * Writes a stream into a table of ClickHouse, every row exactly once.
  *
- * <p>Each subtask has one transaction per checkpoint, and writes it as one streaming INSERT. The rows are prepared with the
+ * <p>Each subtask has one transaction per checkpoint, and writes it in batches. The rows are prepared with the
  * checkpoint, and appear when it is complete. {@link ChxaWriter} tells how a restarted job recovers.
  *
  * <p>The same class runs on Flink 1.20 and 2.x.
@@ -54,6 +56,7 @@ public final class ChxaSink<T>
     /** Called when the job is put together. The rows go on as they are. */
     @Override
     public DataStream<T> addPreWriteTopology(DataStream<T> rows) {
+        SinkNames.requireUnique(this, rows.getExecutionEnvironment());
         if (options.exactlyOnce && !rows.getExecutionEnvironment().getCheckpointConfig().isCheckpointingEnabled()) {
             LOG.warn("{}: this job makes no checkpoints, so its rows appear only when it ends. Set execution.checkpointing.interval",
                 options.sinkName);
@@ -90,24 +93,35 @@ public final class ChxaSink<T>
     public static final class Builder<T> implements Serializable, Cloneable {
         private static final long serialVersionUID = 1;
 
-        private String url;
+        String url;
         private String username;
         private String password;
         String databaseName = "default";
         String tableName;
         private String[] columns = {};
         String versionColumn;
-        private String format = "RowBinary";
+        String format = "RowBinary";
         private WriteMode writeMode = WriteMode.RANDOM;
         Duration deadline = Duration.ofMinutes(2);
-        private int replayBytes = 16 << 20;
+        int replayBytes = 16 << 20;
         LinkedHashMap<String, String> parameters = new LinkedHashMap<>();
         String sinkName;
-        RowEncoder<T> encoder;
+        TableEncoder<T> rows;
         boolean exactlyOnce = true;
         boolean gzip;
         boolean restoreOlder;
         Duration writeIdle = Duration.ofSeconds(10);
+        int quorum;
+        int batchRows = Integer.MAX_VALUE;
+        Duration batchInterval; // null: none
+        boolean skipsBadRows;
+        BadRowHandler<T> badRowHandler; // null: none
+        private String trustStore;
+        private String trustStorePassword;
+        private String keyStore;
+        private String keyStorePassword;
+        private String proxyHost;
+        private int proxyPort;
 
         private Builder() {
         }
@@ -162,9 +176,15 @@ public final class ChxaSink<T>
             return this;
         }
 
-        /** Required. */
+        /** Gives the values by the names of their columns. This or {@link #encoder} is required. */
+        public Builder<T> mapper(RowMapper<T> mapper) {
+            rows = mapper == null ? null : new ByName<>(mapper);
+            return this;
+        }
+
+        /** Writes the values in the order of {@link #columns}, as the bytes that ClickHouse reads. This is the fastest way. */
         public Builder<T> encoder(RowEncoder<T> rowEncoder) {
-            encoder = rowEncoder;
+            rows = rowEncoder == null ? null : new ByPosition<>(rowEncoder);
             return this;
         }
 
@@ -174,7 +194,7 @@ public final class ChxaSink<T>
             return this;
         }
 
-        /** Publishes the rows before the checkpoint is complete. They appear sooner, and may double after a failure. */
+        /** Publishes each batch when it is sent, and before the checkpoint is complete. The rows appear sooner, and may double after a failure. */
         public Builder<T> atLeastOnce() {
             exactlyOnce = false;
             return this;
@@ -192,15 +212,66 @@ public final class ChxaSink<T>
             return this;
         }
 
-        /** An INSERT that got no row for this long ends. The default is 10 seconds; chxad itself allows a minute. */
+        /** A batch that got no row for this long is sent. The default is 10 seconds. */
         public Builder<T> writeIdle(Duration duration) {
             writeIdle = duration;
             return this;
         }
 
-        /** An INSERT of up to this length is kept in memory, to be sent again after a lost connection. The default is 16 MiB. */
+        /** A batch is sent when it has this length, which counts as 1 MiB at least, and as 256 MiB at most. The default is 16 MiB. */
         public Builder<T> replayBytes(int bytes) {
             replayBytes = bytes;
+            return this;
+        }
+
+        /** A batch is sent when it has this many rows. The default is no limit. */
+        public Builder<T> batchRows(int count) {
+            batchRows = count;
+            return this;
+        }
+
+        /** A batch is sent when its first row is this old. The default is null: at the next checkpoint. */
+        public Builder<T> batchInterval(Duration duration) {
+            batchInterval = duration;
+            return this;
+        }
+
+        /** A commit is done when this many replicas have the rows. The default is 0: the node's own replica is enough. */
+        public Builder<T> quorum(int replicas) {
+            quorum = replicas;
+            return this;
+        }
+
+        /** Leaves out rows that do not fit, or that ClickHouse refuses, and logs them. Otherwise such a row fails the job. */
+        public Builder<T> skipBadRows() {
+            skipsBadRows = true;
+            return this;
+        }
+
+        /** The same, and the handler hears of each. The sink keeps a batch's records for it, so do not reuse them. */
+        public Builder<T> skipBadRows(BadRowHandler<T> handler) {
+            badRowHandler = handler;
+            return skipBadRows();
+        }
+
+        /** Trusts the CAs in this file instead of the JVM's: PEM, PKCS #12 or JKS. Each TaskManager needs it. The password may be null. */
+        public Builder<T> trustStore(String path, String password) {
+            trustStore = path;
+            trustStorePassword = password;
+            return this;
+        }
+
+        /** Shows the certificate in this file to nodes that require one: PKCS #12 or JKS. Each TaskManager needs it. */
+        public Builder<T> keyStore(String path, String password) {
+            keyStore = path;
+            keyStorePassword = password;
+            return this;
+        }
+
+        /** Reaches the nodes through an HTTP proxy. */
+        public Builder<T> proxy(String host, int port) {
+            proxyHost = host;
+            proxyPort = port;
             return this;
         }
 
@@ -230,14 +301,20 @@ public final class ChxaSink<T>
         /** The sink, which does not change when this builder does. */
         public ChxaSink<T> build() {
             Objects.requireNonNull(tableName, "tableName is required");
-            Objects.requireNonNull(encoder, "encoder is required");
+            Objects.requireNonNull(rows, "a mapper or an encoder is required");
             if (sinkName == null || !sinkName.matches("[A-Za-z0-9._-]{1,120}")) {
                 throw new IllegalArgumentException("sinkName must have 1-120 characters of A-Z a-z 0-9 . _ -, not \"" + sinkName + "\"");
             }
-            if (versionColumn != null && columns.length == 0) {
+            if (quorum < 0 || batchRows < 1 || writeIdle.toMillis() < 1 || batchInterval != null && batchInterval.toMillis() < 1) {
+                throw new IllegalArgumentException("quorum must not be negative; batchRows, batchInterval and writeIdle must be positive");
+            }
+            if (rows instanceof ByName && (columns.length > 0 || !format.equals("RowBinary"))) {
+                throw new IllegalArgumentException("columns and format are for an encoder: a mapper names its columns itself");
+            }
+            if (versionColumn != null && columns.length == 0 && rows instanceof ByPosition) {
                 throw new IllegalArgumentException("versionColumn needs columns: the names of the others");
             }
-            client(deadline);
+            connection(deadline).build(); // without the stores, which need not be on this machine
             try {
                 @SuppressWarnings("unchecked")
                 Builder<T> copy = (Builder<T>) clone();
@@ -252,20 +329,41 @@ public final class ChxaSink<T>
             return ChxaClient.quote(databaseName) + "." + ChxaClient.quote(tableName);
         }
 
+        /** Those of an encoder, and the sink's own. */
+        List<String> allColumns() {
+            return Stream.concat(Stream.of(columns), Stream.ofNullable(versionColumn)).collect(Collectors.toList());
+        }
+
+        /** For messages, and for an encoder's rows if the table cannot be read. */
         String insert() {
-            String names = Stream.concat(Stream.of(columns), Stream.ofNullable(versionColumn)).map(ChxaClient::quote)
-                .collect(Collectors.joining(", "));
+            if (!(rows instanceof ByPosition)) {
+                return "INSERT INTO " + table();
+            }
+            String names = allColumns().stream().map(ChxaClient::quote).collect(Collectors.joining(", "));
             return "INSERT INTO " + table() + (names.isEmpty() ? "" : " (" + names + ")") + " FORMAT " + format;
         }
 
-        ChxaClient client(Duration deadline) {
-            ChxaClient.Builder client = ChxaClient.builder(Objects.requireNonNull(url, "url is required"))
-                .writeMode(writeMode).deadline(deadline).replayBytes(replayBytes).onRetry(text -> LOG.warn("{}: {}", sinkName, text));
-            if (username != null) {
-                client.header("X-ClickHouse-User", username);
-                client.header("X-ClickHouse-Key", password);
+        /** As {@link TableEncoder#bind}, with the sink's own column checked. */
+        TableEncoder.Bound<T> bind(TableEncoder<T> encoder, TableSchema table) {
+            Object version = table == null || versionColumn == null ? "UInt64" : table.columns().get(versionColumn);
+            if (!String.valueOf(version).matches("U?Int64")) {
+                throw new IllegalArgumentException("the version column " + versionColumn + " of " + table() + " must be UInt64, and is "
+                    + (version == null ? "not there" : version));
             }
-            return client.build();
+            return encoder.bind(table, this);
+        }
+
+        ChxaClient client(Duration deadline) {
+            return connection(deadline).trustStore(trustStore, trustStorePassword).keyStore(keyStore, keyStorePassword).build();
+        }
+
+        private ChxaClient.Builder connection(Duration deadline) {
+            ChxaClient.Builder client = ChxaClient.builder(Objects.requireNonNull(url, "url is required"))
+                .writeMode(writeMode).deadline(deadline).onRetry(text -> LOG.warn("{}: {}", sinkName, text));
+            if (username != null) {
+                client.user(username, password == null ? "" : password);
+            }
+            return proxyHost == null ? client : client.proxy(proxyHost, proxyPort);
         }
     }
 }

@@ -30,7 +30,7 @@ public final class ChxaTableFactory implements DynamicTableSinkFactory {
         ConfigOptions.key("sink.delivery-guarantee").enumType(Guarantee.class).defaultValue(Guarantee.EXACTLY_ONCE);
     static final ConfigOption<WriteMode> WRITE_MODE =
         ConfigOptions.key("sink.write-mode").enumType(WriteMode.class).defaultValue(WriteMode.RANDOM);
-    static final ConfigOption<String> FORMAT = ConfigOptions.key("sink.format").stringType().defaultValue("row-binary");
+    static final ConfigOption<String> FORMAT = ConfigOptions.key("sink.format").stringType().defaultValue("typed");
     static final ConfigOption<Compression> COMPRESSION =
         ConfigOptions.key("sink.compression").enumType(Compression.class).defaultValue(Compression.NONE);
     static final ConfigOption<Duration> WRITE_IDLE =
@@ -43,6 +43,17 @@ public final class ChxaTableFactory implements DynamicTableSinkFactory {
         ConfigOptions.key("sink.restore-older").enumType(Older.class).defaultValue(Older.FAIL);
     static final ConfigOption<String> VERSION_COLUMN = ConfigOptions.key("sink.version-column").stringType().noDefaultValue();
     static final ConfigOption<String> DELETED_COLUMN = ConfigOptions.key("sink.deleted-column").stringType().noDefaultValue();
+    static final ConfigOption<Integer> QUORUM = ConfigOptions.key("sink.quorum").intType().defaultValue(0);
+    static final ConfigOption<Nulls> NULLS = ConfigOptions.key("sink.nulls").enumType(Nulls.class).defaultValue(Nulls.FAIL);
+    static final ConfigOption<BadRows> BAD_ROWS = ConfigOptions.key("sink.bad-rows").enumType(BadRows.class).defaultValue(BadRows.FAIL);
+    static final ConfigOption<Integer> BATCH_ROWS = ConfigOptions.key("sink.batch-rows").intType().defaultValue(Integer.MAX_VALUE);
+    static final ConfigOption<Duration> BATCH_INTERVAL = ConfigOptions.key("sink.batch-interval").durationType().noDefaultValue();
+    static final ConfigOption<String> TRUST_STORE = ConfigOptions.key("ssl.truststore.location").stringType().noDefaultValue();
+    static final ConfigOption<String> TRUST_STORE_PASSWORD = ConfigOptions.key("ssl.truststore.password").stringType().noDefaultValue();
+    static final ConfigOption<String> KEY_STORE = ConfigOptions.key("ssl.keystore.location").stringType().noDefaultValue();
+    static final ConfigOption<String> KEY_STORE_PASSWORD = ConfigOptions.key("ssl.keystore.password").stringType().noDefaultValue();
+    static final ConfigOption<String> PROXY_HOST = ConfigOptions.key("proxy.host").stringType().noDefaultValue();
+    static final ConfigOption<Integer> PROXY_PORT = ConfigOptions.key("proxy.port").intType().defaultValue(3128);
     static final String SETTINGS_PREFIX = "sink.settings.";
 
     enum Guarantee {
@@ -60,6 +71,10 @@ public final class ChxaTableFactory implements DynamicTableSinkFactory {
 
     enum Older { FAIL, ALLOW }
 
+    enum Nulls { FAIL, DEFAULT }
+
+    enum BadRows { FAIL, SKIP }
+
     @Override
     public String factoryIdentifier() {
         return "chxa";
@@ -73,26 +88,48 @@ public final class ChxaTableFactory implements DynamicTableSinkFactory {
     @Override
     public Set<ConfigOption<?>> optionalOptions() {
         return Set.of(DATABASE_NAME, USERNAME, PASSWORD, DELIVERY_GUARANTEE, WRITE_MODE, FORMAT, COMPRESSION, WRITE_IDLE, REPLAY_BYTES,
-            DEADLINE, VIEWS, RESTORE_OLDER, VERSION_COLUMN, DELETED_COLUMN, FactoryUtil.SINK_PARALLELISM);
+            DEADLINE, VIEWS, RESTORE_OLDER, VERSION_COLUMN, DELETED_COLUMN, QUORUM, NULLS, BAD_ROWS, BATCH_ROWS, BATCH_INTERVAL,
+            TRUST_STORE, TRUST_STORE_PASSWORD, KEY_STORE, KEY_STORE_PASSWORD, PROXY_HOST, PROXY_PORT, FactoryUtil.SINK_PARALLELISM);
     }
 
     @Override
     public DynamicTableSink createDynamicTableSink(Context context) {
         FactoryUtil.TableFactoryHelper helper = FactoryUtil.createTableFactoryHelper(this, context);
         ReadableConfig options = helper.getOptions();
-        EncodingFormat<SerializationSchema<RowData>> format = options.get(FORMAT).equals("row-binary") ? null
+        // Any other format would need a parser in ClickHouse that reads exactly what Flink writes.
+        if (!Set.of("typed", "row-binary", "json").contains(options.get(FORMAT))) {
+            throw new ValidationException("sink.format is typed or json, not " + options.get(FORMAT)
+                + ". For updates and deletes, use sink.version-column and sink.deleted-column");
+        }
+        EncodingFormat<SerializationSchema<RowData>> format = !options.get(FORMAT).equals("json") ? null
             : helper.discoverEncodingFormat(SerializationFormatFactory.class, FORMAT);
         helper.validateExcept(SETTINGS_PREFIX);
         boolean updates = options.getOptional(VERSION_COLUMN).isPresent();
         if (updates != options.getOptional(DELETED_COLUMN).isPresent() || updates && format != null) {
-            throw new ValidationException("sink.version-column and sink.deleted-column belong together, and need the format row-binary");
+            throw new ValidationException("sink.version-column and sink.deleted-column belong together, and need the format typed");
         }
+        ChxaSink.Builder<RowData> sink = builder(options);
+        context.getCatalogTable().getOptions().forEach((key, value) -> {
+            if (key.startsWith(SETTINGS_PREFIX)) {
+                sink.setting(key.substring(SETTINGS_PREFIX.length()), value);
+            }
+        });
+        return new ChxaTableSink(sink, format, context.getPhysicalRowDataType(), primaryKey(context), options.get(DELETED_COLUMN),
+            options.get(NULLS) == Nulls.DEFAULT, options.getOptional(FactoryUtil.SINK_PARALLELISM).orElse(null));
+    }
 
+    private static ChxaSink.Builder<RowData> builder(ReadableConfig options) {
         ChxaSink.Builder<RowData> sink = ChxaSink.<RowData>builder().url(options.get(URL)).databaseName(options.get(DATABASE_NAME))
             .tableName(options.get(TABLE_NAME)).sinkName(options.get(SINK_NAME)).writeMode(options.get(WRITE_MODE))
             .writeIdle(options.get(WRITE_IDLE)).deadline(options.get(DEADLINE))
             .replayBytes((int) Math.min(Integer.MAX_VALUE, options.get(REPLAY_BYTES).getBytes()))
-            .versionColumn(options.get(VERSION_COLUMN));
+            .versionColumn(options.get(VERSION_COLUMN)).quorum(options.get(QUORUM))
+            .batchRows(options.get(BATCH_ROWS)).batchInterval(options.get(BATCH_INTERVAL))
+            .trustStore(options.get(TRUST_STORE), options.get(TRUST_STORE_PASSWORD))
+            .keyStore(options.get(KEY_STORE), options.get(KEY_STORE_PASSWORD)).proxy(options.get(PROXY_HOST), options.get(PROXY_PORT));
+        if (options.get(BAD_ROWS) == BadRows.SKIP) {
+            sink.skipBadRows();
+        }
         if (options.getOptional(USERNAME).isPresent()) {
             sink.credentials(options.get(USERNAME), options.get(PASSWORD));
         }
@@ -108,13 +145,7 @@ public final class ChxaTableFactory implements DynamicTableSinkFactory {
         if (options.get(RESTORE_OLDER) == Older.ALLOW) {
             sink.restoreOlder();
         }
-        context.getCatalogTable().getOptions().forEach((key, value) -> {
-            if (key.startsWith(SETTINGS_PREFIX)) {
-                sink.setting(key.substring(SETTINGS_PREFIX.length()), value);
-            }
-        });
-        return new ChxaTableSink(sink, format, context.getPhysicalRowDataType(), primaryKey(context), options.get(DELETED_COLUMN),
-            options.getOptional(FactoryUtil.SINK_PARALLELISM).orElse(null));
+        return sink;
     }
 
     private static Set<String> primaryKey(Context context) {

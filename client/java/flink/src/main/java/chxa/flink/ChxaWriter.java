@@ -1,19 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.flink;
 
+import chxa.client.BatchWriter;
 import chxa.client.ChxaClient;
 import chxa.client.ChxaException;
 import chxa.client.ErrorCode;
 import chxa.client.Json;
-import chxa.client.RowBinary;
-import chxa.client.SinkWriter;
 import chxa.client.Transaction;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.Collection;
 import java.util.Collections;
+import java.util.EnumSet;
 import java.util.List;
 import java.util.OptionalLong;
+import java.util.Set;
 import org.apache.flink.api.common.operators.ProcessingTimeService;
 import org.apache.flink.api.connector.sink2.CommittingSinkWriter;
 import org.apache.flink.api.connector.sink2.StatefulSinkWriter;
@@ -26,7 +28,7 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * One subtask: a transaction for each checkpoint, begun at its first row, and written as one streaming INSERT.
+ * One subtask: a transaction for each checkpoint, begun with its first batch. A checkpoint with very many batches has several.
  *
  * <p>A subtask is the sink NAME.SUBTASK for chxad. Its transactions are called NAME.SUBTASK:LINEAGE:AFTER:EPOCH:RANDOM. AFTER is the
  * last checkpoint before the begin, so the rows belong to the next one. LINEAGE is drawn when a job starts without state, for it then
@@ -48,14 +50,25 @@ import org.slf4j.LoggerFactory;
 final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSinkWriter<T, Committable> {
     private static final Logger LOG = LoggerFactory.getLogger(ChxaWriter.class);
     private static final Duration ROLLBACK_DEADLINE = Duration.ofSeconds(5);
+    private static final long KEEP_ALIVE_MS = 30_000;
+    /** Well below chxad's limit for a transaction, also with materialized views. */
+    private static final int WRITES_MAX = 100;
+    /** No restart helps against these. */
+    private static final Set<ErrorCode> FATAL = EnumSet.of(ErrorCode.UNAUTHENTICATED, ErrorCode.ACCESS_DENIED, ErrorCode.TARGET_NOT_FOUND,
+        ErrorCode.TARGET_UNSUPPORTED, ErrorCode.TARGET_HAS_VIEWS, ErrorCode.SETTING_REFUSED, ErrorCode.INVALID_QUERY,
+        ErrorCode.INVALID_REQUEST);
 
     private final ChxaSink.Builder<T> options;
     private final ChxaClient client;
     private final ProcessingTimeService time;
     private final SinkWriterMetricGroup metrics;
     private final String lineage;
-    private final SinkWriter writer;
-    private final RowBinary row = new RowBinary();
+    private final BatchWriter writer;
+    private final RowBuffer<T> buffer;
+    private final List<Committable> prepared = new ArrayList<>(); // and not yet handed to Flink
+    private boolean quiet; // no row since the last look
+    private long batches; // how many were sent
+    private boolean closed;
     private long after;
     private long version;
 
@@ -76,7 +89,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
         rolledBackAtRestore = own.counter("rolledBackAtRestore");
 
         try {
-            options.encoder.open(context.asSerializationSchemaInitializationContext());
+            options.rows.open(context.asSerializationSchemaInitializationContext());
         } catch (Exception e) {
             throw new IOException("cannot open the encoder", e);
         }
@@ -87,16 +100,24 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
         String name = options.sinkName + "." + subtask;
         lineage = lineages.isEmpty() ? sink.lineage : lineages.iterator().next();
         after = restored.orElse(0);
-        writer = new SinkWriter(client, name, takeOver(name, restored, lineages), options.insert(), options.parameters, options.gzip);
-        // Those of subtasks that no longer exist are shared out.
-        for (Json old : client.sinks(options.sinkName + ".")) {
-            String number = old.text("sink").substring(options.sinkName.length() + 1);
-            if (number.matches("[0-9]{1,9}") && Integer.parseInt(number) >= parallelism && Integer.parseInt(number) % parallelism == subtask) {
-                takeOver(old.text("sink"), restored, lineages);
+        try {
+            client.requireOneCluster();
+            writer = new BatchWriter(client, name, takeOver(name, restored, lineages)).quorum(options.quorum).gzip(options.gzip)
+                .releaseRecords();
+            // Those of subtasks that no longer exist are shared out.
+            for (Json old : client.sinks(options.sinkName + ".")) {
+                String number = old.text("sink").substring(options.sinkName.length() + 1);
+                if (number.matches("[0-9]{1,9}") && Integer.parseInt(number) >= parallelism && Integer.parseInt(number) % parallelism == subtask) {
+                    takeOver(old.text("sink"), restored, lineages);
+                }
             }
+            version = options.versionColumn == null ? 0 : takeVersions();
+            buffer = new RowBuffer<>(options, client, metrics);
+        } catch (ChxaException e) {
+            throw failed(e);
         }
-        version = options.versionColumn == null ? 0 : takeVersions();
-        scheduleTick();
+        every(options.writeIdle.toMillis(), this::sendIfQuiet);
+        every(KEEP_ALIVE_MS, writer::tick);
     }
 
     // ---- recovery ----
@@ -135,7 +156,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
             LOG.warn("{}. Its rows since then will be there twice", what);
         }
         // What a node cannot roll back now is fenced, and does not have to be waited for.
-        ChxaClient impatient = client.withDeadline(ROLLBACK_DEADLINE);
+        ChxaClient impatient = client.impatient(ROLLBACK_DEADLINE);
         for (Json open : state.objects("open")) {
             String id = open.text("xid");
             boolean ours = restored.isPresent() && afterOf(id) < restored.getAsLong() && !"Initialized".equals(open.text("state"));
@@ -170,16 +191,71 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
 
     @Override
     public void write(T record, Context context) throws IOException {
-        options.encoder.encode(record, row);
-        if (options.versionColumn != null) {
-            row.int64(++version);
-        }
         try {
-            writer.write(row, lineage + ":" + after);
+            if (buffer.isEmpty()) {
+                beginBatch();
+            }
+            quiet = false;
+            version++;
+            Exception unfit = buffer.add(record, version);
+            if (unfit != null && buffer.hasTableChanged()) { // it may have got the column, or a larger type
+                send();
+                beginBatch();
+                unfit = buffer.add(record, version);
+            }
+            if (unfit != null) {
+                buffer.reject(record, unfit);
+            } else if (buffer.isFull()) {
+                send();
+            }
         } catch (ChxaException e) {
             throw failed(e);
         }
-        metrics.getNumRecordsSendCounter().inc();
+    }
+
+    private void beginBatch() throws ChxaException {
+        buffer.followTable();
+        long batch = batches;
+        if (options.batchInterval != null) {
+            later(options.batchInterval.toMillis(), () -> {
+                if (batch == batches) {
+                    send();
+                }
+            });
+        }
+    }
+
+    private void sendIfQuiet() throws IOException {
+        if (quiet) {
+            send();
+        }
+        quiet = true;
+    }
+
+    private void send() throws IOException {
+        if (buffer.isEmpty()) {
+            return;
+        }
+        long started = System.nanoTime();
+        long bytes = writer.bytes();
+        long replays = writer.replays();
+        buffer.send(writer, lineage + ":" + after);
+        batches++;
+        metrics.getNumBytesSendCounter().inc(writer.bytes() - bytes);
+        replayedWrites.inc(writer.replays() - replays);
+        sendMillis = millisSince(started);
+        if (!options.exactlyOnce) {
+            commitAtOnce();
+        } else if (writer.writes() >= WRITES_MAX) {
+            prepare();
+        }
+    }
+
+    private void commitAtOnce() throws ChxaException {
+        Transaction ended = writer.end();
+        if (ended != null) {
+            ended.commit();
+        }
     }
 
     /** The error with the INSERT, for ClickHouse knows only the name of the staging table. */
@@ -189,32 +265,37 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
             throw new SuppressRestartsException(new IllegalStateException("another job with the sink name " + options.sinkName
                 + " has started, and this one ends. If both shall run, each needs a name of its own", e));
         }
-        return new IOException(options.insert() + ": " + e.getMessage(), e);
-    }
-
-    private void scheduleTick() {
-        time.registerTimer(time.getCurrentProcessingTime() + options.writeIdle.toMillis(), this::tick);
-    }
-
-    private void tick(long now) throws IOException {
-        try {
-            writer.tick();
-        } catch (ChxaException e) {
-            throw failed(e);
+        IOException error = new IOException(options.insert() + ": " + e.getMessage(), e);
+        if (FATAL.contains(e.code())) {
+            throw new SuppressRestartsException(error);
         }
-        scheduleTick();
+        if (e.code() == ErrorCode.SCHEMA_CHANGED && buffer != null) {
+            buffer.requireFit(error);
+        }
+        return error;
     }
 
-    /** Null: no row since the last checkpoint. */
-    private Transaction end() throws IOException {
-        long started = System.nanoTime();
-        long bytes = writer.bytes();
-        long replays = writer.replays();
-        Transaction ended = writer.end();
-        metrics.getNumBytesSendCounter().inc(writer.bytes() - bytes);
-        replayedWrites.inc(writer.replays() - replays);
-        sendMillis = millisSince(started);
-        return ended;
+    private interface Step {
+        void run() throws IOException;
+    }
+
+    private void later(long delayMs, Step step) {
+        time.registerTimer(time.getCurrentProcessingTime() + delayMs, now -> {
+            try {
+                if (!closed) {
+                    step.run();
+                }
+            } catch (ChxaException e) {
+                throw failed(e);
+            }
+        });
+    }
+
+    private void every(long periodMs, Step step) {
+        later(periodMs, () -> {
+            step.run();
+            every(periodMs, step);
+        });
     }
 
     private static long millisSince(long nanoTime) {
@@ -225,25 +306,33 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
 
     @Override
     public void flush(boolean endOfInput) throws IOException {
-        Transaction ended = options.exactlyOnce ? null : end();
-        if (ended != null) {
-            ended.commit();
+        try {
+            send();
+        } catch (ChxaException e) {
+            throw failed(e);
         }
     }
 
     @Override
     public Collection<Committable> prepareCommit() throws IOException {
         try {
-            Transaction ended = end();
-            if (ended == null) {
-                return Collections.emptyList();
-            }
-            long started = System.nanoTime();
-            ended.prepare();
-            prepareMillis = millisSince(started);
-            return Collections.singletonList(new Committable(ended.id(), ended.ownerUrl(), writer.rows()));
+            send();
+            prepare();
         } catch (ChxaException e) {
             throw failed(e);
+        }
+        List<Committable> handed = List.copyOf(prepared);
+        prepared.clear();
+        return handed;
+    }
+
+    private void prepare() throws ChxaException {
+        Transaction ended = writer.end();
+        if (ended != null) {
+            long started = System.nanoTime();
+            prepared.add(new Committable(ended.id(), ended.ownerUrl(), writer.rows())); // first, so that close knows of it
+            ended.prepare();
+            prepareMillis = millisSince(started);
         }
     }
 
@@ -253,9 +342,17 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
         return Collections.singletonList(lineage);
     }
 
-    /** Only what was never prepared ends here. */
+    /** Only what no checkpoint can have ends here. */
     @Override
     public void close() {
+        closed = true;
         writer.close();
+        for (Committable unclaimed : prepared) {
+            try {
+                client.impatient(ROLLBACK_DEADLINE).transaction(unclaimed.id, unclaimed.ownerUrl).rollback();
+            } catch (ChxaException e) {
+                LOG.warn("{} cannot be rolled back now; the next start of this sink does it: {}", unclaimed.id, e.getMessage());
+            }
+        }
     }
 }

@@ -16,7 +16,8 @@ public interface RowEncoder<T> extends Serializable {
     /**
      * Encodes the values of all columns, in the order in which the sink names them.
      *
-     * <p>If it throws, nothing of this record is written, and the job fails.
+     * <p>If it throws, nothing of this record is written, and the job fails. A sink that skips bad rows goes on after an
+     * IllegalArgumentException or an ArithmeticException.
      */
     void encode(T record, RowBinary row) throws IOException;
 }

@@ -80,7 +80,7 @@ public abstract class AbstractDataSource implements CommonDataSource, Serializab
     }
 
     final ChxaClient client() {
-        return ChxaClient.builder(url).writeMode(writeMode).header("X-ClickHouse-User", user).header("X-ClickHouse-Key", password).build();
+        return ChxaClient.builder(url).writeMode(writeMode).user(user, password).build();
     }
 
     /** A connection of clickhouse-jdbc whose every request has this header, if it is not null. */

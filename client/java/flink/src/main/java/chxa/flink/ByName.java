@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.flink;
+
+import chxa.client.Batch;
+import chxa.client.Insert;
+import chxa.client.JsonRow;
+import chxa.client.TableSchema;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+
+/**
+ * Rows of a {@link RowMapper}.
+ *
+ * @param <T> the records of the stream
+ */
+final class ByName<T> implements TableEncoder<T> {
+    private static final long serialVersionUID = 1;
+
+    private final RowMapper<T> mapper;
+
+    ByName(RowMapper<T> mapper) {
+        this.mapper = mapper;
+    }
+
+    @Override
+    public Bound<T> bind(TableSchema table, ChxaSink.Builder<T> options) {
+        // With names, a column that is added later changes nothing for rows that are on their way.
+        Insert insert = Insert.json(table, List.copyOf(table.columns().keySet()), options.parameters);
+        boolean skipsUnknown =
+            options.parameters.getOrDefault("input_format_skip_unknown_fields", "0").matches("1|(?i)true");
+        JsonRow json = new JsonRow(table);
+        Map<String, Object> fields = new LinkedHashMap<>();
+        return new Bound<>() {
+            @Override
+            public Insert insert() {
+                return insert;
+            }
+
+            @Override
+            public void add(T record, long version, Batch<T> batch, T tag) {
+                fields.clear();
+                mapper.map(record, fields);
+                for (String name : fields.keySet()) {
+                    if (!skipsUnknown && !table.accepts(name)) {
+                        throw new IllegalArgumentException(
+                            table.name() + " has no column " + name + " that an INSERT may name");
+                    }
+                }
+                if (options.versionColumn != null) {
+                    fields.put(options.versionColumn, version);
+                }
+                batch.add(json.encode(fields), tag);
+            }
+        };
+    }
+}

@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.flink;
+
+import chxa.client.Batch;
+import chxa.client.BatchWriter;
+import chxa.client.ChxaClient;
+import chxa.client.ChxaException;
+import chxa.client.ErrorCode;
+import chxa.client.TableSchema;
+import java.io.IOException;
+import java.nio.charset.StandardCharsets;
+import java.util.List;
+import org.apache.flink.metrics.groups.SinkWriterMetricGroup;
+import org.apache.flink.runtime.execution.SuppressRestartsException;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * A subtask's rows that are not sent yet, and the table that they were made for.
+ *
+ * <p>The table is read before the first row of a batch, and again after the batch is staged. If its columns have
+ * changed in between, the job fails, and Flink's restart makes those rows anew. If the records no longer fit the table,
+ * the job ends for good.
+ *
+ * @param <T> the records of the stream
+ */
+final class RowBuffer<T> {
+    private static final Logger LOG = LoggerFactory.getLogger(RowBuffer.class);
+    private static final int BATCH_BYTES_MIN = 1 << 20;
+    private static final int BATCH_BYTES_MAX = 256 << 20;
+    private static final int SHOWN_BYTES_MAX = 1000;
+
+    private final ChxaSink.Builder<T> options;
+    private final ChxaClient client;
+    private final SinkWriterMetricGroup metrics;
+    private final int batchBytes;
+    private TableSchema table; // null: it cannot be read
+    private TableEncoder.Bound<T> encoder;
+    private Batch<T> batch;
+    private boolean isRead; // for the batch that is being filled
+
+    RowBuffer(ChxaSink.Builder<T> options, ChxaClient client, SinkWriterMetricGroup metrics) throws ChxaException {
+        this.options = options;
+        this.client = client;
+        this.metrics = metrics;
+        batchBytes = Math.max(BATCH_BYTES_MIN, Math.min(options.replayBytes, BATCH_BYTES_MAX));
+        bind(firstRead());
+    }
+
+    private TableSchema firstRead() throws ChxaException {
+        try {
+            return TableSchema.read(client, options.databaseName, options.tableName);
+        } catch (ChxaException e) {
+            if (options.rows.needsTable() || e.isRetryable() || e.code() == ErrorCode.TARGET_NOT_FOUND
+                || e.code() == ErrorCode.TARGET_UNSUPPORTED) {
+                throw e;
+            }
+            LOG.warn("{}: cannot read the table, so nothing compares the rows with its types: {}", options.sinkName,
+                e.getMessage());
+            return null;
+        }
+    }
+
+    private void bind(TableSchema now) {
+        try {
+            encoder = options.bind(options.rows, now);
+        } catch (IllegalArgumentException e) {
+            throw new SuppressRestartsException(e);
+        }
+        table = now;
+        batch = new Batch<>(encoder.insert());
+    }
+
+    boolean isEmpty() {
+        return batch.rows() == 0;
+    }
+
+    boolean isFull() {
+        return batch.bytes() >= batchBytes || batch.rows() >= options.batchRows;
+    }
+
+    /** Before the first row of a batch. */
+    void followTable() throws ChxaException {
+        TableSchema now = table == null || isRead ? table : table.readAgain(client);
+        isRead = true;
+        if (now != null && !now.equals(table)) {
+            LOG.info("{}: the table has changed: {}", options.sinkName, now);
+            bind(now);
+        }
+    }
+
+    /** If so, the next {@link #followTable} reads it again. */
+    boolean hasTableChanged() throws ChxaException {
+        isRead = table == null || table.isCurrent(client);
+        return !isRead;
+    }
+
+    /** Ends the job for good if a restart would not help against a changed table. */
+    void requireFit(IOException error) {
+        try {
+            if (table != null) {
+                options.bind(options.rows, table.readAgain(client));
+            }
+        } catch (IllegalArgumentException e) {
+            e.addSuppressed(error);
+            throw new SuppressRestartsException(e);
+        } catch (ChxaException e) {
+            error.addSuppressed(e);
+        }
+    }
+
+    /** Returns why the record does not fit; null if it was added. */
+    Exception add(T record, long version) throws IOException {
+        try {
+            encoder.add(record, version, batch, options.badRowHandler == null ? null : record);
+            return null;
+        } catch (IllegalArgumentException | ArithmeticException e) {
+            return e;
+        }
+    }
+
+    /** Skips a bad record, or fails the job. */
+    void reject(T record, Exception reason) throws IOException {
+        reject(record, reason, "");
+    }
+
+    private void reject(T record, Exception reason, String row) throws IOException {
+        metrics.getNumRecordsSendErrorsCounter().inc();
+        if (!options.skipsBadRows) {
+            throw new IOException(options.insert() + ": " + reason.getMessage() + row, reason);
+        }
+        LOG.warn("{}: a row is left out: {}{}", options.sinkName, reason.getMessage(), row);
+        if (options.badRowHandler != null) {
+            options.badRowHandler.handle(record, reason);
+        }
+    }
+
+    /** Stages the rows, and is empty then. */
+    void send(BatchWriter writer, String label) throws IOException {
+        List<Batch.Refusal<T>> refusals = writer.writeSkipping(batch, label,
+            options.skipsBadRows ? Integer.MAX_VALUE : 0);
+        writer.checkTable(batch.insert());
+        for (Batch.Refusal<T> refusal : refusals) {
+            reject(refusal.tag(), refusal.error(), shown(refusal.row()));
+        }
+        metrics.getNumRecordsSendCounter().inc(batch.rows() - refusals.size());
+        batch.clear();
+        isRead = false;
+    }
+
+    /** The row for a message, if it is text. */
+    private String shown(byte[] row) {
+        return batch.insert().toString().contains("FORMAT RowBinary") ? ""
+            : ". The row: " + new String(row, 0, Math.min(row.length, SHOWN_BYTES_MAX), StandardCharsets.UTF_8).strip();
+    }
+}
