@@ -32,6 +32,9 @@ static const struct setting scratch_settings[] = {
     /* A repeated INSERT into the same scratch table must not be deduplicated. */
     {"non_replicated_deduplication_window", "0"},
     {"async_insert", "0"},
+    /* A power cut may break all of its parts. ClickHouse must still load it. */
+    {"max_suspicious_broken_parts", "1000000000"},
+    {"max_suspicious_broken_parts_bytes", "1000000000000000"},
     {"prewarm_mark_cache", "0"},
     {"prewarm_primary_key_cache", "0"},
     {"old_parts_lifetime", "1"},
