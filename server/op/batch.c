@@ -37,6 +37,8 @@ struct batch {
 
 int batch_check(const struct txn *txn, struct error *error)
 {
+    if (txn->newer)
+        return error_set(error, CHXA_E_INVALID_RECORD, "%s", txn->newer);
     if (txn->lost)
         return error_set(error, CHXA_E_ROLLBACK_ONLY, "%s", txn->lost);
     if (txn->unread)
