@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "base/record_summary.h"
 #include "proto/errors.h"
+#include "proto/json_exact.h"
 #include "proto/member.h"
 
 #include <inttypes.h>
@@ -311,8 +312,7 @@ static bool is_visible(const char *text, size_t bytes_max)
 /* Only validates. We store the original text, so large integers stay exact. */
 static bool is_json(const char *text)
 {
-    json_t *value =
-        json_loads(text, JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, NULL);
+    json_t *value = chxa_json_load(text, strlen(text), JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
     bool good = value != NULL;
     json_decref(value);
     return good;
@@ -803,7 +803,9 @@ json_t *chxa_record_to_json(const struct chxa_record *record, enum chxa_shown sh
     if (copy.reason == NULL)
         copy.reason = copy.given_reason;
     json_t *json = json_object();
-    json_t *meta = record->meta ? json_loads(record->meta, JSON_DECODE_ANY, NULL) : NULL;
+    json_t *meta = record->meta
+                       ? chxa_json_load(record->meta, strlen(record->meta), JSON_DECODE_ANY, NULL)
+                       : NULL;
     put_shown(json, record_fields, &copy);
     json_object_set_new(json, "meta", meta ? meta : json_null());
     if (shown != CHXA_SHOWN_LISTED || record->state != CHXA_INITIALIZED)
