@@ -245,6 +245,12 @@ static void advise_decided(FILE *why, FILE *next, const json_t *record)
                 advice_is(record, "Aborting") ? "" : "; to wait for it");
     if (!advice_is(record, "Aborting"))
         fprintf(next, ":\nchxa commit %s%s", chxa_dashes(xid), xid);
+    if (strstr(reason, "waiting for a quorum") == reason) { /* the node's wording */
+        fputs("\nsystem.replication_queue on the other replicas says why they are behind. If one "
+              "never returns, accept fewer copies:\n",
+              next);
+        put_command(next, "resolve", xid, "--waive-quorum");
+    }
 }
 
 /* The owner is down. It has the rows, so no other node can end the transaction. */

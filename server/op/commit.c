@@ -25,6 +25,7 @@
  *                   It renames the latter back and attaches them. A power cut can break a clone in
  *                   the table. ClickHouse then moves it to detached/, or deletes it.
  *   settle, record  Committing, with the attached parts done in the journal. It records Committed.
+ *   quorum          the same, but it first waits for the replicas again.
  *   resolve         Committing. If `discarding` was not stored, the operator must ask again.
  *   discard         Committing with `discarding`. It finds the unattachable parts again.
  *   clear           Committed, with a staging folder. recover.c removes it or sets it aside.
@@ -35,6 +36,7 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "op/promise.h"
+#include "op/quorum.h"
 #include "sql/sql.h"
 #include "staging/part_attached.h"
 #include "staging/part_mark.h"
@@ -67,6 +69,7 @@ static const struct op_step commit_steps[] = {
     {"resolve", commit_resolve}, /* - record the operator's request to discard */
     {"discard", commit_discard}, /* - give up the unattachable parts; continue with the rest */
     {"follow", commit_follow},   /* - after a conversion: commit <xid>:converted */
+    {"quorum", commit_quorum},   /* (with a quorum: wait until enough replicas have the parts) */
     {"record", commit_record},   /* record Committed */
     {"clear", commit_clear},     /* remove the staging folder; given-up parts go to lost/ */
 };
@@ -166,7 +169,7 @@ void commit_take_turn(struct commit *commit)
     else if (commit->obey)
         op_goto(op, commit_clear);
     else
-        op_goto(op, op->txn->record.converted_to ? commit_follow : commit_record);
+        op_goto(op, op->txn->record.converted_to ? commit_follow : commit_quorum);
 }
 
 void commit_next_table(struct commit *commit)

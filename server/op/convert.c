@@ -19,6 +19,7 @@
  * the same as one before "record".
  */
 #include "op/commit_private.h"
+#include "op/quorum.h"
 
 #include "base/log.h"
 #include "base/mem.h"
@@ -532,16 +533,20 @@ static void convert_write(struct op *op)
     sql_put(&sql, "INSERT INTO %t (%s) SELECT %s FROM %t", target->database, target->table,
             convert->columns, convert->columns, op->coord->config->database, convert->name);
     char *write_id = mem_printf("target-%zu", convert->at);
+    char *quorum = mem_printf("%llu", (unsigned long long)quorum_of(&op->txn->record, target));
     struct coord_write_params params = {
         .xid = convert->other,
         .query = buf_str(&sql),
         .write_id = write_id,
         .skip_views = true,
+        .settings = &(struct ch_param){"insert_quorum", quorum},
+        .n_settings = 1,
         .flow = flow,
     };
     convert->write = coord_write_start(op->coord, &params, written, convert);
     op_sent(op);
     free(write_id);
+    free(quorum);
     buf_clear(&sql);
 }
 

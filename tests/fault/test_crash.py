@@ -37,7 +37,7 @@ VISITS_MAX = 200
 WITHOUT_EFFECT = {
     "write.admit", "write.compare", "write.access", "write.batch", "prepare.drain", "prepare.limits",
     "rollback.drain", "recover.sweep", "recover.upgrade", "recover.resume", "sink_recover.end", "convert.hold", "convert.clean", "convert.forget",
-    "convert.begin", "convert.write", "convert.prepare", "convert.undo",
+    "convert.begin", "convert.write", "convert.prepare", "convert.undo", "quorum_request.read", "quorum_request.commit",
 }
 # Effects that are not announced (op_sent): a question, or work on a thread that can be killed at its end only.
 WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
@@ -46,9 +46,10 @@ WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
     "recover.judge", "recover.gap", "recover.clean", "sink_recover.list", "sink_recover.owners", "sink_recover.read",
     "commit.discard", "restore.judge", "abandon.read", "fsck.load", "fsck.tables", "fsck.look", "fsck.judge",
     "fsck.revisit", "fsck.recheck", "convert.target", "convert.look", "convert.path",
+    "write.quorum", "commit.quorum", "quorum_request.check", "quorum_request.wait",
 }
 # They ask ClickHouse about a table only while it is new, or was changed (ch/table_cache.h): not each time.
-ASK_ONCE = {"write.target", "prepare.check", "commit.check"}
+ASK_ONCE = {"write.target", "prepare.check", "prepare.limits", "commit.check"}
 # Retention runs beside all, and begins anew after each start: in test_retention.c.
 # The migrations have their faults in tests/upgrade.
 ELSEWHERE = ("retention.", "upgrade_node.", "upgrade_store.")
@@ -237,6 +238,32 @@ def story_views(world, fault):
     finally:
         engine.query(f"DROP TABLE {engine.table(f'view{run}')}")
         engine.query(f"DROP TABLE {sums}")
+
+
+def story_quorum(world, fault):
+    """Each time that a commit with a quorum succeeds, the other replica has the rows. The last quorum comes too late."""
+    run, engine, life = next(_numbers), world.engine, world.life
+    definition = f"ENGINE = ReplicatedMergeTree('/tables/{engine.name}/{engine.database}/q{run}', '{{}}') ORDER BY a"
+    here, there = (engine.make(f"{name}{run}", world.COLUMNS, definition.format(name)) for name in ("here", "there"))
+    life.arm(fault)
+    try:
+        for number, how in enumerate(("begin", "commit", "late"), 1):
+            xid = f"quorum-{how}:{run}"
+            world.begin(xid, quorum=2 if how == "begin" else 0)
+            world.write(xid, [here])
+            if how != "commit":
+                life.call(lambda c: c.commit(xid)).ok()
+            if how != "begin":
+                life.call(lambda c: c.request("POST", c.path(xid, "commit", quorum=2))).ok()
+            # ZooKeeper lists a fetched part a moment before queries see it.
+            parts = f"/tables/{engine.name}/{engine.database}/q{run}/replicas/there/parts"
+            listed = engine.query(f"SELECT name FROM system.zookeeper WHERE path = '{parts}'").split()
+            last = engine.value(f"SELECT max(max_block_number) FROM system.parts WHERE table = 'here{run}'")
+            assert last in {name.split("_")[2] for name in listed}, world.log()
+            until(lambda: engine.count(here) == engine.count(there) == 20 * number, world.log)
+    finally:
+        for table in (here, there):
+            engine.query(f"DROP TABLE {table}")
 
 
 def story_batch(world, fault):
@@ -530,6 +557,7 @@ STORIES = {
     "promise": story_promise,
     "rollback": story_rollback,
     "views": story_views,
+    "quorum": story_quorum,
     "batch": story_batch,
     "sink": story_sink,
     "recover": story_recover,
@@ -544,7 +572,7 @@ STORIES = {
 }
 DIES = ("recover", "half", "blocked", "discard")  # once without any fault
 # Heads of the names of the steps for which a story is told: these differ from the others in them.
-ONLY = {"promise": "promise.", "chunks": "commit.", "views": ("write.", "prepare.", "commit."), "batch": ("begin.", "write.", "prepare.", "rollback."), "half": ("commit.", "rollback."), "blocked": "commit.", "undecided": "commit.", "discard": "commit.", "convert": ("convert.", "commit.follow"), "restore": "restore.", "abandon": ("abandon.", "sink_recover."), "fsck": "fsck."}
+ONLY = {"quorum": ("write.quorum", "commit.quorum", "quorum_request."), "promise": "promise.", "chunks": "commit.", "views": ("write.", "prepare.", "commit."), "batch": ("begin.", "write.", "prepare.", "rollback."), "half": ("commit.", "rollback."), "blocked": "commit.", "undecided": "commit.", "discard": "commit.", "convert": ("convert.", "commit.follow"), "restore": "restore.", "abandon": ("abandon.", "sink_recover."), "fsck": "fsck."}
 
 
 # ---- the matrix ----
@@ -687,6 +715,7 @@ SAMPLE = {  # heads of the names of steps
     "promise": "",
     "rollback": "",
     "views": ("write.views", "write.scratch", "write.insert", "write.link", "write.record", "prepare.", "commit.decide", "commit.attach"),
+    "quorum": "",
     "batch": ("write.", "prepare."),
     "sink": "",
     "recover": "recover",
