@@ -185,7 +185,8 @@ void commit_note_seen(const struct commit *commit)
         const char *root = table->target->roots[part->part.disk], *xid = commit->op.xid;
         const struct attached_part attached = {part->part.number, place->active};
         if (!commit->op.coord->config->fsync ||
-            attached_sync(root, xid, table->paths[part->part.disk], &attached, 1, &ignored) == 0)
+            attached_sync(root, xid, table->paths[part->part.disk], &attached, 1, SIZE_MAX,
+                          &ignored) == 0)
             staged_note_seen(root, xid, &part->part, place->active, &ignored);
     }
     error_clear(&ignored);

@@ -105,8 +105,9 @@ static void sync_work(struct op *op)
                 parts[n++] = (struct attached_part){part->part.number, part->place.active};
         }
         if (any)
-            op->work_code = attached_sync(table->target->roots[disk], op->xid, table->paths[disk],
-                                          parts, n, &op->work_error);
+            op->work_code =
+                attached_sync(table->target->roots[disk], op->xid, table->paths[disk], parts, n,
+                              op->coord->config->sync_files_max, &op->work_error);
     }
     free(parts);
 }

@@ -13,6 +13,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#define FEW_PARTS 3u /* up to so many are synced one by one in any case */
+
 /* ---- durability ---- */
 
 struct part_syncing {
@@ -61,14 +63,17 @@ static int sync_folder(int parent, const char *name, struct part_syncing *syncin
 }
 
 int attached_sync(const char *root, const char *xid, const char *table_path,
-                  const struct attached_part *parts, size_t n, struct error *error)
+                  const struct attached_part *parts, size_t n, size_t files_max,
+                  struct error *error)
 {
     int table = dirs_open(table_path);
     if (table < 0)
         return table == -ENOENT ? 0 : dirs_failed(error, table, "open", table_path, NULL);
     struct part_syncing syncing = {.staged = -1};
     int code = dirs_open_staged(root, xid, false, &syncing.staged, error);
-    for (size_t i = 0; code == 0 && i < n; i++) {
+    bool at_once = code == 0 && n > FEW_PARTS && dirs_syncfs_pays(table, n, n > files_max) &&
+                   syncfs(table) == 0;
+    for (size_t i = 0; code == 0 && !at_once && i < n; i++) {
         syncing.number = parts[i].number;
         code = dirs_failed(error, sync_folder(table, parts[i].name, &syncing), "make durable",
                            table_path, parts[i].name);

@@ -23,9 +23,10 @@ struct attached_part {
 
 /* Makes the ATTACH of these parts durable: the files that ClickHouse wrote into them, their
  * folders, the table's folder and its detached/. ClickHouse syncs none of them. Whatever is gone
- * by now, by a merge or a DROP, is fine. */
+ * by now, by a merge or a DROP, is fine. files_max: as for staged_sync; a part counts as one file. */
 int attached_sync(const char *root, const char *xid, const char *table_path,
-                  const struct attached_part *parts, size_t n, struct error *error);
+                  const struct attached_part *parts, size_t n, size_t files_max,
+                  struct error *error);
 
 /* Lists all parts in the table's folders, also the outdated ones, sorted by their highest block.
  * Only name, blocks and disk are set, and `mutated`, which here includes merged parts. */

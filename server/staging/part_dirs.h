@@ -117,6 +117,10 @@ int dirs_file_hash(int dir, const char *name, char ret_hex[HASH_HEX_BYTES + 1]);
 int part_rows_read(int dir, const char *path, bool old_syntax, uint64_t *ret_rows,
                    struct error *error);
 
+/* True if one syncfs is faster than syncing so many parts one by one, and as safe. too_many: they
+ * have more files than sync_files_max. In part_sync.c. */
+bool dirs_syncfs_pays(int dir, size_t n_parts, bool too_many);
+
 void dirs_close(int *fd);
 
 #endif

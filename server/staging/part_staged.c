@@ -6,8 +6,8 @@
  * A crash may interrupt these sequences anywhere:
  *   out    rename staged → detached, journal "sent" (both durable), ALTER
  *   back   rename detached → staged, sync both folders, journal "back"
- *   clone  make the clone, journal it (both durable), run "out" on it; journal "done" once
- *          the clone is known to be attached
+ *   clone  make the clone, journal it (durable), run "out" on it; journal "done" once the clone is
+ *          durably attached. Until then a power cut may break it: it is only a clone.
  * So the journal lists every part that ClickHouse was asked to attach, and a staged part is never
  * lost. A clone that is not in the journal was never moved, and is made again.
  */
@@ -329,19 +329,6 @@ static int clone_one(int staged, const struct staging_journal *journal,
     return number;
 }
 
-/* After all clones are made, because the first fsync then does the work for all. 0 or negative
- * errno. */
-static int clones_sync(int staged, const struct chxa_part *parts, size_t n)
-{
-    int number = 0;
-    for (size_t i = 0; number == 0 && i < n; i++) {
-        int clone = dirs_open_at(staged, staged_out_name(parts[i].number).text);
-        number = clone < 0 ? clone : fsync(clone) != 0 ? -errno : 0;
-        dirs_close(&clone);
-    }
-    return number;
-}
-
 int staged_clone(const char *root, const char *xid, const struct chxa_part *parts, size_t n,
                  bool durable, struct error *error)
 {
@@ -357,8 +344,6 @@ int staged_clone(const char *root, const char *xid, const struct chxa_part *part
         at = i;
         number = clone_one(staged, &journal, &parts[i], durable, &lines);
     }
-    if (number == 0 && lines.len && durable)
-        number = clones_sync(staged, parts, n);
     if (number == 0 && lines.len)
         number = staging_journal_add(staged, &lines, durable);
     result = dirs_failed(error, number, "clone a staged part under", root,

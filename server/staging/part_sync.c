@@ -189,17 +189,32 @@ static int sync_at_once(struct syncing *syncing)
     return result ? result : sync_notes(syncing);
 }
 
+static bool pays(const struct statfs *on, size_t n_parts)
+{
+    bool reaches_disk = on->f_type == EXT4_SUPER_MAGIC || on->f_type == XFS_SUPER_MAGIC ||
+                        on->f_type == BTRFS_SUPER_MAGIC;
+    return reaches_disk && dirty_bytes() / DIRTY_BYTES_PER_PART <= n_parts;
+}
+
+/* These filesystems run in another process or machine; their syncfs only forwards the data. */
+static bool only_forwards(const struct statfs *on)
+{
+    return on->f_type == FUSE_SUPER_MAGIC || on->f_type == V9FS_MAGIC;
+}
+
+bool dirs_syncfs_pays(int dir, size_t n_parts, bool too_many)
+{
+    struct statfs on;
+    return fstatfs(dir, &on) == 0 && !only_forwards(&on) && (too_many || pays(&on, n_parts));
+}
+
 static int sync_staged(struct syncing *syncing)
 {
     struct statfs on = {0};
     fstatfs(syncing->staged, &on);
-    /* These filesystems run in another process or machine; their syncfs only forwards the data. */
-    if (on.f_type == FUSE_SUPER_MAGIC || on.f_type == V9FS_MAGIC)
+    if (only_forwards(&on))
         return sync_one_by_one(syncing);
-    bool reaches_disk = on.f_type == EXT4_SUPER_MAGIC || on.f_type == XFS_SUPER_MAGIC ||
-                        on.f_type == BTRFS_SUPER_MAGIC;
-    bool at_once = reaches_disk && dirty_bytes() / DIRTY_BYTES_PER_PART <= syncing->n_parts;
-    int result = at_once ? 1 : sync_parts(syncing, SYNC_COUNT);
+    int result = pays(&on, syncing->n_parts) ? 1 : sync_parts(syncing, SYNC_COUNT);
     if (result < 0)
         return result;
     result = result ? sync_at_once(syncing) : 1;

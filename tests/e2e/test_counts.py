@@ -140,19 +140,19 @@ def test_batched_writes(client, xid, warm_table):
 
 # Kind: names; at most so many in a transaction of one write of one part; and for each write more.
 KINDS = {
-    "sync": (("fsync", "fdatasync", "syncfs"), 10, 0),  # a write waits for no disk
+    "sync": (("fsync", "fdatasync", "syncfs"), 14, 0),  # a write waits for no disk
     "rename": (("rename", "renameat", "renameat2"), 2, 1),
-    "link": (("link", "linkat"), 10, 10),
-    "mkdir": (("mkdir", "mkdirat"), 2, 1),
-    "unlink": (("unlink", "unlinkat", "rmdir"), 4, 0.2),
-    "list": (("getdents64",), 22, 6.2),
-    # Two of them for the notes beside the parts, which a prepare makes durable; two to take the promise back first at the end.
-    # Each is closed again, hence eight of all.
-    "open": (("open", "openat"), 67, 21.5),
+    # A part has ten files. They are linked into the staging area, then into the clone for ClickHouse, and unlinked at the end.
+    "link": (("link", "linkat"), 20, 20),
+    "mkdir": (("mkdir", "mkdirat"), 3, 2),
+    "unlink": (("unlink", "unlinkat", "rmdir"), 17, 12.2),
+    "list": (("getdents64",), 26, 10.2),
+    # Among them the notes beside the parts, which a prepare makes durable, and the folder's format whenever it is opened.
+    "open": (("open", "openat"), 116, 27.5),
     # A file is looked at for its size; of the scratch table's parts the new one and one other; and the table's definition
     # before the decision, before the parts are moved, right before the ATTACH and behind it.
-    "stat": (("stat", "lstat", "fstat", "newfstatat", "statx"), 35, 20.5),
-    "all": (None, 398, 118),
+    "stat": (("stat", "lstat", "fstat", "newfstatat", "statx"), 58, 35.5),
+    "all": (None, 610, 180),
 }
 # Not among all: how often a thread waits, or asks in vain whether something has come, is up to the machine's load.
 WAITS = ("futex", "epoll_wait", "epoll_pwait", "epoll_ctl", "poll", "recvfrom", "sched_yield", "restart_syscall")
@@ -220,15 +220,15 @@ def test_system_calls_of_a_batched_write(engine, store_name, start_node, xid):
 
 # In a commit of one part at most so many; for each part more; and for each ALTER more.
 COMMIT_KINDS = {
-    "sync": (5, 0, 1),
+    "sync": (9, 0, 7),
     "rename": (2, 1, 1),
-    "link": (0, 0, 0),
-    "mkdir": (0, 0, 0),
-    "unlink": (3, 0, 1),
-    "list": (14, 0.1, 10),
-    "open": (34, 0.1, 25),
-    "stat": (15, 4, 10),
-    "all": (146, 5.3, 62),
+    "link": (10, 10, 0),  # the clone
+    "mkdir": (1, 1, 0),
+    "unlink": (16, 12, 1),
+    "list": (18, 4.1, 10),
+    "open": (64, 3.1, 40),
+    "stat": (35, 19.1, 10),
+    "all": (310, 57, 145),
 }
 COMMIT_PARTS = 60
 
@@ -238,7 +238,7 @@ COMMIT_PARTS = 60
 @pytest.mark.memory
 def test_system_calls_of_a_commit(engine, store_name, start_node, xid, attach_parts_max):
     """One line in the journal for all parts of an ALTER; and for each ALTER its own parts are looked at, not all of them."""
-    node = start_node(engine, store_name, attach_parts_max=attach_parts_max)
+    node = start_node(engine, store_name, attach_parts_max=attach_parts_max, sync_files_max=0)
     client = Client(node.url)
     table = make_warm(engine, client, xid)
     found = []

@@ -20,7 +20,9 @@ def to_format_1(folder, keep="begin|write"):
     (folder / "journal").write_text("".join(f"\n{line}\n" for line in lines if re.match(keep, line)))
 
 
-@pytest.mark.parametrize("stage", ["decided", "moved", "sent", "attached", pytest.param("merged", marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "stage", ["decided", "moved", "sent", "attached", pytest.param("merged", marks=pytest.mark.slow)]
+)
 def test_half_a_commit_into_a_plain_table(engine, store, home, stage):
     """Format 1 handed out the staged parts themselves, and noted no block number."""
     half = Half(engine, store, home, DEFINITION + " SETTINGS old_parts_lifetime = 0", fault="commit.decide:after")
