@@ -1,0 +1,147 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A power cut before, during and after each step of write, prepare and commit, and right after each answer.
+
+ClickHouse must start again. What was prepared can be committed, and what was committed is there once. Anything else is
+rolled back, and leaves nothing. The whole matrix is marked big; the ordinary run has test_sample.
+"""
+import http.client
+import itertools
+import os
+import re
+
+import pytest
+
+from life import PLACES
+from power import Machine
+from rest import until
+from test_crash import ONLY_THESE, rows_of
+
+ROWS = 20  # in three parts
+OWN_ROWS = 100  # so that ClickHouse loads a replica although its ZooKeeper lacks one of our parts
+ANSWERS = ("write", "prepare", "commit")
+
+_numbers = itertools.count(1)
+
+
+@pytest.fixture
+def machine(home, engine_name, store_name, replicated, lab):
+    machine = Machine(home, engine_name, lab.zookeeper if replicated or store_name == "zookeeper" else None)
+    try:
+        machine.start(store_name)
+        yield machine
+    finally:
+        machine.remove()
+
+
+class Story:
+    """One transaction into a new table."""
+
+    def __init__(self, machine, replicated, partitions="toYYYYMM(d)", settings=""):
+        self.machine, self.engine, self.replicated = machine, machine.engine, replicated
+        self.name = self.xid = f"t{next(_numbers)}"
+        kind = f"ReplicatedMergeTree('/tables/power-{os.getpid()}-{self.name}', 'r1')" if replicated else "MergeTree"
+        definition = f"ENGINE = {kind} PARTITION BY {partitions} ORDER BY a {settings}"
+        self.table = self.engine.make(self.name, "d Date, a UInt64, s String", definition)
+        self.engine.query(f"INSERT INTO {self.table} SELECT toDate('2024-01-01'), 1000, '' FROM numbers({OWN_ROWS})")
+        machine.disk.sync()
+        self.answered = []
+
+    def tell(self, last="commit"):
+        """Until the answer to `last`, or until chxad dies."""
+        client = self.machine.life.client
+        calls = {
+            "begin": lambda: client.begin(self.xid),
+            "write": lambda: client.write(self.xid, f"INSERT INTO {self.table} FORMAT CSV", rows_of(0, ROWS)),
+            "prepare": lambda: client.prepare(self.xid),
+            "commit": lambda: client.commit(self.xid),
+        }
+        for name, call in calls.items():
+            try:
+                call().ok((200, 201))
+            except (OSError, http.client.HTTPException):
+                return
+            self.answered.append(name)
+            if name == last:
+                return
+
+    def commit_ends(self):
+        """18.16 deletes a replica's part that the cut broke, and nobody knows whether another replica has fetched it.
+        The operator looks, as the reason says. This table has no other replica."""
+        answer = self.machine.life.client.commit(self.xid)
+        told = answer.code == "BLOCKED" and re.search(r"the file (\S+)\. If .*'(back \d+ ;)'", answer.error["message"])
+        if told and self.replicated and self.engine.is_old:
+            with open(told.group(1), "a") as journal:
+                journal.write(f"{told.group(2)}\n")
+        return answer.status == 200 and answer
+
+    def check(self):
+        life = self.machine.life
+        state = life.call(lambda c: c.get(self.xid)).ok()["state"]
+        assert state == "Committed" or "commit" not in self.answered
+        if state in ("Initialized", "Aborting", "Aborted"):
+            assert "prepare" not in self.answered
+            life.call(lambda c: c.rollback(self.xid)).ok()
+            want = ["0", "0"]
+        else:
+            assert until(self.commit_ends, life.server.log_tail, seconds=60)["heuristic"] is None
+            want = [str(ROWS), str(sum(range(ROWS)))]
+        got = self.engine.value(f"SELECT countIf(a < 1000), sumIf(a, a < 1000), countIf(a = 1000) FROM {self.table}")
+        assert got.split() == [*want, str(OWN_ROWS)], life.server.log_tail()
+        until(lambda: not self.engine.staged(), self.engine.staged)
+        assert self.engine.detached(self.name) == []
+
+
+def cut_at(machine, replicated, place, names_first, **table):
+    """place: a fault point, or the request whose answer has just come."""
+    print(f"cut at {place}, {names_first=}")
+    story = Story(machine, replicated, **table)
+    machine.life.arm("" if place in ANSWERS else place)
+    story.tell(place)
+    assert place in ANSWERS or machine.life.fired(), f"{place} was not visited"
+    machine.cut(names_first)
+    story.check()
+
+
+def places_of(machine, replicated, operation):
+    machine.life.arm("")
+    Story(machine, replicated).tell()
+    visited = [name for name in machine.life.visits() if name.startswith(f"{operation}.") and name.endswith(PLACES)]
+    assert len(visited) > 10, visited
+    return [place for place in (*visited, operation) if ONLY_THESE.match(place)]
+
+
+SAMPLES = {
+    ("18.16", "sqlite", False): ("write", "prepare", "commit.move:after", "commit.attach:after", "commit"),
+    ("18.16", "zookeeper", True): ("commit.attach:after", "commit"),
+    ("26.7", "sqlite", False): ("commit.attach:after",),
+}
+
+
+@pytest.mark.parametrize("engine_name,store_name,replicated", SAMPLES)
+def test_sample(machine, engine_name, store_name, replicated):
+    for place in SAMPLES[engine_name, store_name, replicated]:
+        cut_at(machine, replicated, place, names_first=True)
+
+
+@pytest.mark.parametrize("engine_name,store_name,replicated", [("18.16", "sqlite", False)])
+def test_many_broken_parts(machine, replicated):
+    """More than max_suspicious_broken_parts, in the target and in the scratch table."""
+    for place in ("write", "commit.attach:after"):
+        cut_at(machine, replicated, place, names_first=True, partitions="a")
+
+
+@pytest.mark.parametrize("engine_name,store_name,replicated", [("26.7", "sqlite", False)])
+def test_a_scratch_table_loads_however_broken_it_is(machine, replicated):
+    """It has its target's settings. This limit stands for the defaults: 100 parts, or 1 GiB."""
+    cut_at(machine, replicated, "write", names_first=True, settings="SETTINGS max_suspicious_broken_parts = 2")
+
+
+@pytest.mark.big
+@pytest.mark.parametrize("engine_name", ["18.16", "26.7"])
+@pytest.mark.parametrize("store_name,names_first", [("sqlite", True), ("zookeeper", False)])
+@pytest.mark.parametrize("replicated", [False, True])
+@pytest.mark.parametrize("operation", ANSWERS)
+def test_matrix(machine, replicated, operation, names_first):
+    """ZooKeeper's records never lose anything, so they are furthest ahead of a disk that got nothing by chance."""
+    for place in places_of(machine, replicated, operation):
+        cut_at(machine, replicated, place, names_first)
