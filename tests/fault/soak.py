@@ -21,7 +21,6 @@ import http.client
 import os
 import pathlib
 import random
-import re
 import signal
 import subprocess
 import sys
@@ -36,11 +35,13 @@ from proxy import PART_COMMIT, Proxy  # noqa: E402
 from rest import Client  # noqa: E402
 from soak_alters import Alters  # noqa: E402
 from soak_sinks import ABORT, COLUMNS, COMMIT, DAYS, Ledger, NamedSink, Sink, WRONG_ROW  # noqa: E402
+from soak_strays import Strays  # noqa: E402
 from tables import Engine  # noqa: E402
 
 PAIRS = [("18.16", "zookeeper"), ("26.7", "sqlite"), ("26.7", "zookeeper"), ("18.16", "sqlite")]
 ROUND_SECONDS = 120
 HEAL_SECONDS = 180
+STALE_REASON_SECONDS = 15  # after a start of ClickHouse, a reason may still be of the time before
 SINKS = 8
 DESCRIPTORS_MAX = 512
 GROWTH_BYTES_MAX = 64 << 20  # of chxad over the rounds in which it is not killed
@@ -85,6 +86,7 @@ class World:
         kind = servers.ClickHouse18 if engine == "18.16" else servers.ClickHouse26
         self.clickhouse = kind(folder / "ch", self.replication_proxy, "r1").start()
         self.second = kind(folder / "ch2", self.zookeeper, "r2").start()
+        self.strays = {"clickhouse": Strays(self.clickhouse), "replica": Strays(self.second)}
         self.ch_proxy = Proxy(self.clickhouse.http_port)
         if store == "zookeeper":
             self.zk_proxy = Proxy(self.zookeeper.port)
@@ -335,7 +337,20 @@ class Chaos:
             self.kill(name)
             self.done(f"{name} started without its table")
         elif "altered" in self.world.replicated:
-            self.look_for_columns(name)
+            self.look_for_strays(name)
+            if name not in self.broken:
+                self.look_for_columns(name)
+
+    def look_for_strays(self, name):
+        strays = self.world.strays[name]
+        try:
+            parts = strays.find()
+        except (OSError, ValueError, servers.ClickHouseError, http.client.HTTPException):
+            return
+        if parts:
+            self.kill(name)
+            strays.set_aside(parts)
+            self.done(f"{name} did not load a table")
 
     def look_for_columns(self, name):
         """26.7 that was killed within an ALTER may have told ZooKeeper of it and not its own disk. The table then stays
@@ -376,17 +391,11 @@ class Chaos:
                 self.ledger.note(f"helping {txn['xid']}: {error}"[:300])
 
     def help(self, xid, reason):
-        unloaded = re.search(r"rename (\S+)/(\S+) to (detached/\S+) and run (SYSTEM RESTART REPLICA \S+)\. The", reason)
-        if "not in its ZooKeeper" in reason and "clickhouse" not in self.broken:
-            # ClickHouse would see it by itself, minutes later.
+        is_fresh = time.monotonic() - self.world.clickhouse.spawned > STALE_REASON_SECONDS
+        if "not in its ZooKeeper" in reason and "clickhouse" not in self.broken and is_fresh:
+            # The reason advises to restart the replica. Beside other commits that is safe only by a restart of the server.
             self.done("helped: a part that is not in ZooKeeper")
             self.kill("clickhouse")
-        elif unloaded and time.monotonic() - self.world.clickhouse.spawned > 40:
-            folder, part, to, restart = unloaded.groups()
-            if os.path.exists(f"{folder}/{part}"):
-                os.rename(f"{folder}/{part}", f"{folder}/{to}")
-            self.world.clickhouse.query(restart, timeout=20)
-            self.done("helped: a table that does not load")
         elif "was altered" in reason:
             self.done("helped: rows converted")
             # It goes on when nobody waits for it.

@@ -12,6 +12,8 @@ import time
 import servers
 from soak_sinks import COMMIT, WRONG_ROW
 
+DEADLINE_SECONDS = 420  # for one statement: a round of chaos, and the time to heal
+
 
 class Span:
     """When an ALTER was under way."""
@@ -43,17 +45,27 @@ class Alters(threading.Thread):
             f"SELECT name, type FROM system.columns WHERE database = '{self.engine.database}' AND table = '{self.table_name}'"
         )}  # fmt: skip
 
-    def alter(self, change, is_done=None):
-        """Its answer may be lost: is_done(columns) tells whether it was done."""
+    def insist(self, what, do):
+        """Repeats it until it succeeds. A table that stays read-only must end the run, not hang it."""
+        deadline = time.monotonic() + DEADLINE_SECONDS
         while True:
             try:
-                if is_done is None or not is_done(self.columns()):
-                    self.engine.query(f"ALTER TABLE {self.table} {change}", timeout=20)
-                self.ledger.count(f"ALTER … {' '.join(change.split()[:2])}")
-                return
+                return do()
             except (OSError, http.client.HTTPException, servers.ClickHouseError) as error:
-                self.ledger.note(f"ALTER … {change}: {type(error).__name__} {str(error)[:300]}")
+                told = f"{what}: {type(error).__name__} {str(error)[:300]}"
+                assert time.monotonic() < deadline, f"not done after {DEADLINE_SECONDS} s: {told}"
+                self.ledger.note(told)
                 time.sleep(0.5)
+
+    def alter(self, change, is_done=None):
+        """Its answer may be lost: is_done(columns) tells whether it was done."""
+
+        def once():
+            if is_done is None or not is_done(self.columns()):
+                self.engine.query(f"ALTER TABLE {self.table} {change}", timeout=20)
+
+        self.insist(f"ALTER … {change}", once)
+        self.ledger.count(f"ALTER … {' '.join(change.split()[:2])}")
 
     def run(self):
         changes = (self.rename, self.rename, self.retype, self.wipe, self.add, self.update, self.update, self.delete, self.delete)
@@ -72,15 +84,8 @@ class Alters(threading.Thread):
         self.alter("RENAME COLUMN w TO v", lambda columns: "v" in columns)
 
     def retype(self):
-        kind = "UInt64" if self.columns_later()["m"] == "UInt32" else "UInt32"
+        kind = "UInt64" if self.insist("the columns", self.columns)["m"] == "UInt32" else "UInt32"
         self.alter(f"MODIFY COLUMN m {kind}", lambda columns: columns["m"] == kind)
-
-    def columns_later(self):
-        while True:
-            try:
-                return self.columns()
-            except (OSError, http.client.HTTPException, servers.ClickHouseError):
-                time.sleep(0.5)
 
     def wipe(self):
         """The column is gone, and with it what was in it."""
