@@ -24,16 +24,17 @@
  *   aborted      nothing of it can be seen;
  *   ClickHouse   a part becomes visible only after Committing was recorded, and its rows only once;
  *   tell         what the client is told agrees with the store;
- *   plan         no part is ever taken for vanished, but for one that was taken away;
+ *   plan         no part is ever taken for vanished;
  *   World        after `calm` everything comes to its end by itself, nobody waits for ever, nothing is left over;
  *   ends         … and nobody runs in circles instead (only with LIVENESS, it takes twice the time).
- * A part cannot be in two places: it is one directory with one inode, and all that chxa and ClickHouse do with it
- * are renames. What could double rows is the same write recorded twice; that is why writes are retried here.
+ * ClickHouse is given clones: each is one directory with one inode, and all that chxa and ClickHouse do with it are renames.
+ * What could double rows is a second clone of an attached part, or the same write recorded twice; that is why writes are
+ * retried here.
  *
  * A commit that finds the table unsuitable before it is decided is blocked: it is tried again, also by a process that was
- * started since, and gives way to a rollback.
+ * started since, and gives way to a rollback. So is one that was answered 202.
  *
- * A replicated target (REPLICATED) is given clones, op/commit_replica.c: when its ZooKeeper fails it within an ATTACH, the part
+ * A replicated target (REPLICATED), op/commit_replica.c: when its ZooKeeper fails it within an ATTACH, the part
  * may be attached all the same, stand in the table's folder unknown to ZooKeeper (319), or be taken out and deleted (244).
  * Newer servers (MARKED) delete nothing, but may put the clone back into detached/ though it is published ("both"). They miss
  * its files later, and fetch them, or put an empty part in their place. While they remember a clone's hash, which its mark
@@ -43,15 +44,16 @@
  *
  * Left out, and why: a second transaction (transactions share no part, no record and no ALTER); begin (one creation
  * in the store; the model starts behind it); several targets (they are done one after the other, like chunks); a
- * table altered after the decision (it leads into the same retreat as a refused ATTACH); power cuts (what is durable
- * when: the crash tests); forget and purge (no xid is used again); what else a stranger does to detached/ or to the
- * table; ZooKeeper's lists when they were cut short since (then nobody can tell, and the commit says so).
+ * table altered after the decision (it leads into the same retreat as a refused ATTACH); what a power cut does
+ * to our own files (tests/fault/test_power.py); forget and purge (no xid is used again); what else a stranger does to detached/ or to the
+ * table; ZooKeeper's lists when they were cut short since, and block numbers that fit both outcomes (then nobody can tell,
+ * and the commit says so); staged parts that are lost or that nothing explains (the commit is blocked).
  *
  * Abstractions: a record's version is its state (a state never comes back); the epoch
  * is "is it still the newest"; the server sees the end of a session at once, the process that had it any time later.
  *
- * In a table's detached/ somebody may tidy up (STRANGER) before ClickHouse was asked for a part: that commit stays in doubt, and
- * says so, for ever; it is not Committed. A clone (MARKED) may be taken away at any time.
+ * Somebody may tidy up a table's detached/ at any time (STRANGER), and a power cut may destroy an attached part that is not
+ * synced yet (POWER). The commit then sends another clone.
  *
  * How large: SMALL is without a second process and without lost answers of the store; CHUNKS adds an ALTER for each part. `run`
  * checks the whole without it, and SMALL with it.
@@ -61,9 +63,9 @@
  *   EARLY_DECIDE      the decision is recorded without a look at the table
  *   FORGET_BLOCKED    a commit that was blocked before its decision is not tried again by a process started since
  *   NO_EPOCH          a change in the store does not check the node's epoch
- *   NO_SENT           STRANGER: a part that is nowhere is taken for attached, without asking the journal whether it was sent
- *   NO_UNSAY          STRANGER: the journal still says sent, of an earlier try, when a part goes out again
- *   LATE_SENT         the journal says sent once the ALTER was answered, not before it goes out
+ *   TRUST_GONE        STRANGER: a part that was sent and is nowhere is taken for attached and merged
+ *   NO_SYNC           POWER: the journal says done of a part that is not synced
+ *   LATE_SENT         MARKED: the journal says sent once the ALTER was answered, not before it goes out
  *   NO_LOOK           recovery attaches without looking, and takes "no such part" for "attached already"
  *   EARLY_ANSWER      the client hears Committed before it is recorded
  *   ROLLBACK_DECIDED  a rollback is let through in Committing
@@ -77,7 +79,7 @@
  *   LEAVE_UNNAMED     after Committed, what no record names (of a write that failed) stays in the folder for ever
  *   TRUST_TABLE       REPLICATED: a part in the table's folder is taken for attached, without asking ZooKeeper
  *   NO_CLONE          REPLICATED: the replica is given the staged part itself
- *   EARLY_LET_GO      REPLICATED: the staged part is let go before its clone is attached for sure
+ *   EARLY_LET_GO      REPLICATED: the journal says done before the clone is attached for sure
  *   BLIND_REDO        REPLICATED: a clone unknown to ZooKeeper is replaced without looking where it is by now
  *   TRUST_DETACHED    MARKED: a clone in detached/ is taken for not attached
  *   TRUST_ANSWER      MARKED: ClickHouse's OK is taken for the proof that a clone is attached, though it is not in the table
@@ -111,7 +113,7 @@
 byte state = INITIALIZED; /* the record's */
 byte writer = NOBODY;     /* whose change made it: the operation id in the record */
 bool recorded[2];         /* the write that has this part is in the store: from Prepared (or Committing) on */
-bool blocked;             /* Prepared, and its commit was asked for: it goes on by itself */
+bool blocked;             /* Prepared, and its commit was blocked or got 202: it goes on by itself */
 
 /* A change under way that its sender does not wait for any more (connection lost). */
 byte late_change, late_from, late_by = NOBODY;
@@ -131,17 +133,15 @@ byte flock = NOBODY;      /* <root>/chxa/owner: staging/staging_lock.c */
 #define RENAMED   5 /* in the table's folder, visible, but a replicated table has not yet committed it */
 #define ACTIVE    6
 #define MERGED    7 /* was active; the directory is gone */
-/* REPLICATED; the place is that of the clone, once there is one: */
-#define DOUBTFUL  8 /* visible, but ZooKeeper does not know it: will be IGNORED */
+/* The place is that of the clone, once there is one. */
+#define DOUBTFUL  8 /* REPLICATED: visible, but ZooKeeper does not know it: will be IGNORED */
 #define OUT       9 /* the clone is made and in the journal, still in the staging area */
-#define GONE     10 /* the replica deleted it, or somebody did */
+#define GONE     10 /* ClickHouse deleted it, or somebody did */
 
 byte place[2];
 #define NOW    1
-#define BEFORE 2   /* only with NO_UNSAY: that was at an earlier try */
 byte asked[2];     /* the journal says "sent": ClickHouse may have been asked for the part */
-bool stolen;       /* STRANGER: somebody took a part away from detached/ */
-bool kept[2];      /* REPLICATED: there is a clone, and the staged part stays for its sake */
+bool kept[2];      /* the journal has a clone, and does not say "done" yet */
 byte n_staged;     /* parts linked so far */
 bool line[2];      /* the journal names the write that has this part; of interest while it is Initialized */
 bool same_write;   /* part 1 is a second try of part 0's write: both together would be doubled rows */
@@ -179,7 +179,7 @@ mtype = {
     WRITE_LINK, WRITE_RECORD,
     PREPARE_RECORD,
     CHECK, DECIDE, QUIET, LOOK, LOOK_TABLE, LOOK_DETACHED,
-    MEND, UNSAY, MOVE, SEND, ATTACH, ATTACH_WAIT, CONFIRM, SETTLE, ANEW, RETREAT, BACK, HAZARD, RECORD, RELOAD, CLEAR,
+    MEND, CLONE, MOVE, SEND, ATTACH, ATTACH_WAIT, CONFIRM, SETTLE, ANEW, RETREAT, BACK, RECORD, RELOAD, CLEAR,
     ABORT_DECIDE, ABORT_CLEAR, ABORT_RECORD, ABORT_RELOAD
 };
 
@@ -188,7 +188,6 @@ mtype = {
 #define TODO_ATTACH 2
 #define TODO_DONE   3
 #define TODO_MOVE   4
-#define TODO_STOP   5 /* vanished */
 
 typedef process {
     mtype at;         /* the step that is next */
@@ -201,7 +200,7 @@ typedef process {
     byte todo[2];
     bool chunk[2];    /* parts of the ALTER */
     bool unsure, verifying, rejected;
-    bool sure[2];     /* REPLICATED: ClickHouse's OK or ZooKeeper says that it is attached */
+    bool sure[2];     /* ClickHouse's OK or `confirm` says that it is attached */
     bool displaced;   /* the lock was lost since the record was read: another may have ended it */
     byte answer;      /* of ClickHouse to its ALTER: OK or REFUSED */
 };
@@ -417,11 +416,7 @@ inline all_staged(me) /* op/prepare.c: drain, limits, check, sync */
 /* ---- what is left to do: part_todo in staging/part_places.c ---- */
 
 #define to_do(i) (N.todo[i] != 0 && N.todo[i] != TODO_DONE)
-#ifdef NO_SENT
-#define may_be_attached(i) true
-#else
 #define may_be_attached(i) (asked[i] != 0 || kept[i]) /* what became of a clone, `confirm` asks */
-#endif
 #if defined(MARKED) && !defined(TRUST_DETACHED)
 #define may_be_both(i) (kept[i] && asked[i] != 0 && place[i] != IGNORED)
 #else
@@ -459,12 +454,12 @@ inline block(me)
 inline commit_attached_all(me)
 {
     forget_look(me);
-#if defined(REPLICATED) && !defined(TRUST_TABLE) && !defined(NO_CLONE)
-    N.at = CONFIRM
-#elif defined(EARLY_ATTACH)
+#ifdef EARLY_ATTACH
     N.at = (N.state == COMMITTING -> RECORD : DECIDE)
-#else
+#elif defined(TRUST_TABLE) || defined(NO_CLONE)
     N.at = RECORD
+#else
+    N.at = CONFIRM
 #endif
 }
 
@@ -475,9 +470,12 @@ inline commit_attached_all(me)
 #endif
 #define waits(i) (place[i] == DETACHED || displaced(i))
 
-/* What ZooKeeper tells of a clone: op/commit_replica.c judge_by_name, judge_by_hash */
+/* What ZooKeeper tells of a clone: op/commit_replica.c judge_by_name, judge_by_hash; or a plain table's block numbers:
+ * op/commit_plain.c */
 #ifdef TRUST_SERVED
 #define seems_published(i) (place[i] == DOUBTFUL)
+#elif defined(TRUST_GONE)
+#define seems_published(i) (place[i] == GONE && asked[i] != 0)
 #elif defined(TRUST_LISTED)
 #define seems_published(i) (published[i] == BOTH && !waits(i))
 #else
@@ -508,10 +506,8 @@ inline commit_attached_all(me)
 #endif
 #ifdef NO_CLONE
 #define clones false
-#elif defined(REPLICATED)
-#define clones true
 #else
-#define clones false
+#define clones true
 #endif
 #define shows(a) (alters[a].runs && !alters[a].queued) /* in system.processes */
 #ifdef NO_QUIET
@@ -534,12 +530,9 @@ inline plan(me, i)
         if
         :: waits(i) && may_be_both(i) -> N.todo[i] = TODO_DONE /* that too is for `confirm` to say */
         :: waits(i) && !may_be_both(i) -> N.todo[i] = (place[i] == DETACHED -> TODO_ATTACH : TODO_RENAME)
-        /* nowhere: attached and merged since */
+        /* nowhere: attached and merged since, or lost */
         :: !waits(i) && may_be_attached(i) -> N.todo[i] = TODO_DONE
-        :: else ->
-            /* Only a stranger makes parts vanish; else it is a false alarm. */
-            assert(stolen && place[i] == NOWHERE);
-            N.todo[i] = TODO_STOP
+        :: else -> assert(false) /* vanished: a false alarm */
         fi
     fi
 }
@@ -824,6 +817,8 @@ end:
 
     /* check, look: nothing is decided before every table and part was looked at */
     :: d_step { N.at == CHECK && clickhouse_up && suits -> all_staged(me); N.at = DECIDE }
+    /* op/promise.c: the request is on the disk before its 202 */
+    :: d_step { N.at == CHECK && N.serves == COMMIT && state == PREPARED && !calm -> blocked = true; tell(me, UNKNOWN) }
     /* … block: of one phase nothing was promised (refuse_one_phase) */
     :: d_step { N.at == CHECK && !suits ->
         if
@@ -831,7 +826,7 @@ end:
         :: else -> blocked = blocked || (lock == me && state == PREPARED); tell(me, UNKNOWN)
         fi }
     /* quiet, check: needs ClickHouse; if unsure, wait until no ALTER of ours runs */
-    :: d_step { (N.at == QUIET || N.at == UNSAY || N.at == MOVE || N.at == SEND || N.at == ATTACH) &&
+    :: d_step { (N.at == QUIET || N.at == CLONE || N.at == MOVE || N.at == SEND || N.at == ATTACH) &&
                 lock == me && N.displaced && !may_act(me) ->
         forget_look(me);
         N.unsure = true;
@@ -844,7 +839,7 @@ end:
                 N.todo[i] = (N.recorded[i] -> TODO_MOVE : 0);
                 N.chunk[i] = N.recorded[i]
             }
-            N.at = UNSAY
+            N.at = CLONE
         :: else -> N.at = LOOK
         fi;
 #else
@@ -871,40 +866,32 @@ end:
         plan(me, 0);
         plan(me, 1);
         if
-        :: N.todo[0] == TODO_STOP || N.todo[1] == TODO_STOP -> N.k = 0; N.at = RETREAT /* block_vanished */
-        :: else ->
-        if
         :: !to_do(0) && !to_do(1) ->
-#ifdef REPLICATED
             for (i : 0 .. 1) {
                 N.sure[i] = N.sure[i] || is_told_attached(i)
             }
             i = 0;
-#endif
             commit_attached_all(me)
         :: else ->
             if
             :: !N.verifying -> /* commit_looked: the next chunk, all that is left (or one part only) */
                 N.chunk[0] = to_do(0);
                 N.chunk[1] = to_do(1);
-                N.at = (to_rename(0) || to_rename(1) -> MEND : (to_move(0) || to_move(1) -> UNSAY : SEND))
-            :: N.verifying && !chunk_left -> /* commit_verified: the next chunk */
-#ifdef REPLICATED
+                N.at = (to_rename(0) || to_rename(1) -> MEND : (to_move(0) || to_move(1) -> CLONE : SEND))
+            :: N.verifying && !chunk_left -> /* commit_verified: sync, settle, the next chunk */
                 for (i : 0 .. 1) {
                     N.sure[i] = N.sure[i] || is_told_attached(i);
                     kept[i] = kept[i] && !N.sure[i]
                 }
                 i = 0;
-#endif
                 look_again(me, false)
             :: else -> N.k = 0; N.at = RETREAT
             fi
-        fi
         fi }
 #ifdef CHUNKS /* attach_parts_max = 1 */
-    :: d_step { (N.at == MEND || N.at == UNSAY) && N.chunk[0] && N.chunk[1] ->
+    :: d_step { (N.at == MEND || N.at == CLONE) && N.chunk[0] && N.chunk[1] ->
         N.chunk[1] = false;
-        N.at = (to_rename(0) -> MEND : (to_move(0) -> UNSAY : SEND)) }
+        N.at = (to_rename(0) -> MEND : (to_move(0) -> CLONE : SEND)) }
 #endif
     /* mend: attaching_N and ignored_… back to N */
     :: d_step { N.at == MEND ->
@@ -918,12 +905,12 @@ end:
         }
         i = 0;
         if
-        :: moved -> N.at = (to_move(0) || to_move(1) -> UNSAY : SEND)
+        :: moved -> N.at = (to_move(0) || to_move(1) -> CLONE : SEND)
         :: else -> block(me)
         fi;
         moved = false }
-    /* clone, or the first half of move (unsay_sent): what goes out again was not sent. The line of a new clone says so too */
-    :: d_step { N.at == UNSAY && may_act(me) ->
+    /* clone: the line of a new clone says that it was not sent */
+    :: d_step { N.at == CLONE && may_act(me) ->
         for (i : 0 .. 1) {
             if
             :: to_move(i) && clones && place[i] == STAGED -> /* staged_clone: the clone, then the line that names it */
@@ -931,11 +918,7 @@ end:
                 kept[i] = true;
                 N.sure[i] = false;
                 place[i] = OUT
-#ifdef NO_UNSAY
-            :: to_move(i) && !clones -> asked[i] = (asked[i] != 0 -> BEFORE : 0)
-#else
             :: to_move(i) && !clones -> asked[i] = 0
-#endif
             :: else -> skip
             fi
         }
@@ -1002,8 +985,7 @@ end:
         }
         i = 0;
         look_again(me, true) }
-#ifdef REPLICATED
-    /* op/commit_replica.c confirm: needs ClickHouse, and ZooKeeper behind it; what ClickHouse repairs is waited for. What
+    /* confirm: needs ClickHouse, and for a replica ZooKeeper behind it; what ClickHouse repairs is waited for. What
      * ZooKeeper does not have is lost, and so is what it has replaced by nothing */
     :: d_step { N.at == CONFIRM && clickhouse_up && !will_change(0) && !will_change(1) ->
         for (i : 0 .. 1) {
@@ -1012,12 +994,12 @@ end:
         }
         i = 0;
         N.at = SETTLE }
-    /* settle: the staged part is let go; or the clone's line is void, so that another is made */
+    /* op/commit_settle.c sync, settle: the journal says done; or the clone's line is void, so that another is made */
     :: d_step { N.at == SETTLE ->
         moved = false; /* look again? */
         for (i : 0 .. 1) {
             if
-#ifdef BLIND_REDO
+#if defined(BLIND_REDO) || defined(NO_IGNORED)
             :: N.chunk[i] ->
 #else
             :: N.chunk[i] && place[i] == IGNORED -> moved = true /* since it was looked for: it can be attached */
@@ -1049,15 +1031,10 @@ end:
         }
         i = 0;
         look_again(me, true) }
-#endif
     /* retreat: what is not attached goes back into the staging area; then the journal says so */
     :: d_step { N.at == RETREAT ->
         if
-        :: N.k == 2 && N.todo[0] != TODO_STOP && N.todo[1] != TODO_STOP -> block(me)
-        :: N.k == 2 && (N.todo[0] == TODO_STOP || N.todo[1] == TODO_STOP) ->
-            forget_look(me); /* it would look again for ever */
-            N.unsure = true;
-            N.at = HAZARD
+        :: N.k == 2 -> block(me)
         :: N.k < 2 && (N.todo[N.k] == TODO_RENAME || N.todo[N.k] == TODO_ATTACH) && in_detached(N.k) ->
             place[N.k] = (kept[N.k] -> OUT : STAGED);
             N.at = BACK
@@ -1069,7 +1046,6 @@ end:
         kept[N.k] = false;
         N.k++;
         N.at = RETREAT }
-    :: d_step { N.at == HAZARD && N.serves != NONE -> tell(me, UNKNOWN) }
 #ifdef EARLY_ANSWER
     :: d_step { N.at == RECORD && N.serves == COMMIT -> tell(me, OK) }
 #endif
@@ -1217,9 +1193,12 @@ inline clickhouse_dies(renamed_becomes)
 #define clean \
     (asked[0] == 0 && asked[1] == 0 && !kept[0] && !kept[1] && place[0] != STAGED && place[1] != STAGED && place[0] != OUT && \
      place[1] != OUT)
-#define hands_out(p) \
-    (p.at == LOOK || p.at == LOOK_DETACHED || p.at == LOOK_TABLE || p.at == MEND || p.at == UNSAY || \
-     p.at == MOVE || p.at == SEND)
+#ifdef NO_SYNC
+#define is_unsynced(i) (place[i] == ACTIVE)
+#else
+#define is_unsynced(i) (place[i] == ACTIVE && kept[i])
+#endif
+#define machine_is_off (!clickhouse_up && node[0].at == DOWN && node[1].at == DOWN && !calm)
 proctype World()
 {
     do
@@ -1231,12 +1210,16 @@ proctype World()
     :: d_step { place[0] == ACTIVE -> place[0] = MERGED }
     :: d_step { place[1] == ACTIVE -> place[1] = MERGED }
 #ifdef STRANGER
-    /* Somebody tidies up detached/. (What he takes between the last look and the end of the ALTER, ClickHouse complains of,
-     * unless one of the two dies in it: commit.c find_refused; left out.) */
-    :: d_step { place[0] == DETACHED && asked[0] != NOW && !calm && !hands_out(node[0]) && !hands_out(node[1]) ->
-        place[0] = NOWHERE; stolen = true }
-    :: d_step { place[1] == DETACHED && asked[1] != NOW && !calm && !hands_out(node[0]) && !hands_out(node[1]) ->
-        place[1] = NOWHERE; stolen = true }
+    /* somebody tidies up detached/ */
+    :: d_step { place[0] == DETACHED && !calm -> place[0] = GONE }
+    :: d_step { place[1] == DETACHED && !calm -> place[1] = GONE }
+#endif
+#ifdef POWER
+    /* the cut has broken a part: 18.16 deletes it, newer servers move it to detached/ */
+    :: d_step { machine_is_off && is_unsynced(0) -> place[0] = GONE }
+    :: d_step { machine_is_off && is_unsynced(1) -> place[1] = GONE }
+    :: d_step { machine_is_off && is_unsynced(0) -> place[0] = IGNORED }
+    :: d_step { machine_is_off && is_unsynced(1) -> place[1] = IGNORED }
 #endif
 #ifdef MARKED
     /* a clone is taken away; and the files of a published part are missed, by the check after some minutes or at a start */
@@ -1301,18 +1284,18 @@ proctype World()
     /* nothing can happen any more */
     :: timeout ->
         assert(calm && client_done);
-        assert(state == COMMITTED || state == ABORTED || (stolen && state == COMMITTING));
+        assert(state == COMMITTED || state == ABORTED);
         if
         :: state == COMMITTED -> committed()
         :: state == ABORTED -> aborted()
         :: else -> skip
         fi;
         /* An operation that was under way when its transaction was abandoned leaves the folder to the next start. */
-        assert(clean || abandoned || stolen);
+        assert(clean || abandoned);
         assert(!in_detached(0) && !in_detached(1));
         assert(!alters[0].runs && !alters[ALTERS - 1].runs);
         assert(lock != NOBODY && request == NONE);
-        assert(node[lock].at == IDLE || (stolen && node[lock].at == HAZARD));
+        assert(node[lock].at == IDLE);
         over = true;
         break
     od
