@@ -14,6 +14,7 @@ DEAD_LETTERS = {"errors.tolerance": "all", "errors.deadletterqueue.topic.name": 
 BY_N = "ENGINE = MergeTree ORDER BY n"
 
 _numbers = itertools.count()
+_processes = {}  # by the connector's jar
 
 
 class DriverError(Exception):
@@ -25,12 +26,15 @@ def _classpath(jar):
     return compile_programs("connect_task", f"{jar}:{resolve('connect.xml', 'connect')}")
 
 
-@functools.cache
 def _process(jar):
     """It ends with its input, when pytest does."""
+    if jar in _processes:
+        return _processes[jar]
     command = [*JVM, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", _classpath(jar), "Driver"]
-    with open(OUT / "driver.log", "w") as log:
-        return subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, encoding="utf-8")
+    with open(OUT / "driver.log", "a") as log:
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": log}
+        _processes[jar] = subprocess.Popen(command, encoding="utf-8", **pipes)
+    return _processes[jar]
 
 
 class Connect:
@@ -45,14 +49,17 @@ class Connect:
             print(json.dumps({"do": do, **arguments}), file=self.process.stdin, flush=True)
             answer = json.loads(self.process.stdout.readline())
         except BaseException:
-            # Its next answer would be this one.
-            self.process.kill()
-            _process.cache_clear()
+            self.crash()  # its next answer would be this one
             self.process = _process(self.jar)
             raise
         if "error" in answer:
             raise DriverError(answer["error"])
         return answer["value"]
+
+    def crash(self):
+        self.process.kill()
+        self.process.wait()
+        del _processes[self.jar]
 
     def config(self, nodes, options=None):
         """An option that is None is left out."""

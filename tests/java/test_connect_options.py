@@ -147,6 +147,8 @@ def test_trust_store(engine, start_node, connect, home):
     authority = Authority(home)
     certificate, key = authority.issue()
     node = start_node(engine, "sqlite", tls_certificate=certificate, tls_key=key)
+    with pytest.raises(DriverError, match="certification path"):
+        connect.start(node)
     with pytest.raises(DriverError, match="cannot use the trust store"):
         connect.start(node, {"ssl.truststore.location": home / "missing.pem"})
     connect.load(node, [{"n": 1}], {"ssl.truststore.location": authority.certificate})

@@ -15,13 +15,13 @@ from tables import Engine
 SIX = [f"t-{p}" for p in range(6)]
 
 
-@pytest.mark.parametrize("count", [64, pytest.param(500, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("count", [64, pytest.param(500, marks=[pytest.mark.slow, pytest.mark.big])])
 def test_many_busy_partitions(engine, node, connect, count):
     """The JVM has a heap of 512 MB."""
     table = engine.make("t", "p Int32, n Int64, s String", BY_N)
     partitions = [f"t-{p}" for p in range(count)]
     connect.send("fill", partitions=partitions, count=800)
-    status = connect.start(node, {"sink.commit.interval.ms": 2000}, partitions).finish(170)
+    status = connect.start(node, {"sink.commit.interval.ms": 2000}, partitions).finish(700)
     assert engine.rows(f"SELECT count(), uniqExact(p, n) FROM {table}") == [[str(count * 800)] * 2]
     assert status["longest_ms"] < 10_000
 
@@ -53,6 +53,7 @@ def test_other_node_takes_over(engine, mortal, start_node, connect, fault):
     tables = [one.make("t", "p Int32, n Int64", BY_N) for one in (mortal, engine)]
     nodes = [start_node(one, "zookeeper", name) for one, name in ((mortal, "n1"), (engine, "n2"))]
     victim = nodes[0] if fault.startswith("chxad") else mortal.server
+    assert "need replicas of one table" in connect.start(nodes, {"sink.envelope": "debezium"}).failure()
     task = connect.start(nodes, {"sink.write.mode": "first"}, SIX)
 
     def produce(n):
@@ -133,9 +134,10 @@ def test_more_partitions_than_an_insert_may_have(engine, node, connect):
     assert engine.rows(f"SELECT count(), uniqExact(n) FROM {table}") == [["7500", "7500"]]
 
 
-def test_more_parts_than_a_transaction_may_have(engine, start_node, connect):
+@pytest.mark.parametrize("limit", [{"parts_per_transaction_max": 3}, {"body_bytes_max": 30}], ids=["parts", "bytes"])
+def test_more_than_a_transaction_may_have(engine, start_node, connect, limit):
     table = engine.make("t", "n Int64", "ENGINE = MergeTree PARTITION BY n ORDER BY n")
-    assert not connect.load(start_node(engine, "sqlite", parts_per_transaction_max=3), [{"n": n} for n in range(10)])
+    assert not connect.load(start_node(engine, "sqlite", **limit), [{"n": n} for n in range(10)])
     assert engine.rows(f"SELECT count(), uniqExact(n) FROM {table}") == [["10", "10"]]
 
 

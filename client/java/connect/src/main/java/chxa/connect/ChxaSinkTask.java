@@ -3,6 +3,7 @@ package chxa.connect;
 
 import chxa.client.ChxaClient;
 import chxa.client.ChxaException;
+import java.security.cert.CertificateException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
@@ -65,7 +66,7 @@ public final class ChxaSinkTask extends SinkTask {
         try {
             loader.checkNodes();
         } catch (ChxaException e) {
-            if (!e.isRetryable()) {
+            if (!e.isRetryable() || isUntrusted(e)) {
                 throw new ConnectException(options.name + ": " + e.getMessage(), e);
             }
             LOG.warn("{}: starting without chxad: {}", options.name, e.getMessage());
@@ -83,6 +84,10 @@ public final class ChxaSinkTask extends SinkTask {
             options.routesByTransformedTopic ? "transformed" : "original");
         // The worker chooses how long it polls before it calls open.
         context.timeout(IDLE_POLL_MS);
+    }
+
+    private static boolean isUntrusted(Throwable e) {
+        return e != null && (e instanceof CertificateException || isUntrusted(e.getCause()));
     }
 
     @Override

@@ -33,6 +33,7 @@ import org.slf4j.LoggerFactory;
 final class Loader {
     private static final Logger LOG = LoggerFactory.getLogger(Loader.class);
     private static final int ATTEMPTS_MAX = 3;
+    private static final long UNDECIDED_MS_MAX = 300_000;
     private static final long CLUSTER_CHECK_MS = 10_000;
 
     private final Options options;
@@ -226,9 +227,29 @@ final class Loader {
             }
         }
 
+        /**
+         * A commit that is decided finishes without us. One that still makes its rows durable would be fenced by the
+         * partition's recovery, and on a slow disk no commit would ever succeed.
+         */
+        private void decide(Transaction transaction, Position position) throws ChxaException {
+            long endMs = Clock.nowMs() + UNDECIDED_MS_MAX;
+            while (true) {
+                try {
+                    transaction.commit(position.meta());
+                    return;
+                } catch (ChxaException e) {
+                    boolean isUndecided = e.code() == ErrorCode.PENDING
+                        && "Initialized".equals(e.answer().text("state"));
+                    if (!isUndecided || Clock.nowMs() > endMs || Thread.currentThread().isInterrupted()) {
+                        throw e;
+                    }
+                }
+            }
+        }
+
         private void publish(Transaction transaction, Position position) throws ChxaException {
             try {
-                transaction.commit(position.meta());
+                decide(transaction, position);
             } catch (ChxaException e) {
                 // In all other cases the partition's recovery ends the transaction.
                 if (e.isOutcomeKnown() && !e.isRetryable()) {

@@ -28,6 +28,7 @@ final class Options {
     static final ConfigDef KEYS = OfficialKeys.define(defineRecords(defineWriting(defineConnection(new ConfigDef()))));
 
     final String name;
+    final boolean hasSeveralNodes;
     final String database;
     final String table; // null: the topic's name
     final Map<String, String> tablesByTopic;
@@ -61,6 +62,7 @@ final class Options {
         if (config.getString(URL) == null) {
             throw new ConfigException(NO_URL);
         }
+        hasSeveralNodes = config.getString(URL).split(",").length > 1;
         database = config.getString("database");
         table = config.getString("table");
         tablesByTopic = pairs(config.getList("topic2table"));

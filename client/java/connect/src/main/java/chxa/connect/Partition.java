@@ -303,12 +303,13 @@ final class Partition {
                 end(e, e.index);
             }
         } catch (ChxaException e) {
-            boolean hasTooManyParts = e.code() == ErrorCode.TOO_MANY_PARTS && e.isOutcomeKnown();
-            if (hasTooManyParts || e.clickHouseCode() == MEMORY_LIMIT_EXCEEDED) {
+            boolean isTooLarge = e.isOutcomeKnown()
+                && (e.code() == ErrorCode.TOO_MANY_PARTS || e.code() == ErrorCode.BODY_TOO_LARGE);
+            if (isTooLarge || e.clickHouseCode() == MEMORY_LIMIT_EXCEEDED) {
                 batchMax = Math.max(1, batch.size() / 2);
             }
-            // With too many parts the transaction has failed for certain. The next job takes fewer records.
-            if (!hasTooManyParts || batch.size() == 1) {
+            // A transaction that was too large has failed for certain. The next job takes fewer records.
+            if (!isTooLarge || batch.size() == 1) {
                 throw e;
             }
         }

@@ -10,6 +10,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.regex.Pattern;
+import org.apache.kafka.connect.errors.ConnectException;
 import org.apache.kafka.connect.sink.SinkRecord;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -42,6 +43,9 @@ final class Tables {
         }
         try {
             Table read = new Table(TableSchema.read(client, name.get(0), name.get(1)), options);
+            if (options.debezium && options.hasSeveralNodes) {
+                requireReplicas(read.schema, name);
+            }
             table = known.putIfAbsent(name, read);
             return table == null ? read : table;
         } catch (ChxaException e) {
@@ -58,6 +62,20 @@ final class Tables {
     /** It is read again when it is needed. */
     void forget(Table table) {
         known.values().remove(table);
+    }
+
+    /** A transaction goes to any node, whatever its keys are. A row replaces another only within the same data. */
+    private void requireReplicas(TableSchema table, List<String> name) throws ChxaException {
+        String paths = "SELECT zookeeper_path FROM system.replicas WHERE database = " + literal(name.get(0))
+            + " AND table = " + literal(name.get(1));
+        if (!table.engine().startsWith("Replicated") || Set.copyOf(client.queryEach(paths).values()).size() > 1) {
+            throw new ConnectException("change events at several nodes need replicas of one table, and " + table.name()
+                + " is not: old and deleted rows would stay on the other servers. Or name only one node in chxa.url");
+        }
+    }
+
+    private static String literal(String text) {
+        return "'" + text.replace("\\", "\\\\").replace("'", "\\'") + "'";
     }
 
     private List<String> name(String topic) {

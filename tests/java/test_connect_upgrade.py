@@ -1,0 +1,50 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Today's Connect sink and chxad continue at the offsets that the released ones have stored."""
+
+import importlib.util
+
+import pytest
+
+import servers
+from conftest import run
+from connect_driver import BY_N, Connect, connect  # noqa: F401
+from rest import Client
+
+RELEASE = "7a0c8d8"
+
+
+@pytest.fixture
+def released():
+    """The module of the tier upgrade, whose folder cannot be on the path: it has a conftest of its own."""
+    spec = importlib.util.spec_from_file_location("released", servers.ROOT / "tests" / "upgrade" / "released.py")
+    module = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+    return module
+
+
+@pytest.mark.slow
+@pytest.mark.big
+def test_released_offsets(engine, start_node, connect, released):
+    java = released.checkout(RELEASE) / "client" / "java"
+    jar = java / "connect" / "target" / "kafka-connect-chxa-0.1.0.jar"
+    if not jar.exists():
+        run(["mvn", "-B", "-q", "package", "-pl", "connect", "-am"], cwd=java)
+    table = engine.make("t", "n Int64", BY_N)
+    records = [{"n": n} for n in range(30)]
+
+    old, node = Connect(jar, engine.database), start_node(engine, "sqlite", kind=released.kind(RELEASE))
+    old.append(records[:10])
+    task = old.start(node, {"sink.commit.interval.ms": 3_600_000})
+    task.send("poll", records=100)
+    task.send("commit")
+    old.append(records[10:20])
+    task.send("poll", records=100)
+    old.crash()
+    assert engine.count(table) == 10
+    assert len(Client(node.url).list(unfinished=1).ok()["transactions"]) == 1
+    node.stop()
+
+    node = start_node(engine, "sqlite")
+    assert not connect.load(node, records)  # its group has no offsets
+    assert engine.rows(f"SELECT n FROM {table} ORDER BY n") == [[str(n)] for n in range(30)]
+    assert not Client(node.url).list(unfinished=1).ok()["transactions"]
