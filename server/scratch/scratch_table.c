@@ -6,8 +6,8 @@
 
 #include <string.h>
 
-/* Fewest hex digits in a name of ours. One start in a million has fewer, and its leftovers stay. */
-#define HEX_MIN 12u
+/* Fewest hex digits in a name of ours: revision 8f42924 used the time in milliseconds. */
+#define HEX_MIN 11u
 
 /* Matches s_<hex>_<number>[_<number>]. The hex is a random 64-bit number, so it is long: a name
  * like s_2024_01 is not ours. */
