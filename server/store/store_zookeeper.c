@@ -74,6 +74,7 @@ static void resurveyed(struct zk_store *zk, bool good)
         ready(zk);
     } else if (!good && zk->handle->connected) {
         lost(zk, "cannot read which formats the store and its nodes have");
+        zk->base.said = 0; /* the next attempt tells why */
         retry_in(zk, RETRY_MS);
     }
 }
