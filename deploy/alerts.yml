@@ -49,6 +49,10 @@ groups:
         expr: chxa_tls_certificate_expires_seconds - time() < 7 * 86400
         labels: {severity: ticket}
         annotations: {summary: "the TLS certificate of {{ $labels.instance }} expires in less than 7 days; clients then refuse it"}
+      - alert: ChxaStoreLarge
+        expr: chxa_store_records{store="zookeeper"} > 200000
+        labels: {severity: ticket}
+        annotations: {summary: "{{ $labels.instance }} counts over 200 000 records in ZooKeeper's memory; lower retention_ms"}
       - alert: ChxadFault
         expr: rate(chxa_errors_total{code="INTERNAL"}[5m]) > 0
         labels: {severity: ticket}

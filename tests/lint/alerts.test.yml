@@ -127,3 +127,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, instance: n1, code: BUSY}
             exp_annotations: {summary: "chxad on n1 refuses requests: a configured limit is reached"}
+  - interval: 1m
+    input_series:
+      - {series: 'chxa_store_records{instance="n1", store="zookeeper"}', values: "190000 210000"}
+      - {series: 'chxa_store_records{instance="n2", store="sqlite"}', values: "900000 900000"}
+    alert_rule_test:
+      - {eval_time: 0m, alertname: ChxaStoreLarge}
+      - eval_time: 1m
+        alertname: ChxaStoreLarge
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: n1, store: zookeeper}
+            exp_annotations: {summary: "n1 counts over 200 000 records in ZooKeeper's memory; lower retention_ms"}
