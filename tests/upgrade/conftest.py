@@ -1,2 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
+import pytest
 from fixtures import *  # noqa: F403
+from node import Node
+
+
+@pytest.fixture
+def node_of(home, store):
+    """node_of(engine, name="n1", **options): a Node on the test's store, not started. All are killed at the end."""
+    nodes = []
+
+    def make(engine, name="n1", **options):
+        nodes.append(Node(home / name, name, store, engine.server, {"session_timeout_ms": 2000, **options}))
+        return nodes[-1]
+
+    yield make
+    for node in nodes:
+        node.kill()

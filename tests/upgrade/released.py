@@ -10,31 +10,44 @@ import servers
 REVISIONS = ("8f42924", "7a0c8d8")
 
 
-def checkout(revision):
-    """The revision's source folder, with chxad, chxa and libchxa built in its build/."""
-    folder = servers.CACHE / f"released-{revision}"
+def _once(folder, make):
     servers.CACHE.mkdir(parents=True, exist_ok=True)
     with open(f"{folder}.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (folder / ".complete").exists():
-            _build(revision, folder)
+            shutil.rmtree(folder, ignore_errors=True)
+            folder.mkdir()
+            make()
+            (folder / ".complete").touch()
     return folder
 
 
-def _build(revision, folder):
-    archive = subprocess.run(["git", "-C", servers.ROOT, "archive", revision], capture_output=True, check=False)
-    assert archive.returncode == 0, f"this tier needs the git history with {revision}: {archive.stderr.decode()}"
-    shutil.rmtree(folder, ignore_errors=True)
-    folder.mkdir()
-    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
-    for command in (["cmake", "-S.", "-Bbuild", "-GNinja", "-DCHXA_TESTS=OFF"], ["ninja", "-Cbuild"]):
-        done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
-        assert done.returncode == 0, f"{revision} does not build:\n{done.stdout[-3000:]}{done.stderr[-3000:]}"
-    (folder / ".complete").touch()
+def _build(source, build, *options, target="all"):
+    configure = ["cmake", "-S.", f"-B{build}", "-GNinja", "-DCHXA_TESTS=OFF", *options]
+    for command in (configure, ["ninja", f"-C{build}", target]):
+        done = subprocess.run(command, cwd=source, capture_output=True, text=True, check=False)
+        assert done.returncode == 0, f"{source} does not build:\n{done.stdout[-3000:]}{done.stderr[-3000:]}"
 
 
-def chxad(revision):
-    return checkout(revision) / "build" / "chxad"
+def checkout(revision):
+    """The revision's source folder, with chxad, chxa and libchxa built in its build/."""
+    folder = servers.CACHE / f"released-{revision}"
+
+    def make():
+        archive = subprocess.run(["git", "-C", servers.ROOT, "archive", revision], capture_output=True, check=False)
+        assert archive.returncode == 0, f"this tier needs the git history with {revision}: {archive.stderr.decode()}"
+        subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+        _build(folder, "build")
+
+    return _once(folder, make)
+
+
+def chxad(revision, faults=False):
+    source = checkout(revision)
+    if not faults:
+        return source / "build" / "chxad"
+    build = source / "build-fault"
+    return _once(build, lambda: _build(source, build, "-DCHXA_FAULTS=ON", target="chxad")) / "chxad"
 
 
 def kind(revision):

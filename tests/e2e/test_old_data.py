@@ -1,0 +1,34 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The stored data of each release opens whole. tests/upgrade/make_fixtures.py has stored it."""
+
+import json
+
+import old_data
+import pytest
+import servers
+import snapshot
+from tables import Engine
+
+FIXTURES = servers.ROOT / "tests" / "upgrade" / "fixtures"
+
+
+@pytest.fixture
+def engine(lab):
+    engine = Engine(lab.clickhouse("18.16"), "upgraded")
+    engine.clean_staged()
+    engine.create()
+    yield engine
+    engine.drop()
+
+
+@pytest.mark.parametrize("store_name", ["sqlite", "zookeeper"])
+@pytest.mark.parametrize("revision", ["8f42924", "7a0c8d8"])
+def test_every_state(revision, store_name, engine, store, home):
+    old_data.make_tables(engine)
+    engine.query(f"INSERT INTO {engine.table('t')} VALUES (1, 'v')")
+    snapshot.put(json.loads((FIXTURES / f"{revision}-{store_name}.json").read_text()), engine, store)
+    node = servers.Chxad(home / "n1", "n1", store, engine.server).start()
+    try:
+        old_data.check(node, engine)
+    finally:
+        assert node.stop() == 0, node.log_tail()

@@ -1,0 +1,113 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Nodes of a released revision and of today on one ZooKeeper store."""
+
+import old_data
+import pytest
+import released
+import stores
+from old_data import begun, keys
+from rest import until
+from tables import Engine
+
+pytestmark = pytest.mark.parametrize(("engine_name", "store_name"), [("26.7", "zookeeper")])
+
+
+@pytest.fixture
+def other(lab, engine):
+    """A second ClickHouse, for the second node. Both have the tables."""
+    other = Engine(lab.clickhouse("18.16"), engine.database)
+    other.clean_staged()
+    other.create()
+    for each in (engine, other):
+        old_data.make_tables(each)
+    yield other
+    other.clean_staged()
+    other.drop()
+
+
+@pytest.fixture
+def tree(store):
+    with stores.opened(store) as tree:
+        yield tree
+
+
+def committed(client, engine, xid, key, **fields):
+    begun(client, engine, xid, [("t", [key])], **fields)
+    client.commit(xid).ok()
+
+
+def versions(client):
+    return {node["node"]: node["version"] for node in client.request("GET", "/v1/nodes").ok()["nodes"]}
+
+
+def test_one_node_after_the_other(engine, other, node_of, tree):
+    n1, n2 = node_of(engine), node_of(other, "n2")
+    one, two = n1.run("7a0c8d8"), n2.run("7a0c8d8")
+    for client, server, xid in ((one, engine, "job:1"), (two, other, "job:2")):
+        begun(client, server, xid, [("t", [1])], sink="job", epoch=1)
+        client.prepare(xid, meta=xid).ok()
+
+    one = n1.run()
+    assert versions(one)["n1"] is not None
+    assert versions(one)["n2"] is None
+    committed(one, engine, "by-new", 2)
+    committed(two, other, "by-old", 2)
+    begun(one, engine, "job:3", [("t", [3])], sink="job", epoch=1)
+    assert {stores.record(tree, xid)["format"] for xid in ("by-new", "job:3")} == {1}
+    assert len(two.get("by-new").ok()["writes"][0]["parts"]) == 1
+    assert one.get("by-old").ok()["rows"] == 1
+    assert len(two.list().ok()["transactions"]) == 5
+    for client in (one, two):
+        assert [record["xid"] for record in client.sink("job").ok()["open"]] == ["job:1", "job:3", "job:2"]
+    assert [client.recover("job", 2, ["job:1", "job:2"]).ok()["complete"] for client in (two, one)] == [False, True]
+    begun(two, other, "job:4", [("t", [4])], sink="job", epoch=2)
+
+    # The old node has only crashed: it must find nothing that it cannot read.
+    n2.kill()
+    until(lambda: not one.request("GET", "/v1/nodes").ok()["nodes"][1]["live"])
+    committed(one, engine, "meanwhile", 5)
+    assert n2.run("7a0c8d8").get("meanwhile").ok()["state"] == "Committed"
+    assert tree.get("format") == "1"
+
+    two = n2.run()
+    for client in (one, two):
+        old_data.wait_upgraded(client)
+    assert tree.get("format") == "2"
+    assert [record["xid"] for record in one.sink("job").ok()["open"]] == ["job:4"]
+    two.commit("job:4").ok()
+    assert {stores.record(tree, record["xid"])["format"] for record in one.list().ok()["transactions"]} == {3}
+    assert (keys(engine, "t"), keys(other, "t")) == ([1, 2, 5], [1, 2, 4])
+
+
+def test_an_old_node_joins_an_upgraded_store(engine, other, node_of, tree):
+    """Its records are in no index, so the store must not count as upgraded."""
+    one = node_of(engine, upgrade_wait_ms=0, retention_ms=3000).run()
+    assert tree.get("format") == "2"
+    n2 = node_of(other, "n2")
+    two = n2.run("7a0c8d8")
+    until(lambda: tree.get("format") == "1")
+    committed(two, other, "done", 1)
+    begun(two, other, "job:1", [("t", [2])], sink="job", epoch=1)
+    assert [record["xid"] for record in one.sink("job").ok()["open"]] == ["job:1"]
+    n2.stop()
+    until(lambda: tree.get("format") == "2")
+    assert [record["xid"] for record in one.sink("job").ok()["open"]] == ["job:1"]
+    until(lambda: one.get("done").code == "TXN_NOT_FOUND", seconds=30)
+
+
+@pytest.mark.parametrize("revision", released.REVISIONS)
+def test_an_old_node_is_abandoned_and_comes_back(revision, engine, other, node_of, tree):
+    n2 = node_of(other, "n2")
+    two = n2.run(revision)
+    begun(two, other, "x", [("t", [1, 2, 3])])
+    two.prepare("x").ok()
+    one = node_of(engine).run()
+    assert one.get("x").ok()["rows"] == 3
+    n2.stop()
+    assert one.request("POST", one.path("x", "abandon"), b'{"reason": "lost"}').ok()["state"] == "Aborted"
+    old_data.wait_upgraded(one)  # a node that was declared lost is not waited for
+    assert one.get("x").ok()["rows"] == 3
+    two = n2.run()
+    two.commit(two.request("POST", "/v1/lost?name=t-x").ok()["xid"]).ok()
+    assert keys(other, "t") == [1, 2, 3]
+    assert tree.get("format") == "2"
