@@ -613,8 +613,8 @@ components:
         meta:
           nullable: true
           description: >-
-            Any JSON value without NUL characters. The record keeps it. Whole numbers up to 2^63-1 stay exact; others
-            become doubles.
+            Any JSON value without NUL characters, nested at most 90 levels deep. The record keeps it, and its numbers
+            keep their text.
         gather: {type: boolean, deprecated: true, description: An old name of batch.}
         batch:
           type: boolean
