@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """client/python: chxa.transaction and chxa.Sink, with pandas and Arrow."""
+import contextlib
 import datetime
 import decimal
 import gzip
@@ -9,7 +10,8 @@ import subprocess
 import pytest
 
 from python_package import chxa, connect, engine_name, library, shop, store_name  # noqa: F401
-from rest import at_once
+from replicas import ROW, Pair
+from rest import at_once, until
 from servers import BUILD
 
 errors = chxa.errors
@@ -204,7 +206,8 @@ def test_a_blocked_commit_is_never_rolled_back(shop, engine, client):
     with pytest.raises((errors.Blocked, errors.Pending)) as raised, chxa.transaction(hasty, "day-1") as txn:
         shop.write(txn, [1])
         obstacle = engine.obstruct("orders", client.get("day-1").ok())
-    assert not raised.value.outcome_known and client.get("day-1").ok()["state"] == "Committing"
+    assert not raised.value.outcome_known
+    until(lambda: client.get("day-1").ok()["state"] == "Committing")
     obstacle.rmdir()
     assert shop.load("day-1", [1]).replay
     assert shop.numbers() == [1]
@@ -250,6 +253,24 @@ def test_options_reach_the_node(shop, client):
     with chxa.Sink(shop.client, "job", quorum=2).transaction() as txn:
         assert client.get(txn.xid).ok()["quorum"] == 2
         txn.rollback()
+
+
+@pytest.mark.parametrize("first_quorum", [2, 0])
+def test_no_run_succeeds_before_the_quorum(shop, engine, first_quorum):
+    pair = Pair(engine)
+
+    def run(quorum, wait_seconds):
+        with chxa.transaction(chxa.Node(shop.client, wait_seconds=wait_seconds), "day-1", quorum=quorum) as txn:
+            txn.raw_insert(pair.here, insert_block=ROW, fmt="CSV")
+
+    with pytest.raises(errors.Pending) if first_quorum else contextlib.nullcontext():
+        run(first_quorum, 1 if first_quorum else None)
+    with pytest.raises(errors.Pending) as raised:
+        run(2, 1)
+    assert not raised.value.outcome_known and engine.count(pair.there) == 0
+    pair.fetch()
+    run(2, None)
+    assert engine.count(pair.here) == engine.count(pair.there) == 1
 
 
 def test_sink_keeps_offsets_with_the_rows(shop):
