@@ -29,6 +29,8 @@ final class RowBuffer<T> {
     private static final int BATCH_BYTES_MIN = 1 << 20;
     private static final int BATCH_BYTES_MAX = 256 << 20;
     private static final int SHOWN_BYTES_MAX = 1000;
+    /** Batches that follow each other faster need no read of their own: the one after them finds a change. */
+    private static final long FRESH_NANOS = 1_000_000_000;
 
     private final ChxaSink.Builder<T> options;
     private final ChxaClient client;
@@ -37,7 +39,7 @@ final class RowBuffer<T> {
     private TableSchema table; // null: it cannot be read
     private TableEncoder.Bound<T> encoder;
     private Batch<T> batch;
-    private boolean isRead; // for the batch that is being filled
+    private long freshUntil; // as of System.nanoTime()
 
     RowBuffer(ChxaSink.Builder<T> options, ChxaClient client, SinkWriterMetricGroup metrics) throws ChxaException {
         this.options = options;
@@ -45,6 +47,7 @@ final class RowBuffer<T> {
         this.metrics = metrics;
         batchBytes = Math.max(BATCH_BYTES_MIN, Math.min(options.replayBytes, BATCH_BYTES_MAX));
         bind(firstRead());
+        freshUntil = System.nanoTime() + FRESH_NANOS;
     }
 
     private TableSchema firstRead() throws ChxaException {
@@ -81,9 +84,12 @@ final class RowBuffer<T> {
 
     /** Before the first row of a batch. */
     void followTable() throws ChxaException {
-        TableSchema now = table == null || isRead ? table : table.readAgain(client);
-        isRead = true;
-        if (now != null && !now.equals(table)) {
+        if (table == null || System.nanoTime() - freshUntil < 0) {
+            return;
+        }
+        TableSchema now = table.readAgain(client);
+        freshUntil = System.nanoTime() + FRESH_NANOS;
+        if (!now.equals(table)) {
             LOG.info("{}: the table has changed: {}", options.sinkName, now);
             bind(now);
         }
@@ -91,8 +97,9 @@ final class RowBuffer<T> {
 
     /** If so, the next {@link #followTable} reads it again. */
     boolean hasTableChanged() throws ChxaException {
-        isRead = table == null || table.isCurrent(client);
-        return !isRead;
+        boolean hasChanged = table != null && !table.isCurrent(client);
+        freshUntil = System.nanoTime() + (hasChanged ? 0 : FRESH_NANOS);
+        return hasChanged;
     }
 
     /** Ends the job for good if a restart would not help against a changed table. */
@@ -145,7 +152,6 @@ final class RowBuffer<T> {
         }
         metrics.getNumRecordsSendCounter().inc(batch.rows() - refusals.size());
         batch.clear();
-        isRead = false;
     }
 
     /** The row for a message, if it is text. */
