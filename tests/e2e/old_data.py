@@ -29,7 +29,9 @@ def make_tables(engine, replicated=True):
     """Table r is replicated unless told otherwise."""
     path = f"/tables/{engine.server.folder.name}/{engine.database}/r"
     engine.make("t", COLUMNS, PLAIN)
-    engine.make("r", COLUMNS, PLAIN.replace("MergeTree", f"ReplicatedMergeTree('{path}', 'a')") if replicated else PLAIN)
+    engine.make(
+        "r", COLUMNS, PLAIN.replace("MergeTree", f"ReplicatedMergeTree('{path}', 'a')") if replicated else PLAIN
+    )
 
 
 def write(client, engine, xid, table, keys, write_id):

@@ -4,6 +4,7 @@
 import socket
 
 import pytest
+
 from proxies import Relay
 from rest import Client, until
 

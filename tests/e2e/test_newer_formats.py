@@ -4,6 +4,7 @@
 import json
 
 import pytest
+
 import servers
 import stores
 from rest import Client, until

@@ -3,8 +3,9 @@
 
 import json
 
-import old_data
 import pytest
+
+import old_data
 import servers
 import snapshot
 from tables import Engine

@@ -5,6 +5,7 @@ import json
 import re
 
 import pytest
+
 import stores
 from kazoo.exceptions import NoAuthError
 from rest import Client, at_once, until

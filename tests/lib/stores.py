@@ -27,7 +27,9 @@ class Sqlite:
         self.sql("UPDATE txns SET record = ? WHERE xid = ?", text, xid)
 
     def bytes_of(self, xid):
-        return len(self.text(xid)) + sum(len(body) for (body,) in self.sql("SELECT body FROM writes WHERE xid = ?", xid))
+        return len(self.text(xid)) + sum(
+            len(body) for (body,) in self.sql("SELECT body FROM writes WHERE xid = ?", xid)
+        )
 
     def old_writes(self):
         """How many entries of 8f42924's writes are left."""

@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Stores what each release leaves, for tests/e2e/test_old_data.py. A release's files are made once:
 
-    tests/run build upgrade -- -o python_files=make_fixtures.py -k REVISION
+tests/run build upgrade -- -o python_files=make_fixtures.py -k REVISION
 """
 
 import json
 
-import old_data
 import pytest
+
+import old_data
 import released
 import snapshot
 from test_old_data import FIXTURES, engine  # noqa: F401

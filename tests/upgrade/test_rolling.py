@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Nodes of a released revision and of today on one ZooKeeper store."""
 
-import old_data
 import pytest
+
+import old_data
 import released
 import stores
 from old_data import begun, keys

@@ -5,8 +5,9 @@ import itertools
 import re
 import shutil
 
-import old_data
 import pytest
+
+import old_data
 import released
 import servers
 import stores
