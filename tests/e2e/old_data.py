@@ -122,8 +122,8 @@ def wait_upgraded(client):
     until(lambda: b"\nchxa_store_upgraded 1\n" in client.request("GET", "/metrics").body, "the store is upgraded")
 
 
-def check(node, engine):
-    """Ends all that `leave` left, through today's chxad."""
+def check(node, engine, was_killed=False):
+    """Ends all that `leave` left, through today's chxad. After a kill, old znodes may stay until their record goes."""
     client = Client(node.url)
     check_finished(client, engine)
     check_prepared(client)
@@ -139,4 +139,6 @@ def check(node, engine):
         xids = [record["xid"] for record in client.list(limit=1000).ok()["transactions"]]
         assert len(xids) == 12
         assert {stores.record(store, xid)["format"] for xid in xids} == {3}
+        for xid in xids if was_killed else ():
+            client.forget(xid).ok()
         until(lambda: store.old_writes() == 0, store.dump)

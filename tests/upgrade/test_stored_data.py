@@ -247,7 +247,7 @@ def test_a_fault_in_each_step(revision, fault, engine, node_of):
         node.run()
     else:
         node.run(fault=",".join(f"{step}:{'after' if fault == 'lost' else 'before'}:{fault}" for step in steps))
-    old_data.check(node, engine)
+    old_data.check(node, engine, was_killed=fault == "crash")
 
 
 @each_release
