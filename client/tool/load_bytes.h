@@ -79,10 +79,11 @@ static inline uint32_t load_non_digits(const char *at, size_t len)
 {
     uint32_t mask = 0;
 #ifdef __SSE2__
-    for (unsigned i = 0; i < len; i += 16) {
+    for (unsigned i = 0; i == 0 || (i == 16 && len > 16); i += 16) {
         __m128i block = _mm_loadu_si128((const __m128i *)(const void *)(at + i));
-        __m128i other = _mm_or_si128(_mm_cmplt_epi8(block, _mm_set1_epi8('0')),
-                                     _mm_cmpgt_epi8(block, _mm_set1_epi8('9')));
+        /* Moves the digits to the ten lowest signed values. */
+        __m128i other =
+            _mm_cmpgt_epi8(_mm_add_epi8(block, _mm_set1_epi8(0x80 - '0')), _mm_set1_epi8(-128 + 9));
         mask |= (uint32_t)_mm_movemask_epi8(other) << i;
     }
 #else

@@ -5,16 +5,16 @@
 #include "load_csv.h"
 
 #include "load_dialect.h"
+#include "load_skim.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 
 #define AS_QUOTED "--format CSV --delimiter tab"
 
-struct load_csv_field {
-    struct load_column column; /* of kind LOAD_BYTES if it is spare, or holds binary strings */
-    struct load_value value;
-};
+/* A skim that finds few rows is wasted, so the next one waits for up to so many rows. */
+#define PAUSE_ROWS_MAX   4096U
+#define WORTHWHILE_BYTES 2048U
 
 /* ---- opening ---- */
 
@@ -96,6 +96,7 @@ bool load_csv_open(struct load_csv *csv, const struct load_reading *reading,
     describe_fields(csv);
     plan_output(csv);
     load_strays_init(&csv->strays, reading, &csv->layout);
+    csv->skims_at = csv->rewrites_all || reading->is_thorough ? UINT64_MAX : LOAD_SUMMED_ROWS;
     return true;
 }
 
@@ -337,6 +338,25 @@ static void copy_run(const struct load_text *text, size_t from, struct load_rows
     load_bytes_add(&rows->out, text->window.data + from, text->at - from);
 }
 
+/* Passes over the clean rows at the text's position, if it is time to look for some. */
+static bool skim(struct load_csv *csv, struct load_rows *rows)
+{
+    struct load_text *text = csv->text;
+    size_t bytes = 0;
+    if (csv->strays.rows < csv->skims_at || rows->most)
+        return false;
+    size_t n = load_skim(csv, &bytes);
+    bool is_wasted = bytes < WORTHWHILE_BYTES && text->window.len - text->at > 2 * WORTHWHILE_BYTES;
+    csv->pause = !is_wasted ? 0 : csv->pause < PAUSE_ROWS_MAX ? 2 * csv->pause + 1 : csv->pause;
+    csv->strays.rows += n;
+    csv->skims_at = csv->strays.rows + csv->pause;
+    if (n)
+        load_rows_count_lines(rows, text->line, n);
+    text->line += n;
+    text->at += bytes;
+    return n > 0;
+}
+
 bool load_csv_read(struct load_csv *csv, struct load_rows *rows, struct load_fault *fault)
 {
     struct load_text *text = csv->text;
@@ -344,6 +364,8 @@ bool load_csv_read(struct load_csv *csv, struct load_rows *rows, struct load_fau
     const char *end = load_text_end(text);
     size_t run = text->at;
     while (text->at < text->window.len && !load_rows_are_enough(rows)) {
+        if (skim(csv, rows))
+            continue;
         const char *at = load_text_begin(text);
         /* `cat` leaves byte order marks within a file, and DOS ends one with Ctrl-Z. */
         size_t mark = memcmp(at, "\xef\xbb\xbf", 3) == 0 ? 3 : *at == '\x1a' && at + 1 == end;

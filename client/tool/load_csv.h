@@ -9,6 +9,11 @@
 #include "load_rows.h"
 #include "load_strays.h"
 
+struct load_csv_field {
+    struct load_column column; /* of kind LOAD_BYTES if it is spare, or holds binary strings */
+    struct load_value value;
+};
+
 struct load_csv {
     const struct load_reading *reading;
     struct load_format format;
@@ -17,8 +22,9 @@ struct load_csv {
     struct load_record record;
     struct load_strays strays;
     struct load_csv_field *fields; /* kept (tool.h), like `order` */
-    /* the output */
-    size_t *order; /* the fields that are sent */
+    uint64_t skims_at, pause;      /* in rows: see load_skim.h */
+                                   /* the output */
+    size_t *order;                 /* the fields that are sent */
     size_t n_sent;
     char delimiter;
     bool rewrites_all;

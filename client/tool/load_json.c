@@ -56,6 +56,7 @@ void load_json_close(struct load_json *json)
 {
     free(json->object.members);
     load_keys_free(&json->keys);
+    load_pattern_free(&json->pattern);
     *json = (struct load_json){0};
 }
 
@@ -110,6 +111,10 @@ static bool take_object(struct load_json *json, struct load_rows *rows, struct l
         if (!check_value(json, key->column, member, &copied, rows, fault))
             return false;
     }
+    const char *after = object->next + (*object->next == '\r');
+    if (copied == load_text_begin(text) && !object->has_lines && *after == '\n' &&
+        after < load_text_end(text))
+        load_pattern_learn(&json->pattern, copied, object, json->keys.keys);
     load_bytes_add(&rows->out, copied, (size_t)(object->next - copied));
     rows->out.data[rows->out.len++] = '\n'; /* into the padding; the next addition renews it */
     load_rows_count(rows, text->line);
@@ -117,6 +122,26 @@ static bool take_object(struct load_json *json, struct load_rows *rows, struct l
     if (object->has_lines)
         load_text_skip_to(text, object->next);
     text->at = (size_t)(object->next - text->window.data);
+    return true;
+}
+
+/* Copies the lines that follow the pattern. False if there is none. */
+static bool take_clean_lines(struct load_json *json, struct load_rows *rows)
+{
+    struct load_text *text = json->text;
+    const char *at = load_text_begin(text);
+    size_t n = 0;
+    if (rows->most || json->reading->is_thorough)
+        return false;
+    const char *next =
+        load_pattern_follow(&json->pattern, &json->reading->notation, at, load_text_end(text), &n);
+    if (n == 0)
+        return false;
+    load_bytes_add(&rows->out, at, (size_t)(next - at));
+    load_rows_count_lines(rows, text->line, n);
+    json->objects += n;
+    text->line += n;
+    text->at += (size_t)(next - at);
     return true;
 }
 
@@ -214,7 +239,7 @@ bool load_json_read(struct load_json *json, struct load_rows *rows, struct load_
             return true;
         size_t between = *at == '{' ? 0 : pass_between(json, at);
         text->at += between;
-        if (between)
+        if (between || (*at == '{' && take_clean_lines(json, rows)))
             continue;
         enum load_scan result =
             *at == '{' ? load_object_scan(at, end, &json->object) : LOAD_SCAN_WRONG;

@@ -6,7 +6,7 @@
 #ifndef CHXA_TOOL_LOAD_JSON_H
 #define CHXA_TOOL_LOAD_JSON_H
 
-#include "load_keys.h"
+#include "load_pattern.h"
 #include "load_reading.h"
 #include "load_rows.h"
 #include "load_text.h"
@@ -23,6 +23,7 @@ struct load_json {
     struct load_text *text;
     struct load_object object;
     struct load_keys keys;
+    struct load_pattern pattern;
     enum load_json_place place;
     uint64_t opened_line; /* of the array */
     uint64_t objects;

@@ -33,6 +33,29 @@ static bool has_same_shape(const struct load_keys *keys, const struct load_objec
     return true;
 }
 
+/* The common case of objects that leave keys out: every key is exactly a column's name. Each search
+ * starts where the one before ended. */
+static bool match_exactly(struct load_keys *keys, const struct load_object *object)
+{
+    const struct load_table *table = keys->table;
+    size_t at = 0;
+    for (size_t i = 0; i < object->n; i++) {
+        const struct load_member *member = &object->members[i];
+        const struct load_column *found = NULL;
+        for (size_t left = table->n_expected; left > 0 && found == NULL; left--) {
+            const struct load_column *column = &table->columns[at];
+            at = at + 1 < table->n_expected ? at + 1 : 0;
+            if (column->name_len == member->key_len &&
+                memcmp(column->name, member->key, member->key_len) == 0)
+                found = column;
+        }
+        if (found == NULL)
+            return false;
+        keys->keys[i] = (struct load_key){.column = found};
+    }
+    return true;
+}
+
 static const char *name_of(const struct load_member *member)
 {
     json_t *text = memchr(member->key, '\\', member->key_len)
@@ -157,6 +180,11 @@ bool load_keys_match(struct load_keys *keys, const struct load_object *object, u
     if (object->n > keys->room) {
         keys->room = object->n;
         keys->keys = load_checked(realloc(keys->keys, keys->room * sizeof *keys->keys));
+    }
+    keys->n = 0; /* no shape is remembered */
+    if (match_exactly(keys, object)) {
+        keys->any_key = keys->any_key || object->n;
+        return true;
     }
     keys->n = object->n;
     keys->shape.len = 0;

@@ -56,6 +56,13 @@ static const char *skip_nested(const struct scanner *scanner, const char *at, bo
     return scanner->end;
 }
 
+const char *load_object_pass_nested(const char *at, const char *end, bool *high)
+{
+    struct load_object object = {0};
+    at = skip_nested(&(struct scanner){end, &object}, at, high);
+    return at < end && !object.has_lines ? at : NULL;
+}
+
 /* Returns what follows the value. */
 static inline const char *read_value(const struct scanner *scanner, const char *at,
                                      struct load_member *member)

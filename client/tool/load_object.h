@@ -32,4 +32,7 @@ enum load_scan { LOAD_SCAN_DONE, LOAD_SCAN_MORE, LOAD_SCAN_WRONG };
  * last one has a key, and perhaps a value that does not end. */
 enum load_scan load_object_scan(const char *at, const char *end, struct load_object *object);
 
+/* Returns what follows the array or object at `at`; NULL unless it ends on the same line. */
+const char *load_object_pass_nested(const char *at, const char *end, bool *high);
+
 #endif

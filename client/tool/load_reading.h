@@ -35,6 +35,7 @@ struct load_reading {
     uint64_t skip_lines;
     bool no_header;
     bool is_lenient;  /* the user's settings say what happens to rows of another width */
+    bool is_thorough; /* for tests: without the fast paths */
     bool has_several; /* there is more than one file */
     bool is_joining;  /* files share writes, so their rows must have one shape */
 };

@@ -37,6 +37,14 @@ static inline void load_rows_count(struct load_rows *rows, uint64_t line)
     rows->next_line = line + 1;
 }
 
+/* Counts n rows of one line each. */
+static inline void load_rows_count_lines(struct load_rows *rows, uint64_t line, uint64_t n)
+{
+    load_rows_count(rows, line);
+    rows->n += n - 1;
+    rows->next_line += n - 1;
+}
+
 static inline bool load_rows_are_enough(const struct load_rows *rows)
 {
     return rows->most && rows->n >= rows->most;

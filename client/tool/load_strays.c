@@ -42,7 +42,7 @@ static bool is_word(const struct load_field *field, const char *word)
     return len == strlen(word) && strncasecmp(at, word, len) == 0;
 }
 
-static bool is_name(const struct load_strays *strays, const struct load_field *field, size_t i)
+bool load_strays_is_name(const struct load_strays *strays, const struct load_field *field, size_t i)
 {
     const struct load_table *table = &strays->reading->table;
     if (i < strays->layout->names.n && is_word(field, strays->layout->names.items[i]))
@@ -57,7 +57,7 @@ static bool is_header(const struct load_strays *strays, const struct load_record
 {
     size_t width = strays->layout->width;
     for (size_t i = 0; i < width; i++)
-        if (!is_name(strays, &record->fields[i], i))
+        if (!load_strays_is_name(strays, &record->fields[i], i))
             return false;
     return width > 1 && load_record_names(&strays->reading->table, record) > 1;
 }

@@ -28,14 +28,22 @@ bool load_strays_inspect(struct load_strays *strays, const struct load_record *r
 /* Call it after the last row. */
 bool load_strays_end(const struct load_strays *strays, struct load_fault *fault);
 
+/* True if field i could be from a header. */
+bool load_strays_is_name(const struct load_strays *strays, const struct load_field *field,
+                         size_t i);
+
+/* False if a record that begins with this field is certainly a row. */
+static inline bool load_strays_suspect(const struct load_strays *strays, const char *at, size_t len)
+{
+    return len == 0 || (strays->suspects[(unsigned char)*at] >> (len < 31 ? len : 31) & 1);
+}
+
 /* Call it for each row, before its values are checked. The record has the layout's width. */
 static inline bool load_strays_check(struct load_strays *strays, const struct load_record *record,
                                      uint64_t line, struct load_fault *fault)
 {
     const struct load_field *first = &record->fields[0];
-    uint32_t length = UINT32_C(1) << (first->len < 31 ? first->len : 31);
-    if (++strays->rows > LOAD_SUMMED_ROWS && first->len &&
-        (strays->suspects[(unsigned char)*first->at] & length) == 0)
+    if (++strays->rows > LOAD_SUMMED_ROWS && !load_strays_suspect(strays, first->at, first->len))
         return true;
     return load_strays_inspect(strays, record, line, fault);
 }

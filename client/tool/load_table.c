@@ -7,6 +7,7 @@
 #include "load_bytes.h"
 #include "tool.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <strings.h>
 #include <wctype.h>
@@ -47,8 +48,9 @@ static void read_type(struct load_column *column, bool is_old)
     if ((take(&type, "UInt") || take(&type, "Int")) && load_is_digit(*type)) {
         column->kind = LOAD_INTEGER;
         column->bits = (unsigned)strtoul(type, NULL, 10);
-        unsigned digits = (column->bits - column->is_signed) * 3 / 10;
-        column->safe_digits = digits < 30 ? digits : 30;
+        unsigned unused = column->bits >= 8 && column->bits < 64 ? 64 - column->bits : 0;
+        column->most = tool_printf("%" PRIu64, UINT64_MAX >> (unused + column->is_signed));
+        column->most_digits = strlen(column->most);
     } else if (take(&type, "Float") || take(&type, "BFloat") || take(&type, "Decimal")) {
         column->kind = LOAD_REAL;
     } else if (take(&type, "DateTime")) {
@@ -103,6 +105,7 @@ void load_table_add(struct load_table *table, const char *name, const char *type
     struct load_column *column = &table->columns[table->n_columns++];
     *column = (struct load_column){
         .name = name,
+        .name_len = strlen(name),
         .type = type,
         .definition =
             tool_printf("%s%s%s", default_kind, *default_expression ? " " : "", default_expression),

@@ -33,13 +33,15 @@ enum load_role {
 
 struct load_column {
     const char *name, *type;
+    size_t name_len;
     const char *definition; /* "DEFAULT 1", or "" */
     enum load_role role;
     enum load_kind kind;
     bool is_nullable, is_string, is_signed;
-    bool is_wide;                 /* Date32, DateTime64 */
-    unsigned bits;                /* of an integer */
-    unsigned safe_digits;         /* so many digits always fit an integer; at most 30 */
+    bool is_wide;     /* Date32, DateTime64 */
+    unsigned bits;    /* of an integer */
+    const char *most; /* its largest value, or that of 64 bits */
+    size_t most_digits;
     uint32_t first_day, last_day; /* as in 19700101 */
     const char *folded;           /* the name as load_table_find compares it */
 };

@@ -161,7 +161,7 @@ enum load_verdict load_value_check(const struct load_notation *notation,
                                    const struct load_column *column, const char *at, size_t len,
                                    bool is_json_number, struct load_value *ret_value)
 {
-    if (column->kind <= LOAD_BYTES)
+    if (column->kind <= LOAD_BYTES || (len == 2 && memcmp(at, "\\N", 2) == 0))
         return LOAD_VALUE_GOOD;
     size_t whole = len;
     bool is_number = column->kind == LOAD_INTEGER || column->kind == LOAD_REAL;

@@ -11,6 +11,8 @@
 #include "load_bytes.h"
 #include "load_table.h"
 
+#include <endian.h>
+
 /* How the values of a file are written. */
 struct load_notation {
     bool decimal_comma;
@@ -47,37 +49,53 @@ static inline unsigned load_two_digits(const char *at)
 static inline bool load_day_is_plain(const char *at)
 {
     static const unsigned char days[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
-    unsigned year = load_two_digits(at) * 100 + load_two_digits(at + 2);
+    uint32_t year;
+    memcpy(&year, at, sizeof year);
+    year = be32toh(year); /* sorts like its text */
     unsigned month = load_two_digits(at + 5) - 1, day = load_two_digits(at + 8) - 1;
-    return at[4] == '-' && at[7] == '-' && year - 1970 < 136 && month < 12 && day < days[month];
+    return at[4] == '-' && at[7] == '-' && year >= 0x31393730 /* "1970" */ &&
+           year <= 0x32313035 /* "2105" */ && month < 12 && day < days[month];
 }
 
-/* The text must be sealed (load_bytes.h). */
-static inline bool load_value_is_plain(const struct load_notation *notation,
-                                       const struct load_column *column, const char *at, size_t len)
+/* `kind` is the column's. The text must be sealed (load_bytes.h). */
+static inline __attribute__((always_inline)) bool
+load_kind_is_plain(enum load_kind kind, const struct load_notation *notation,
+                   const struct load_column *column, const char *at, size_t len)
 {
-    if (column->kind <= LOAD_BYTES)
+    if (kind <= LOAD_BYTES)
         return true;
+    if (kind == LOAD_DATE && len == 10) /* 2024-01-31 */
+        return load_non_digits(at, 10) == 0x90 && load_day_is_plain(at);
     if (len - 1 >= 31)
-        return false;
+        return len == 0 && !notation->is_old;
     uint32_t others = load_non_digits(at, len);
     uint32_t minus = (uint32_t)(*at == '-') & (uint32_t)(len > 1);
-    switch (column->kind) {
+    switch (kind) {
     case LOAD_INTEGER:
-        return others == (minus & column->is_signed) && len - minus <= column->safe_digits;
+        len -= minus;
+        return others == (minus & column->is_signed) &&
+               (len < column->most_digits ||
+                (len == column->most_digits && at[minus] < column->most[0]) ||
+                (len == column->most_digits && memcmp(at + minus, column->most, len) <= 0));
     case LOAD_REAL: /* at most one point, and not at the end */
         others &= ~minus;
         return others == 0 || ((others & (others - 1)) == 0 && others >> (len - 1) == 0 &&
                                at[__builtin_ctz(others)] == '.' && !notation->decimal_comma);
-    case LOAD_DATE: /* 2024-01-31 */
-        return len == 10 && others == 0x90 && load_day_is_plain(at);
-    case LOAD_TIME: /* 2024-01-31 23:59:59 */
-        return len == 19 && others == 0x12490 && load_day_is_plain(at) &&
-               (at[10] == ' ' || at[10] == 'T') && at[13] == ':' && at[16] == ':' &&
-               load_two_digits(at + 11) < 24 && at[14] < '6' && at[17] < '6';
+    case LOAD_TIME: /* 2024-01-31 23:59:59, and perhaps a fraction or a zone */
+        if (len > 19 ? notation->is_old || (others & 0xfffff) != 0x92490 || at[len - 1] <= ' '
+                     : len < 19 || others != 0x12490)
+            return false;
+        return load_day_is_plain(at) && (at[10] == ' ' || at[10] == 'T') && at[13] == ':' &&
+               at[16] == ':' && load_two_digits(at + 11) < 24 && at[14] < '6' && at[17] < '6';
     default:
         return false;
     }
+}
+
+static inline bool load_value_is_plain(const struct load_notation *notation,
+                                       const struct load_column *column, const char *at, size_t len)
+{
+    return load_kind_is_plain(column->kind, notation, column, at, len);
 }
 
 #endif
