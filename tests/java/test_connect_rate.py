@@ -18,7 +18,7 @@ from connect_worker import DistributedWorker, sink
 from rest import until
 
 ROUNDS = int(os.environ.get("CHXA_RATE_ROUNDS", "0"))
-ROWS = int(os.environ.get("CHXA_RATE_ROWS", "1000000"))
+ROWS = int(os.environ.get("CHXA_RATE_ROWS", "2000000"))
 
 
 class FastWorker(DistributedWorker):
