@@ -135,6 +135,7 @@ def test_records(engine, node, broker, feed, start_worker, classpath):
         assert reason in dead, dead
 
 
+@pytest.mark.slow
 def test_records_with_a_schema(engine, node, feed, start_worker):
     """Structs, as Avro's converter makes them, into the table that a topic is given. What does not fit ends the task."""
     table = engine.make("t", "id Int64, price Decimal(10, 2), at DateTime64(3), tags Array(String), pos Tuple(y Float64, x Float64)",
