@@ -33,18 +33,22 @@ static const struct op_step promise_steps[] = {
 
 OP_KIND(promise);
 
-/* waiter: the commit; NULL: take the note back. */
-static void promise_start(struct txn *txn, const struct waiter *waiter)
+/* Returns the text of the note, or NULL if the request's fields do not fit a record. */
+static char *request_text(const struct waiter *waiter)
+{
+    struct chxa_record record = waiter->txn->record; /* borrows everything */
+    char *text = NULL;
+    record.meta = waiter->meta;
+    record.quorum = waiter->quorum;
+    record.given_reason = waiter->given_reason;
+    return chxa_record_encode(&record, &text) == 0 ? text : NULL;
+}
+
+/* Takes ownership of the text; NULL: take the note back. */
+static void promise_start(struct txn *txn, char *text)
 {
     struct promise *promise = mem_alloc(sizeof *promise);
-    if (waiter) {
-        struct chxa_record record = txn->record; /* borrows everything */
-        record.meta = waiter->meta;
-        record.quorum = waiter->quorum;
-        record.given_reason = waiter->given_reason;
-        if (chxa_record_encode(&record, &promise->text) != 0)
-            abort(); /* the request's fields were checked */
-    }
+    promise->text = text;
     if (txn->home == NULL)
         txn->home = mem_strdup(txn->coord->roots[0]);
     promise->roots = txn_roots(txn, true, &promise->n_roots);
@@ -77,8 +81,12 @@ bool promise_is_pending(struct waiter *waiter)
         return false;
     if (commits && (txn->record.blocked || is_rolling_back(txn)))
         return false; /* the store has the request, or it will be refused */
-    if (txn->promise == NULL && txn->request_note != (commits ? REQUEST_NOTED : REQUEST_NONE))
-        promise_start(txn, commits ? waiter : NULL);
+    if (txn->promise == NULL && txn->request_note != (commits ? REQUEST_NOTED : REQUEST_NONE)) {
+        char *text = commits ? request_text(waiter) : NULL;
+        waiter->unpromised = commits && text == NULL;
+        if (!waiter->unpromised)
+            promise_start(txn, text);
+    }
     waiter->overdue = txn->promise != NULL;
     return waiter->overdue;
 }
