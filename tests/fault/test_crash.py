@@ -348,7 +348,9 @@ def story_recover(world, fault, death="commit.attach:after:2"):
     # (503: a busy machine lost its session with ZooKeeper)
     until(lambda: (answer := life.client.rollback(aborting, wait_ms=0)).status != 503 and answer).ok(202)
     dies(life, lambda c: c.commit(half))
-    (world.engine.roots()[0] / "chxa" / f"t-nobody:{run}" / "17").mkdir(parents=True)
+    rubbish = world.engine.roots()[0] / "chxa" / f"t-nobody:{run}"
+    (rubbish / "17").mkdir(parents=True)
+    (rubbish / "format").write_text("2\n")  # one of the first release might have been prepared, and is kept
     life.arm(fault)
     life.start()
     for xid in (half, prepared):
