@@ -27,7 +27,8 @@ def call(program, urls, engines, *methods, steps=None, properties=()):
 
 
 def test_rows(program, engine, node):
-    call(program, node.url, [engine], "types", "values", "floats", "refusedRows", "manyPartitions", "changedTable")
+    call(program, node.url, [engine], "types", "values", "floats", "refusedRows", "manyPartitions",
+         "changedTable", "binaryHeader")
     assert engine.staged() == []
 
 

@@ -181,6 +181,19 @@ public final class Batches {
         expectError(ErrorCode.TARGET_UNSUPPORTED, "SystemOne", () -> TableSchema.read(chxa, "system", "one"));
     }
 
+    /** ClickHouse compares the types of a header by their text, so ours must be its own. */
+    static void binaryHeader() throws Exception {
+        TableSchema table = table("a LowCardinality(Nullable(String)), b SimpleAggregateFunction(sum, Int64), c Point, "
+            + "d Map(String, Array(Tuple(x Int8, y Tuple(z Int8)))), e Nested(x Int8), f Enum8('a,  (b' = 0), "
+            + "g DateTime64(3, 'UTC'), h Variant(Tuple(x Int8), String), i Dynamic(max_types=3), "
+            + "j Array(JSON(max_dynamic_paths=16, x Tuple(y Int8))), m Int8 MATERIALIZED 1, p Int8 EPHEMERAL", "");
+        Batch<Void> batch = new Batch<>(Insert.binary(table, List.of(), Map.of()));
+        batch.add(RowBinary.checked(table.columns()).isNull(true).int64(1).float64(2).float64(3).size(0).size(0).int8(0)
+            .int64(4).int8(255).int8(0).size(0), null);
+        commit(batch);
+        expect("\\N\t1\t(2,3)\t{}\t[]\ta,  (b\t1970-01-01 00:00:00.004\t\\N\t\\N\t[]", select("*", ""));
+    }
+
     static void types() {
         for (String text :
             List.of("JSON(max_dynamic_paths=16, a.b UInt8, SKIP `x)`, SKIP REGEXP 'a,(')", "Dynamic(max_types=8)",
