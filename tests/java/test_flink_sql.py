@@ -66,6 +66,7 @@ TYPES = [[cell.strip() for cell in line.split(" | ")] for line in TYPES.strip().
 
 
 @pytest.mark.parametrize("engine_name", ["18.16"])
+@pytest.mark.slow
 def test_readme(engine, node, sql):
     """What people copy has to run, with the oldest ClickHouse too."""
     engine.make("orders", "id Int64, amount Decimal(18, 2), note Nullable(String)", "ENGINE = MergeTree ORDER BY id")

@@ -171,6 +171,7 @@ def guarded(home):
     server.stop()
 
 
+@pytest.mark.slow
 def test_stores_and_password(guarded, start_node, sql, tmp_path):
     engine = guarded
     engine.create()
