@@ -280,9 +280,12 @@ enum part_todo part_todo(const struct part_place *place)
         return PART_DONE;
     if (place->untold && !place->active) /* any clone of it may be in the table */
         return PART_VANISHED;
-    /* A clone with a hash may have been published even if it is in detached/. */
+    /* A replica's clone may have been published even if it is in detached/: newer servers put it
+     * back there, and a power cut can undo the rename. */
+    bool maybe_both =
+        note->sent && !note->plain && (note->hash[0] || (note->age_ms < 0 && !place->displaced));
     if ((place->kept || (note->inode && note->sent)) && !place->out &&
-        (place->active || !place->waits || (note->hash[0] && note->sent)))
+        (place->active || !place->waits || maybe_both))
         return PART_DOUBTED;
     if (place->active)
         return PART_DONE;

@@ -8,6 +8,7 @@ import http.client
 import itertools
 import os
 import re
+import shutil
 
 import pytest
 
@@ -65,13 +66,16 @@ class Story:
                 return
 
     def commit_ends(self):
-        """18.16 deletes a replica's part that the cut broke, and nobody knows whether another replica has fetched it.
-        The operator looks, as the reason says. This table has no other replica."""
+        """The cut can take away a part that a replica has published, and nobody knows whether another one has fetched
+        it. The operator looks; this table has no other replica. 26.7 would drop an equal clone as a repeat."""
         answer = self.machine.life.client.commit(self.xid)
-        told = answer.code == "BLOCKED" and re.search(r"the file (\S+)\. If .*'(back \d+ ;)'", answer.error["message"])
-        if told and self.replicated and self.engine.is_old:
-            with open(told.group(1), "a") as journal:
-                journal.write(f"{told.group(2)}\n")
+        told = answer.code == "BLOCKED" and re.search(r"the file (\S+)\. If .*'back (\d+) ;'", answer.error["message"])
+        if told and self.replicated:
+            path, number = told.groups()
+            for clone in self.engine.paths(self.name)[0].glob(f"detached/*_{number}_0"):
+                shutil.rmtree(clone)
+            with open(path, "a") as journal:
+                journal.write(f"{'back' if self.engine.is_old else 'anew'} {number} ;\n")
         return answer.status == 200 and answer
 
     def check(self):

@@ -119,6 +119,10 @@ START_TEST(a_clone_is_done_when_the_journal_says_so)
         place.displaced = true;
         ck_assert_int_eq(part_todo(&place), both ? PART_DOUBTED : PART_RENAME);
     }
+    place.note.hash[0] = '\0';
+    place.note.age_ms = -1; /* a power cut may have undone the rename of a published part */
+    place.displaced = false;
+    ck_assert_int_eq(part_todo(&place), PART_DOUBTED);
     place.staged = place.kept = false;
     ck_assert_int_eq(part_todo(&place), PART_DOUBTED);
     place.note.done = true;
