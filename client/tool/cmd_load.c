@@ -271,6 +271,7 @@ int tool_cmd_load(struct tool *tool)
     if (problem)
         return tool_usage_error("%s", problem);
     load.reading.query = load.plan.query;
+    load.reading.has_options = load.plan.needs_reading;
     load.reading.has_several = load.plan.n_files > 1;
     load.xid = options->txn ? options->txn : make_xid(&load.plan);
     load.progress.label = load.xid;

@@ -9,6 +9,9 @@
 #include <stdlib.h>
 
 #define EXCERPT_BYTES 40U
+/* On an AMD EPYC, one long memcpy into libcurl's buffer, which is not aligned, takes four times as
+ * long as pieces of this size. */
+#define COPY_BYTES 2000U
 
 void *load_checked(void *memory)
 {
@@ -25,11 +28,15 @@ char *load_bytes_reserve(struct load_bytes *bytes, size_t more)
     return bytes->data + bytes->len;
 }
 
+void load_copy(char *to, const char *from, size_t len)
+{
+    for (size_t done = 0; done < len; done += COPY_BYTES)
+        memcpy(to + done, from + done, len - done < COPY_BYTES ? len - done : COPY_BYTES);
+}
+
 void load_bytes_add(struct load_bytes *bytes, const char *data, size_t len)
 {
-    char *end = load_bytes_reserve(bytes, len);
-    if (len)
-        memcpy(end, data, len);
+    load_copy(load_bytes_reserve(bytes, len), data, len);
     bytes->len += len;
 }
 

@@ -35,6 +35,9 @@ void load_bytes_put(struct load_bytes *bytes, char c);
 void load_bytes_seal(struct load_bytes *bytes);
 void load_bytes_free(struct load_bytes *bytes);
 
+/* memcpy for long runs of rows. */
+void load_copy(char *to, const char *from, size_t len);
+
 /* Decodes one character. Returns its length, or 0 if it is invalid or cut short. */
 size_t load_utf8_decode(const char *at, size_t len, uint32_t *ret_point);
 /* Length of the longest prefix that is valid UTF-8. */

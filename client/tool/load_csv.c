@@ -46,7 +46,11 @@ static void describe_fields(struct load_csv *csv)
             column->kind = LOAD_BYTES;
     }
     struct load_sample sample = load_sample_start(csv->text, layout->dialect);
-    while (encoding == NULL && load_sample_next(&sample, SIZE_MAX))
+    /* Bytes that are no table at all could fit a detected delimiter by chance. */
+    char delimiter = layout->dialect.delimiter;
+    bool is_table = layout->header_line || delimiter == csv->reading->delimiter ||
+                    delimiter == (csv->format.family == LOAD_CSV ? ',' : '\t');
+    while (encoding == NULL && is_table && load_sample_next(&sample, SIZE_MAX))
         for (size_t i = 0; i < layout->width && i < sample.record.n; i++)
             if (csv->fields[i].column.kind == LOAD_TEXT && looks_binary(&sample.record.fields[i]))
                 csv->fields[i].column.kind = LOAD_BYTES;
@@ -177,6 +181,8 @@ static enum outcome check_field(struct load_csv *csv, size_t i, struct load_faul
         if (csv->strays.rows == 1 && csv->layout.header_line == 0 && value->advice == NULL)
             value->advice = "if the line is a header, its names must be the table's. To load by "
                             "position, pass over it with --skip-lines";
+        if (csv->strays.totals_row == csv->strays.rows)
+            value->problem = tool_printf("%s; the line looks like totals", value->problem);
         load_value_refuse(column, field->at, field->len, value,
                           load_text_line_of(csv->text, field->at), fault);
         return REFUSE;
@@ -224,6 +230,26 @@ static enum outcome check_shape(struct load_csv *csv, struct load_fault *fault)
     return refuse_width(csv, fault);
 }
 
+/* Two stray quotes make one valid record of the rows between them. Then each of its lines has the
+ * delimiters of a whole row. With two fields, an address could have those, too. */
+static bool swallows_rows(const struct load_csv *csv)
+{
+    const char *at = load_text_begin(csv->text), *end = csv->record.next;
+    size_t fields = 1, width = csv->layout.width;
+    if (width < 3 || load_dialect_is_tsv(&csv->layout.dialect) ||
+        load_table_given(&csv->reading->table, "format_csv_allow_double_quotes"))
+        return false;
+    for (; at < end; at++) {
+        fields += *at == csv->layout.dialect.delimiter;
+        if (*at != '\n' && at + 1 < end)
+            continue;
+        if (fields != width)
+            return false;
+        fields = 1;
+    }
+    return true;
+}
+
 static enum outcome check_record(struct load_csv *csv, struct load_fault *fault)
 {
     const struct load_record *record = &csv->record;
@@ -234,6 +260,15 @@ static enum outcome check_record(struct load_csv *csv, struct load_fault *fault)
         outcome = check_shape(csv, fault);
     if (outcome >= SKIP)
         return outcome;
+    if (record->lines > 1 && swallows_rows(csv)) {
+        load_refuse(fault, csv->text->line,
+                    "close the quote. If the lines are one value, say --setting "
+                    "format_csv_allow_double_quotes=1",
+                    "a quote only ends in line %" PRIu64
+                    ", and the lines up to there look like rows",
+                    csv->text->line + record->lines - 1);
+        return REFUSE;
+    }
     if (!load_strays_check(&csv->strays, record, csv->text->line, fault))
         return REFUSE;
     for (size_t i = 0; i < width; i++) {

@@ -64,6 +64,25 @@ static void insist(const struct load_input *input, json_t *settings, const char 
         json_object_del(settings, name);
 }
 
+/* The same, unless the user has given a value. */
+static void prefer(const struct load_input *input, json_t *settings, const char *name,
+                   const char *value)
+{
+    if (load_table_given(&input->reading->table, name) == NULL)
+        insist(input, settings, name, value);
+}
+
+/* In CSV, ClickHouse spreads a Tuple over several fields, and the tool cannot match those. */
+static bool has_spread_tuple(const struct load_input *input)
+{
+    const struct load_table *table = &input->reading->table;
+    for (size_t i = 0; i < table->n_expected && input->file->format.family == LOAD_CSV; i++)
+        if (strncmp(table->columns[i].type, "Tuple(", 6) == 0 ||
+            strcmp(table->columns[i].type, "Point") == 0)
+            return true;
+    return false;
+}
+
 static void plan_csv(struct load_input *input, json_t *settings)
 {
     static const char *const done_here[] = {
@@ -104,6 +123,10 @@ static void plan_write(struct load_input *input)
         input->format = "JSONEachRow";
         input->columns = reading->query.columns;
         insist(input, settings, "input_format_skip_unknown_fields", "1");
+        for (size_t i = 0; i < reading->table.n_expected; i++)
+            if (strchr(reading->table.columns[i].name,
+                       '.')) /* or {"a": {"b": …}} would be dropped */
+                prefer(input, settings, "input_format_import_nested_json", "1");
     } else if (input->family == LOAD_PARQUET) {
         input->format = "Parquet";
         input->columns = reading->query.columns;
@@ -111,10 +134,12 @@ static void plan_write(struct load_input *input)
             insist(input, settings, "input_format_parquet_case_insensitive_column_matching", "1");
     } else if (input->family != LOAD_AS_IS) {
         plan_csv(input, settings);
+    } else if (has_spread_tuple(input)) { /* at least, a header's names must be columns */
+        prefer(input, settings, "input_format_skip_unknown_fields", "0");
     }
     /* Each file alone may be within this limit, and several together not. */
-    if (reading->is_joining && !json_object_get(settings, "max_partitions_per_insert_block"))
-        insist(input, settings, "max_partitions_per_insert_block", "0");
+    if (reading->is_joining)
+        prefer(input, settings, "max_partitions_per_insert_block", "0");
     struct load_query query = reading->query;
     query.format = input->file->format.name;
     input->statement = input->format ? load_query_make(&query, &input->columns, input->format)
@@ -176,20 +201,13 @@ static bool start_text(struct load_input *input, struct load_fault *fault)
     return load_csv_open(&input->csv, reading, input->file->format, &input->text, fault);
 }
 
-/* In CSV, ClickHouse spreads a Tuple over several fields, and the tool cannot match those. */
-static bool has_spread_tuple(const struct load_input *input)
-{
-    const struct load_table *table = &input->reading->table;
-    for (size_t i = 0; i < table->n_expected && input->file->format.family == LOAD_CSV; i++)
-        if (strncmp(table->columns[i].type, "Tuple(", 6) == 0 ||
-            strcmp(table->columns[i].type, "Point") == 0)
-            return true;
-    return false;
-}
-
 bool load_input_start(struct load_input *input, bool as_is, struct load_fault *fault)
 {
     const struct load_file *file = input->file;
+    if (!as_is && has_spread_tuple(input) && input->reading->has_options)
+        return load_refuse(
+            fault, 0, "use --setting, such as format_csv_delimiter=';'",
+            "with a Tuple column, CSV is sent as it is, so --delimiter and the like do not apply");
     as_is = as_is || input->reading->table.n_expected == 0 || has_spread_tuple(input);
     input->family = as_is ? LOAD_AS_IS : file->format.family;
     if (input->family == LOAD_AS_IS) {

@@ -92,6 +92,19 @@ static bool check_value(struct load_json *json, const struct load_column *column
     }
 }
 
+/* pandas writes {"name": {"0": "Ann", …}, …} by default. ClickHouse would store that as one row. */
+static bool holds_columns(const struct load_json *json)
+{
+    for (size_t i = 0; i < json->object.n; i++) {
+        const struct load_member *member = &json->object.members[i];
+        const struct load_column *column = json->keys.keys[i].column;
+        if (member->is_string || (*member->value != '[' && *member->value != '{') ||
+            (column && !column->is_string))
+            return false;
+    }
+    return json->object.n > 1 && json->place == LOAD_JSON_TOP;
+}
+
 static bool take_object(struct load_json *json, struct load_rows *rows, struct load_fault *fault)
 {
     const struct load_object *object = &json->object;
@@ -99,6 +112,8 @@ static bool take_object(struct load_json *json, struct load_rows *rows, struct l
     const char *copied = load_text_begin(text);
     if (!load_keys_match(&json->keys, object, text->line, fault))
         return false;
+    if (json->objects == 0)
+        json->has_columns = holds_columns(json);
     for (size_t i = 0; i < object->n; i++) {
         const struct load_member *member = &object->members[i];
         const struct load_key *key = &json->keys.keys[i];
@@ -188,6 +203,11 @@ static bool end_file(struct load_json *json, struct load_fault *fault)
     if (json->place != LOAD_JSON_TOP)
         return load_refuse(fault, json->opened_line, "the file may be cut short",
                            "the array never ends");
+    if (json->objects == 1 && json->has_columns)
+        return load_refuse(fault, 1,
+                           "write an object for each row (pandas: orient=\"records\"). If it is "
+                           "one row, say --as-is",
+                           "the only object seems to hold whole columns, not a row");
     if (json->objects && !json->keys.any_key)
         return load_refuse(fault, 1, NULL, "the objects have no keys");
     return load_keys_end(&json->keys, fault);

@@ -28,6 +28,8 @@ struct load_json {
     uint64_t opened_line; /* of the array */
     uint64_t objects;
     bool is_binary;
+    bool
+        has_columns; /* the first object has an array or an object for each of its String columns */
 };
 
 /* The text and the reading must outlive *json. */

@@ -36,6 +36,7 @@ struct load_reading {
     bool no_header;
     bool is_lenient;  /* the user's settings say what happens to rows of another width */
     bool is_thorough; /* for tests: without the fast paths */
+    bool has_options; /* --delimiter or the like is given */
     bool has_several; /* there is more than one file */
     bool is_joining;  /* files share writes, so their rows must have one shape */
 };

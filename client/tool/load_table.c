@@ -112,6 +112,10 @@ void load_table_add(struct load_table *table, const char *name, const char *type
         .role = strcmp(default_kind, "EPHEMERAL") == 0 ? LOAD_OPTIONAL : LOAD_IGNORED,
         .folded = tool_strdup(folded)};
     read_type(column, table->is_old);
+    if (column->kind == LOAD_TIME && column->is_wide && table->has_all_years) {
+        column->first_day = 0;
+        column->last_day = 99991231;
+    }
     if (*default_kind == '\0' || strcmp(default_kind, "DEFAULT") == 0)
         expect(table, table->n_columns - 1);
 }

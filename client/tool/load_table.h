@@ -53,9 +53,10 @@ struct load_table {
     /* The expected columns come first, in the order of a file without a header. */
     struct load_column *columns;
     size_t n_columns, n_expected;
-    bool is_old;      /* ClickHouse 18: it reads dates without looking at their characters */
-    json_t *settings; /* the server's, by name */
-    json_t *given;    /* the user's, by name */
+    bool is_old;        /* ClickHouse 18: it reads dates without looking at their characters */
+    bool has_all_years; /* from 26.7 on, a DateTime64 holds the years 0 to 9999 */
+    json_t *settings;   /* the server's, by name */
+    json_t *given;      /* the user's, by name */
 };
 
 /* Adds a column, in the terms of system.columns. Set is_old first. */

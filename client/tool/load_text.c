@@ -30,7 +30,7 @@ static const struct signature others[] = {
     {"PK\3\4", 4, "a ZIP archive or a workbook", "unpack it, or save the sheet as CSV"},
     {"\xd0\xcf\x11\xe0", 4, "an Office document", "save the sheet as CSV"},
     {"\xfd\x37zXZ", 6, "compressed with xz", "decompress it: xz -dc FILE | chxa load …"},
-    {"BZh91AY&SY", 10, "compressed with bzip2", "decompress it: bzip2 -dc FILE | chxa load …"},
+
     {"\x1f\x8b\x08", 3, "compressed with gzip", "decompress it first"},
     {"7z\xbc\xaf", 4, "a 7z archive", "unpack it first"},
     {"%PDF-1.", 7, "a PDF document", NULL},
@@ -167,6 +167,10 @@ bool load_text_open(struct load_text *text, struct load_unpack *unpack, const ch
     const struct signature *other = find_signature(others, window);
     if (other)
         return load_refuse(fault, 0, other->advice, "it is %s, not text", other->name);
+    if (window->len > 10 && memcmp(window->data, "BZh", 3) == 0 &&
+        memcmp(window->data + 4, "1AY&SY", 6) == 0)
+        return load_refuse(fault, 0, "decompress it: bzip2 -dc FILE | chxa load …",
+                           "it is compressed with bzip2, not text");
     if (window->len > 512 && memcmp(window->data + 257, "ustar", 5) == 0 && !window->data[99])
         return load_refuse(fault, 0, "unpack it first", "it is a tar archive, not text");
     const struct signature *mark = find_signature(marks, window);

@@ -132,7 +132,8 @@ static enum load_verdict check_number(const struct load_notation *notation,
     }
     if (!is_integer && is_real(at, at + len, '.'))
         return LOAD_VALUE_GOOD;
-    if (memchr(at, ',', len) && from_decimal_comma(at, len, value))
+    if (memchr(at, ',', len) && load_is_digit(at[len - 1]) &&
+        (load_is_digit(*at) || strchr("-+,", *at)))
         return bad(value, "has a comma",
                    "if it is a decimal comma, load with --decimal-comma. Remove commas between "
                    "thousands");

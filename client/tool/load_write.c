@@ -116,7 +116,7 @@ static ptrdiff_t read_body(void *context, void *buffer, size_t room)
     }
     size_t n = out->len - body->handed < room ? out->len - body->handed : room;
     if (n)
-        memcpy(buffer, out->data + body->handed, n);
+        load_copy(buffer, out->data + body->handed, n);
     else
         progress_say(&body->load->progress, "sent; waiting for ClickHouse");
     body->handed += n;

@@ -57,7 +57,7 @@ def test_ambiguous_files_are_refused_with_the_option_that_settles_it(make):
     sales.refuses("days.csv", days, 2, "day and month swapped", advice="--date-order")
     sales.loads("days.csv", days, SALES, "--date-order", "dmy")
     sales.refuses("days.csv", days, 3, "not a day of the calendar", "--date-order", "mdy")
-    sales.refuses("totals.csv", GOOD + "Total,,,40.25,\n", 5, "is empty" if sales.engine.is_old else "totals")
+    sales.refuses("totals.csv", GOOD + "Total,,,40.25,\n", 5, "looks like totals")
     sales.refuses("large.csv", GOOD.replace("Bo,2", "Bo,4294967297"), 3, "out of range")
     sales.refuses("early.csv", GOOD.replace("2024-03-04", "1965-03-04"), 2, "out of range")
 
@@ -193,3 +193,14 @@ def test_files_are_checked_without_the_proxy(engine, start_node, tmp_path):
     sales = Loader(engine, start_node(engine, "sqlite", proxy="none"), tmp_path, "sales")
     sales.loads("a.csv", GOOD.replace(",", ";"), SALES, *NAMED)
     assert "as they would be sent" in sales.tool(*sales.words, "--dry-run", tmp_path / "a.csv").out
+
+
+@pytest.mark.parametrize("engine_name", ["26.7"])
+def test_types_of_newer_servers(make):
+    nested = make("nested", "id UInt8, n Nested(x UInt8)")
+    nested.loads("a.json", '{"id": 1, "n": {"x": [2]}}', [[1, [2]]])
+    tuples = make("tuples", "id UInt8, t Tuple(UInt8, String)")
+    tuples.loads("a.csv", "1,2,a\n", [[1, [2, "a"]]], says="unchecked")
+    tuples.refuses("a.csv", "id;t\n1;2;a\n", 0, "id;t", *NAMED)
+    times = make("times", "day Date, at DateTime64(0)")
+    times.loads("a.csv", "2024-01-01,9999-12-31 00:00:00\n", [["2024-01-01", "9999-12-31 00:00:00"]])

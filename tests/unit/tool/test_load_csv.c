@@ -79,6 +79,9 @@ static const struct {
     {"name String;n Float64", "CSV", "a,1.5\nb,2\nTotal,3.5\n\n", 3, "totals"},
     {SALES, "CSV", "a,2024-01-01,1\nb,2024-01-01,2\nc,2024-01-01,4\n,,7\n", 4, "totals"},
     {SALES, "CSV", "Who,When,How much\n", 1, "\"When\" is not a date"},
+    {"x String;y String;z String", "CSV", "a,b,\"c\nd,e,f\ng,h,5\"\n", 1, "only ends in line 3"},
+    {PEOPLE, "CSV", "BZh11AY&SY\x81\t\x01", 0, "bzip2"},
+    {PEOPLE, "CSV", "\x81\x02\t\x01\xff", 1, "not UTF-8"},
     {PEOPLE, "TSV", "a\tC:\\new\n", 1, "backslashes"},
     {PEOPLE, ".TSV", "a\tb\nc\t\"Oslo, N\"\n", 2, "is in quotes"},
 };

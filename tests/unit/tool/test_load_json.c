@@ -53,6 +53,7 @@ static const struct {
     {"{'b':'x\n{'b':'y'}\n", 1, "does not end"},
     {"{'a':1,}", 1, "expected a key"},
     {"\n[{'a':1},", 2, "array never ends"},
+    {"{'b':{'0':'x'},'B':{'0':'y'}}", 1, "whole columns"},
     {"<html>", 1, "expected an object"},
     {"[[1,'x']]", 1, "expected an object"},
     {"{'data':[{'a':1}],'exception':'Code: 241'}", 1, "ended with an error"},
