@@ -19,7 +19,8 @@ static void enter_document(struct load_json *json)
     const char *at = load_text_begin(text), *end = load_text_end(text), *data = NULL;
     while (at < end && strchr(" \t\r\n", *at))
         at++;
-    if (*at != '{' || load_object_scan(at, end, &json->object) == LOAD_SCAN_WRONG)
+    if (*at != '{' || load_object_scan(at, end, &json->object) == LOAD_SCAN_WRONG ||
+        json->object.n == 0)
         return;
     bool has_meta = json->object.n > 1 && has_key(&json->object.members[0], "meta") &&
                     has_key(&json->object.members[1], "data");
