@@ -146,6 +146,18 @@ def test_another_job_takes_over(jobs):
 
 
 @pytest.mark.slow
+def test_another_job_takes_over_before_a_commit(jobs):
+    """It has rolled back what the older one has prepared. That one ends, too, without a restart."""
+    old = jobs.start(rows=1_000_000, parallelism=1, pause="before commit 1")
+    assert any(line.startswith("paused ") for line in old.stdout)
+    jobs.run(rows=1000, parallelism=1, noCheckpoints="true", rate=1_000_000)
+    output, _ = old.communicate("\n")
+    assert old.returncode == 1 and "another job with the sink name numbers has started" in output, output[-5000:]
+    assert "The failure is not recoverable" in output
+    jobs.check(1000)
+
+
+@pytest.mark.slow
 def test_missing_table(jobs):
     jobs.engine.query(f"DROP TABLE {jobs.table}")
     output = jobs.run(1, rows=10)

@@ -9,6 +9,7 @@ import java.util.Collection;
 import org.apache.flink.api.connector.sink2.Committer;
 import org.apache.flink.metrics.Counter;
 import org.apache.flink.metrics.groups.SinkCommitterMetricGroup;
+import org.apache.flink.runtime.execution.SuppressRestartsException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -54,10 +55,17 @@ final class ChxaCommitter implements Committer<Committable> {
                     LOG.error("{}: its {} rows are in the checkpoint, and cannot be committed: {}", committable.id, committable.rows,
                         e.getMessage());
                 }
-                request.signalFailedWithUnknownReason(e);
+                request.signalFailedWithUnknownReason(e.code() == ErrorCode.WRONG_STATE ? rolledBack(committable, e) : e);
             }
             commitMillis = (System.nanoTime() - started) / 1_000_000;
         }
+    }
+
+    /** No restart brings the rows back. It would only take the sink's name away from the job that has it now. */
+    private static SuppressRestartsException rolledBack(Committable committable, ChxaException e) {
+        String name = committable.id.split(":")[0].replaceFirst("[.][0-9]+$", "");
+        return new SuppressRestartsException(new IllegalStateException(committable.id + " is in the checkpoint, and was rolled back. "
+            + "Either another job with the sink name " + name + " has started, or an operator did it", e));
     }
 
     /** chxad removes a record an hour after the commit, and Flink asks for that commit again whenever it restores this state. */
