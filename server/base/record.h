@@ -80,6 +80,7 @@ struct chxa_record {
     int64_t version;              /* the store's; not part of the encoded text */
     unsigned format;              /* of the text that it was decoded from */
     bool old_writes;              /* its writes were read by record_upgrade.h */
+    bool later_writes;            /* … and a later revision has added others */
     struct chxa_range *discarded; /* numbers of the discarded parts, ascending */
     size_t n_discarded;
     struct chxa_write *writes; /* ordered by seq; not encoded with the record */

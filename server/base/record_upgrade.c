@@ -56,6 +56,29 @@ static char *write_upgrade(json_t *write)
     return text;
 }
 
+static bool has_write(const struct chxa_record *record, const char *write_id)
+{
+    for (size_t i = 0; i < record->n_writes; i++)
+        if (strcmp(record->writes[i].write_id, write_id) == 0)
+            return true;
+    return false;
+}
+
+/* Takes ownership of the write's contents. Only the old writes have bare_hash. */
+static void add_write(struct chxa_record *record, struct chxa_write *write)
+{
+    if (record->has_writes && has_write(record, write->write_id)) {
+        chxa_write_clear(write); /* converted already, or written again */
+        return;
+    }
+    record->writes = mem_grow(record->writes, record->n_writes, sizeof *write);
+    size_t at = record->n_writes++;
+    for (; at && !record->writes[at - 1].bare_hash; at--)
+        record->writes[at] = record->writes[at - 1];
+    record->writes[at] = *write;
+    record->old_writes = true;
+}
+
 int chxa_old_write_add(struct chxa_record *record, const char *text, size_t text_bytes)
 {
     json_t *old = json_loadb(text, text_bytes, JSON_REJECT_DUPLICATES, NULL);
@@ -63,10 +86,8 @@ int chxa_old_write_add(struct chxa_record *record, const char *text, size_t text
     struct chxa_write *write = NULL;
     size_t n = 0;
     int code = list ? chxa_writes_decode(list, strlen(list), &write, &n) : CHXA_E_INVALID_RECORD;
-    if (code == 0) {
-        record->writes = mem_grow(record->writes, record->n_writes, sizeof *write);
-        record->writes[record->n_writes++] = *write;
-    }
+    if (code == 0)
+        add_write(record, write);
     free(write);
     free(list);
     json_decref(old);
@@ -75,9 +96,12 @@ int chxa_old_write_add(struct chxa_record *record, const char *text, size_t text
 
 void chxa_old_writes_end(struct chxa_record *record)
 {
-    if (record->n_writes == 0)
+    if (!record->old_writes)
         return;
-    record->has_writes = record->old_writes = true;
+    record->later_writes = record->has_writes;
+    record->has_writes = true;
+    for (size_t i = 0; record->later_writes && i < record->n_writes; i++)
+        record->writes[i].seq = i + 1;
     if (record->state != CHXA_INITIALIZED)
         chxa_record_sum(record, record);
     if (record->state == CHXA_PREPARED && record->prepared_ms == 0)

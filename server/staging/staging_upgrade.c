@@ -199,7 +199,8 @@ static int mark_on_root(struct chxa_record *record, const char *root, struct err
     int number = contents_read(folder, &contents);
     for (size_t i = 0; number == 0 && i < record->n_writes; i++)
         for (size_t j = 0; number == 0 && j < record->writes[i].n_parts; j++)
-            if (is_on(&record->writes[i], &record->writes[i].parts[j], root))
+            if (record->writes[i].bare_hash &&
+                is_on(&record->writes[i], &record->writes[i].parts[j], root))
                 number = mark_part(folder, &contents, record, &record->writes[i].parts[j]);
     contents_clear(&contents);
     dirs_close(&folder);
@@ -236,15 +237,39 @@ static int writes_put(const struct chxa_record *record, const char *root, struct
     return code;
 }
 
-/* A journal that has writes stays: if the store is an old backup, it may have more of them. */
+static bool lists_all(const struct chxa_record *listed, const struct chxa_record *record)
+{
+    size_t at = 0;
+    for (size_t i = 0; i < listed->n_writes && at < record->n_writes; i++)
+        at += strcmp(listed->writes[i].write_id, record->writes[at].write_id) == 0;
+    return at == record->n_writes;
+}
+
+/* Without its list of writes, a transaction can only be rolled back, and says so. */
+static int writes_spoil(const struct chxa_record *record, const char *home, struct error *error)
+{
+    int folder = -1, code = dirs_need_staged(home, record->xid, &folder, error);
+    if (code == 0)
+        code = dirs_failed(
+            error,
+            dirs_put_file(folder, JOURNAL_FILE, JOURNAL_START, strlen(JOURNAL_START), 0600, true),
+            "write the transaction's journal under", home, STAGING_AREA);
+    dirs_close(&folder);
+    return code;
+}
+
+/* A journal that has our writes stays: if the store is an old backup, it may have more of them. One
+ * with only the writes of 7a0c8d8 cannot be completed, since the order of the two lists is lost. */
 int staging_upgrade_initialized(const struct chxa_record *record, const char *root,
                                 char *const *roots, size_t n_roots, struct error *error)
 {
     struct chxa_record listed = {.xid = mem_strdup(record->xid), .created_ms = record->created_ms};
     const char *home;
     int code = staged_writes_read(roots, n_roots, &listed, &home, error);
-    if (code == 0 && listed.n_writes == 0)
+    if (code == 0 && listed.n_writes == 0 && !record->later_writes)
         code = writes_put(record, root, error);
+    else if (code == 0 && home && !lists_all(&listed, record))
+        code = writes_spoil(record, home, error);
     chxa_record_clear(&listed);
     return code;
 }
@@ -310,7 +335,9 @@ static int convert(int fd, struct contents *contents, const struct staging_folde
     if (record == NULL || (!is_staged && !has_listed))
         return contents->n_parts ? put_record(fd, PLACEHOLDER) : 0;
     if (is_staged && chxa_record_ended_normally(record))
-        return 0; /* a crash kept it from being removed */
+        return 0;                          /* a crash kept it from being removed */
+    if (is_staged && record->later_writes) /* the journal is that of 7a0c8d8, and is right */
+        return record->state == CHXA_INITIALIZED ? 0 : put_record(fd, text);
     if (is_staged && record->old_writes && chxa_state_kind(record->state) != CHXA_KIND_FINAL)
         number = tidy_open(fd, contents);
     if (number || record->state == CHXA_INITIALIZED)

@@ -142,8 +142,9 @@ static void cas_sent(struct zk_call *call)
         return;
     if (call->rc == ZOK) {
         cas_done(run);
-    } else if (call->rc == ZNONODE && run->writes_op && call->failed == run->writes_op) {
-        run->sets_writes = false;
+    } else if (run->writes_op && call->failed == run->writes_op &&
+               (call->rc == ZNONODE || (call->rc == ZNODEEXISTS && run->op->old_writes))) {
+        run->sets_writes = !run->sets_writes;
         again(run, cas_send);
     } else {
         zk_run_finish(run, record_code(call->rc));

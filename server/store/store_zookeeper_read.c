@@ -29,7 +29,7 @@ struct zk_get {
     void (*gone)(struct zk_run *run);
     struct chxa_record record;
     struct buf writes; /* the pieces read so far */
-    size_t writes_bytes, piece;
+    size_t writes_bytes, piece, n_children;
 };
 
 void zk_get_free(struct zk_get *get)
@@ -62,6 +62,28 @@ static void get_finish(struct zk_run *run)
 
 /* ---- writes ---- */
 
+static void old_writes_got(struct zk_run *run, int code)
+{
+    if (code == CHXA_E_STORE_CONFLICT)
+        get_again(run);
+    else if (code)
+        zk_run_finish(run, code);
+    else
+        get_finish(run);
+}
+
+/* Children that the record does not refer to may be writes of 8f42924. */
+static void writes_complete(struct zk_run *run)
+{
+    struct zk_get *get = run->get;
+    size_t n_known = store_has_writes(&get->record) + get->piece;
+    if (get->n_children > n_known &&
+        (!get->record.has_writes || get->record.format < CHXA_RECORD_FORMAT))
+        zk_old_writes_read(run, &get->record, old_writes_got);
+    else
+        get_finish(run);
+}
+
 static void piece_get(struct zk_run *run);
 
 static void piece_got(struct zk_call *call)
@@ -87,7 +109,7 @@ static void piece_got(struct zk_call *call)
     if (code)
         zk_run_finish(run, code);
     else
-        get_finish(run);
+        writes_complete(run);
 }
 
 static void piece_get(struct zk_run *run)
@@ -114,18 +136,8 @@ static void writes_got(struct zk_call *call)
         get->record.writes = call->record.writes;
         get->record.n_writes = call->record.n_writes;
         call->record = (struct chxa_record){0};
-        get_finish(run);
+        writes_complete(run);
     }
-}
-
-static void old_writes_got(struct zk_run *run, int code)
-{
-    if (code == CHXA_E_STORE_CONFLICT)
-        get_again(run);
-    else if (code)
-        zk_run_finish(run, code);
-    else
-        get_finish(run);
 }
 
 static bool is_ours_and_open(const struct zk_call *call)
@@ -151,12 +163,9 @@ static void record_got(struct zk_call *call)
     } else {
         get->record = call->record;
         call->record = (struct chxa_record){0};
-        if (!get->record.has_writes && call->n_children) {
-            zk_old_writes_read(run, &get->record, old_writes_got);
-            return;
-        }
+        get->n_children = (size_t)call->n_children;
         if (!store_has_writes(&get->record)) {
-            get_finish(run);
+            writes_complete(run);
             return;
         }
         struct zk_call *writes = zk_call_new(run->zk, run, writes_got);

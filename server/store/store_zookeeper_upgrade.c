@@ -5,8 +5,7 @@
  * 8f42924 gave a record one child for each write:
  *   w-<seq, 20 digits>       the write, or "pieces:<n>:<nonce>:<bytes>"
  *   p-<seq>-<nonce>-<i>      a piece of a large one
- * They count as long as the record lacks has_writes. The change that converts the record sets it,
- * and zk_sweep then removes them.
+ * zk_sweep removes them after the change that converts the record.
  */
 #include "store/store_zookeeper.h"
 
