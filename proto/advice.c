@@ -278,11 +278,12 @@ static void advise_finished(FILE *why, FILE *next, const json_t *record)
         fputs(reason, why);
         return;
     }
-    fprintf(why, "heuristic end (%s): an operator gave rows up. %s", heuristic, reason);
+    bool is_unknown = strcmp(heuristic, "hazard") == 0;
+    fprintf(why, "heuristic end (%s): %s. %s", heuristic,
+            is_unknown ? "rows may be missing" : "an operator gave rows up", reason);
     fprintf(next, "%s:\n",
-            strcmp(heuristic, "hazard") == 0
-                ? "look in its tables which rows are there, and load the others"
-                : "load again the rows that were given up, but no others");
+            is_unknown ? "look in its tables which rows are there, and load the others"
+                       : "load again the rows that were given up, but no others");
     put_command(next, "show", member_text(record, "xid"), "--parts");
 }
 
