@@ -4,7 +4,7 @@
 The tier `upgrade` leaves it with that revision's chxad; test_old_data.py loads it from tests/upgrade/fixtures.
 """
 
-import stores
+import stored
 from rest import Answer, Client, until
 
 PLAIN = "ENGINE = MergeTree PARTITION BY k % 2 ORDER BY k"
@@ -42,6 +42,13 @@ def write(client, engine, xid, table, keys, write_id):
 
 def keys(engine, table):
     return [int(key) for (key,) in engine.rows(f"SELECT k FROM {engine.table(table)} ORDER BY k")]
+
+
+def listed(client, **filters):
+    """{xid: record} of all pages: a busy ZooKeeper ends one early."""
+    page = client.list(**filters).ok()
+    more = listed(client, **{**filters, "page": page["next"]}) if page["next"] else {}
+    return {record["xid"]: record for record in page["transactions"]} | more
 
 
 def begun(client, engine, xid, writes, **fields):
@@ -84,9 +91,8 @@ def check_finished(client, engine):
 
 
 def check_prepared(client):
-    listed = {record["xid"]: record for record in client.list(state="Prepared").ok()["transactions"]}
-    assert (listed["prepared"]["rows"], listed["prepared"]["parts"]) == (5, 4)
-    assert listed["prepared"]["meta"] == {"who": "é"}
+    record = listed(client, state="Prepared")["prepared"]
+    assert (record["rows"], record["parts"], record["meta"]) == (5, 4, {"who": "é"})
     # The scratch tables of the killed process are dropped in the background.
     until(lambda: client.request("GET", "/v1/fsck").ok()["findings"] == [], lambda: client.request("GET", "/v1/fsck"))
     for xid in ("prepared", LONG_XID):
@@ -135,10 +141,10 @@ def check(node, engine, was_killed=False):
     assert keys(engine, "r") == [3, 3, 7, 21]
     until(lambda: engine.staged() == [], engine.staged)
     assert engine.detached("t") == engine.detached("r") == []
-    with stores.opened(node.store) as store:
-        xids = [record["xid"] for record in client.list(limit=1000).ok()["transactions"]]
+    with stored.opened(node.store) as store:
+        xids = listed(client)
         assert len(xids) == 12
-        assert {stores.record(store, xid)["format"] for xid in xids} == {3}
+        assert {stored.record(store, xid)["format"] for xid in xids} == {3}
         for xid in xids if was_killed else ():
             client.forget(xid).ok()
         until(lambda: store.old_writes() == 0, store.dump)

@@ -11,7 +11,7 @@ import pathlib
 import re
 import time
 
-import stores
+import stored
 
 
 def _boot():
@@ -44,7 +44,7 @@ def take(engine, url):
             texts[name] = general(path.read_text())
         else:
             parts[name] = base64.b64encode(path.read_bytes()).decode()
-    with stores.opened(url) as store:
+    with stored.opened(url) as store:
         dump = json.loads(general(json.dumps(store.dump())))
     return {"store": dump, "texts": texts, "parts": parts, "inodes": _inodes(engine), "taken": int(time.time())}
 
@@ -68,7 +68,7 @@ def put(snapshot, engine, url):
 
     for name, text in snapshot["texts"].items():
         (area / name).write_text(special(text))
-    with stores.opened(url) as store:
+    with stored.opened(url) as store:
         store.load(json.loads(special(json.dumps(snapshot["store"]))))
         if url.startswith("zookeeper:"):  # a loaded tree has another id, and its versions start over
             store.set("epochs/n1", store.get("epochs/n1"))

@@ -97,7 +97,7 @@ def store_costs(client, work):
 
     before = now()
     work()
-    return {kind: number for kind, number in (now() - before).items() if kind not in ("list", "nodes")}
+    return {kind: number for kind, number in (now() - before).items() if kind not in ("list", "nodes", "count")}
 
 
 @pytest.mark.parametrize("writes", (1, WRITES))

@@ -6,7 +6,7 @@ import json
 import pytest
 
 import servers
-import stores
+import stored
 from rest import Client, until
 
 COLUMNS = "n UInt64"
@@ -19,11 +19,11 @@ def test_one_record_stops_only_its_own_sink(damage, upgraded, engine, table, nod
     for sink in ("a", "ab"):
         client.prepared(f"{sink}:1", table, b"1\n", sink=sink, epoch=1)
     node.stop()
-    with stores.opened(node.store) as store:
+    with stored.opened(node.store) as store:
         text = store.text("ab:1")
         text = json.dumps({**json.loads(text), "format": 4}) if damage == "newer" else text[:-5]
         store.set_text("ab:1", text)
-        if not upgraded and isinstance(store, stores.ZooKeeper):  # as long as an older node may come back
+        if not upgraded and isinstance(store, stored.ZooKeeper):  # as long as an older node may come back
             store.zk.create(f"{store.base}/epochs/old")
             store.set("epochs/old", "http://127.0.0.1:1")
         staged = [path for path in engine.staged() if path.startswith("t-ab:1")]
@@ -44,7 +44,7 @@ def test_one_record_stops_only_its_own_sink(damage, upgraded, engine, table, nod
 @pytest.mark.parametrize(("engine_name", "store_name"), [("18.16", "sqlite")])
 def test_a_newer_file(node):
     node.stop()
-    with stores.opened(node.store) as store:
+    with stored.opened(node.store) as store:
         store.sql("PRAGMA user_version = 7")
         before = store.dump()
         with pytest.raises(servers.ServerFailed, match="schema version 7, but this chxad reads versions up to 6"):
@@ -65,7 +65,7 @@ def test_a_newer_tree(node):
         except OSError:
             return False
 
-    with stores.opened(node.store) as store:
+    with stored.opened(node.store) as store:
         store.set("format", "3")
         before = store.dump()
         until(refuses, node.log_tail)

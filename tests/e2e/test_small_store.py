@@ -6,8 +6,9 @@ import re
 
 import pytest
 
-import stores
+import stored
 from kazoo.exceptions import NoAuthError
+from old_data import listed
 from rest import Client, at_once, until
 
 COLUMNS = "n UInt64"
@@ -34,7 +35,7 @@ def test_a_finished_record_is_small(end, engine, node, client):
     client.write("job.3:42", statement, rows, "w").ok()
     before = client.prepare("job.3:42").ok().json
     getattr(client, end)("job.3:42").ok()
-    with stores.opened(node.store) as store:
+    with stored.opened(node.store) as store:
         assert store.bytes_of("job.3:42") <= 1024
     node.stop()
     node.start()
@@ -65,8 +66,7 @@ def test_a_sink_lets_go_of_what_its_checkpoint_answers_for(engine, table, store_
         client.commit(xid).ok()
 
     until(lambda: metric(client, rf'store_records{{store="{store_name}"}}') == 4, lambda: client.list())
-    left = sorted(record["xid"] for record in client.list().ok()["transactions"])
-    assert left == ["of-another-client", "plain", "taken-back", "waits"]
+    assert sorted(listed(client)) == ["of-another-client", "plain", "taken-back", "waits"]
     gone = client.request("GET", client.path("committed", sink="job")).fails("TXN_NOT_FOUND")
     assert (gone["sink"]["checkpoint"]["xid"], gone["history_starts_ms"]) == ("committed", history)
 
@@ -81,7 +81,7 @@ def test_nothing_stays_of_an_expired_record(engine, table, start_node):
     for xid in ("txn-plain", "txn-of-sink", "txn-removed-by-an-older-node"):
         client.commit(xid).ok()
     client.forget_sink("job").ok()
-    with stores.opened(node.store) as store:
+    with stored.opened(node.store) as store:
         store.zk.delete(store.path("txn-removed-by-an-older-node"))
         until(lambda: not any("txn-" in path or "by-sink/" in path for path in store.dump()), store.dump)
 
@@ -99,7 +99,7 @@ def test_upkeep_reads_only_what_it_needs(engine, start_node):
             client.commit(f"done:{thread}:{number}").ok()
 
     at_once(4, fill)
-    with stores.opened(node.store) as store:
+    with stored.opened(node.store) as store:
         session = store.zk.exists(f"{store.base}/nodes/n1").ephemeralOwner
 
         def requests():
@@ -126,5 +126,5 @@ def test_the_password_protects_no_parent(lab, engine, home, start_node):
     uri = f"zookeeper:{lab.zookeeper.address}/{home.name}/clickhouse/chxa"
     start_node(engine, "zookeeper", store=uri, zookeeper_auth_file=auth)
     engine.make("r", COLUMNS, f"ENGINE = ReplicatedMergeTree('/{home.name}/clickhouse/tables/r', 'a') ORDER BY n")
-    with stores.opened(uri) as store, pytest.raises(NoAuthError):
+    with stored.opened(uri) as store, pytest.raises(NoAuthError):
         store.zk.get_children(f"/{home.name}/clickhouse/chxa")

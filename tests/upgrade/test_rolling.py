@@ -5,7 +5,7 @@ import pytest
 
 import old_data
 import released
-import stores
+import stored
 from old_data import begun, keys
 from rest import until
 from tables import Engine
@@ -28,7 +28,7 @@ def other(lab, engine):
 
 @pytest.fixture
 def tree(store):
-    with stores.opened(store) as tree:
+    with stored.opened(store) as tree:
         yield tree
 
 
@@ -54,10 +54,10 @@ def test_one_node_after_the_other(engine, other, node_of, tree):
     committed(one, engine, "by-new", 2)
     committed(two, other, "by-old", 2)
     begun(one, engine, "job:3", [("t", [3])], sink="job", epoch=1)
-    assert {stores.record(tree, xid)["format"] for xid in ("by-new", "job:3")} == {1}
+    assert {stored.record(tree, xid)["format"] for xid in ("by-new", "job:3")} == {1}
     assert len(two.get("by-new").ok()["writes"][0]["parts"]) == 1
     assert one.get("by-old").ok()["rows"] == 1
-    assert len(two.list().ok()["transactions"]) == 5
+    assert len(old_data.listed(two)) == 5
     for client in (one, two):
         assert [record["xid"] for record in client.sink("job").ok()["open"]] == ["job:1", "job:3", "job:2"]
     assert [client.recover("job", 2, ["job:1", "job:2"]).ok()["complete"] for client in (two, one)] == [False, True]
@@ -76,7 +76,7 @@ def test_one_node_after_the_other(engine, other, node_of, tree):
     assert tree.get("format") == "2"
     assert [record["xid"] for record in one.sink("job").ok()["open"]] == ["job:4"]
     two.commit("job:4").ok()
-    assert {stores.record(tree, record["xid"])["format"] for record in one.list().ok()["transactions"]} == {3}
+    assert {stored.record(tree, xid)["format"] for xid in old_data.listed(one)} == {3}
     assert (keys(engine, "t"), keys(other, "t")) == ([1, 2, 5], [1, 2, 4])
 
 

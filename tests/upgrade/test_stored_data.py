@@ -10,7 +10,7 @@ import pytest
 import old_data
 import released
 import servers
-import stores
+import stored
 from old_data import begun, keys
 from rest import until
 
@@ -158,7 +158,7 @@ def test_many_writes_and_large_ones(engine, node_of):
     assert keys(engine, "t") == list(range(60))
     old_data.wait_upgraded(client)
     assert len(client.get("many").ok()["writes"]) == 1100
-    with stores.opened(node.store) as store:
+    with stored.opened(node.store) as store:
         until(lambda: store.old_writes() == 0, store.old_writes)
     client.forget("many").ok()
 
@@ -198,6 +198,36 @@ def test_through_both_releases(engine, node_of):
     old_data.wait_upgraded(client)
     record = client.get("emptied").ok()
     assert (record["heuristic"], record["rows"]) == ("hazard", 1)
+
+
+@pytest.mark.parametrize(("engine_name", "store_name"), [("26.7", "zookeeper")])
+def test_writes_of_both_releases(engine, node_of):
+    """A transaction was open when 7a0c8d8 took over, and that revision saw only what came later."""
+    old_data.make_tables(engine)
+    node = node_of(engine)
+    xids = {"prepared": 10, "open": 20, "halved": 30, "repeated": 40}
+    client = node.run("8f42924")
+    for xid, key in xids.items():
+        begun(client, engine, xid, [("t", [key]), ("r", [key])])
+    client = node.run("7a0c8d8")
+    for xid, key in xids.items():
+        old_data.write(client, engine, xid, "r", [key + 1], "later").ok()
+    old_data.write(client, engine, "repeated", "t", [40], "w0").ok()
+    for xid in ("prepared", "repeated"):
+        client.prepare(xid).ok()
+    client.commit("halved").ok()
+
+    client = node.run()
+    for xid in ("prepared", "repeated"):
+        record = client.commit(xid).ok()
+        assert (record["rows"], record["heuristic"]) == (3, None)
+    assert [write["write_id"] for write in client.get("prepared").ok()["writes"]] == ["w0", "w1", "later"]
+    client.commit("open").fails("ROLLBACK_ONLY")
+    client.rollback("open").ok()
+    assert (keys(engine, "t"), keys(engine, "r")) == ([10, 40], [10, 11, 31, 40, 41])
+    old_data.wait_upgraded(client)
+    assert client.get("halved").ok()["heuristic"] == "hazard"
+    until(lambda: engine.staged() == [], engine.staged)
 
 
 @each_release

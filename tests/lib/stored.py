@@ -115,7 +115,7 @@ class ZooKeeper:
 
 
 def opened(uri):
-    """with stores.opened(node.store) as store: …"""
+    """with stored.opened(node.store) as store: …"""
     return contextlib.closing(Sqlite(uri) if uri.startswith("sqlite:") else ZooKeeper(uri))
 
 
