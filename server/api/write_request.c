@@ -120,6 +120,8 @@ static bool feed_piece(struct write_request *in)
     return len > 0;
 }
 
+static const struct http_body_handler whole_body;
+
 /* Feeds the rows that came with the statement, then the decoder's output, then reads more. */
 static void feed(struct write_request *in)
 {
@@ -134,8 +136,8 @@ static void feed(struct write_request *in)
         http_request_resume(in->call->request);
     } else {
         in->reading = true;
-        http_request_read(in->call->request, &write_request_body,
-                          in->call->api->config->body_bytes_max, in);
+        http_request_read(in->call->request, &whole_body, in->call->api->config->body_bytes_max,
+                          in);
     }
 }
 
@@ -158,6 +160,15 @@ static void body_data(struct http_request *request, void *arg, const char *data,
     else
         body_decoder_put(in->decoder, data, len);
     feed(in);
+}
+
+/* For a body that is read here from its first byte. */
+static void whole_body_data(struct http_request *request, void *arg, const char *data, size_t len)
+{
+    struct write_request *in = arg;
+    if (!in->clear && !in->ended)
+        coord_write_encoded(in->write, data, len);
+    body_data(request, arg, data, len);
 }
 
 static void body_end(struct http_request *request, void *arg)
@@ -191,6 +202,7 @@ static void body_abort(struct http_request *request, void *arg, int code)
 }
 
 const struct http_body_handler write_request_body = {body_data, body_end, body_abort};
+static const struct http_body_handler whole_body = {whole_body_data, body_end, body_abort};
 
 static void client_gone(struct http_request *request, void *arg)
 {

@@ -236,6 +236,8 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
 /* True if the statement expects its rows in the body. Valid from the first flow call. */
 bool coord_write_needs_body(const struct coord_write *write);
 void coord_write_data(struct coord_write *write, const void *data, size_t len);
+/* Optional: all bytes of a compressed body, as they were sent. 8f42924 fingerprinted those. */
+void coord_write_encoded(struct coord_write *write, const void *data, size_t len);
 /* The body is complete. */
 void coord_write_end(struct coord_write *write);
 /* The body cannot be completed (BODY_TRUNCATED, REQUEST_TIMEOUT, …): fails the write. */

@@ -78,6 +78,8 @@ struct coord_write {
     bool body_ended, held_back;
     bool is_over; /* already failed; now checking whether the writer is fenced */
     struct hash *hash;
+    struct hash *as_sent;     /* of the encoded body, only if it repeats a write of 8f42924 */
+    bool is_encoded;          /* as_sent has been fed */
     struct chxa_write write;  /* what will be recorded */
     struct chxa_write *views; /* the same for the views' targets: graph->tables[1…] */
     bool replaying;           /* the write_id is known: only compare */
@@ -202,6 +204,14 @@ void coord_write_data(struct coord_write *write, const void *data, size_t len)
     }
     if (!ch_upload_write(write->upload, data, len))
         hold_back(write, true);
+}
+
+void coord_write_encoded(struct coord_write *write, const void *data, size_t len)
+{
+    if (write->as_sent == NULL)
+        return;
+    write->is_encoded = true;
+    hash_update(write->as_sent, data, len);
 }
 
 void coord_write_end(struct coord_write *write)
@@ -449,6 +459,17 @@ static void write_admit(struct op *op)
 
 /* ---- compare ---- */
 
+/* The first release's REST interface fingerprinted a compressed body without decoding it. */
+static bool is_same_as_sent(struct coord_write *write, const char *body_hash)
+{
+    char as_sent[HASH_HEX_BYTES + 1];
+    if (!write->is_encoded)
+        return false;
+    hash_final(write->as_sent, as_sent);
+    write->as_sent = NULL;
+    return strcmp(body_hash, as_sent) == 0;
+}
+
 static void compare_body(struct coord_write *write)
 {
     struct op *op = &write->op;
@@ -458,7 +479,7 @@ static void compare_body(struct coord_write *write)
     struct known known = find_known(op->txn, write->write_id);
     if (known.body_hash == NULL) /* the record was removed while the body arrived */
         op_fail(op, CHXA_E_TXN_NOT_FOUND, "%s", chxa_error_text(CHXA_E_TXN_NOT_FOUND));
-    else if (strcmp(known.body_hash, body_hash) != 0)
+    else if (strcmp(known.body_hash, body_hash) != 0 && !is_same_as_sent(write, known.body_hash))
         op_fail(op, CHXA_E_WRITE_ID_REUSED, "write_id %s was used with another body",
                 write->write_id);
     else
@@ -521,6 +542,9 @@ static void write_compare(struct op *op)
         write->replaying = true;
         hash_free(write->hash);
         write->hash = hash_new_fingerprint(known.body_hash);
+        const struct chxa_write *earlier = find_write(op->txn, write->write_id);
+        if (earlier && earlier->bare_hash)
+            write->as_sent = hash_new_fingerprint(known.body_hash);
         write->flow(write->arg, true);
     }
 }
@@ -1443,6 +1467,7 @@ static void write_release(struct op *op)
     chxa_write_clear(&write->write);
     insert_head_clear(&write->head);
     hash_free(write->hash);
+    hash_free(write->as_sent);
     error_clear(&write->abort);
     free(write->query);
     free(write->query_id);
