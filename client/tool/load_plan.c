@@ -41,15 +41,25 @@ static const char *find(const struct suffix *list, size_t n, const char *text, s
 }
 #define FIND(list, text, bytes) find(list, sizeof list / sizeof list[0], text, bytes)
 
-char *load_write_id(const char *path)
+static char *id_of(const char *path, const char *punctuation)
 {
     const char *slash = strrchr(path, '/');
     const char *name = strcmp(path, "-") == 0 ? "stdin" : slash ? slash + 1 : path;
     char *id = tool_printf("%.200s", name);
     for (char *at = id; *at; at++)
-        if (!isalnum((unsigned char)*at) && strchr("._-", *at) == NULL)
+        if (!isalnum((unsigned char)*at) && strchr(punctuation, *at) == NULL)
             *at = '_';
     return id;
+}
+
+char *load_write_id(const char *path)
+{
+    return id_of(path, "._-");
+}
+
+char *load_numbered_id(const char *path, size_t number)
+{
+    return tool_printf("%zu.%s", number, id_of(path, "._:-"));
 }
 
 /* ---- the statement ---- */
