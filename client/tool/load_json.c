@@ -4,38 +4,26 @@
  */
 #include "load_json.h"
 
+#include "load_document.h"
+#include "load_stamp.h"
+
 #include <stdlib.h>
 #include <strings.h>
 
-static bool has_key(const struct load_member *member, const char *key)
-{
-    return member->key_len == strlen(key) && memcmp(member->key, key, member->key_len) == 0;
-}
-
-/* Moves into the array "data", if the file is a document with one and its keys are no columns. */
+/* Moves into the array "data", if the file is a document that has its rows there. */
 static void enter_document(struct load_json *json)
 {
     struct load_text *text = json->text;
-    const char *at = load_text_begin(text), *end = load_text_end(text), *data = NULL;
+    const char *at = load_text_begin(text), *end = load_text_end(text);
     while (at < end && strchr(" \t\r\n", *at))
         at++;
     if (*at != '{' || load_object_scan(at, end, &json->object) == LOAD_SCAN_WRONG ||
         json->object.n == 0)
         return;
-    bool has_meta = json->object.n > 1 && has_key(&json->object.members[0], "meta") &&
-                    has_key(&json->object.members[1], "data");
-    bool has_columns = false;
-    for (size_t i = 0; i < json->object.n; i++) {
-        const struct load_member *member = &json->object.members[i];
-        const char *key = tool_printf("%.*s", (int)member->key_len, member->key);
-        enum load_match match;
-        has_columns |= load_table_find(&json->reading->table, key, &match) != LOAD_NO_COLUMN;
-        if (has_key(member, "data") && member->value && !member->is_string && *member->value == '[')
-            data = member->value;
-    }
-    const struct load_member *meta = &json->object.members[0];
-    has_meta = has_meta && meta->value && memmem(meta->value, meta->value_len, "\"type\"", 6);
-    if (data && (has_meta || !has_columns)) {
+    size_t mark = tool_mark();
+    const char *data = load_document_data(&json->reading->table, &json->object);
+    tool_release(mark);
+    if (data) {
         load_text_skip_to(text, data + 1);
         json->place = LOAD_JSON_DATA;
         json->opened_line = text->line;
@@ -80,7 +68,7 @@ static bool check_value(struct load_json *json, const struct load_column *column
     if (column->kind == LOAD_TEXT)
         return json->is_binary ||
                load_text_check(json->text, member->value, member->value_len, fault);
-    switch (load_value_check(&json->reading->notation, column, member->value, member->value_len,
+    switch (load_stamp_check(&json->reading->notation, column, member->value, member->value_len,
                              !member->is_string, &value)) {
     case LOAD_VALUE_GOOD:
         return true;
@@ -93,19 +81,6 @@ static bool check_value(struct load_json *json, const struct load_column *column
     }
 }
 
-/* pandas writes {"name": {"0": "Ann", …}, …} by default. ClickHouse would store that as one row. */
-static bool holds_columns(const struct load_json *json)
-{
-    for (size_t i = 0; i < json->object.n; i++) {
-        const struct load_member *member = &json->object.members[i];
-        const struct load_column *column = json->keys.keys[i].column;
-        if (member->is_string || (*member->value != '[' && *member->value != '{') ||
-            (column && !column->is_string))
-            return false;
-    }
-    return json->object.n > 1 && json->place == LOAD_JSON_TOP;
-}
-
 static bool take_object(struct load_json *json, struct load_rows *rows, struct load_fault *fault)
 {
     const struct load_object *object = &json->object;
@@ -113,8 +88,8 @@ static bool take_object(struct load_json *json, struct load_rows *rows, struct l
     const char *copied = load_text_begin(text);
     if (!load_keys_match(&json->keys, object, text->line, fault))
         return false;
-    if (json->objects == 0)
-        json->has_columns = holds_columns(json);
+    if (json->objects == 0 && json->place == LOAD_JSON_TOP)
+        load_document_doubt(&json->keys, object, text->line, &json->doubt);
     for (size_t i = 0; i < object->n; i++) {
         const struct load_member *member = &object->members[i];
         const struct load_key *key = &json->keys.keys[i];
@@ -204,11 +179,8 @@ static bool end_file(struct load_json *json, struct load_fault *fault)
     if (json->place != LOAD_JSON_TOP)
         return load_refuse(fault, json->opened_line, "the file may be cut short",
                            "the array never ends");
-    if (json->objects == 1 && json->has_columns)
-        return load_refuse(fault, 1,
-                           "write an object for each row (pandas: orient=\"records\"). If it is "
-                           "one row, say --as-is",
-                           "the only object seems to hold whole columns, not a row");
+    if (json->objects == 1 && json->doubt.code)
+        return load_refuse(fault, json->doubt.line, json->doubt.advice, "%s", json->doubt.cause);
     if (json->objects && !json->keys.any_key)
         return load_refuse(fault, 1, NULL, "the objects have no keys");
     return load_keys_end(&json->keys, fault);

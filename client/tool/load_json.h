@@ -28,8 +28,7 @@ struct load_json {
     uint64_t opened_line; /* of the array */
     uint64_t objects;
     bool is_binary;
-    bool
-        has_columns; /* the first object has an array or an object for each of its String columns */
+    struct load_fault doubt; /* about the first object; it counts if there is no other */
 };
 
 /* The text and the reading must outlive *json. */

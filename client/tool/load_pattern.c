@@ -4,6 +4,8 @@
  */
 #include "load_pattern.h"
 
+#include "load_stamp.h"
+
 struct step {
     size_t gap;
     const struct load_column *column; /* NULL: the value is not checked */
@@ -71,7 +73,7 @@ static inline const char *pass_value(const struct load_notation *notation,
     if (high && load_utf8_prefix(begin, len) < len)
         return NULL;
     if (column && !load_value_is_plain(notation, column, begin, len) &&
-        load_value_check(notation, column, begin, len, !is_string, &value) != LOAD_VALUE_GOOD)
+        load_stamp_check(notation, column, begin, len, !is_string, &value) != LOAD_VALUE_GOOD)
         return NULL;
     return at + is_string;
 }

@@ -26,6 +26,12 @@ static const struct {
     {"{'a':1,'x':2}\n{'b':'','x':[3]}\n{}", "{'a':1,'x':2}\n{'b':'','x':[3]}\n{}\n"},
     {"{'count':1,'data':[{'a':1}],'next':null}", "{'a':1}\n"},
     {"{'a':1,'b':'','data':[{'a':2}]}", "{'a':1,'b':'','data':[{'a':2}]}\n"},
+    {"{'a':7,'data':[{'a':1},{'b':'x'}]}", "{'a':1}\n{'b':'x'}\n"},
+    {"{'data':[{'a':1,'b':''}],'a':7}", "{'a':1,'b':''}\n"},
+    {"{'a':1,'b':'','x':[{'a':2,'b':''}]}{'a':3}",
+     "{'a':1,'b':'','x':[{'a':2,'b':''}]}\n{'a':3}\n"},
+    {"{'a':1,'b':'','x':{'a':2,'b':''}}", "{'a':1,'b':'','x':{'a':2,'b':''}}\n"},
+    {"{'b':{'k':1}}", "{'b':{'k':1}}\n"},
     {"[]", ""},
 };
 
@@ -54,6 +60,10 @@ static const struct {
     {"{'a':1,}", 1, "expected a key"},
     {"\n[{'a':1},", 2, "array never ends"},
     {"{'b':{'0':'x'},'B':{'0':'y'}}", 1, "whole columns"},
+    {"{'b':{'0':'x','1':'y'}}", 1, "whole columns"},
+    {"{'b':['x','y']}\n", 1, "whole columns"},
+    {"{'a':1,'b':'','data':[{'a':2},{'b':''}]}", 1, "rows under \"data\""},
+    {"\n{'a':1,'b':'','page':{'items':[{'A':2,'B':''}]}}", 2, "rows under \"page\""},
     {"<html>", 1, "expected an object"},
     {"[[1,'x']]", 1, "expected an object"},
     {"{'data':[{'a':1}],'exception':'Code: 241'}", 1, "ended with an error"},
@@ -69,8 +79,40 @@ START_TEST(a_file_is_refused_in_line)
 }
 END_TEST
 
+static const struct {
+    const char *type, *number, *cause; /* "": it loads */
+} stamps[] = {
+    {"Date", "20082", ""},
+    {"Date", "45651", "spreadsheet"},
+    {"DateTime", "45651.5", "spreadsheet"},
+    {"DateTime", "1735084800", ""},
+    {"DateTime", "20241225", "looks like a date"},
+    {"DateTime64(3)", "20241225103000", "looks like a date"},
+    {"DateTime64(3)", "1735084800", "1970"},
+    {"DateTime64(3)", "1735084800000", ""},
+    {"DateTime64(3)", "1728000000", ""},
+    {"DateTime64(3)", "-86400000", ""},
+    {"DateTime64(3)", "1735084800000000", "out of range"},
+    {"DateTime64(0)", "1735084800", ""},
+    {"Nullable(DateTime64(6))", "1735084800000", "1970"},
+    {"DateTime64(9)", "1735084800000000000", ""},
+};
+
+/* In the second line, which the fast path sees first. */
+START_TEST(a_number_for_a_date_is_plausible)
+{
+    const struct loader dates = {.columns = tool_printf("d %s", stamps[_i].type),
+                                 .format = ".JSONEachRow"};
+    const char *text = tool_printf("{\"d\":0}\n{\"d\":%s}\n", stamps[_i].number);
+    struct loaded loaded = loader_run(&dates, text, strlen(text));
+    ck_assert_msg(strstr(loaded.fault.cause, stamps[_i].cause), "%s", loaded.fault.cause);
+    ck_assert_uint_eq(loaded.fault.line, *stamps[_i].cause ? 2 : 0);
+}
+END_TEST
+
 int main(void)
 {
     return suite_main(60, NULL, NULL, {a_file_is_sent_as, ROWS(loads)},
-                      {a_file_is_refused_in_line, ROWS(refusals)});
+                      {a_file_is_refused_in_line, ROWS(refusals)},
+                      {a_number_for_a_date_is_plausible, ROWS(stamps)});
 }

@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See load_stamp.h.
+ */
+#include "load_stamp.h"
+
+#define DAY_SECONDS  86400U
+#define YEAR_SECONDS 31556952U /* on average */
+
+/* It begins like 20240131. */
+static bool begins_with_day(const char *at)
+{
+    unsigned century = load_two_digits(at);
+    return (century == 19 || century == 20) && load_two_digits(at + 4) - 1 < 12 &&
+           load_two_digits(at + 6) - 1 < 31;
+}
+
+/* The digits that a DateTime64 has after the second. */
+static unsigned scale_of(const struct load_column *column)
+{
+    const char *at = strstr(column->type, "DateTime64(");
+    return at && load_is_digit(at[11]) ? (unsigned)(at[11] - '0') : 3;
+}
+
+static const char *doubt_ticks(const struct load_column *column, uint64_t n, size_t digits)
+{
+    unsigned scale = scale_of(column);
+    uint64_t second = 1;
+    for (unsigned i = 0; i < scale; i++)
+        second *= 10;
+    if (1970 + n / second / YEAR_SECONDS > column->last_day / 10000)
+        return "is out of range in the column's unit";
+    /* Today has 10 digits in seconds, 13 in milliseconds, 16 in microseconds. A midnight in early
+     * 1970 is rather somebody's birthday. */
+    bool is_coarser = digits >= 9 && digits % 3 != 2 && digits < 9 + scale;
+    return is_coarser && n % (DAY_SECONDS * second) != 0
+               ? "would be in 1970: the column counts in a finer unit"
+               : NULL;
+}
+
+/* Returns NULL, or the problem. */
+static const char *doubt(const struct load_column *column, const char *at, size_t len)
+{
+    uint64_t n = 0;
+    size_t digits = 0;
+    for (; digits < len && digits < 19 && load_is_digit(at[digits]); digits++)
+        n = n * 10 + (uint64_t)(at[digits] - '0');
+    if (digits == 5 && n >= 30000 && n <= 60000) /* the years 1982 to 2064 */
+        return "looks like a spreadsheet's day number";
+    if (column->kind != LOAD_TIME || digits < len)
+        return NULL;
+    bool is_compact = digits == 8 || (digits == 14 && scale_of(column) < 5);
+    if (is_compact && begins_with_day(at))
+        return "looks like a date, but would be read as a Unix time";
+    return column->is_wide ? doubt_ticks(column, n, digits) : NULL;
+}
+
+enum load_verdict load_stamp_check(const struct load_notation *notation,
+                                   const struct load_column *column, const char *at, size_t len,
+                                   bool is_json_number, struct load_value *ret_value)
+{
+    bool is_stamp = is_json_number && (column->kind == LOAD_DATE || column->kind == LOAD_TIME);
+    const char *problem = is_stamp && !notation->is_unchecked ? doubt(column, at, len) : NULL;
+    if (problem == NULL)
+        return load_value_check(notation, column, at, len, is_json_number, ret_value);
+    ret_value->problem = problem;
+    ret_value->advice = "write it as text, such as \"2024-01-31\" or \"2024-01-31 23:59:00\". If "
+                        "the number is meant so, say --as-is";
+    return LOAD_VALUE_BAD;
+}
