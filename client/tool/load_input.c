@@ -5,7 +5,6 @@
 #include "load_input.h"
 
 #include "load_dialect.h"
-#include "load_parquet.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -130,7 +129,7 @@ static void plan_write(struct load_input *input)
     } else if (input->family == LOAD_PARQUET) {
         input->format = "Parquet";
         input->columns = reading->query.columns;
-        if (input->ignores_case)
+        if (input->parquet.ignores_case)
             insist(input, settings, "input_format_parquet_case_insensitive_column_matching", "1");
     } else if (input->family != LOAD_AS_IS) {
         plan_csv(input, settings);
@@ -175,8 +174,7 @@ static bool start_parquet(struct load_input *input, struct load_fault *fault)
     struct load_source *source = &input->source;
     if ((!source->is_file || load_unpack_name(input->unpack)) && !make_copy(input, fault))
         return false;
-    return load_parquet_check(&input->reading->table, source->fd, source->from, source->size,
-                              &input->ignores_case, fault) &&
+    return load_parquet_check(&input->parquet, &input->reading->table, source, fault) &&
            (load_source_rewind(source) || load_fail(fault, CHXA_ERR_CANCELLED, "cannot rewind it"));
 }
 
@@ -230,9 +228,9 @@ bool load_input_read(struct load_input *input, struct load_rows *rows, struct lo
 {
     struct load_text *text = &input->text;
     if (input->family == LOAD_AS_IS || input->family == LOAD_PARQUET) {
-        char *room = load_bytes_reserve(&rows->out, PIECE_BYTES);
-        ptrdiff_t n = load_source_read(&input->source, room, PIECE_BYTES, fault);
-        rows->out.len += n > 0 ? (size_t)n : 0;
+        /* Without patches, this copies any file. */
+        ptrdiff_t n =
+            load_parquet_read(&input->parquet, &input->source, PIECE_BYTES, &rows->out, fault);
         input->ended = n == 0;
         return n >= 0;
     }
@@ -251,6 +249,11 @@ bool load_input_read(struct load_input *input, struct load_rows *rows, struct lo
 static char own_delimiter(const struct load_input *input)
 {
     return input->file->format.family == LOAD_CSV ? ',' : '\t';
+}
+
+static bool has_other_spelling(const struct load_input *input)
+{
+    return input->parquet.ignores_case || input->parquet.n_patches || input->json.keys.is_loose;
 }
 
 static void describe_csv(const struct load_input *input, struct tool_list *facts)
@@ -308,7 +311,7 @@ const char *load_input_describe(const struct load_input *input)
         tool_list_add(&facts, "a byte order mark");
     if (input->csv.reading)
         describe_csv(input, &facts);
-    if (input->ignores_case || keys->is_loose)
+    if (has_other_spelling(input))
         tool_list_add(&facts, "names spelled differently");
     const char *key = json_object_iter_key(json_object_iter(keys->unknown));
     if (key)
@@ -327,7 +330,7 @@ bool load_input_needs_help(const struct load_input *input)
 {
     const struct load_table *table = &input->reading->table;
     const struct load_layout *layout = &input->csv.layout;
-    if (input->text.encoding || input->ignores_case || input->json.keys.is_loose)
+    if (input->text.encoding || has_other_spelling(input))
         return true;
     if (input->csv.reading == NULL)
         return false;

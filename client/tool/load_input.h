@@ -13,6 +13,7 @@
 
 #include "load_csv.h"
 #include "load_json.h"
+#include "load_parquet.h"
 #include "load_plan.h"
 
 /* Starts zeroed. Its strings are kept (tool.h). */
@@ -29,7 +30,7 @@ struct load_input {
     struct tool_list settings; /* "name=value" */
     const char *compression;   /* of the body; or NULL */
     bool ended;                /* all rows have been read */
-    bool ignores_case;         /* Parquet */
+    struct load_parquet parquet;
     struct load_unpack *unpack;
     struct load_text text;
     struct load_csv csv;

@@ -1,22 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads the names of a Parquet file's columns from its footer, and compares them with the table.
+ * Compares a Parquet file with the table, by its footer: the names of its columns, and their least
+ * and greatest values. Names that ClickHouse would not match are replaced as the file is sent.
  */
 #ifndef CHXA_TOOL_LOAD_PARQUET_H
 #define CHXA_TOOL_LOAD_PARQUET_H
 
+#include "load_bytes.h"
+#include "load_source.h"
 #include "load_table.h"
-#include "tool.h"
 
-#include <sys/types.h>
+/* Starts zeroed. Its memory is kept (tool.h). */
+struct load_parquet {
+    bool ignores_case;          /* some names match only if ClickHouse ignores their case */
+    struct load_patch *patches; /* in the file's order */
+    size_t n_patches, n_done;
+};
 
-/* Adds the top-level names to *names; they are kept (tool.h). `footer` is the FileMetaData in
- * Thrift's compact protocol, or its start. False if it is malformed. */
-bool load_parquet_names(const unsigned char *footer, size_t len, struct tool_list *names);
-
-/* Checks the file that takes `size` bytes from offset `from`. *ret_ignores_case: some names match
- * only if ClickHouse ignores their case. */
-bool load_parquet_check(const struct load_table *table, int fd, off_t from, uint64_t size,
-                        bool *ret_ignores_case, struct load_fault *fault);
+/* The source is a file. Its position does not change. */
+bool load_parquet_check(struct load_parquet *parquet, const struct load_table *table,
+                        const struct load_source *source, struct load_fault *fault);
+/* Reads up to `most` bytes, and adds what is to be sent for them. Returns as load_source_read. */
+ptrdiff_t load_parquet_read(struct load_parquet *parquet, struct load_source *source, size_t most,
+                            struct load_bytes *out, struct load_fault *fault);
 
 #endif

@@ -41,6 +41,17 @@ static const char *find(const struct suffix *list, size_t n, const char *text, s
 }
 #define FIND(list, text, bytes) find(list, sizeof list / sizeof list[0], text, bytes)
 
+/* For names that say too little for ClickHouse, but enough if the tool looks at the content:
+ * x.parquet.gzip, or x.txt, as which Excel saves tabs. Returns NULL for others. */
+static const char *guess_format(const char *path, size_t stem)
+{
+    static const struct suffix packings[] = {{".gzip", ""}, {".zstd", ""}, {".snappy", ""}};
+    static const struct suffix texts[] = {{".txt", "TabSeparated"}};
+    const char *format = FIND(packings, path, &stem) ? FIND(formats, path, &stem) : NULL;
+    format = format ? format : FIND(texts, path, &stem);
+    return format && load_format_named(format, false).family != LOAD_AS_IS ? format : NULL;
+}
+
 static char *id_of(const char *path, const char *punctuation)
 {
     const char *slash = strrchr(path, '/');
@@ -101,6 +112,8 @@ static const char *plan_file(const struct tool_options *options, struct load_pla
             path);
     file->encoding = FIND(encodings, path, &stem);
     const char *format = options->format ? options->format : FIND(formats, path, &stem);
+    if (format == NULL && !options->as_is)
+        format = guess_format(path, stem);
     if (options->content_encoding)
         file->encoding =
             strcmp(options->content_encoding, "none") == 0 ? NULL : options->content_encoding;

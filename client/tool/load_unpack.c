@@ -186,6 +186,9 @@ static const struct codec *codec_named(const char *name)
 static const struct codec *codec_of_content(const struct load_unpack *unpack,
                                             const struct codec *named)
 {
+    /* Parquet compresses its pages, and is often named after that: x.parquet.gz. */
+    if (unpack->len >= MAGIC_BYTES && memcmp(unpack->input, "PAR1", MAGIC_BYTES) == 0)
+        return NULL;
     if (named && (named->magic == NULL || unpack->len < MAGIC_BYTES))
         return named;
     for (size_t i = 0; i < CODECS_COUNT; i++) {

@@ -1,0 +1,329 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See load_footer.h. The schema is a tree, as a list in which each node precedes its children. A row
+ * group has a column chunk for each leaf, in the same order.
+ */
+#include "load_footer.h"
+
+#include "tool.h"
+
+#include <string.h>
+
+#define DEPTH_MAX 32U
+#define SCALE_MAX 76U
+
+enum thrift_type {
+    THRIFT_STOP,
+    THRIFT_TRUE,
+    THRIFT_FALSE,
+    THRIFT_BYTE,
+    THRIFT_I16,
+    THRIFT_I32,
+    THRIFT_I64,
+    THRIFT_DOUBLE,
+    THRIFT_BINARY,
+    THRIFT_LIST,
+    THRIFT_SET,
+    THRIFT_MAP,
+    THRIFT_STRUCT
+};
+
+/* Numbers from parquet.thrift: ids of fields, then values of enums. */
+enum { FOOTER_SCHEMA = 2, FOOTER_GROUPS = 4, GROUP_CHUNKS = 1, GROUP_ROWS = 3 };
+enum { CHUNK_META = 3, META_STATISTICS = 12 };
+enum { OLD_MAX = 1, OLD_MIN = 2, NEW_MAX = 5, NEW_MIN = 6 };
+enum { NODE_TYPE = 1, NODE_REPETITION = 3, NODE_NAME, NODE_CHILDREN, NODE_CONVERTED, NODE_SCALE };
+enum { NODE_LOGICAL = 10, LOGICAL_TIME = 7, LOGICAL_TIMESTAMP = 8, TIMESTAMP_UNIT = 2 };
+enum { TYPE_INT32 = 1, TYPE_INT64, TYPE_INT96, TYPE_FLOAT, TYPE_DOUBLE };
+enum { AS_DECIMAL = 5, AS_DATE, AS_MILLIS = 9, AS_MICROS, AS_UINT8, AS_UINT64 = 14, AS_INT64 = 18 };
+enum { REPEATED = 2 };
+
+/* After an error, every read gives 0. */
+struct thrift {
+    const unsigned char *at, *end;
+    bool is_bad;
+};
+
+static const unsigned char *take(struct thrift *thrift, uint64_t n)
+{
+    thrift->is_bad = thrift->is_bad || n > (uint64_t)(thrift->end - thrift->at);
+    if (thrift->is_bad)
+        return NULL;
+    thrift->at += n;
+    return thrift->at - n;
+}
+
+static unsigned read_byte(struct thrift *thrift)
+{
+    const unsigned char *byte = take(thrift, 1);
+    return byte ? *byte : 0;
+}
+
+static uint64_t read_varint(struct thrift *thrift)
+{
+    uint64_t number = 0;
+    for (unsigned shift = 0; shift < 64; shift += 7) {
+        unsigned byte = read_byte(thrift);
+        number |= (uint64_t)(byte & 0x7f) << shift;
+        if (byte < 0x80)
+            return number;
+    }
+    thrift->is_bad = true;
+    return 0;
+}
+
+/* Returns the type of a struct's next field, and updates its id. Ids are not negative. */
+static unsigned read_field(struct thrift *thrift, uint64_t *id)
+{
+    unsigned byte = read_byte(thrift);
+    if (byte)
+        *id = byte >> 4 ? *id + (byte >> 4) : read_varint(thrift) >> 1;
+    return byte & 0x0f;
+}
+
+static uint64_t read_list(struct thrift *thrift, unsigned *ret_type)
+{
+    unsigned byte = read_byte(thrift);
+    *ret_type = byte & 0x0f;
+    return byte >> 4 == 15 ? read_varint(thrift) : byte >> 4;
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion): DEPTH_MAX limits it */
+static void skip(struct thrift *thrift, unsigned type, unsigned depth)
+{
+    uint64_t id = 0;
+    unsigned inner = 0;
+    /* No structure of the footer has a map. */
+    thrift->is_bad |= depth > DEPTH_MAX || !type || type == THRIFT_MAP || type > THRIFT_STRUCT;
+    if (thrift->is_bad)
+        return;
+    if (type == THRIFT_BYTE || type == THRIFT_DOUBLE) {
+        take(thrift, type == THRIFT_BYTE ? 1 : 8);
+    } else if (type >= THRIFT_I16 && type <= THRIFT_I64) {
+        read_varint(thrift);
+    } else if (type == THRIFT_BINARY) {
+        take(thrift, read_varint(thrift));
+    } else if (type == THRIFT_LIST || type == THRIFT_SET) {
+        for (uint64_t n = read_list(thrift, &inner); n > 0 && !thrift->is_bad; n--)
+            skip(thrift, inner <= THRIFT_FALSE ? THRIFT_BYTE : inner, depth + 1);
+    } else if (type == THRIFT_STRUCT) {
+        while ((inner = read_field(thrift, &id)) != THRIFT_STOP)
+            skip(thrift, inner, depth + 1);
+    }
+}
+
+/* Moves to a struct's field of this id and type. False at the end of the struct. */
+static bool find_field(struct thrift *thrift, uint64_t *id, uint64_t wanted, unsigned wanted_type)
+{
+    for (unsigned type; (type = read_field(thrift, id)) != THRIFT_STOP;) {
+        if (*id == wanted && type == wanted_type)
+            return true;
+        skip(thrift, type, 0);
+    }
+    return false;
+}
+
+/* ---- the schema ---- */
+
+/* Only times need the logical type: writers give all others as a converted type too. */
+static void read_logical(struct thrift thrift, struct load_field *field)
+{
+    uint64_t id = 0, inner = 0, unit = 0;
+    read_field(&thrift, &id);
+    if (id == LOGICAL_TIME || id == LOGICAL_TIMESTAMP)
+        field->kind = LOAD_FIELD_OTHER;
+    if (id == LOGICAL_TIMESTAMP && find_field(&thrift, &inner, TIMESTAMP_UNIT, THRIFT_STRUCT) &&
+        read_field(&thrift, &unit) && unit <= 3) {
+        field->kind = LOAD_FIELD_TIME;
+        field->scale = 3 * (unsigned)unit;
+    }
+}
+
+static void set_converted(struct load_field *field, uint64_t converted)
+{
+    bool is_time = converted == AS_MILLIS || converted == AS_MICROS;
+    bool is_number = converted == AS_DECIMAL || (converted >= AS_UINT8 && converted <= AS_INT64);
+    field->kind = is_time                ? LOAD_FIELD_TIME
+                  : converted == AS_DATE ? LOAD_FIELD_DATE
+                  : is_number            ? LOAD_FIELD_NUMBER
+                                         : LOAD_FIELD_OTHER;
+    field->is_unsigned = converted >= AS_UINT8 && converted <= AS_UINT64;
+    if (is_time)
+        field->scale = converted == AS_MILLIS ? 3 : 6;
+}
+
+static void set_physical(struct load_field *field, uint64_t type)
+{
+    field->physical = (unsigned)type;
+    field->kind = type == TYPE_INT96                          ? LOAD_FIELD_TIME
+                  : type >= TYPE_INT32 && type <= TYPE_DOUBLE ? LOAD_FIELD_NUMBER
+                                                              : LOAD_FIELD_OTHER;
+}
+
+/* Returns the node's number of children. */
+static uint64_t read_node(struct thrift *thrift, const unsigned char *footer,
+                          struct load_field *field)
+{
+    uint64_t id = 0, children = 0;
+    bool is_repeated = false;
+    for (unsigned type; (type = read_field(thrift, &id)) != THRIFT_STOP;) {
+        if (id == NODE_NAME && type == THRIFT_BINARY) {
+            field->name_at = (size_t)(thrift->at - footer);
+            uint64_t len = read_varint(thrift);
+            const unsigned char *name = take(thrift, len);
+            field->name = name ? tool_printf("%.*s", (int)len, (const char *)name) : "";
+            field->name_bytes = (size_t)(thrift->at - footer) - field->name_at;
+        } else if (type == THRIFT_I32) {
+            uint64_t number = read_varint(thrift) >> 1 & UINT32_MAX;
+            children = id == NODE_CHILDREN ? number : children;
+            is_repeated = is_repeated || (id == NODE_REPETITION && number == REPEATED);
+            if (id == NODE_TYPE)
+                set_physical(field, number);
+            else if (id == NODE_CONVERTED)
+                set_converted(field, number);
+            else if (id == NODE_SCALE && field->kind == LOAD_FIELD_NUMBER)
+                field->scale = (unsigned)number;
+        } else {
+            if (id == NODE_LOGICAL && type == THRIFT_STRUCT)
+                read_logical(*thrift, field);
+            skip(thrift, type, 0);
+        }
+    }
+    if (children || is_repeated || field->scale > SCALE_MAX)
+        field->kind = LOAD_FIELD_OTHER;
+    return children;
+}
+
+bool load_footer_read(const unsigned char *bytes, size_t len, struct load_footer *ret_footer)
+{
+    struct thrift thrift = {bytes, bytes + len, false};
+    struct load_footer footer = {.bytes = bytes, .len = len};
+    uint64_t id = 0, leaves = 0, below = 0; /* nodes still to come below the last top-level one */
+    unsigned type = THRIFT_STOP;
+    uint64_t n =
+        find_field(&thrift, &id, FOOTER_SCHEMA, THRIFT_LIST) ? read_list(&thrift, &type) : 0;
+    for (uint64_t i = 0; i < n && type == THRIFT_STRUCT && !thrift.is_bad; i++) {
+        struct load_field field = {.name = "", .leaf = leaves};
+        uint64_t children = read_node(&thrift, bytes, &field);
+        if (i > 0 && below == 0) {
+            footer.fields = tool_grow(footer.fields, footer.n_fields, sizeof field);
+            footer.fields[footer.n_fields++] = field;
+        }
+        leaves += i > 0 && children == 0;
+        below = i == 0 ? 0 : below - (below > 0) + children;
+    }
+    footer.schema_end = (size_t)(thrift.at - bytes);
+    *ret_footer = footer;
+    return !thrift.is_bad && type == THRIFT_STRUCT;
+}
+
+/* ---- statistics ---- */
+
+struct visitor {
+    const struct load_footer *footer;
+    load_extreme_fn *visit;
+    void *context;
+    struct load_extreme extreme;
+};
+
+/* A value of 4 or 8 bytes, the lowest first. */
+static long double decode_fixed(const struct load_field *field, const unsigned char *at, size_t len)
+{
+    uint64_t bits = 0;
+    for (size_t i = len; i > 0; i--)
+        bits = bits << 8 | at[i - 1];
+    uint32_t low = (uint32_t)bits;
+    float narrow;
+    double wide;
+    memcpy(&narrow, &low, sizeof narrow);
+    memcpy(&wide, &bits, sizeof wide);
+    if (field->physical >= TYPE_FLOAT)
+        return len == 4 ? (long double)narrow : (long double)wide;
+    return field->is_unsigned ? (long double)bits
+                              : (long double)(len == 4 ? (int32_t)low : (int64_t)bits);
+}
+
+static bool decode(const struct load_field *field, const unsigned char *at, size_t len,
+                   struct load_extreme *extreme)
+{
+    static const unsigned char sizes[] = {
+        [TYPE_INT32] = 4, [TYPE_INT64] = 8, [TYPE_FLOAT] = 4, [TYPE_DOUBLE] = 8};
+    long double value = 0, unit = 1;
+    if (len == 0 || len > 32 || (field->physical <= TYPE_DOUBLE && len != sizes[field->physical]))
+        return false;
+    if (field->physical <= TYPE_DOUBLE)
+        value = decode_fixed(field, at, len);
+    else /* a Decimal, the highest byte first */
+        for (size_t i = 0; i < len; i++)
+            value = value * 256 + (i == 0 && at[0] > 127 ? at[0] - 256 : at[i]);
+    for (unsigned i = 0; i < field->scale; i++)
+        unit *= 10;
+    extreme->value = value / unit;
+    extreme->is_rounded = field->scale && (value > 0x1p63L || value < -0x1p63L);
+    return !__builtin_isnan(value);
+}
+
+/* Old writers compared in the wrong order, but their extremes are values of the column too. */
+static bool visit_chunk(struct thrift thrift, struct visitor *visitor)
+{
+    const struct load_field *field = &visitor->footer->fields[visitor->extreme.field];
+    uint64_t id = 0;
+    if (field->kind == LOAD_FIELD_OTHER ||
+        !find_field(&thrift, &(uint64_t){0}, CHUNK_META, THRIFT_STRUCT) ||
+        !find_field(&thrift, &(uint64_t){0}, META_STATISTICS, THRIFT_STRUCT))
+        return true;
+    for (unsigned type; (type = read_field(&thrift, &id)) != THRIFT_STOP;) {
+        if (type != THRIFT_BINARY ||
+            (id != OLD_MAX && id != OLD_MIN && id != NEW_MAX && id != NEW_MIN)) {
+            skip(&thrift, type, 0);
+            continue;
+        }
+        uint64_t len = read_varint(&thrift);
+        const unsigned char *at = take(&thrift, len);
+        if (at && decode(field, at, len, &visitor->extreme) &&
+            !visitor->visit(visitor->context, &visitor->extreme))
+            return false;
+    }
+    return true;
+}
+
+static bool visit_group(struct thrift thrift, struct visitor *visitor)
+{
+    const struct load_footer *footer = visitor->footer;
+    struct load_extreme *extreme = &visitor->extreme;
+    struct thrift ahead = thrift;
+    unsigned type = THRIFT_STOP;
+    extreme->first_row = extreme->last_row + 1;
+    if (find_field(&ahead, &(uint64_t){0}, GROUP_ROWS, THRIFT_I64))
+        extreme->last_row += read_varint(&ahead) >> 1;
+    if (extreme->last_row < extreme->first_row ||
+        !find_field(&thrift, &(uint64_t){0}, GROUP_CHUNKS, THRIFT_LIST))
+        return true;
+    uint64_t n = read_list(&thrift, &type);
+    extreme->field = 0;
+    for (uint64_t leaf = 0; leaf < n && type == THRIFT_STRUCT && !thrift.is_bad; leaf++) {
+        if (extreme->field < footer->n_fields && footer->fields[extreme->field].leaf == leaf) {
+            if (!visit_chunk(thrift, visitor))
+                return false;
+            extreme->field++;
+        }
+        skip(&thrift, type, 0);
+    }
+    return true;
+}
+
+bool load_footer_visit(const struct load_footer *footer, load_extreme_fn *visit, void *context)
+{
+    struct thrift thrift = {footer->bytes + footer->schema_end, footer->bytes + footer->len, false};
+    struct visitor visitor = {.footer = footer, .visit = visit, .context = context};
+    uint64_t id = FOOTER_SCHEMA;
+    unsigned type = THRIFT_STOP;
+    uint64_t n =
+        find_field(&thrift, &id, FOOTER_GROUPS, THRIFT_LIST) ? read_list(&thrift, &type) : 0;
+    for (; n > 0 && type == THRIFT_STRUCT && !thrift.is_bad; n--) {
+        if (!visit_group(thrift, &visitor))
+            return false;
+        skip(&thrift, type, 0);
+    }
+    return true;
+}
