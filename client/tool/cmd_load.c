@@ -261,6 +261,7 @@ int tool_cmd_load(struct tool *tool)
         .past = "",
         .unmatched = tool_keep_json(json_object()),
         .notes = tool_keep_json(json_object()),
+        .headers = tool_keep_json(json_array()),
         .started_ms = tool_clock_ms(CLOCK_MONOTONIC),
     };
     const char *problem = load_plan_make(options, tool->operands, tool->n_operands, &load.plan);

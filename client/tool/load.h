@@ -31,6 +31,7 @@ struct load {
     size_t files_per_write; /* 0: each has its own */
     json_t *unmatched;      /* ids of writes from an earlier run that no file has matched yet */
     json_t *notes;          /* lines to print when all files are staged */
+    json_t *headers;        /* for load_siblings.h */
     bool is_over_limit;     /* of parts: the same files would fail again */
     /* totals */
     uint64_t rows, bytes, parts, body_bytes;
@@ -64,6 +65,8 @@ int load_report_fault(struct load *load, const struct load_file *file,
 /* Remembers what is to be said about a file that was read to its end. */
 void load_report_note(struct load *load, const struct load_file *file, const char *detected,
                       bool has_rows);
+/* Says at once that rows of a file are not loaded. */
+void load_report_loss(struct load *load, const char *name, const char *what);
 void load_report_notes(struct load *load);
 
 #endif

@@ -7,6 +7,7 @@
 #include "load_dialect.h"
 #include "load_skim.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -15,6 +16,9 @@
 /* A skim that finds few rows is wasted, so the next one waits for up to so many rows. */
 #define PAUSE_ROWS_MAX   4096U
 #define WORTHWHILE_BYTES 2048U
+
+/* A new spelling, with its delimiter, adds at most so much to a field. */
+#define GROWTH_BYTES 16U
 
 /* ---- opening ---- */
 
@@ -91,6 +95,48 @@ static void plan_output(struct load_csv *csv)
     csv->keeps_blank = all_nullable || (is_tsv && all_strings);
 }
 
+static bool has_decimal_comma(const struct load_csv *csv)
+{
+    struct load_sample sample = load_sample_start(csv->text, csv->layout.dialect);
+    bool has_one = false;
+    while (!has_one && load_sample_next(&sample, SIZE_MAX))
+        for (size_t i = 0; i < csv->layout.width && i < sample.record.n; i++)
+            has_one =
+                has_one || (csv->fields[i].column.kind == LOAD_REAL &&
+                            memchr(sample.record.fields[i].at, ',', sample.record.fields[i].len));
+    load_sample_end(&sample);
+    return has_one;
+}
+
+/* The setting input_format_csv_… or input_format_tsv_…, as the rows are sent. */
+static bool is_format_setting_on(const struct load_csv *csv, const char *name)
+{
+    const char *format = load_dialect_is_tsv(&csv->layout.dialect) ? "tsv" : "csv";
+    return load_setting_is_on(
+        load_table_setting(&csv->reading->table, tool_printf("input_format_%s_%s", format, name)));
+}
+
+static void plan_checks(struct load_csv *csv)
+{
+    const struct load_reading *reading = csv->reading;
+    const struct load_text *text = csv->text;
+    bool is_tsv = load_dialect_is_tsv(&csv->layout.dialect);
+    const char *null =
+        load_table_setting(&reading->table, is_tsv ? "format_tsv_null_representation"
+                                                   : "format_csv_null_representation");
+    null = null ? null : "\\N";
+    csv->notation = reading->notation;
+    csv->notation.sent_null = strlen(null) < GROWTH_BYTES ? null : NULL;
+    csv->notation.empty_is_null =
+        (is_tsv || reading->table.is_old) && !is_format_setting_on(csv, "empty_as_default");
+    csv->allows_widths = is_format_setting_on(csv, "allow_variable_number_of_columns");
+    csv->defaults_bad_values = is_format_setting_on(csv, "use_default_on_bad_values");
+    csv->doubts_points = reading->notation.decimal_comma && reading->has_several &&
+                         csv->layout.dialect.delimiter == ',' && !has_decimal_comma(csv);
+    csv->doubts_escapes = csv->layout.dialect.quoting == LOAD_ESCAPES && !csv->format.is_given &&
+                          text->encoding && strncmp(text->encoding, "UTF-16", 6) == 0;
+}
+
 bool load_csv_open(struct load_csv *csv, const struct load_reading *reading,
                    struct load_format format, struct load_text *text, struct load_fault *fault)
 {
@@ -99,8 +145,10 @@ bool load_csv_open(struct load_csv *csv, const struct load_reading *reading,
         return false;
     describe_fields(csv);
     plan_output(csv);
+    plan_checks(csv);
     load_strays_init(&csv->strays, reading, &csv->layout);
-    csv->skims_at = csv->rewrites_all || reading->is_thorough ? UINT64_MAX : LOAD_SUMMED_ROWS;
+    bool may_skim = !csv->rewrites_all && !csv->doubts_escapes && !reading->is_thorough;
+    csv->skims_at = may_skim ? LOAD_SUMMED_ROWS : UINT64_MAX;
     return true;
 }
 
@@ -112,13 +160,42 @@ void load_csv_close(struct load_csv *csv)
 
 /* ---- checking ---- */
 
-enum outcome { COPY, REWRITE, SKIP, REFUSE };
+/* BAD_ROW is a refusal that the user's settings may turn into SKIP. */
+enum outcome { COPY, REWRITE, SKIP, BAD_ROW, REFUSE };
 
 /* ClickHouse keeps the backslash before other characters; old servers drop it. */
 static bool is_escape(const char *at, const char *end)
 {
     return at + 1 < end &&
            ((unsigned char)at[1] < ' ' || strchr("abefnrtvx0N\\'\"`/=", at[1]) != NULL);
+}
+
+static const char *skip_name(const char *at, const char *end)
+{
+    while (at < end && (isalnum((unsigned char)*at) || (*at && strchr("._-$", *at))))
+        at++;
+    return at;
+}
+
+/* \\host\share. With escapes, it would begin with four backslashes. */
+static bool is_network_path(const char *at, const char *end)
+{
+    if (end - at < 5 || at[0] != '\\' || at[1] != '\\')
+        return false;
+    const char *next = skip_name(at + 2, end);
+    return next > at + 2 && next + 1 < end && *next == '\\' && isalnum((unsigned char)next[1]);
+}
+
+/* CORP\tom; or docs\file, where the escape would be a control character that no text has. */
+static bool is_account_or_path(const char *at, const char *end)
+{
+    const char *slash = skip_name(at, end);
+    if (slash - at < 2 || end - slash < 4 || *slash != '\\' || skip_name(slash + 1, end) != end ||
+        !islower((unsigned char)slash[1]) || !islower((unsigned char)slash[2]))
+        return false;
+    while (at < slash && isupper((unsigned char)*at))
+        at++;
+    return at == slash || strchr("abefv", slash[1]) != NULL;
 }
 
 /* Spreadsheets write TSV with quotes, and leave backslashes as they are. */
@@ -146,14 +223,36 @@ static enum outcome check_tsv(struct load_csv *csv, const struct load_field *fie
     }
     bool has_drive = field->len > 3 && at[0] >= 'C' && at[0] <= 'H' && at[1] == ':' &&
                      at[2] == '\\' && at[3] != '\\';
-    if (has_letter && (has_stray || has_drive)) {
-        load_refuse(
-            fault, line,
-            "if a backslash is just a backslash, load with " AS_QUOTED ". If not, with --as-is",
-            "TSV would read backslashes in \"%s\" as escapes", load_excerpt(at, field->len));
+    bool is_plain = (has_letter && (has_stray || has_drive)) || is_network_path(at, end);
+    if (is_plain || (has_letter && !csv->format.is_given &&
+                     (csv->doubts_escapes || is_account_or_path(at, end)))) {
+        load_refuse(fault, line,
+                    tool_printf("if a backslash is just a backslash, load with " AS_QUOTED
+                                ". If not, with %s",
+                                is_plain ? "--as-is" : "--format TSV"),
+                    "TSV would read backslashes in \"%s\" as escapes",
+                    load_excerpt(at, field->len));
         return REFUSE;
     }
     return has_stray ? REWRITE : COPY;
+}
+
+static enum outcome refuse_value(struct load_csv *csv, size_t i, struct load_fault *fault)
+{
+    struct load_field *field = &csv->record.fields[i];
+    struct load_value *value = &csv->fields[i].value;
+    if (csv->defaults_bad_values && !value->is_ambiguous && !memchr(field->at, ',', field->len)) {
+        *field = (struct load_field){.at = ""};
+        return REWRITE;
+    }
+    if (csv->strays.rows == 1 && csv->layout.header_line == 0 && value->advice == NULL)
+        value->advice = "if the line is a header, its names must be the table's. To load by "
+                        "position, pass over it with --skip-lines";
+    if (csv->strays.totals_line == csv->text->line)
+        value->problem = tool_printf("%s; the line looks like totals", value->problem);
+    load_value_refuse(&csv->fields[i].column, field->at, field->len, value,
+                      load_text_line_of(csv->text, field->at), fault);
+    return value->is_ambiguous ? REFUSE : BAD_ROW;
 }
 
 static enum outcome check_field(struct load_csv *csv, size_t i, struct load_fault *fault)
@@ -169,24 +268,23 @@ static enum outcome check_field(struct load_csv *csv, size_t i, struct load_faul
         return is_text && csv->layout.dialect.quoting == LOAD_ESCAPES ? check_tsv(csv, field, fault)
                                                                       : COPY;
     }
-    switch (
-        load_value_check(&csv->reading->notation, column, field->at, field->len, false, value)) {
-    case LOAD_VALUE_GOOD:
-        return COPY;
-    case LOAD_VALUE_RESPELLED:
-        field->at = value->text;
-        field->len = (uint32_t)strlen(value->text);
-        return REWRITE;
-    default:
-        if (csv->strays.rows == 1 && csv->layout.header_line == 0 && value->advice == NULL)
-            value->advice = "if the line is a header, its names must be the table's. To load by "
-                            "position, pass over it with --skip-lines";
-        if (csv->strays.totals_row == csv->strays.rows)
-            value->problem = tool_printf("%s; the line looks like totals", value->problem);
-        load_value_refuse(column, field->at, field->len, value,
-                          load_text_line_of(csv->text, field->at), fault);
-        return REFUSE;
+    enum load_verdict verdict =
+        load_value_check(&csv->notation, column, field->at, field->len, false, value);
+    if (csv->doubts_points && column->kind == LOAD_REAL && memchr(field->at, '.', field->len) &&
+        !memchr(field->at, ',', field->len)) {
+        *value = (struct load_value){.problem = "has a point, and the file shows no decimal comma",
+                                     .advice = "load this file by itself: with --decimal-comma "
+                                               "only if its points stand between thousands",
+                                     .is_ambiguous = true};
+        verdict = LOAD_VALUE_BAD;
     }
+    if (verdict != LOAD_VALUE_RESPELLED)
+        return verdict == LOAD_VALUE_GOOD ? COPY : refuse_value(csv, i, fault);
+    if (csv->notation.sent_null && strcmp(value->text, csv->notation.sent_null) == 0)
+        *field = (struct load_field){0}; /* in quotes, it would be text */
+    field->at = value->text;
+    field->len = (uint32_t)strlen(value->text);
+    return REWRITE;
 }
 
 static enum outcome refuse_width(struct load_csv *csv, struct load_fault *fault)
@@ -205,7 +303,7 @@ static enum outcome refuse_width(struct load_csv *csv, struct load_fault *fault)
     load_refuse(fault, csv->text->line, advice, "%zu field%s, but the %s has %zu: \"%s\"", n,
                 n == 1 ? "" : "s", layout->header_line ? "header" : "table", layout->width,
                 load_excerpt(begin, strcspn(begin, "\r\n")));
-    return REFUSE;
+    return BAD_ROW;
 }
 
 /* Handles a record that is blank, or has another width. */
@@ -224,10 +322,10 @@ static enum outcome check_shape(struct load_csv *csv, struct load_fault *fault)
         return REWRITE;
     /* The header ends with a separator, and this row does not. */
     if (record->n + 1 == width && csv->layout.names.n && !*csv->layout.names.items[record->n]) {
-        record->fields[record->n] = (struct load_field){.at = ""};
+        record->fields[record->n++] = (struct load_field){.at = ""};
         return REWRITE;
     }
-    return refuse_width(csv, fault);
+    return csv->allows_widths && !csv->rewrites_all ? REWRITE : refuse_width(csv, fault);
 }
 
 /* Two stray quotes make one valid record of the rows between them. Then each of its lines has the
@@ -269,20 +367,35 @@ static enum outcome check_record(struct load_csv *csv, struct load_fault *fault)
                     csv->text->line + record->lines - 1);
         return REFUSE;
     }
-    if (!load_strays_check(&csv->strays, record, csv->text->line, fault))
+    if (record->n >= width && !load_strays_check(&csv->strays, record, csv->text->line, fault))
         return REFUSE;
-    for (size_t i = 0; i < width; i++) {
+    for (size_t i = 0; i < width && i < record->n; i++) {
         const struct load_field *field = &fields[i];
         if (!field->is_high && !field->has_escapes && *field->at != '"' &&
-            load_value_is_plain(&csv->reading->notation, &csv->fields[i].column, field->at,
-                                field->len))
+            load_value_is_plain(&csv->notation, &csv->fields[i].column, field->at, field->len))
             continue;
         enum outcome own = check_field(csv, i, fault);
-        if (own == REFUSE)
-            return REFUSE;
+        if (own >= BAD_ROW)
+            return own;
         outcome = own > outcome ? own : outcome;
     }
     return csv->rewrites_all || !record->has_own_end ? REWRITE : outcome;
+}
+
+static enum outcome check_or_skip(struct load_csv *csv, struct load_fault *fault)
+{
+    if (!load_reading_allows_errors(csv->reading))
+        return check_record(csv, fault);
+    size_t mark = tool_mark(); /* the words about each bad row must not pile up */
+    uint64_t rows = csv->strays.rows;
+    enum outcome outcome = check_record(csv, fault);
+    if (outcome == BAD_ROW && load_skips_take(&csv->skips, csv->reading, fault)) {
+        if (csv->strays.rows > rows)
+            load_strays_drop(&csv->strays, csv->text->line);
+        outcome = SKIP;
+    }
+    tool_release(mark);
+    return outcome;
 }
 
 static bool refuse_split(struct load_csv *csv, enum load_split result, struct load_fault *fault)
@@ -343,9 +456,9 @@ static void rewrite(const struct load_csv *csv, struct load_bytes *out)
 {
     const struct load_record *record = &csv->record;
     size_t len = (size_t)(record->next - load_text_begin(csv->text));
-    char *to = load_bytes_reserve(out, 2 * len + csv->n_sent * 16);
+    char *to = load_bytes_reserve(out, 2 * len + csv->n_sent * GROWTH_BYTES);
     bool is_tsv = load_dialect_is_tsv(&csv->layout.dialect);
-    for (size_t i = 0; i < csv->n_sent; i++) {
+    for (size_t i = 0; i < csv->n_sent && i < record->n; i++) {
         const struct load_field *field = &record->fields[csv->order[i]];
         if (is_tsv && field->has_escapes)
             to = put_tsv(to, field);
@@ -357,14 +470,6 @@ static void rewrite(const struct load_csv *csv, struct load_bytes *out)
     }
     to[-1] = '\n';
     out->len = (size_t)(to - out->data);
-}
-
-/* Passes on a record of another width, for the user's settings to judge. */
-static bool is_left_to_server(const struct load_csv *csv)
-{
-    size_t filled = csv->reading->is_lenient ? load_record_width(&csv->record) : 0;
-    return filled && !csv->rewrites_all &&
-           (csv->record.n < csv->layout.width || filled > csv->layout.width);
 }
 
 /* Rows are copied in runs. Copies the run that ends at the text's position. */
@@ -384,6 +489,7 @@ static bool skim(struct load_csv *csv, struct load_rows *rows)
     bool is_wasted = bytes < WORTHWHILE_BYTES && text->window.len - text->at > 2 * WORTHWHILE_BYTES;
     csv->pause = !is_wasted ? 0 : csv->pause < PAUSE_ROWS_MAX ? 2 * csv->pause + 1 : csv->pause;
     csv->strays.rows += n;
+    csv->good_rows += n;
     csv->skims_at = csv->strays.rows + csv->pause;
     if (n)
         load_rows_count_lines(rows, text->line, n);
@@ -414,9 +520,8 @@ bool load_csv_read(struct load_csv *csv, struct load_rows *rows, struct load_fau
             break;
         if (result != LOAD_SPLIT_DONE)
             return refuse_split(csv, result, fault);
-        bool is_left = record->n != csv->layout.width && is_left_to_server(csv);
-        enum outcome outcome = is_left ? COPY : check_record(csv, fault);
-        if (outcome == REFUSE)
+        enum outcome outcome = check_or_skip(csv, fault);
+        if (outcome >= BAD_ROW)
             return false;
         if (outcome != COPY || !record->has_own_end) {
             copy_run(text, run, rows);
@@ -425,15 +530,15 @@ bool load_csv_read(struct load_csv *csv, struct load_rows *rows, struct load_fau
         }
         if (outcome == REWRITE)
             rewrite(csv, &rows->out);
-        if (is_left && !record->has_own_end) {
-            load_bytes_add(&rows->out, at, strcspn(at, "\r\n"));
-            load_bytes_put(&rows->out, '\n');
-        }
+        csv->good_rows += outcome != SKIP;
         if (outcome != SKIP)
             load_rows_count(rows, text->line);
         text->line += record->lines;
         text->at = (size_t)(record->next - text->window.data);
     }
     copy_run(text, run, rows);
-    return !text->ended || text->at < text->window.len || load_strays_end(&csv->strays, fault);
+    if (!text->ended || text->at < text->window.len)
+        return true;
+    return load_skips_end(&csv->skips, csv->reading, csv->good_rows, fault) &&
+           load_strays_end(&csv->strays, fault);
 }

@@ -7,6 +7,7 @@
 #define CHXA_TOOL_LOAD_CSV_H
 
 #include "load_rows.h"
+#include "load_skips.h"
 #include "load_strays.h"
 
 struct load_csv_field {
@@ -17,14 +18,20 @@ struct load_csv_field {
 struct load_csv {
     const struct load_reading *reading;
     struct load_format format;
+    struct load_notation notation; /* the reading's, with what depends on the dialect */
     struct load_text *text;
     struct load_layout layout;
     struct load_record record;
     struct load_strays strays;
-    struct load_csv_field *fields; /* kept (tool.h), like `order` */
-    uint64_t skims_at, pause;      /* in rows: see load_skim.h */
-                                   /* the output */
-    size_t *order;                 /* the fields that are sent */
+    struct load_skips skips;
+    uint64_t good_rows;
+    bool doubts_points;                      /* --decimal-comma may be meant for other files */
+    bool doubts_escapes;                     /* TSV in an encoding that no database exports */
+    bool allows_widths, defaults_bad_values; /* by the user's settings */
+    struct load_csv_field *fields;           /* kept (tool.h), like `order` */
+    uint64_t skims_at, pause;                /* in rows: see load_skim.h */
+                                             /* the output */
+    size_t *order;                           /* the fields that are sent */
     size_t n_sent;
     char delimiter;
     bool rewrites_all;

@@ -67,7 +67,8 @@ static enum load_verdict check_day(struct check *check, uint64_t year, uint64_t 
     if (month < 1 || month > 12 || day < 1 ||
         day > days[month - 1] + (month == 2 && is_leap ? 1U : 0U))
         return bad(check, "is not a day of the calendar", NULL);
-    if (whole < check->column->first_day || whole > check->column->last_day)
+    if ((whole < check->column->first_day || whole > check->column->last_day) &&
+        !check->notation->may_overflow)
         return bad(check, "is out of range",
                    check->column->is_wide
                        ? NULL
@@ -104,7 +105,9 @@ static enum load_verdict check_year_last(struct check *check, const struct part 
 {
     uint64_t first = parts[0].number, second = parts[1].number;
     enum load_date_order order = check->notation->date_order;
-    if (order == LOAD_ORDER_UNKNOWN && first <= 12 && second <= 12 && first != second)
+    check->value->is_ambiguous =
+        order == LOAD_ORDER_UNKNOWN && first <= 12 && second <= 12 && first != second;
+    if (check->value->is_ambiguous)
         return bad(check, "could have day and month swapped",
                    "say which comes first: --date-order dmy, or --date-order mdy");
     bool is_day_first = order == LOAD_ORDER_UNKNOWN ? first > 12 : order == LOAD_DAY_FIRST;
@@ -120,6 +123,30 @@ static enum load_verdict check_year_last(struct check *check, const struct part 
     return LOAD_VALUE_RESPELLED;
 }
 
+static bool is_year(uint64_t n)
+{
+    return n >= 1900 && n < 2100;
+}
+
+static bool is_month_and_day(uint64_t month, uint64_t day)
+{
+    return month >= 1 && month <= 12 && day >= 1 && day <= 31;
+}
+
+/* 2024, 202401, 20240131, 31012024 or 01312024. As Unix times, all would be before 1972. */
+static bool looks_like_day(struct part part)
+{
+    uint64_t n = part.number, first = n / 1000000, second = n / 10000 % 100;
+    if (part.digits == 4)
+        return is_year(n);
+    if (part.digits == 6)
+        return is_year(n / 100) && is_month_and_day(n % 100, 1);
+    if (part.digits == 8 && is_year(n / 10000) && is_month_and_day(n / 100 % 100, n % 100))
+        return true;
+    return (part.digits == 7 || part.digits == 8) && is_year(n % 10000) &&
+           (is_month_and_day(first, second) || is_month_and_day(second, first));
+}
+
 /* A number alone: 20240131, a Unix time, or a count of days. */
 static enum load_verdict check_count(struct check *check, struct part part, bool is_json_number)
 {
@@ -130,17 +157,18 @@ static enum load_verdict check_count(struct check *check, struct part part, bool
         return bad(check, "looks like a spreadsheet's day number",
                    "format the cells as dates, such as 2024-01-31, and save the file again");
     if (is_json_number && is_date)
-        return n > (column->is_wide ? 120529U : 65535U) || part.digits > 6
+        return (n > (column->is_wide ? 120529U : 65535U) || part.digits > 6) &&
+                       !check->notation->may_overflow
                    ? bad(check, "is out of range", "write it as \"2024-01-31\"")
                    : LOAD_VALUE_GOOD;
     bool is_compact = !is_json_number && part.digits == 8 && check->at == check->end;
     if (is_compact && (is_date ? !check->notation->is_old : is_free))
         return check_day(check, n / 10000, n / 100 % 100, n % 100);
-    if (is_date || (is_compact && n / 1000000 == 20 && n / 100 % 100 <= 12 && n % 100 <= 31))
+    if (is_date || (!is_json_number && !is_free && check->at == check->end && looks_like_day(part)))
         return malformed(check);
     if (column->is_wide || (is_free && !is_json_number && part.digits > 10))
         return LOAD_VALUE_GOOD;
-    return part.digits > 10 || n > UINT32_MAX
+    return (part.digits > 10 || n > UINT32_MAX) && !check->notation->may_overflow
                ? bad(check, "is out of range", "a Unix time in a DateTime counts seconds")
                : LOAD_VALUE_GOOD;
 }

@@ -99,9 +99,12 @@ WIDE static inline bool is_tsv(const struct block *block, bool has_escapes, uint
         int i = __builtin_ctzll(slashes);
         char next = block->at[i + 1];
         bool is_letter = next == 'n' || next == 't' || next == 'r';
-        /* "C:\new" needs a closer look. */
-        if (is_letter ? i == 0 || block->at[i - 1] == ':'
+        /* "C:\new", "CORP\tom" and "\\nas\new" need a closer look. */
+        if (is_letter ? i == 0 || block->at[i - 1] == ':' ||
+                            (block->at[i - 1] >= 'A' && block->at[i - 1] <= 'Z')
                       : next != 'N' && next != '\\' && next != '\'')
+            return false;
+        if (next == '\\' && ((ends << 1 | carry->starts) >> i & 1))
             return false;
         carry->escaped = i == 63;
         slashes &= ~(UINT64_C(3) << i);

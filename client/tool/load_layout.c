@@ -113,13 +113,16 @@ static bool check_unknown(struct detection *detection, const bool *taken)
                                      layout->header_line);
     if (detection->format.header == LOAD_HEADER_POSSIBLE)
         advice = tool_printf("%s. If the line is a row, say --no-header alone", advice);
+    bool is_in_place = layout->width == table->n_expected; /* or the advice would swap columns */
+    for (size_t i = 0; i < layout->width; i++)
+        is_in_place =
+            is_in_place && (layout->columns[i] == i || layout->columns[i] == LOAD_NO_COLUMN);
     for (size_t i = 0; i < layout->width; i++) {
         enum load_match match;
         const char *name = layout->names.items[i];
         if (load_table_find(table, name, &match) == LOAD_NO_COLUMN && !is_filling(detection, i) &&
             !load_table_allow_unknown(table, name, missing, layout->header_line,
-                                      layout->width == table->n_expected ? advice : "",
-                                      detection->fault))
+                                      is_in_place ? advice : "", detection->fault))
             return false;
     }
     return true;

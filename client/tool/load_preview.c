@@ -8,6 +8,7 @@
 #include "ask.h"
 #include "load.h"
 #include "load_rejection.h"
+#include "load_siblings.h"
 #include "text.h"
 
 #include <stdlib.h>
@@ -191,7 +192,9 @@ static bool read_first_rows(struct load_input *input, struct load_rows *rows,
 static bool preview_file(struct preview *preview, struct load_input *input, bool shows_rows,
                          struct load_rows *rows, struct load_fault *fault)
 {
-    if (!load_input_start(input, false, fault))
+    struct load *load = preview->load;
+    if (!load_input_start(input, false, fault) ||
+        !load_siblings_check(load->headers, (size_t)(input->file - load->plan.files), input, fault))
         return false;
     bool is_text = input->family != LOAD_AS_IS && input->family != LOAD_PARQUET;
     const char *stored = NULL, *sent = "";
@@ -210,7 +213,9 @@ static bool preview_file(struct preview *preview, struct load_input *input, bool
     }
     if (fault->code)
         return false;
-    show(preview->load, input, rows->n, stored ? cells_of(stored, "\t\n") : cells_of(sent, "\n"),
+    if (input->csv.skips.n)
+        load_report_loss(load, load_name_of(input->file), load_skips_describe(&input->csv.skips));
+    show(load, input, rows->n, stored ? cells_of(stored, "\t\n") : cells_of(sent, "\n"),
          stored != NULL);
     return true;
 }

@@ -8,6 +8,7 @@
 #include "proto/text.h"
 
 #include <ctype.h>
+#include <stdlib.h>
 #include <strings.h>
 
 struct load_format load_format_named(const char *name, bool is_given)
@@ -60,6 +61,7 @@ const char *load_reading_init(struct load_reading *reading, const struct tool_op
     *reading = (struct load_reading){.encoding = options->encoding,
                                      .skip_lines = options->skip_lines.value,
                                      .no_header = options->no_header,
+                                     .all_rows = options->all_rows,
                                      .notation.decimal_comma = options->decimal_comma,
                                      .table.given = tool_keep_json(json_object())};
     if (options->delimiter) {
@@ -107,14 +109,14 @@ void load_reading_settle(struct load_reading *reading)
     detects = detects ? detects : load_table_given(table, "input_format_tsv_detect_header");
     reading->no_header = reading->no_header || (detects && !load_setting_is_on(detects));
 
-    bool allows_errors = is_given_on(table, "input_format_allow_errors_num") ||
-                         is_given_on(table, "input_format_allow_errors_ratio");
-    reading->is_lenient = allows_errors ||
+    const char *most = load_table_setting(table, "input_format_allow_errors_num");
+    const char *ratio = load_table_setting(table, "input_format_allow_errors_ratio");
+    reading->errors_max = most ? strtoull(most, NULL, 10) : 0;
+    reading->errors_ratio = ratio ? strtod(ratio, NULL) : 0;
+    reading->is_lenient = load_reading_allows_errors(reading) ||
                           is_given_on(table, "input_format_csv_allow_variable_number_of_columns") ||
                           is_given_on(table, "input_format_tsv_allow_variable_number_of_columns");
-    notation->is_unchecked = allows_errors ||
-                             is_given_on(table, "input_format_csv_use_default_on_bad_values") ||
-                             load_table_given(table, "date_time_overflow_behavior");
+    notation->may_overflow = load_table_given(table, "date_time_overflow_behavior") != NULL;
     notation->is_old = table->is_old;
     notation->null = load_table_setting(table, "format_csv_null_representation");
     if (notation->null == NULL || strcmp(notation->null, "\\N") == 0)

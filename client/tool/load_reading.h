@@ -33,8 +33,11 @@ struct load_reading {
     char delimiter;       /* 0: detect it */
     const char *encoding; /* NULL: detect it */
     uint64_t skip_lines;
+    uint64_t errors_max; /* bad rows that a file may have: so many, */
+    double errors_ratio; /* or this share */
     bool no_header;
-    bool is_lenient;  /* the user's settings say what happens to rows of another width */
+    bool all_rows;    /* no line is taken for totals or for a stray header */
+    bool is_lenient;  /* the user's settings allow bad rows, or rows of another width */
     bool is_thorough; /* for tests: without the fast paths */
     bool has_options; /* --delimiter or the like is given */
     bool has_several; /* there is more than one file */
@@ -48,5 +51,10 @@ struct load_format load_format_named(const char *name, bool is_given);
 const char *load_reading_init(struct load_reading *reading, const struct tool_options *options);
 /* Applies the settings that the tool must know, once reading->table is filled. */
 void load_reading_settle(struct load_reading *reading);
+
+static inline bool load_reading_allows_errors(const struct load_reading *reading)
+{
+    return reading->errors_max > 0 || reading->errors_ratio > 0;
+}
 
 #endif

@@ -60,6 +60,12 @@ void load_report_note(struct load *load, const struct load_file *file, const cha
                           json_string(text_safe(load_name_of(file))));
 }
 
+void load_report_loss(struct load *load, const char *name, const char *what)
+{
+    progress_end(&load->progress);
+    fprintf(stderr, "chxa: %s: %s\n", text_safe(name), text_safe(what));
+}
+
 void load_report_notes(struct load *load)
 {
     const char *note;

@@ -44,7 +44,6 @@ static bool value_fits(struct load_notation notation, const struct load_column *
                        const struct load_field *field)
 {
     struct load_value value;
-    notation.is_unchecked = false;
     notation.date_order = LOAD_DAY_FIRST;
     if (load_value_check(&notation, column, field->at, field->len, false, &value) != LOAD_VALUE_BAD)
         return true;

@@ -68,7 +68,7 @@ check_values(const struct skim *skim, size_t field, size_t n, enum load_kind kin
 {
     /* A copy, which the compiler can keep in registers. */
     const struct skim own = *skim;
-    const struct load_notation *notation = &skim->csv->reading->notation;
+    const struct load_notation *notation = &skim->csv->notation;
     const struct load_column *column = &skim->csv->fields[field].column;
     for (size_t row = 0, number = field; row < n; row++, number += own.width) {
         struct load_value value;
@@ -102,7 +102,7 @@ static size_t check_column(const struct skim *skim, size_t field, size_t n)
 /* True if a header among the rows would fail the check of a value. */
 static bool refuses_names(const struct load_csv *csv)
 {
-    for (size_t i = 0; i < csv->layout.width && !csv->reading->notation.is_unchecked; i++)
+    for (size_t i = 0; i < csv->layout.width; i++)
         if (csv->fields[i].column.kind > LOAD_BYTES && !load_is_digit(*csv->fields[i].column.name))
             return true;
     return false;

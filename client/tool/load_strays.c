@@ -8,9 +8,14 @@
 #include <stdlib.h>
 #include <strings.h>
 
-static const char *const labels[] = {"total",  "totals", "grand total", "sum",    "summe",
-                                     "gesamt", "totale", "totaal",      "total:", "sum:"};
-#define LABELS_COUNT (sizeof labels / sizeof labels[0])
+static const char *const labels[] = {"total",  "totals", "grand total", "sum",
+                                     "summe",  "gesamt", "totale",      "totaal",
+                                     "total:", "sum:",   "subtotal",    NULL};
+/* These are also ordinary values, so they count only beside sums. */
+static const char *const weak_labels[] = {"all", "overall", "gesamtergebnis", "gesamtsumme", NULL};
+static const char *const statistics[] = {"average", "avg", "mean", "median",
+                                         "count",   "min", "max",  NULL};
+static const char *const placeholders[] = {"", "-", "--", "–", "—", NULL};
 
 static void suspect(struct load_strays *strays, const char *word)
 {
@@ -25,8 +30,8 @@ void load_strays_init(struct load_strays *strays, const struct load_reading *rea
 {
     *strays = (struct load_strays){.reading = reading,
                                    .layout = layout,
-                                   .sums = tool_alloc(layout->width * sizeof *strays->sums)};
-    for (size_t i = 0; i < LABELS_COUNT; i++)
+                                   .tallies = tool_alloc(layout->width * sizeof *strays->tallies)};
+    for (size_t i = 0; labels[i]; i++)
         suspect(strays, labels[i]);
     for (size_t i = 0; i < reading->table.n_columns; i++)
         suspect(strays, reading->table.columns[i].name);
@@ -62,77 +67,155 @@ static bool is_header(const struct load_strays *strays, const struct load_record
     return width > 1 && load_record_names(&strays->reading->table, record) > 1;
 }
 
-static bool is_label(const struct load_field *field)
+/* ---- totals ---- */
+
+static bool is_one_of(const struct load_field *field, const char *const *words)
 {
-    for (size_t i = 0; i < LABELS_COUNT; i++)
-        if (is_word(field, labels[i]))
+    while (*words && !is_word(field, *words))
+        words++;
+    return *words != NULL;
+}
+
+/* "Total 2024", but not "TotalEnergies". */
+static bool begins_with_label(const struct load_field *field)
+{
+    for (const char *const *label = labels; *label; label++) {
+        size_t len = strlen(*label);
+        if (field->len > len && strncasecmp(field->at, *label, len) == 0 &&
+            strchr(" :(", field->at[len]))
             return true;
+    }
     return false;
 }
 
 /* Only the comparison with a sum uses this number. The tool does not set LC_NUMERIC. */
-static double number_of(const struct load_field *field)
+static double number_of(const struct load_notation *notation, const struct load_column *column,
+                        const struct load_field *field)
 {
+    struct load_value value;
+    if (notation->decimal_comma && load_value_check(notation, column, field->at, field->len, false,
+                                                    &value) == LOAD_VALUE_RESPELLED)
+        return strtod(value.text, NULL);
     char text[40] = "";
     memcpy(text, field->at, field->len < sizeof text ? field->len : 0);
-    char *comma = strchr(text, ',');
-    if (comma)
-        *comma = '.';
     return strtod(text, NULL);
 }
 
-/* Totals have numbers, and no text but a label. A sum, or a label beside gaps, gives them away. */
-static bool is_totals(struct load_strays *strays, const struct load_record *record)
+/* The fields of one record, counted by what they hold. */
+struct signs {
+    size_t numbers, texts, labels, weak_labels, statistics;
+    size_t gaps;      /* where no number belongs */
+    size_t sums;      /* numbers that equal the sum above them */
+    size_t true_sums; /* those of several terms */
+    bool opens_oddly; /* with a label, or with a gap where all rows have a value */
+};
+
+static void add_number(struct load_tally *tally, double number, struct signs *signs)
 {
-    size_t numbers = 0, sums = 0, labelled = 0, gaps = 0, texts = 0;
+    double off = number > tally->sum ? number - tally->sum : tally->sum - number;
+    bool is_sum = off < 0.011 && off * 100 < (number < 0 ? -number : number);
+    signs->sums += is_sum;
+    signs->true_sums += is_sum && tally->terms > 1;
+    tally->sum += number;
+    tally->terms += number != 0;
+}
+
+static struct signs signs_of(struct load_strays *strays, const struct load_record *record)
+{
+    struct signs signs = {0};
     for (size_t i = 0; i < strays->layout->width; i++) {
         const struct load_field *field = &record->fields[i];
-        size_t column = strays->layout->columns[i];
-        if (column == LOAD_NO_COLUMN) {
-            labelled += is_label(field);
-            continue;
-        }
-        enum load_kind kind = strays->reading->table.columns[column].kind;
-        bool is_number = kind == LOAD_INTEGER || kind == LOAD_REAL;
-        if (load_field_is_blank(field)) {
-            gaps += !is_number;
-        } else if (is_label(field)) {
-            labelled++;
+        struct load_tally *tally = &strays->tallies[i];
+        size_t index = strays->layout->columns[i];
+        const struct load_column *column =
+            index == LOAD_NO_COLUMN ? NULL : &strays->reading->table.columns[index];
+        bool is_number = column && (column->kind == LOAD_INTEGER || column->kind == LOAD_REAL);
+        bool has_digit = field->len && load_is_digit(*field->at);
+        if (!has_digit && is_one_of(field, placeholders)) {
+            signs.gaps += column && !is_number;
+            signs.opens_oddly = signs.opens_oddly || (i == 0 && !tally->has_gaps);
+            tally->has_gaps = true;
+        } else if (!has_digit && is_one_of(field, labels)) {
+            signs.labels++;
+        } else if (!has_digit && (is_one_of(field, weak_labels) || begins_with_label(field))) {
+            signs.weak_labels++;
         } else if (!is_number) {
-            texts++;
-        } else if (numbers++, strays->rows <= LOAD_SUMMED_ROWS) {
-            double number = number_of(field), off = number - strays->sums[i];
-            sums += number != 0 && off < 0.011 && off > -0.011;
-            strays->sums[i] += number;
+            signs.texts += column != NULL;
+            signs.statistics += signs.numbers == 0 && !has_digit && is_one_of(field, statistics);
+        } else if (signs.numbers++, strays->rows <= LOAD_SUMMED_ROWS) {
+            add_number(tally, number_of(&strays->reading->notation, column, field), &signs);
         }
+        signs.opens_oddly = signs.opens_oddly || (i == 0 && signs.labels + signs.weak_labels);
     }
-    if (texts || numbers == 0 || strays->rows < 2)
+    return signs;
+}
+
+/* One match may be chance: the id 3 is the sum of the ids above it. */
+static bool adds_up(const struct signs *signs)
+{
+    return signs->opens_oddly && signs->true_sums &&
+           (signs->sums == signs->numbers || signs->true_sums > 1) &&
+           (signs->texts == 0 || signs->labels);
+}
+
+/* Short of that, totals have no text but a label. A sum, or a label beside gaps, gives them away. */
+static bool is_totals(const struct signs *signs, uint64_t row)
+{
+    if (signs->texts || signs->numbers == 0 || row < 2)
         return false;
-    return labelled ? sums || gaps : sums && gaps && strays->rows > 3;
+    if (signs->labels)
+        return signs->sums || (signs->gaps && signs->weak_labels == 0);
+    return signs->sums && signs->gaps && row > 3;
+}
+
+static void look_for_totals(struct load_strays *strays, const struct load_record *record,
+                            uint64_t line)
+{
+    struct signs signs = signs_of(strays, record);
+    bool is_proved = adds_up(&signs), is_summed = strays->rows <= LOAD_SUMMED_ROWS;
+    bool is_footer =
+        signs.numbers == 0 || signs.statistics || signs.labels || (signs.gaps && is_summed);
+    if (strays->is_certain)
+        return;
+    if (strays->may_have_footer && strays->footer_row + 1 == strays->rows && is_footer) {
+        strays->footer_row++;
+    } else if (is_proved || is_totals(&signs, strays->rows)) {
+        strays->totals_line = line;
+        strays->footer_row = strays->rows;
+        strays->may_have_footer = is_proved || !is_summed;
+        strays->is_certain = is_proved && signs.labels && signs.gaps && signs.texts == 0;
+    }
 }
 
 bool load_strays_inspect(struct load_strays *strays, const struct load_record *record,
                          uint64_t line, struct load_fault *fault)
 {
-    if (strays->reading->no_header)
+    if (strays->reading->no_header || strays->reading->all_rows)
         return true;
     if (is_header(strays, record))
         return load_refuse(fault, line,
-                           "name the files one by one, instead of joining them. If every line is "
-                           "a row, say --no-header",
+                           "name the files one by one, instead of joining them. If it is a row, "
+                           "say --all-rows",
                            "this line is a header, in the middle of the rows");
-    if (is_totals(strays, record)) {
-        strays->totals_row = strays->rows;
-        strays->totals_line = line;
-    }
+    look_for_totals(strays, record, line);
     return true;
+}
+
+void load_strays_drop(struct load_strays *strays, uint64_t line)
+{
+    if (strays->totals_line == line) {
+        strays->totals_line = strays->footer_row = 0;
+        strays->may_have_footer = strays->is_certain = false;
+    } else if (strays->totals_line && strays->footer_row + 1 == strays->rows) {
+        strays->footer_row++;
+    }
 }
 
 bool load_strays_end(const struct load_strays *strays, struct load_fault *fault)
 {
-    return strays->rows == 0 || strays->totals_row != strays->rows ||
-           load_refuse(fault, strays->totals_line,
-                       "remove the line. If every line is a row, say --no-header, and pass over "
-                       "the header with --skip-lines",
-                       "the last line looks like totals, not like a row");
+    if (strays->totals_line == 0 || (!strays->is_certain && strays->footer_row != strays->rows))
+        return true;
+    return load_refuse(fault, strays->totals_line,
+                       "remove it, and any footer. If it is a row, say --all-rows",
+                       "this line looks like totals, not like a row");
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Finds lines among the rows of a CSV or TSV file that are no rows, although ClickHouse would store
- * them: a second header, as `cat` leaves it, and a spreadsheet's totals in the last line.
+ * them: a second header, as `cat` leaves it, and a spreadsheet's totals below the rows.
  */
 #ifndef CHXA_TOOL_LOAD_STRAYS_H
 #define CHXA_TOOL_LOAD_STRAYS_H
@@ -11,20 +11,32 @@
 /* Columns are added up in files of so many rows. In longer ones, totals need their label. */
 #define LOAD_SUMMED_ROWS 2000U
 
+/* What the rows so far have in one field. */
+struct load_tally {
+    double sum;
+    uint64_t terms; /* numbers other than 0 */
+    bool has_gaps;
+};
+
 struct load_strays {
     const struct load_reading *reading;
     const struct load_layout *layout;
     /* For each first byte of a record, the lengths of a first field that deserve a closer look. */
     uint32_t suspects[256];
     uint64_t rows;
-    double *sums;                     /* of each field; kept (tool.h) */
-    uint64_t totals_row, totals_line; /* the last row that looked like totals */
+    struct load_tally *tallies; /* of each field; kept (tool.h) */
+    uint64_t totals_line;       /* the last line that looked like totals; or 0 */
+    uint64_t footer_row;        /* its row, or the last of the footer that follows it */
+    bool may_have_footer;
+    bool is_certain; /* it is refused even if rows follow */
 };
 
 void load_strays_init(struct load_strays *strays, const struct load_reading *reading,
                       const struct load_layout *layout);
 bool load_strays_inspect(struct load_strays *strays, const struct load_record *record,
                          uint64_t line, struct load_fault *fault);
+/* The row that was checked last is not loaded after all. */
+void load_strays_drop(struct load_strays *strays, uint64_t line);
 /* Call it after the last row. */
 bool load_strays_end(const struct load_strays *strays, struct load_fault *fault);
 
@@ -43,7 +55,8 @@ static inline bool load_strays_check(struct load_strays *strays, const struct lo
                                      uint64_t line, struct load_fault *fault)
 {
     const struct load_field *first = &record->fields[0];
-    if (++strays->rows > LOAD_SUMMED_ROWS && !load_strays_suspect(strays, first->at, first->len))
+    if (++strays->rows > LOAD_SUMMED_ROWS && strays->rows != strays->footer_row + 1 &&
+        !load_strays_suspect(strays, first->at, first->len))
         return true;
     return load_strays_inspect(strays, record, line, fault);
 }

@@ -8,7 +8,10 @@
 #include "tool.h"
 
 #include <ctype.h>
+#include <float.h>
+#include <math.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <strings.h>
 
 static enum load_verdict bad(struct load_value *value, const char *problem, const char *advice)
@@ -109,6 +112,36 @@ static enum load_verdict check_integer(const struct load_column *column, const c
     return overflows || number > most ? bad(value, "is out of range", NULL) : LOAD_VALUE_GOOD;
 }
 
+/* pandas writes 1.0 for 1 if the column has gaps. But 1.000 may be a thousand, and a number of
+ * more than 15 digits has lost some as a float. */
+static bool drop_zero_fraction(const char *at, size_t len, struct load_value *value)
+{
+    const char *end = at + len, *digits = at + (*at == '-'), *point = skip_digits(digits, end);
+    if (point == digits || point - digits > 15 || end - point < 2 || *point != '.' ||
+        (end - point == 4 && point - digits <= 3 && *digits != '0'))
+        return false;
+    for (const char *next = point + 1; next < end; next++)
+        if (*next != '0')
+            return false;
+    snprintf(value->text, sizeof value->text, "%.*s", (int)(point - at), at);
+    return true;
+}
+
+/* ClickHouse stores a float that is too large as inf. The text is a number. */
+static bool overflows_float(const struct load_column *column, const char *at, size_t len)
+{
+    char text[400];
+    size_t mantissa = 0;
+    while (mantissa < len && (at[mantissa] | 0x20) != 'e')
+        mantissa++;
+    bool grows = mantissa < len && at[mantissa + 1] != '-';
+    if ((!grows && mantissa <= FLT_MAX_10_EXP) || len >= sizeof text ||
+        strstr(column->type, "Float") == NULL)
+        return false;
+    *(char *)mempcpy(text, at, len) = '\0';
+    return strstr(column->type, "Float64") ? isinf(strtod(text, NULL)) : isinf(strtof(text, NULL));
+}
+
 static bool is_special_real(const char *at, size_t len)
 {
     size_t sign = *at == '-' || *at == '+';
@@ -128,10 +161,17 @@ static enum load_verdict check_number(const struct load_notation *notation,
             return bad(value, "is not a number with a decimal comma", NULL);
         if (is_integer && check_integer(column, value->text, strlen(value->text), value))
             return LOAD_VALUE_BAD;
-        return LOAD_VALUE_RESPELLED;
+        return overflows_float(column, value->text, strlen(value->text))
+                   ? bad(value, "is out of range", NULL)
+                   : LOAD_VALUE_RESPELLED;
     }
     if (!is_integer && is_real(at, at + len, '.'))
-        return LOAD_VALUE_GOOD;
+        return overflows_float(column, at, len) ? bad(value, "is out of range", NULL)
+                                                : LOAD_VALUE_GOOD;
+    if (is_integer && drop_zero_fraction(at, len, value))
+        return check_integer(column, value->text, strlen(value->text), value)
+                   ? LOAD_VALUE_BAD
+                   : LOAD_VALUE_RESPELLED;
     if (memchr(at, ',', len) && load_is_digit(at[len - 1]) &&
         (load_is_digit(*at) || strchr("-+,", *at)))
         return bad(value, "has a comma",
@@ -158,6 +198,15 @@ static bool is_left_to_server(const struct load_notation *notation, const char *
                                    is_word(at, len, "true") || is_word(at, len, "false"));
 }
 
+/* True if the value means NULL, but ClickHouse would not read it so. */
+static bool is_other_null(const struct load_notation *notation, const char *at, size_t len)
+{
+    const char *null = notation->sent_null;
+    if (null == NULL || (len == strlen(null) && memcmp(at, null, len) == 0))
+        return false;
+    return len ? is_word(at, len, "null") : notation->empty_is_null;
+}
+
 enum load_verdict load_value_check(const struct load_notation *notation,
                                    const struct load_column *column, const char *at, size_t len,
                                    bool is_json_number, struct load_value *ret_value)
@@ -168,6 +217,11 @@ enum load_verdict load_value_check(const struct load_notation *notation,
     bool is_number = column->kind == LOAD_INTEGER || column->kind == LOAD_REAL;
     enum load_verdict verdict = LOAD_VALUE_GOOD;
     load_trim(&at, &len);
+    ret_value->is_ambiguous = false;
+    if (column->is_nullable && is_other_null(notation, at, len)) {
+        snprintf(ret_value->text, sizeof ret_value->text, "%s", notation->sent_null);
+        return LOAD_VALUE_RESPELLED;
+    }
     if (len == 0) { /* an old server would read the next field as the date */
         if (notation->is_old && !is_number)
             verdict = bad(ret_value, "is empty", "this ClickHouse needs a value, or \\N for NULL");
@@ -184,7 +238,7 @@ enum load_verdict load_value_check(const struct load_notation *notation,
         snprintf(ret_value->text, sizeof ret_value->text, "%.*s", (int)len, at);
         return LOAD_VALUE_RESPELLED;
     }
-    return verdict == LOAD_VALUE_BAD && notation->is_unchecked ? LOAD_VALUE_GOOD : verdict;
+    return verdict;
 }
 
 bool load_value_refuse(const struct load_column *column, const char *at, size_t len,

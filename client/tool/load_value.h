@@ -19,8 +19,11 @@ struct load_notation {
     enum load_date_order date_order;
     bool is_old;       /* as in struct load_table */
     bool reads_freely; /* date_time_input_format is best_effort or best_effort_us */
-    bool is_unchecked; /* the user's settings say what happens to bad values */
+    bool may_overflow; /* the user's setting says what becomes of a date that is out of range */
     const char *null;  /* the user's text for NULL; or NULL */
+    /* CSV and TSV, in a Nullable column */
+    const char *sent_null; /* what to send for the word NULL; or NULL */
+    bool empty_is_null;    /* and for an empty value */
 };
 
 enum load_verdict { LOAD_VALUE_GOOD, LOAD_VALUE_RESPELLED, LOAD_VALUE_BAD };
@@ -28,6 +31,7 @@ enum load_verdict { LOAD_VALUE_GOOD, LOAD_VALUE_RESPELLED, LOAD_VALUE_BAD };
 struct load_value {
     char text[128];               /* RESPELLED: what to send instead */
     const char *problem, *advice; /* BAD: "is out of range"; advice may be NULL */
+    bool is_ambiguous;            /* BAD: only for want of an option, so its row is not skipped */
 };
 
 /* is_json_number: the value has no quotes in JSON, where a number may stand for a date. */
@@ -67,7 +71,7 @@ load_kind_is_plain(enum load_kind kind, const struct load_notation *notation,
     if (kind == LOAD_DATE && len == 10) /* 2024-01-31 */
         return load_non_digits(at, 10) == 0x90 && load_day_is_plain(at);
     if (len - 1 >= 31)
-        return len == 0 && !notation->is_old;
+        return len == 0 && !notation->is_old && !(notation->empty_is_null && column->is_nullable);
     uint32_t others = load_non_digits(at, len);
     uint32_t minus = (uint32_t)(*at == '-') & (uint32_t)(len > 1);
     switch (kind) {

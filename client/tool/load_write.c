@@ -8,6 +8,7 @@
 #include "ask.h"
 #include "load.h"
 #include "load_rejection.h"
+#include "load_siblings.h"
 #include "text.h"
 
 #include <inttypes.h>
@@ -17,6 +18,8 @@ struct share {
     uint64_t rows_before; /* in the write */
     uint64_t bytes;       /* read from the file */
     const char *detected;
+    uint64_t skipped;  /* bad rows */
+    const char *skips; /* about those */
 };
 
 struct body {
@@ -55,7 +58,10 @@ static bool start_file(struct body *body, size_t i)
         if (!load_input_open(&body->input, &body->load->reading, file, &body->fault))
             return false;
     }
-    bool is_started = load_input_start(&body->input, body->as_is, &body->fault);
+    bool is_started =
+        load_input_start(&body->input, body->as_is, &body->fault) &&
+        load_siblings_check(body->load->headers, (size_t)(file - body->load->plan.files),
+                            &body->input, &body->fault);
     progress_start(&body->load->progress, text_safe(slash ? slash + 1 : load_name_of(file)),
                    body->input.source.size);
     return is_started;
@@ -91,6 +97,8 @@ static bool end_file(struct body *body)
     uint64_t most = body->load->body_bytes_max;
     body->shares[n - 1].bytes = body->input.source.at;
     body->shares[n - 1].detected = load_input_describe(&body->input);
+    body->shares[n - 1].skipped = body->input.csv.skips.n;
+    body->shares[n - 1].skips = load_skips_describe(&body->input.csv.skips);
     body->ended = n == body->n_most || !body->is_counted;
     if (body->ended)
         return true;
@@ -159,15 +167,18 @@ static void add_results(struct body *body, const struct chxa_written *written)
         bool has_rows = body->is_counted ? read > 0 : written->rows > 0 || written->replay;
         load->body_bytes += share->bytes;
         load_report_note(load, &body->files[i], share->detected, has_rows);
+        if (share->skips)
+            load_report_loss(load, load_name_of(&body->files[i]), share->skips);
         if (load->tool->document == NULL)
             continue;
         json_array_append_new(json_object_get(load->tool->document, "files"),
-                              json_pack("{s:s, s:s, s:I, s:I, s:I, s:b, s:s?}", "file",
+                              json_pack("{s:s, s:s, s:I, s:I, s:I, s:b, s:I, s:s?}", "file",
                                         text_safe(body->files[i].path), "write_id", body->write_id,
                                         "rows", (json_int_t)(body->n > 1 ? read : written->rows),
                                         "bytes", (json_int_t)(i ? 0 : written->bytes), "parts",
                                         (json_int_t)(i ? 0 : written->parts), "replay",
-                                        written->replay, "detected",
+                                        written->replay, "skipped", (json_int_t)share->skipped,
+                                        "detected",
                                         share->detected ? text_safe(share->detected) : NULL));
     }
     if (written->replay && *load->past == '\0' && load->tool->document == NULL)
@@ -234,6 +245,30 @@ static int report_failure(struct body *body, const struct chxa_error *error)
     return ask_failed(load->tool, load_name_of(&body->files[0]), error);
 }
 
+/* ClickHouse skips the bad rows that only it can find, and does not say so. */
+static int check_stored(struct body *body, const struct chxa_written *written)
+{
+    struct load *load = body->load;
+    const char *name = name_of(body, body->n);
+    if (!load_reading_allows_errors(&load->reading) || !body->is_counted ||
+        written->rows >= body->rows.n)
+        return TOOL_OK;
+    if (written->rows > 0 || *load->past) {
+        load_report_loss(
+            load, name,
+            tool_printf("ClickHouse kept %" PRIu64 " of %" PRIu64
+                        " rows; it skipped the others as bad, or the table's engine merged them",
+                        written->rows, body->rows.n));
+        return TOOL_OK;
+    }
+    struct load_fault fault = {0};
+    load_refuse(&fault, 0,
+                "a new load without input_format_allow_errors_… names the line and the cause",
+                "ClickHouse skipped every row as bad");
+    load_report_fault(load, &(struct load_file){.path = name}, &fault, NULL);
+    return TOOL_FAILED;
+}
+
 /* ---- a write ---- */
 
 /*
@@ -280,6 +315,8 @@ static int write_body(struct body *body)
     if (code != CHXA_OK)
         return report_failure(body, &error);
     int rc = is_unchecked ? check_staged(body, &written) : TOOL_OK;
+    if (rc == TOOL_OK)
+        rc = check_stored(body, &written);
     if (rc == TOOL_OK)
         add_results(body, &written);
     return rc;

@@ -7,6 +7,9 @@
 
 #define PEOPLE "name String;city String"
 #define SALES  "name String;day Date;amount Float64"
+#define SUMS   "name String;city String;n Float64"
+#define GAPS   "n Nullable(Float64);day Nullable(Date)"
+#define TWO    "a,x,1\nb,y,2\n"
 #define ANN    "Ann,Oslo\n"
 
 static const struct {
@@ -43,6 +46,16 @@ static const struct {
     {PEOPLE, "TSV", "\"name\"\t\"city\"\n\"Ann\"\t\"C:\\new\"\n", "\"Ann\",\"C:\\new\"\n",
      "FORMAT CSV"},
     {PEOPLE, "TSVRaw", "a\\\tb\n", "a\\\tb\n", "FORMAT TabSeparatedRaw"},
+    {PEOPLE, ".TSV", "one\\ntwo\tA\\tb\n", "one\\ntwo\tA\\tb\n", NULL},
+    {PEOPLE, "TSV", "CORP\\tom\t\\\\\\\\nas\\\\x\n", "CORP\\tom\t\\\\\\\\nas\\\\x\n", NULL},
+    {GAPS, "CSV", "\"NULL\",null\n1,\n", "\\N,\\N\n1,\n", NULL},
+    {GAPS, "TSV", "NULL\t\n", "\\N\t\\N\n", NULL},
+    {SUMS, "CSV", TWO "c,,3\n", TWO "c,,3\n", NULL},
+    {SUMS, "CSV", TWO "Total,Paris,7\n", TWO "Total,Paris,7\n", NULL},
+    {SUMS, "CSV", TWO "Total 2024,,4\n", TWO "Total 2024,,4\n", NULL},
+    {SUMS, "CSV", TWO "All,,3\nc,z,1\n", TWO "All,,3\nc,z,1\n", NULL},
+    {"id UInt8;a String", "CSV", "1,a\n2,b\n3,\n", "1,a\n2,b\n3,\n", NULL},
+    {"id UInt8;a String", "CSV", "1,a\n2,b\n3,Total Recall\n", "1,a\n2,b\n3,Total Recall\n", NULL},
     {"a String;b FixedString(2)", "CSV", "x,\xff\xfe\n", "x,\xff\xfe\n", NULL},
 };
 
@@ -78,6 +91,18 @@ static const struct {
     {"name String;n Float64", "CSV", "Ann;12,5\n", 1, "by commas or by semicolons"},
     {"name String;n Float64", "CSV", "a,1.5\nb,2\nTotal,3.5\n\n", 3, "totals"},
     {SALES, "CSV", "a,2024-01-01,1\nb,2024-01-01,2\nc,2024-01-01,4\n,,7\n", 4, "totals"},
+    {SUMS, "CSV", TWO ",,3\n", 3, "totals"},
+    {SUMS, "CSV", TWO "Total,-,3\n", 3, "totals"},
+    {SUMS, "CSV", TWO "Total,EUR,3\n", 3, "totals"},
+    {SUMS, "CSV", TWO "Total 2024,,3\n", 3, "totals"},
+    {SUMS, "CSV", TWO "Total (2 rows),,3\n\nMade today,,\n", 3, "totals"},
+    {SUMS, "CSV", TWO "Total,,3\nAverage,,1.5\n", 3, "totals"},
+    {SUMS, "CSV", TWO "Subtotal,,3\nc,z,1\n", 3, "totals"},
+    {"name String;n UInt8", "CSV", "a,1\nb,2\nAll,3\nMean,1\n", 3, "totals"},
+    {"id UInt8;a String;n UInt8", "CSV", "1,a,2\n2,b,3\n,,5\n", 3, "totals"},
+    {PEOPLE, ".TSV", "a\tCORP\\tom\n", 1, "backslashes"},
+    {PEOPLE, ".TSV", "a\tdocs\\file.txt\n", 1, "backslashes"},
+    {PEOPLE, "TSV", "a\t\\\\nas\\Films\n", 1, "backslashes"},
     {SALES, "CSV", "Who,When,How much\n", 1, "\"When\" is not a date"},
     {"x String;y String;z String", "CSV", "a,b,\"c\nd,e,f\ng,h,5\"\n", 1, "only ends in line 3"},
     {PEOPLE, "CSV", "BZh11AY&SY\x81\t\x01", 0, "bzip2"},
@@ -92,6 +117,35 @@ START_TEST(a_file_is_refused_in_line)
     struct loaded loaded = loader_run(&loader, refusals[_i].text, strlen(refusals[_i].text));
     ck_assert_msg(strstr(loaded.fault.cause, refusals[_i].cause), "%s", loaded.fault.cause);
     ck_assert_uint_eq(loaded.fault.line, refusals[_i].line);
+}
+END_TEST
+
+#define ALLOWS(what) "input_format_allow_errors_" what
+#define DAY          "1,2024-01-31\n"
+
+static const struct {
+    const char *setting, *text, *sent, *cause;
+} bad_rows[] = {
+    {ALLOWS("num=3"), "256,2024-01-31\n" DAY "2,2024-02-30\n3\n", DAY, ""},
+    {ALLOWS("num=1"), DAY "256,2024-01-31\n3\n", NULL, "more rows are bad"},
+    {ALLOWS("num=5"), "256,2024-01-31\n", NULL, "out of range; no row is good"},
+    {ALLOWS("num=5"), DAY "2,03/04/2024\n", NULL, "swapped"},
+    {ALLOWS("ratio=0.5"), "x,2024-01-31\n" DAY, DAY, ""},
+    {ALLOWS("ratio=0.4"), "x,2024-01-31\n" DAY, NULL, "more rows are bad"},
+    {"input_format_csv_use_default_on_bad_values=1", "256,2024-01-31\n", ",2024-01-31\n", ""},
+    {"input_format_csv_allow_variable_number_of_columns=1", DAY "2\n", DAY "2\n", ""},
+    {"input_format_csv_allow_variable_number_of_columns=1", DAY "256\n", NULL, "out of range"},
+    {"date_time_overflow_behavior=saturate", "1,1965-03-04\n", "1,1965-03-04\n", ""},
+    {"date_time_overflow_behavior=saturate", "256,2024-01-31\n", NULL, "out of range"},
+};
+
+START_TEST(no_setting_lets_a_wrong_value_through)
+{
+    struct loader loader = {
+        .columns = "n UInt8;day Date", .format = "CSV", .setting = bad_rows[_i].setting};
+    struct loaded loaded = loader_run(&loader, bad_rows[_i].text, strlen(bad_rows[_i].text));
+    ck_assert_msg(strstr(loaded.fault.cause, bad_rows[_i].cause), "%s", loaded.fault.cause);
+    ck_assert_pstr_eq(loaded.fault.code ? NULL : loaded.body, bad_rows[_i].sent);
 }
 END_TEST
 
@@ -133,6 +187,7 @@ int main(void)
 {
     return suite_main(60, NULL, NULL, {a_file_is_sent_as, ROWS(loads)},
                       {a_file_is_refused_in_line, ROWS(refusals)},
+                      {no_setting_lets_a_wrong_value_through, ROWS(bad_rows)},
                       {files_that_share_a_write_get_one_shape, 1}, {encodings_are_converted, 1},
                       {an_open_quote_does_not_fill_the_memory, 1});
 }

@@ -46,6 +46,7 @@ static const char *const spoilers[] = {"\"",
                                        "\n\t\t\t\n",
                                        "\nname,n,day,x\n",
                                        "\nC:\\new\t",
+                                       "\n\\\\nas\\new\t1\t2024-01-01\t1\n",
                                        "\n\"a\"\"b\"\t",
                                        ",\"a\nb\","};
 
