@@ -22,13 +22,14 @@ static unsigned scale_of(const struct load_column *column)
     return at && load_is_digit(at[11]) ? (unsigned)(at[11] - '0') : 3;
 }
 
-static const char *doubt_ticks(const struct load_column *column, uint64_t n, size_t digits)
+static const char *doubt_ticks(const struct load_notation *notation,
+                               const struct load_column *column, uint64_t n, size_t digits)
 {
     unsigned scale = scale_of(column);
     uint64_t second = 1;
     for (unsigned i = 0; i < scale; i++)
         second *= 10;
-    if (1970 + n / second / YEAR_SECONDS > column->last_day / 10000)
+    if (1970 + n / second / YEAR_SECONDS > column->last_day / 10000 && !notation->may_overflow)
         return "is out of range in the column's unit";
     /* Today has 10 digits in seconds, 13 in milliseconds, 16 in microseconds. A midnight in early
      * 1970 is rather somebody's birthday. */
@@ -39,7 +40,8 @@ static const char *doubt_ticks(const struct load_column *column, uint64_t n, siz
 }
 
 /* Returns NULL, or the problem. */
-static const char *doubt(const struct load_column *column, const char *at, size_t len)
+static const char *doubt(const struct load_notation *notation, const struct load_column *column,
+                         const char *at, size_t len)
 {
     uint64_t n = 0;
     size_t digits = 0;
@@ -52,7 +54,7 @@ static const char *doubt(const struct load_column *column, const char *at, size_
     bool is_compact = digits == 8 || (digits == 14 && scale_of(column) < 5);
     if (is_compact && begins_with_day(at))
         return "looks like a date, but would be read as a Unix time";
-    return column->is_wide ? doubt_ticks(column, n, digits) : NULL;
+    return column->is_wide ? doubt_ticks(notation, column, n, digits) : NULL;
 }
 
 enum load_verdict load_stamp_check(const struct load_notation *notation,
@@ -60,9 +62,10 @@ enum load_verdict load_stamp_check(const struct load_notation *notation,
                                    bool is_json_number, struct load_value *ret_value)
 {
     bool is_stamp = is_json_number && (column->kind == LOAD_DATE || column->kind == LOAD_TIME);
-    const char *problem = is_stamp && !notation->is_unchecked ? doubt(column, at, len) : NULL;
+    const char *problem = is_stamp ? doubt(notation, column, at, len) : NULL;
     if (problem == NULL)
         return load_value_check(notation, column, at, len, is_json_number, ret_value);
+    ret_value->is_ambiguous = true;
     ret_value->problem = problem;
     ret_value->advice = "write it as text, such as \"2024-01-31\" or \"2024-01-31 23:59:00\". If "
                         "the number is meant so, say --as-is";
