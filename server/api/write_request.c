@@ -273,6 +273,7 @@ int write_request_name(struct write_request *in, const char *xid, const char *qu
         .write_id = write_id,
         .database = database,
         .skip_views = skip_views,
+        .profile = http_request_param(in->call->request, "profile"),
         .caller = in->call->caller,
         .body_bytes = in->clear && body_bytes > 0 ? (uint64_t)body_bytes : 0,
         .flow = flow,

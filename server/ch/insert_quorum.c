@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See insert_quorum.h. The order of the queries: the node's settings, the caller's settings, then
- * the replicas of each table, if there is a quorum.
+ * See insert_quorum.h. The order of the queries: the node's settings, the caller's settings, those
+ * of a named profile, then the replicas of each table, if there is a quorum.
  */
 #include "ch/insert_quorum.h"
 
@@ -15,10 +15,15 @@
 /* getSetting reads no table, so no limit in the caller's profile can stop it. 18.16 has neither the
  * function nor parallel quorums. Its users have no choice, so we accept what they ask for. */
 #define SETTINGS_SQL                                                                               \
-    "SELECT toString(getSetting('insert_quorum')), toUInt8(getSetting('insert_quorum_parallel'))"  \
-    " FORMAT TSV"
-#define OLD_SETTINGS_SQL                                                                           \
-    "SELECT value, 1 FROM system.settings WHERE name = 'insert_quorum' FORMAT TSV"
+    "SELECT toString(getSetting('insert_quorum')), toUInt8(getSetting('insert_quorum_parallel'))"
+#define OLD_SETTINGS_SQL "SELECT value, 1 FROM system.settings WHERE name = 'insert_quorum'"
+/* A named profile comes after the client's overrides, and must not cut the answer either. */
+#define UNCUT     " SETTINGS limit = 0, offset = 0"
+#define OLD_UNCUT " SETTINGS max_rows_to_read = 0, max_bytes_to_read = 0"
+#define UNCACHED  ", use_query_cache = 0"
+#define AS_TSV    " FORMAT TSV"
+
+#define CH_NO_SUCH_PROFILE 180
 
 struct asking {
     struct ch_client *client;
@@ -28,6 +33,7 @@ struct asking {
     insert_quorum_cb *done;
     void *arg;
     bool as_caller;  /* the caller's profile was asked for */
+    bool as_named;   /* the named profile was asked for */
     uint64_t number; /* the largest quorum so far */
     bool majority;   /* insert_quorum = 'auto' */
     size_t at;       /* the table whose replicas are being counted */
@@ -126,6 +132,8 @@ static void settings_told(void *arg, const struct ch_answer *answer)
     struct error *error = answer->error;
     if (answer->code == 0)
         read_settings(asking, answer->body, error);
+    else if (asking->as_named && answer->ch_code == CH_NO_SUCH_PROFILE)
+        error_clear(error); /* it asks for no quorum */
     else if (answer->code != CHXA_E_CLICKHOUSE_REJECTED || ch_refusal_passes(answer->ch_code) ||
              ch_is_overloaded(answer->ch_code, error_message(error)))
         error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE, "cannot ask for insert_quorum: %s",
@@ -135,21 +143,35 @@ static void settings_told(void *arg, const struct ch_answer *answer)
     } else if (caller && !caller->is_node && !asking->as_caller) {
         asking->as_caller = true;
         ask_settings(asking);
+    } else if (asking->insert.profile && !asking->as_named) {
+        asking->as_named = true;
+        ask_settings(asking);
     } else {
         count_next(asking);
     }
 }
 
+static const char *settings_sql(const struct asking *asking)
+{
+    if (asking->as_named && asking->caps->has_query_cache)
+        return SETTINGS_SQL UNCUT UNCACHED AS_TSV;
+    if (asking->caps->has_parallel_quorum)
+        return asking->as_named ? SETTINGS_SQL UNCUT AS_TSV : SETTINGS_SQL AS_TSV;
+    return asking->as_named ? OLD_SETTINGS_SQL OLD_UNCUT AS_TSV : OLD_SETTINGS_SQL AS_TSV;
+}
+
 static void ask_settings(struct asking *asking)
 {
     const struct insert_quorum *insert = &asking->insert;
-    struct ch_param params[3], account[ACCESS_ACCOUNT_HEADERS];
+    struct ch_param params[4], account[ACCESS_ACCOUNT_HEADERS];
     struct ch_statement statement = {
-        .sql = asking->caps->has_parallel_quorum ? SETTINGS_SQL : OLD_SETTINGS_SQL,
+        .sql = settings_sql(asking),
         .params = params,
         .account = account,
         .timeout_ms = asking->timeout_ms,
     };
+    if (asking->as_named)
+        params[statement.n_params++] = (struct ch_param){"profile", insert->profile};
     if (insert->quorum)
         params[statement.n_params++] = (struct ch_param){"insert_quorum", insert->quorum};
     if (insert->parallel)

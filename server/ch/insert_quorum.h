@@ -4,8 +4,9 @@
  *
  * The INSERT itself goes to a scratch table, which is not replicated, so ClickHouse ignores
  * insert_quorum there. We ask ClickHouse for the value that the INSERT would have had, and the
- * commit waits for it. The profiles of the caller and of the node's account both count: the larger
- * quorum holds. As in ClickHouse, insert_quorum means nothing to a table that is not replicated.
+ * commit waits for it. The profiles of the caller and of the node's account count, and one that the
+ * INSERT names: the largest quorum holds. As in ClickHouse, insert_quorum means nothing to a table
+ * that is not replicated.
  *
  * Threads: the loop's. The callback comes on a later turn, exactly once.
  */
@@ -21,6 +22,7 @@ struct insert_quorum {
     size_t n_tables;
     uint64_t at_least;                  /* the transaction's own quorum */
     const struct access_caller *caller; /* NULL: the node */
+    const char *profile;                /* that the INSERT names, or NULL */
     const char *quorum,
         *parallel; /* the INSERT's insert_quorum and insert_quorum_parallel, or NULL */
 };

@@ -225,6 +225,7 @@ struct coord_write_params {
     uint64_t body_bytes;             /* as declared by the client; 0: unknown */
     const struct ch_param *settings; /* the client's settings */
     size_t n_settings;
+    const char *profile;          /* that the client named, or NULL; only its quorum counts */
     struct access_caller *caller; /* referenced until the write ends */
     bool batches;                 /* set by batch.c only: this is the INSERT of a batch */
     /* Flow control. true: send (more of) the body; false: pause. */

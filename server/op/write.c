@@ -58,6 +58,7 @@ struct coord_write {
     bool skip_views;
     struct ch_param *settings;
     size_t n_settings;
+    char *profile;
     struct insert_head head;
     struct access_caller *caller; /* a counted reference; NULL: the node itself */
     /* progress */
@@ -134,6 +135,7 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->batches = params->batches;
     write->settings = ch_params_copy(params->settings, params->n_settings);
     write->n_settings = params->n_settings;
+    write->profile = mem_strdup(params->profile);
     write->hash = hash_new_fingerprint(NULL);
     write->op.xid = mem_strdup(params->xid);
     op_start(&write->op, &write_kind, coord, NULL, write->names_epoch ? NULL : write_admit);
@@ -753,6 +755,7 @@ static struct insert_quorum quorum_asked(const struct coord_write *write)
         .n_tables = write->graph->n_tables,
         .at_least = write->op.txn->record.quorum,
         .caller = write->caller,
+        .profile = write->profile && *write->profile ? write->profile : NULL,
         .quorum = setting_of(write, "insert_quorum", write->head.quorum),
         .parallel = setting_of(write, "insert_quorum_parallel", write->head.quorum_parallel),
     };
@@ -762,8 +765,9 @@ static struct insert_quorum quorum_asked(const struct coord_write *write)
 static char *quorum_key(const struct insert_quorum *asked)
 {
     const struct access_caller *caller = asked->caller;
-    return mem_printf("%zu\n%s\n%s\n%s", asked->n_tables, asked->quorum ? asked->quorum : "\n",
+    return mem_printf("%zu\n%s\n%s\n%s\n%s", asked->n_tables, asked->quorum ? asked->quorum : "\n",
                       asked->parallel ? asked->parallel : "\n",
+                      asked->profile ? asked->profile : "\n",
                       caller && !caller->is_node ? caller->user : "");
 }
 
@@ -1459,6 +1463,7 @@ static void write_release(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     ch_params_free(write->settings, write->n_settings);
+    free(write->profile);
     drop_kept(write);
     for (size_t i = 1; i < n_filled(write); i++)
         chxa_write_clear(&write->views[i - 1]);

@@ -28,6 +28,7 @@ BOTH = {
 NEWER = {
     "cached": settings(use_query_cache=1, insert_quorum=0),
     "paged": settings(limit=1, offset=1),
+    "verbose": settings(show_table_uuid_in_table_create_query_if_not_nil=1),
     "careful": fixed("max_table_size_to_drop"),
     "stable": fixed("allow_suspicious_codecs"),
     "asynchronous": settings(async_insert=1) + fixed("async_insert"),
@@ -65,7 +66,7 @@ def engine(profiled, engine_name, home):
     return engine
 
 
-@pytest.mark.parametrize("user", ["empty", "extreme", "short", "cached", "paged", "careful", "stable"])
+@pytest.mark.parametrize("user", ["empty", "extreme", "short", "cached", "paged", "careful", "stable", "verbose"])
 def test_the_profile_of_the_node(engine, start_node, xid, user):
     if engine.is_old and user in NEWER:
         pytest.skip("18.16 lacks these settings")
@@ -105,6 +106,17 @@ def test_a_quorum_in_a_profile(engine, start_node, xid, account, caller, batch):
     client = Client(start_node(engine, "sqlite", clickhouse_user=account).url, headers={"X-ClickHouse-User": caller})
     assert client.written(xid, INSERT.format(pair.here), ROW, batch=batch).json.get("batched", False) == batch
     pair.holds_up(client, xid)
+
+
+def test_a_profile_in_the_url(engine, start_node, xid):
+    pair, client = Pair(engine), Client(start_node(engine, "sqlite").url)
+    client.begin(xid).ok(201)
+    client.write(xid, INSERT.format(pair.here), ROW).ok()
+    client.write(xid, INSERT.format(pair.here), ROW, profile="quorate").ok()
+    pair.holds_up(client, xid, rows=2)
+    client.begin(f"{xid}:others").ok(201)
+    for profile in ["default", "unknown", "short", "extreme"] + ([] if engine.is_old else ["paged", "cached"]):
+        client.write(f"{xid}:others", INSERT.format(pair.here), ROW, profile=profile).ok()
 
 
 def test_other_profiles_of_callers(only_26, engine, start_node, xid):
