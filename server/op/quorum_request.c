@@ -21,9 +21,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* The check gets this long after wait_ms, so that it also runs for a request that does not wait. */
+#define GRACE_MS        2000u
+#define OVERDUE_POLL_MS 100u
+
 struct quorum_request {
     struct op op;
-    coord_cb *done; /* NULL: answered */
+    uv_timer_t timer; /* answers if ClickHouse does not */
+    coord_cb *done;   /* NULL: answered */
     void *arg;
     struct access_caller *caller; /* a counted reference */
     char *reason, *meta;
@@ -49,6 +54,8 @@ static const struct op_step quorum_request_steps[] = {
 
 OP_KIND(quorum_request);
 
+static void overdue(uv_timer_t *timer);
+
 void coord_commit_quorum(struct coord *coord, struct access_caller *caller, const char *xid,
                          uint64_t quorum, const char *reason, const char *meta, uint64_t wait_ms,
                          coord_cb *done, void *arg)
@@ -62,6 +69,9 @@ void coord_commit_quorum(struct coord *coord, struct access_caller *caller, cons
     request->quorum = quorum;
     request->deadline_ms = clock_monotonic_ms() + wait_ms;
     request->op.xid = mem_strdup(xid);
+    uv_timer_init(coord->loop, &request->timer);
+    request->timer.data = request;
+    uv_timer_start(&request->timer, overdue, wait_ms + GRACE_MS, OVERDUE_POLL_MS);
     op_start(&request->op, &quorum_request_kind, coord, NULL, NULL);
 }
 
@@ -168,6 +178,10 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
 static void quorum_request_check(struct op *op)
 {
     struct quorum_request *request = (struct quorum_request *)op;
+    if (request->done == NULL) { /* overdue */
+        op_end(op, 0);
+        return;
+    }
     if (request->at == request->n_targets) {
         op_goto(op, request->wait ? quorum_request_wait : quorum_request_commit);
         return;
@@ -203,6 +217,23 @@ static void answer(struct quorum_request *request, const struct coord_reply *rep
 {
     request->done(request->arg, reply);
     request->done = NULL;
+    uv_timer_stop(&request->timer);
+}
+
+/* Not 202: that would promise a commit whose quorum may be impossible. */
+static void overdue(uv_timer_t *timer)
+{
+    struct quorum_request *request = timer->data;
+    op_step_run *step = quorum_request_steps[request->op.at].run;
+    struct error error = {0};
+    if (step != quorum_request_check && step != quorum_request_wait)
+        return;
+    int code = error_set(&error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                         "cannot check the quorum: ClickHouse did not answer within wait_ms. Send "
+                         "the request again");
+    const struct chxa_record *seen = request->seen.xid ? &request->seen : NULL;
+    answer(request, &(struct coord_reply){.code = code, .error = &error, .record = seen});
+    error_clear(&error);
 }
 
 static void committed(void *arg, const struct coord_reply *reply)
@@ -234,6 +265,10 @@ static void committed(void *arg, const struct coord_reply *reply)
 static void quorum_request_commit(struct op *op)
 {
     struct quorum_request *request = (struct quorum_request *)op;
+    if (request->done == NULL) { /* overdue */
+        op_next(op);
+        return;
+    }
     struct waiter *waiter =
         txn_request(op->coord, request->caller, op->xid, TXN_COMMIT, request->reason, request->meta,
                     time_left_ms(request), committed, request);
@@ -250,6 +285,11 @@ static void quorum_request_finished(struct op *op, int code)
         answer(request, &(struct coord_reply){.code = code, .error = &op->error, .record = seen});
 }
 
+static void timer_closed(uv_handle_t *timer)
+{
+    free(timer->data);
+}
+
 static void quorum_request_release(struct op *op)
 {
     struct quorum_request *request = (struct quorum_request *)op;
@@ -263,5 +303,5 @@ static void quorum_request_release(struct op *op)
     free(request->reason);
     free(request->meta);
     free(request->why);
-    free(request);
+    uv_close((uv_handle_t *)&request->timer, timer_closed);
 }
