@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See replica_quorum.h. A look takes three queries, because 18.16 reads system.zookeeper only by a
- * literal path: the table's path, the names of its replicas, and the parts of all of them.
+ * See replica_quorum.h. A look takes four queries, because 18.16 reads system.zookeeper only by a
+ * literal path: the table's path, the names of its replicas, the parts of all of them, and then the
+ * parts that have rows here. The last one comes last, so that it shows every empty part of the third.
  */
 #include "ch/replica_quorum.h"
 
@@ -78,6 +79,7 @@ void replica_count_load(struct ch_client *client, const struct ch_table *table, 
 struct span {
     char *partition;
     uint64_t first, last;
+    uint64_t copies; /* of a wanted part: how many replicas list it */
 };
 
 struct spans {
@@ -106,7 +108,7 @@ static bool spans_add_part(struct spans *spans, const char *name, bool old_synta
     if (!part_name_parse(name, old_syntax, &part))
         return false;
     char *partition = mem_strndup(name, old_syntax ? MONTH_BYTES : part.partition_len);
-    spans_add(spans, (struct span){partition, part.min_block, part.max_block});
+    spans_add(spans, (struct span){partition, part.min_block, part.max_block, 0});
     return true;
 }
 
@@ -161,7 +163,8 @@ struct replica_watch {
     json_t *partitions; /* {id: true if a part's name in it is not known}; empty: all */
     struct spans wanted;
     bool looked;   /* `wanted` is complete */
-    json_t *place; /* [ZooKeeper's name, the table's path, this replica's name] */
+    bool gone;     /* for good: a later merge may cover a part's blocks without having its rows */
+    json_t *place; /* a row of enum place_cell */
     /* the running look */
     struct ch_client *client;
     uint64_t timeout_ms;
@@ -170,7 +173,7 @@ struct replica_watch {
     json_t *replicas; /* [[name], …] */
 };
 
-enum place_cell { PLACE_ZOOKEEPER, PLACE_PATH, PLACE_REPLICA };
+enum place_cell { PLACE_ZOOKEEPER, PLACE_PATH, PLACE_REPLICA, PLACE_DATABASE, PLACE_TABLE };
 
 struct replica_watch *replica_watch_new(const struct ch_table *table)
 {
@@ -204,27 +207,94 @@ void replica_watch_add(struct replica_watch *watch, const char *partition_id, co
 
 static void want_own_parts(struct replica_watch *watch, const struct spans *own)
 {
+    json_t *bare = json_copy(watch->partitions);
+    const char *id;
+    const json_t *unknown;
     for (size_t i = 0; i < own->n; i++) {
         struct span span = own->items[i];
         if (json_object_size(watch->partitions) && !member_true(watch->partitions, span.partition))
             continue;
+        json_object_del(bare, span.partition);
         span.partition = mem_strdup(span.partition);
         spans_add(&watch->wanted, span);
     }
+    json_object_foreach (bare, id, unknown)
+        watch->gone = watch->gone || json_is_true(unknown);
+    json_decref(bare);
     watch->looked = true;
 }
 
-static uint64_t fewest_copies(const struct spans *wanted, const struct spans *listed, size_t n)
+static uint64_t fewest_copies(const struct spans *wanted)
 {
     uint64_t fewest = UINT64_MAX;
-    for (size_t i = 0; i < wanted->n; i++) {
-        uint64_t copies = 0;
-        for (size_t j = 0; j < n; j++)
-            copies += spans_cover(&listed[j], &wanted->items[i]);
-        if (copies && copies < fewest)
-            fewest = copies;
-    }
+    for (size_t i = 0; i < wanted->n; i++)
+        if (wanted->items[i].copies && wanted->items[i].copies < fewest)
+            fewest = wanted->items[i].copies;
     return fewest;
+}
+
+/* A name in ZooKeeper is no evidence of rows: ClickHouse replaces a lost part by an empty one. */
+static void check_rows(struct replica_watch *watch, const struct spans *filled,
+                       const struct spans *empty, struct error *error)
+{
+    bool missing = false;
+    for (size_t i = 0; i < watch->wanted.n; i++) {
+        const struct span *span = &watch->wanted.items[i];
+        bool here = spans_cover(filled, span);
+        missing = missing || !here || span->copies == 0;
+        watch->gone = watch->gone || (!here && (span->copies == 0 || spans_cover(empty, span)));
+    }
+    if (watch->gone)
+        error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "rows have left the table before enough replicas were seen to have them: their "
+                  "part was lost, detached, dropped or emptied. They are still staged, and the "
+                  "wait ends only if an operator waives it");
+    else if (missing)
+        error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "a part with the rows is missing on this replica");
+}
+
+/* Rows: [a part's name, 1 if it has rows]. */
+static void served_listed(void *arg, const struct ch_answer *answer)
+{
+    struct replica_watch *watch = arg;
+    struct spans filled = {0}, empty = {0};
+    json_t *rows = rows_of(answer);
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        spans_add_part(json_integer_value(json_array_get(row, 1)) ? &filled : &empty,
+                       member_at(row, 0), watch->old_syntax);
+    }
+    spans_reduce(&filled);
+    spans_reduce(&empty);
+    if (rows)
+        check_rows(watch, &filled, &empty, answer->error);
+    spans_clear(&filled);
+    spans_clear(&empty);
+    json_decref(rows);
+    watch->done(watch->arg, answer->error->code, answer->error, fewest_copies(&watch->wanted));
+}
+
+static void in_partitions(const struct replica_watch *watch, struct buf *sql);
+
+static void list_served(struct replica_watch *watch)
+{
+    struct buf sql = {0};
+    sql_put(&sql,
+            "SELECT name, filled FROM (SELECT name, toUInt8(rows > 0) AS filled FROM system.parts"
+            " WHERE active AND database = %q AND table = %q)",
+            member_at(watch->place, PLACE_DATABASE), member_at(watch->place, PLACE_TABLE));
+    in_partitions(watch, &sql);
+    send_query(watch->client, &sql, watch->timeout_ms, served_listed, watch);
+}
+
+static void count_copies(struct spans *wanted, const struct spans *listed, size_t n)
+{
+    for (size_t i = 0; i < wanted->n; i++) {
+        wanted->items[i].copies = 0;
+        for (size_t j = 0; j < n; j++)
+            wanted->items[i].copies += spans_cover(&listed[j], &wanted->items[i]);
+    }
 }
 
 /* Rows: [the replica's index, a part's name]. */
@@ -249,12 +319,15 @@ static void parts_listed(void *arg, const struct ch_answer *answer)
     if (rows && !watch->looked)
         error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                   "ZooKeeper does not list this replica of %s.%s", watch->database, watch->table);
-    uint64_t copies = answer->error->code ? 0 : fewest_copies(&watch->wanted, listed, n);
+    count_copies(&watch->wanted, listed, n);
     for (size_t i = 0; i < n; i++)
         spans_clear(&listed[i]);
     free(listed);
     json_decref(rows);
-    watch->done(watch->arg, answer->error->code, answer->error, copies);
+    if (answer->error->code == 0 && json_object_size(watch->partitions))
+        list_served(watch);
+    else
+        watch->done(watch->arg, answer->error->code, answer->error, fewest_copies(&watch->wanted));
 }
 
 /* Appends the FROM and WHERE for all replicas (NULL), or for one replica's parts. */
@@ -319,12 +392,16 @@ static void place_known(void *arg, const struct ch_answer *answer)
 {
     struct replica_watch *watch = arg;
     json_t *rows = rows_of(answer);
-    watch->place = json_incref(json_array_get(rows, 0));
-    if (rows && watch->place == NULL)
+    json_t *place = json_incref(json_array_get(rows, 0));
+    if (place) {
+        json_decref(watch->place);
+        watch->place = place;
+    } else if (rows) {
         error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
-                  "ClickHouse has no replicated table %s.%s", watch->database, watch->table);
+                  "ClickHouse has no such replicated table now: it may be dropped or detached");
+    }
     json_decref(rows);
-    if (watch->place)
+    if (place)
         list_replicas(watch);
     else
         watch->done(watch->arg, answer->error->code, answer->error, 0);
@@ -338,15 +415,15 @@ void replica_watch_look(struct replica_watch *watch, struct ch_client *client,
     watch->timeout_ms = timeout_ms;
     watch->done = done;
     watch->arg = arg;
-    if (watch->place) {
-        list_replicas(watch);
-        return;
-    }
+    const char *zookeeper = caps->has_zookeeper_names ? "zookeeper_name" : "'default'";
     struct buf sql = {0};
-    sql_put(&sql,
-            "SELECT %s, zookeeper_path, replica_name FROM system.replicas"
-            " WHERE database = %q AND table = %q",
-            caps->has_zookeeper_names ? "zookeeper_name" : "'default'", watch->database,
-            watch->table);
+    sql_put(&sql, "SELECT %s, zookeeper_path, replica_name, database, table FROM system.replicas",
+            zookeeper);
+    if (watch->place) /* the table may have been renamed */
+        sql_put(&sql, " WHERE %s = %q AND zookeeper_path = %q AND replica_name = %q", zookeeper,
+                member_at(watch->place, PLACE_ZOOKEEPER), member_at(watch->place, PLACE_PATH),
+                member_at(watch->place, PLACE_REPLICA));
+    else
+        sql_put(&sql, " WHERE database = %q AND table = %q", watch->database, watch->table);
     send_query(client, &sql, timeout_ms, place_known, watch);
 }

@@ -7,7 +7,7 @@
  * replica has a part if it lists that part, or one that the part was merged into.
  *
  * Threads: the loop's. Callbacks come on a later turn, exactly once. The only error is
- * CLICKHOUSE_UNAVAILABLE, because every cause may pass.
+ * CLICKHOUSE_UNAVAILABLE.
  */
 #ifndef CHXA_CH_REPLICA_QUORUM_H
 #define CHXA_CH_REPLICA_QUORUM_H
@@ -34,8 +34,8 @@ void replica_watch_free(struct replica_watch *watch);
  * parts that this replica has in the partition at the first look stand in for it. */
 void replica_watch_add(struct replica_watch *watch, const char *partition_id, const char *name);
 
-/* copies: how many replicas have the rarest part. A part that no replica has was dropped since, or
- * its rows have expired, and does not count. UINT64_MAX: no part is left. */
+/* copies: how many replicas have the rarest part. It is an error if an added part has no rows on this
+ * replica. A watch of all parts skips those that no replica has; UINT64_MAX: no part is left. */
 typedef void replica_watch_cb(void *arg, int code, struct error *error, uint64_t copies);
 void replica_watch_look(struct replica_watch *watch, struct ch_client *client,
                         const struct ch_caps *caps, uint64_t timeout_ms, replica_watch_cb *done,

@@ -2,9 +2,9 @@
  *
  * The commit's step that waits for the quorum (quorum.h). The step table is in commit.c.
  *
- * It only reads. After a crash, recovery finds Committing with every part attached, and waits
- * again. The wait has no time limit: it ends when the replicas have the rows, or when an operator
- * waives it.
+ * After a crash, recovery finds Committing with every part attached, and waits again. By then the
+ * parts may be merged or lost, so a wait journals their names in the table. It has no time limit: it
+ * ends when the replicas have the rows, or when an operator waives it.
  */
 #include "op/commit_private.h"
 #include "op/quorum.h"
@@ -13,6 +13,7 @@
 #include "base/mem.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 /* Returns NULL if no table has a quorum. */
 static struct quorum_wait *tables_to_await(const struct commit *commit)
@@ -29,7 +30,8 @@ static struct quorum_wait *tables_to_await(const struct commit *commit)
                 continue;
             wait = wait ? wait : quorum_wait_new();
             watch = watch ? watch : quorum_wait_add(wait, &table->now, quorum);
-            replica_watch_add(watch, part->part.partition_id, part->place.active);
+            replica_watch_add(watch, part->part.partition_id,
+                              part->place.active ? part->place.active : part->place.note.seen);
         }
     }
     return wait;
@@ -43,6 +45,24 @@ static void waive(struct commit *commit, const char *why)
                                 before ? before : "", before ? "; " : "", txn->waiver, why);
     free(before);
     log_warn("quorum waived", "xid=%s reason=\"%s\"", txn_xid(txn), commit->remark);
+}
+
+/* Best effort: without its name, all parts of its partition stand in for a part. */
+static void note_names_work(struct op *op)
+{
+    const struct commit *commit = (const struct commit *)op;
+    struct error ignored = {0};
+    for (size_t i = 0; i < commit->n_tables; i++) {
+        const struct commit_table *table = &commit->tables[i];
+        for (size_t j = 0; table->now.replicated && j < table->n_parts; j++) {
+            const struct commit_part *part = &table->parts[j];
+            const char *name = part->place.active, *seen = part->place.note.seen;
+            if (name && (seen == NULL || strcmp(seen, name) != 0))
+                staged_note_seen(table->target->roots[part->part.disk], op->xid, &part->part, name,
+                                 &ignored);
+        }
+    }
+    error_clear(&ignored);
 }
 
 static void looked(void *arg, const char *why)
@@ -61,13 +81,21 @@ static void looked(void *arg, const char *why)
     op_next(op);
 }
 
+static void look(struct op *op)
+{
+    quorum_wait_look(op->txn->quorum_wait, op->coord, looked, op);
+}
+
 void commit_quorum(struct op *op)
 {
     struct txn *txn = op->txn;
-    if (txn->quorum_wait == NULL)
-        txn->quorum_wait = tables_to_await((struct commit *)op);
+    if (txn->quorum_wait) {
+        look(op);
+        return;
+    }
+    txn->quorum_wait = tables_to_await((struct commit *)op);
     if (txn->quorum_wait)
-        quorum_wait_look(txn->quorum_wait, op->coord, looked, op);
+        op_blocking(op, note_names_work, look);
     else
         op_next(op);
 }

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """With a quorum, a commit succeeds only when that many replicas have the rows."""
 import json
+import shutil
 
 import pytest
 
@@ -141,11 +142,69 @@ def test_a_sink_recovers(node, client, pair, xid):
     assert pair.engine.count(pair.there) == 1
 
 
-def test_dropped_rows_end_the_wait(engine, client, pair, xid):
+def says(client, xid, words):
+    until(lambda: words in (client.commit(xid, wait_ms=100).ok(202)["reason"] or ""))
+
+
+@pytest.mark.parametrize("verb", ["DROP", "DETACH"])
+def test_rows_that_leave_are_no_quorum(engine, client, pair, xid, verb):
     client.written(xid, INSERT.format(pair.here), ROW, quorum=2)
     waits(client, xid)
-    engine.query(f"ALTER TABLE {pair.here} DROP PARTITION 202401")
-    client.commit(xid, wait_ms=20000).ok()
+    engine.query(f"ALTER TABLE {pair.here} {verb} PARTITION 202401")
+    says(client, xid, "rows have left the table")
+    waiver = json.dumps({"action": "waive_quorum", "reason": "on purpose"})
+    assert "rows have left" in client.request("POST", client.path(xid, "resolve"), waiver).ok()["reason"]
+
+
+@pytest.mark.parametrize("restart", [False, True])
+def test_a_lost_part_is_no_quorum(engine, start_node, pair, xid, restart):
+    """Newer servers put an empty part in its place. The partition's other part reaches the quorum."""
+    node = start_node(engine, "sqlite")
+    client = Client(node.url)
+    engine.query(f"INSERT INTO {pair.here} SELECT toDate('2024-01-01'), toUInt32(number) FROM numbers(100)")
+    engine.query(f"SYSTEM STOP MERGES {pair.here}")
+    client.written(xid, INSERT.format(pair.here), ROW, quorum=2)
+    waits(client, xid)
+    if restart:
+        node.kill()
+    folder = engine.paths("here")[0]
+    engine.query(f"DETACH TABLE {pair.here}")
+    shutil.rmtree(folder / "202401_1_1_0")
+    engine.query(f"ATTACH TABLE {pair.here}")
+    pair.fetch()
+    until(lambda: engine.count(pair.there) == 100)
+    if restart:
+        node.start()
+    says(client, xid, "rows have left the table")
+    name = client.get(xid)["writes"][0]["parts"][0]["name"]
+    (staged,) = (engine.server.folder / "data" / "chxa" / f"t-{xid}").glob("[0-9]*")
+    rescue = engine.make("rescue", COLUMNS, "ENGINE = MergeTree PARTITION BY toYYYYMM(d) ORDER BY k")
+    shutil.copytree(staged, engine.paths("rescue")[0] / "detached" / name)
+    engine.query(f"ALTER TABLE {rescue} ATTACH PART '{name}'")
+    assert engine.count(rescue) == 1
+
+
+def test_the_table_goes_away(engine, client, pair, xid):
+    client.written(xid, INSERT.format(pair.here), ROW, quorum=2)
+    waits(client, xid)
+    engine.query(f"DETACH TABLE {pair.here}")
+    says(client, xid, "dropped or detached")
+    engine.query(f"ATTACH TABLE {pair.here}")
+    waits(client, xid)
+    engine.query(f"RENAME TABLE {pair.here} TO {engine.table('renamed')}")
+    pair.fetch()
+    client.commit(xid, wait_ms=30000).ok()
+
+
+def test_a_frozen_clickhouse_does_not_hold_the_request(engine, client, pair, xid):
+    client.prepared(xid, INSERT.format(pair.here), ROW)
+    engine.server.freeze()
+    try:
+        answer = commit(client, xid, quorum=2, wait_ms=200)
+    finally:
+        engine.server.thaw()
+    assert "within wait_ms" in answer.fails("CLICKHOUSE_UNAVAILABLE").error["message"]
+    client.rollback(xid).ok()
 
 
 def test_an_operator_waives_it(client, pair, xid):
