@@ -50,6 +50,12 @@ bool load_input_rewind(struct load_input *input);
 /* A closed input may be closed again. */
 void load_input_close(struct load_input *input);
 
+/* The bad rows that were left out so far. */
+static inline const struct load_skips *load_input_skips(const struct load_input *input)
+{
+    return input->family == LOAD_JSON ? &input->json.skips : &input->csv.skips;
+}
+
 /* What is unusual about the file: "UTF-16LE, semicolons". NULL if nothing is. */
 const char *load_input_describe(const struct load_input *input);
 /* True if ClickHouse would misread the file if it were sent as it is. */

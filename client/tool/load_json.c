@@ -60,25 +60,42 @@ static void replace(const char **copied, const char *at, size_t len, const char 
     *copied = at + len;
 }
 
-static bool check_value(struct load_json *json, const struct load_column *column,
-                        const struct load_member *member, const char **copied,
-                        struct load_rows *rows, struct load_fault *fault)
+enum outcome { GOOD, SKIP, REFUSE };
+
+static enum outcome check_value(struct load_json *json, const struct load_column *column,
+                                const struct load_member *member, const char **copied,
+                                struct load_rows *rows, struct load_fault *fault)
 {
     struct load_value value;
     if (column->kind == LOAD_TEXT)
         return json->is_binary ||
-               load_text_check(json->text, member->value, member->value_len, fault);
+                       load_text_check(json->text, member->value, member->value_len, fault)
+                   ? GOOD
+                   : REFUSE;
+    size_t mark = tool_mark();
     switch (load_stamp_check(&json->reading->notation, column, member->value, member->value_len,
                              !member->is_string, &value)) {
     case LOAD_VALUE_GOOD:
-        return true;
+        return GOOD;
     case LOAD_VALUE_RESPELLED:
         replace(copied, member->value, member->value_len, value.text, rows);
-        return true;
+        return GOOD;
     default:
-        return load_value_refuse(column, member->value, member->value_len, &value,
-                                 load_text_line_of(json->text, member->value), fault);
+        load_value_refuse(column, member->value, member->value_len, &value,
+                          load_text_line_of(json->text, member->value), fault);
+        tool_release(mark); /* the words about each bad row must not pile up */
+        return !value.is_ambiguous && load_skips_take(&json->skips, json->reading, fault) ? SKIP
+                                                                                          : REFUSE;
     }
+}
+
+static void pass_object(struct load_json *json)
+{
+    struct load_text *text = json->text;
+    json->objects++;
+    if (json->object.has_lines)
+        load_text_skip_to(text, json->object.next);
+    text->at = (size_t)(json->object.next - text->window.data);
 }
 
 static bool take_object(struct load_json *json, struct load_rows *rows, struct load_fault *fault)
@@ -86,6 +103,7 @@ static bool take_object(struct load_json *json, struct load_rows *rows, struct l
     const struct load_object *object = &json->object;
     struct load_text *text = json->text;
     const char *copied = load_text_begin(text);
+    size_t before = rows->out.len;
     if (!load_keys_match(&json->keys, object, text->line, fault))
         return false;
     if (json->objects == 0 && json->place == LOAD_JSON_TOP)
@@ -99,8 +117,13 @@ static bool take_object(struct load_json *json, struct load_rows *rows, struct l
             (!member->is_high && load_value_is_plain(&json->reading->notation, key->column,
                                                      member->value, member->value_len)))
             continue;
-        if (!check_value(json, key->column, member, &copied, rows, fault))
-            return false;
+        enum outcome outcome = check_value(json, key->column, member, &copied, rows, fault);
+        if (outcome == SKIP) {
+            rows->out.len = before;
+            pass_object(json);
+        }
+        if (outcome != GOOD)
+            return outcome == SKIP;
     }
     const char *after = object->next + (*object->next == '\r');
     if (copied == load_text_begin(text) && !object->has_lines && *after == '\n' &&
@@ -109,10 +132,7 @@ static bool take_object(struct load_json *json, struct load_rows *rows, struct l
     load_bytes_add(&rows->out, copied, (size_t)(object->next - copied));
     rows->out.data[rows->out.len++] = '\n'; /* into the padding; the next addition renews it */
     load_rows_count(rows, text->line);
-    json->objects++;
-    if (object->has_lines)
-        load_text_skip_to(text, object->next);
-    text->at = (size_t)(object->next - text->window.data);
+    pass_object(json);
     return true;
 }
 
@@ -183,7 +203,8 @@ static bool end_file(struct load_json *json, struct load_fault *fault)
         return load_refuse(fault, json->doubt.line, json->doubt.advice, "%s", json->doubt.cause);
     if (json->objects && !json->keys.any_key)
         return load_refuse(fault, 1, NULL, "the objects have no keys");
-    return load_keys_end(&json->keys, fault);
+    return load_keys_end(&json->keys, fault) &&
+           load_skips_end(&json->skips, json->reading, json->objects - json->skips.n, fault);
 }
 
 /* Returns the length of what may stand between objects, or 0. */

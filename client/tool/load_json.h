@@ -9,6 +9,7 @@
 #include "load_pattern.h"
 #include "load_reading.h"
 #include "load_rows.h"
+#include "load_skips.h"
 #include "load_text.h"
 
 enum load_json_place {
@@ -26,7 +27,8 @@ struct load_json {
     struct load_pattern pattern;
     enum load_json_place place;
     uint64_t opened_line; /* of the array */
-    uint64_t objects;
+    uint64_t objects;     /* with the skipped ones */
+    struct load_skips skips;
     bool is_binary;
     struct load_fault doubt; /* about the first object; it counts if there is no other */
 };

@@ -213,8 +213,9 @@ static bool preview_file(struct preview *preview, struct load_input *input, bool
     }
     if (fault->code)
         return false;
-    if (input->csv.skips.n)
-        load_report_loss(load, load_name_of(input->file), load_skips_describe(&input->csv.skips));
+    if (load_input_skips(input)->n)
+        load_report_loss(load, load_name_of(input->file),
+                         load_skips_describe(load_input_skips(input)));
     show(load, input, rows->n, stored ? cells_of(stored, "\t\n") : cells_of(sent, "\n"),
          stored != NULL);
     return true;

@@ -116,7 +116,8 @@ void load_reading_settle(struct load_reading *reading)
     reading->is_lenient = load_reading_allows_errors(reading) ||
                           is_given_on(table, "input_format_csv_allow_variable_number_of_columns") ||
                           is_given_on(table, "input_format_tsv_allow_variable_number_of_columns");
-    notation->may_overflow = load_table_given(table, "date_time_overflow_behavior") != NULL;
+    const char *overflow = load_table_given(table, "date_time_overflow_behavior");
+    notation->may_overflow = overflow && strcmp(overflow, "throw") != 0;
     notation->is_old = table->is_old;
     notation->null = load_table_setting(table, "format_csv_null_representation");
     if (notation->null == NULL || strcmp(notation->null, "\\N") == 0)

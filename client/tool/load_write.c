@@ -97,8 +97,8 @@ static bool end_file(struct body *body)
     uint64_t most = body->load->body_bytes_max;
     body->shares[n - 1].bytes = body->input.source.at;
     body->shares[n - 1].detected = load_input_describe(&body->input);
-    body->shares[n - 1].skipped = body->input.csv.skips.n;
-    body->shares[n - 1].skips = load_skips_describe(&body->input.csv.skips);
+    body->shares[n - 1].skipped = load_input_skips(&body->input)->n;
+    body->shares[n - 1].skips = load_skips_describe(load_input_skips(&body->input));
     body->ended = n == body->n_most || !body->is_counted;
     if (body->ended)
         return true;

@@ -21,6 +21,9 @@ def test_bad_rows_are_skipped_aloud_and_never_stored(make):
     again = days.tool.json(*days.words, *options, days.folder / "a.csv")
     assert (again["rows"], again["files"][0]["skipped"]) == (1, 2)
     days.refuses("a.csv", rows + "4,03/04/2024\n", 4, "swapped", *LENIENT)
+    objects = '{"ID": 4294967297, "day": "2024-01-01"}\n{"id": 3, "day": "2024-01-31"}\n'
+    assert "1 bad row skipped, in line 1" in days.loads("a.json", objects, [[3, "2024-01-31"]], *LENIENT).err
+    days.refuses("a.json", '{"id": 2, "day": "2024-02-30"}', 1, "no row is good", *LENIENT)
     prices = make("prices", "id UInt32, price Float64")
     prices.refuses("a.csv", "id;price\n1;1,5\n", 2, "no row is good", *LENIENT, advice="--decimal-comma")
     lists = make("lists", "id UInt32, tags Array(UInt8)")

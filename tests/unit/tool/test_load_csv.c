@@ -136,6 +136,7 @@ static const struct {
     {"input_format_csv_allow_variable_number_of_columns=1", DAY "2\n", DAY "2\n", ""},
     {"input_format_csv_allow_variable_number_of_columns=1", DAY "256\n", NULL, "out of range"},
     {"date_time_overflow_behavior=saturate", "1,1965-03-04\n", "1,1965-03-04\n", ""},
+    {"date_time_overflow_behavior=throw", "1,1965-03-04\n", NULL, "out of range"},
     {"date_time_overflow_behavior=saturate", "256,2024-01-31\n", NULL, "out of range"},
 };
 
