@@ -438,10 +438,21 @@ class Check:
         self.alters = alters
         self.client = Client(world.chxad.url, timeout=30)
 
+    def restart_if_it_hangs(self, server):
+        """18.16 can hang in its start, without a word, if ZooKeeper was down then. It gets one more start."""
+        try:
+            wait_for(server.name, HEAL_SECONDS / 3, lambda: self.watch() or server.is_up())
+        except AssertionError:
+            self.chaos.done(f"{server.folder.name} hung in its start")
+            server.kill()
+            server.spawn()
+
     def heal(self):
         world = self.world
         for server in (world.zookeeper, world.clickhouse, world.second):
-            wait_for(f"{server.name} is up", HEAL_SECONDS, lambda: self.watch() or server.is_up())
+            if server is not world.zookeeper:
+                self.restart_if_it_hangs(server)
+            wait_for(f"{server.name} in {server.folder.name} is up", HEAL_SECONDS, lambda: self.watch() or server.is_up())
         wait_for("chxad is ready", HEAL_SECONDS, lambda: self.client.request("GET", "/readyz").status == 200)
 
     def unfinished(self):
