@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 import pytest
+
 from fixtures import *  # noqa: F403
 from node import Node
 
