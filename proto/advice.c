@@ -487,10 +487,10 @@ char *advice_given_up(const json_t *records)
         const char *before = away ? "on the disk of node " : "in lost/ on node ";
         fprintf(out, "%s%s row%s in %zu transaction%s will not appear. %s ", unsure ? "up to " : "",
                 human_count(HUMAN_ROOM, (uint64_t)rows), rows == 1 ? "" : "s", n, n == 1 ? "" : "s",
-                unsure
-                    ? "Some or all of them may be in their tables: look there before you load or "
-                      "publish them again. What is left of them is"
-                    : "They are");
+                unsure ? "Some or all of them may be in their tables: look there before you load "
+                         "or publish them again. What is left of them is"
+                : away ? "They are"
+                       : "What is left of them is");
         json_t *ignored;
         json_object_foreach (nodes, name, ignored) {
             fprintf(out, "%s%s", before, name);

@@ -1311,6 +1311,8 @@ static void write_recorded(struct op *op)
     if (op->work_code == 0) {
         op_next(op);
     } else {
+        if (op->work_code == CHXA_E_ROLLBACK_ONLY && op->txn->lost == NULL)
+            op->txn->lost = mem_strdup(error_message(&op->work_error));
         error_move(&op->error, &op->work_error);
         op_blocking(op, unlink_work, unlinked);
     }

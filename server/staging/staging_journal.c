@@ -340,6 +340,14 @@ static int check_begun(int staged, int fd)
     return number;
 }
 
+static int writes_lost(const char *root, struct error *error)
+{
+    return error_set(error, CHXA_E_ROLLBACK_ONLY,
+                     "the journal that lists the transaction's writes is gone from %s/%s: roll "
+                     "back and write the rows again",
+                     root, STAGING_AREA);
+}
+
 /* Appends a line to the journal in `staged`, and closes `staged`. */
 static int writes_say(int staged, bool begins, const struct buf *line, const char *root,
                       struct error *error)
@@ -352,6 +360,8 @@ static int writes_say(int staged, bool begins, const struct buf *line, const cha
         number = append(fd, line);
     dirs_close(&fd);
     dirs_close(&staged);
+    if (number == -ENOENT && !begins)
+        return writes_lost(root, error);
     if (full) /* the commit could not read a longer journal */
         return error_set(error, CHXA_E_TOO_MANY_PARTS,
                          "the transaction's journal is full (%zu MiB): write larger batches",
@@ -385,8 +395,10 @@ int staged_writes_add(const char *root, const char *xid, const struct chxa_write
     int result = chxa_writes_encode(writes, n_writes, &text);
     if (result != 0)
         return error_set(error, result, "%s", chxa_error_text(result));
-    result = dirs_need_staged(root, xid, &staged, error);
-    if (result == 0) {
+    result = dirs_open_staged(root, xid, false, &staged, error);
+    if (result == 0 && staged < 0) {
+        result = writes_lost(root, error);
+    } else if (result == 0) {
         struct buf line = {0};
         buf_printf(&line, "write %s" LINE_END "\n", text);
         result = writes_say(staged, false, &line, root, error);

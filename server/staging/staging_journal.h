@@ -85,7 +85,7 @@ struct staging_journal {
 /* Creates the folder, if need be, and begins the list. This disk becomes the transaction's home. */
 int staged_writes_begin(const char *root, const char *xid, int64_t created_ms, struct error *error);
 /* Adds one INSERT's entries: all of them, or on failure none. It never creates the journal: if that
- * is gone, earlier writes are lost, too. TOO_MANY_PARTS: the journal is full. */
+ * is gone, earlier writes are lost, too (ROLLBACK_ONLY). TOO_MANY_PARTS: the journal is full. */
 int staged_writes_add(const char *root, const char *xid, const struct chxa_write *writes,
                       size_t n_writes, struct error *error);
 /* Adds the line "link" to the journal in `staged`, if there is one. 0 or negative errno. */

@@ -66,8 +66,9 @@ def test_the_folder_is_removed(engine, table, node, client, xid, running):
     client.write(xid, insert(table), ROWS, write_id="a").ok()
     if running:
         remove_folders(engine, xid)
-        client.write(xid, insert(table), b"3\n", write_id="b").fails("IO_FAILED")
-        client.prepare(xid).fails("PARTS_LOST")
+        for _ in range(2):
+            client.write(xid, insert(table), b"3\n", write_id="b").fails("ROLLBACK_ONLY")
+        client.prepare(xid).fails("ROLLBACK_ONLY")
         node.kill()
     else:
         node.kill()

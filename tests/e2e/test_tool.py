@@ -497,7 +497,7 @@ def test_blocked(tool, make, client, engine, table):
     tool("resolve", xid, "--discard", exit=2)
     tool("resolve", xid, "--discard", "--reason", "the table is gone", exit=8)
     told = tool("resolve", xid, "--discard", "--reason", "the table is gone", "--force").out
-    assert "2 rows in 1 transaction will not appear. They are in lost/ on node n1" in told
+    assert "2 rows in 1 transaction will not appear. What is left of them is in lost/ on node n1" in told
     document = tool.json("show", xid)["transactions"][0]
     assert document["state"] == "Committed" and document["heuristic"] == "rolled_back"
     assert document["given_reason"] == "the table is gone" and "gave rows up" in document["why"]

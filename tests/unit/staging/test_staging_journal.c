@@ -234,7 +234,7 @@ START_TEST(test_writes)
 {
     ck_assert_int_eq(read_writes(BEGUN_MS), -1);
     ck_assert_int_eq(add_writes(1, 1),
-                     CHXA_E_IO_FAILED); /* no journal: there may have been others in it */
+                     CHXA_E_ROLLBACK_ONLY); /* no journal: there may have been others in it */
     ck_assert_int_eq(read_writes(BEGUN_MS), -1);
     ck_assert_int_eq(staged_writes_begin(root, XID, BEGUN_MS, &err), 0);
     ck_assert_int_eq(read_writes(BEGUN_MS), 0);

@@ -322,9 +322,10 @@ START_TEST(what_was_given_up)
              "published later, when that node is back: chxa fsck names");
     gives_up("[" LOST("Committed", GONE ",\"heuristic\":\"hazard\",\"discarded_rows\":7") "]",
              "up to 7 rows in 1 transaction will not appear", "chxa restore");
-    gives_up("[" LOST("Committed", "\"heuristic\":\"mixed\",\"discarded_rows\":1") "]",
-             "1 row in 1 transaction will not appear. They are in lost/ on node n3. ",
-             "published later: chxa fsck names");
+    gives_up(
+        "[" LOST("Committed", "\"heuristic\":\"mixed\",\"discarded_rows\":1") "]",
+        "1 row in 1 transaction will not appear. What is left of them is in lost/ on node n3. ",
+        "published later: chxa fsck names");
 }
 
 int main(void)
