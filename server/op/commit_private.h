@@ -27,6 +27,7 @@ struct commit_part {
     enum part_fate fate;
     struct replica_trace trace; /* kept until the lists are read, which must happen after it */
     struct part_room room;      /* where a plain table may have it by now */
+    bool shared;                /* after a reboot: another folder of that table has its files */
     bool hopeless;              /* this attempt showed that the part cannot be attached */
 };
 
@@ -62,6 +63,7 @@ struct commit {
     bool passing;           /* the rejection is transient: ClickHouse lost its ZooKeeper */
     bool one_by_one;        /* attach parts singly, to find out which one to discard */
     uint64_t uptime_ms;     /* ClickHouse's, at "confirm" */
+    uint64_t lifetime_ms;   /* the table's old_parts_lifetime, at "confirm" */
     bool recheck;           /* after "settle", check the table before the next ALTER */
     bool explained;         /* "explain" has run */
     char *unexplained;      /* what it found, or NULL */

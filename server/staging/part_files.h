@@ -143,6 +143,9 @@ int staged_note_sent(const char *root, const char *xid, const struct chxa_part *
 /* Journals that these parts are attached. Call it once that is durable (part_attached.h). */
 int staged_note_done(const char *root, const char *xid, const struct chxa_part *parts, size_t n,
                      bool fsync, struct error *error);
+/* Journals that the clones of these parts are missing, and that no merge took them. */
+int staged_note_gone(const char *root, const char *xid, const struct chxa_part *parts, size_t n,
+                     bool fsync, struct error *error);
 /* Journals that the part was not attached and will not be, so it may be sent again. With `anew`,
  * the next clone must differ from the last one, whose content ClickHouse remembers. */
 int staged_note_back(const char *root, const char *xid, const struct chxa_part *part, bool anew,

@@ -131,6 +131,12 @@ int staged_note_done(const char *root, const char *xid, const struct chxa_part *
     return note(root, xid, "done", parts, n, NULL, durable, error);
 }
 
+int staged_note_gone(const char *root, const char *xid, const struct chxa_part *parts, size_t n,
+                     bool durable, struct error *error)
+{
+    return note(root, xid, "gone", parts, n, NULL, durable, error);
+}
+
 int staged_note_back(const char *root, const char *xid, const struct chxa_part *part, bool anew,
                      bool durable, struct error *error)
 {

@@ -60,7 +60,7 @@ static struct staged_note *note_of(struct staging_journal *journal, uint64_t num
     return &journal->notes[at];
 }
 
-enum event { EVENT_LINK, EVENT_SENT, EVENT_DONE, EVENT_BACK, EVENT_ANEW };
+enum event { EVENT_LINK, EVENT_SENT, EVENT_GONE, EVENT_DONE, EVENT_BACK, EVENT_ANEW };
 
 /* `sent` has the details of an EVENT_SENT. */
 static void note_event(struct staged_note *note, enum event event, const struct staged_note *sent)
@@ -69,8 +69,11 @@ static void note_event(struct staged_note *note, enum event event, const struct 
         note->linked = true;
     } else if (event == EVENT_DONE) {
         note->done = true;
+    } else if (event == EVENT_GONE) {
+        note->gone = true;
     } else if (event == EVENT_SENT) {
         note->sent = true;
+        note->gone = false;
         note->counts = sent->counts;
         note->plain = sent->plain;
         note->above = sent->above;
@@ -155,6 +158,8 @@ static void read_line(void *arg, char *line)
         read_numbers(journal, line + 4, EVENT_LINK);
     else if (strncmp(line, "done ", 5) == 0)
         read_numbers(journal, line + 4, EVENT_DONE);
+    else if (strncmp(line, "gone ", 5) == 0)
+        read_numbers(journal, line + 4, EVENT_GONE);
     else if (strncmp(line, "back ", 5) == 0)
         read_numbers(journal, line + 4, EVENT_BACK);
     else if (strncmp(line, "anew ", 5) == 0)
@@ -290,6 +295,8 @@ void staging_journal_write(const struct staged_note *note, struct buf *lines)
     else if (note->sent)
         buf_printf(lines, "sent %" PRIu64 " log %" PRIu64 " ids %" PRIu64 " ;\n", note->number,
                    note->counts.log, note->counts.ids);
+    if (note->gone)
+        buf_printf(lines, "gone %" PRIu64 " ;\n", note->number);
     if (note->done)
         buf_printf(lines, "done %" PRIu64 " ;\n", note->number);
 }

@@ -22,6 +22,7 @@
  *   clone 1000 inode 4711 birth 17… hash a1e1… made 8123@4f2c… ;
  *                              ClickHouse gets a clone of the part, not the part itself
  *   seen 1000 all_17_17_0 ;    the name that the clone had in the table
+ *   gone 1000 ;                the clone was missing before a merge could have removed it
  *   done 1000 1001 ;           these parts are attached, durably
  *   back 1000 ;                ClickHouse does not have the part: ignore its earlier lines
  *   anew 1000 ;                the same, and the next clone must differ from the last one
@@ -57,6 +58,7 @@ struct staged_note {
     bool linked;                  /* a write began to stage it */
     bool sent;                    /* an ALTER that attaches it may have been sent */
     bool done;                    /* it is attached */
+    bool gone;                    /* its clone is missing, and no merge took it */
     bool plain;                   /* it was sent to a plain table, and `above` is known */
     uint64_t above;               /* the table's highest block number at that time */
     struct replica_counts counts; /* when it was sent; 0: not known */

@@ -10,6 +10,7 @@ import pytest
 
 import servers
 from life import Life
+from power import BOOT_ID, EARLIER_BOOT_ID
 from rest import until
 from tables import Engine
 from test_blocked import COLUMNS, DEFINITION, Half, forgets_soon
@@ -62,19 +63,96 @@ def answer_doubts(half, word):
         until(lambda line=line: line.split()[1] not in str(half.life.client.commit(half.xid)))
 
 
+def restart(half, machine):
+    """Restarts ClickHouse. With `machine`, the journal is then of an earlier boot."""
+    half.engine.server.kill()
+    if machine:
+        journal = folder_of(half) / "journal"
+        journal.write_bytes(journal.read_bytes().replace(BOOT_ID, EARLIER_BOOT_ID))
+    half.engine.server.spawn()
+    half.engine.server.wait_up()
+
+
+def each_partition(half, action):
+    for month in (202401, 202402, 202403):
+        half.engine.query(f"ALTER TABLE {half.table} {action} PARTITION {month}")
+
+
 @pytest.mark.parametrize("engine_name,store_name", BOTH_ENGINES)
 @pytest.mark.parametrize("others_write", [False, True])
-def test_detached_is_emptied_while_clickhouse_is_down(own, store, home, others_write):
-    """Every block number since belongs to another part, so ours were never attached. They are sent again."""
+def test_the_clones_are_lost_in_a_reboot(own, store, home, others_write):
+    """Every block number since belongs to another part, so the table does not have ours. They are sent again."""
     half = Half(own, store, home, fault="commit.send:after")
-    [path] = own.paths(half.name)
-    own.server.kill()
-    empty(path / "detached")
-    own.server.spawn()
-    own.server.wait_up()
+    empty(own.paths(half.name)[0] / "detached")
+    restart(half, machine=True)
     if others_write:
         insert_and_merge(half)
     half.start()
+    half.ends_well()
+
+
+@pytest.mark.parametrize("engine_name,store_name", ONE_PAIR)
+@pytest.mark.parametrize("attached", [False, True])
+def test_a_restart_of_clickhouse_alone_loses_no_part(own, store, home, attached):
+    """So somebody has emptied detached/, or truncated the table. Both look the same."""
+    half = Half(own, store, home, fault="commit.attach:after" if attached else "commit.send:after")
+    own.query(f"TRUNCATE TABLE {half.table}")
+    empty(own.paths(half.name)[0] / "detached")
+    until_only_merged_parts(half)
+    restart(half, machine=False)
+    half.start()
+    answer_doubts(half, "done" if attached else "back")
+    until(lambda: half.state() == "Committed")
+    assert own.count(half.table) == (0 if attached else 20)
+    half.life.stop()
+
+
+@pytest.mark.parametrize("engine_name,store_name", ONE_PAIR)
+@pytest.mark.parametrize("machine,back_early", [(False, True), (True, True), (True, False)])
+def test_the_partitions_are_detached_over_a_restart(own, store, home, machine, back_early):
+    half = Half(own, store, home, fault="commit.attach:after")
+    each_partition(half, "DETACH")
+    until_only_merged_parts(half)
+    restart(half, machine)
+    if back_early:
+        each_partition(half, "ATTACH")
+    half.start()
+    answer_doubts(half, "done")
+    if not back_early:
+        each_partition(half, "ATTACH")
+    half.ends_well()
+
+
+@pytest.mark.parametrize("engine_name,store_name", BOTH_ENGINES)
+@pytest.mark.parametrize("settings", ["", " SETTINGS old_parts_lifetime = 5"])
+def test_a_mutation_is_no_room(engine, store, home, settings):
+    """With so short a lifetime, it proves nothing that the parts are missing."""
+    until(lambda: int(engine.value("SELECT uptime()")) >= 2)
+    half = Half(engine, store, home, DEFINITION + settings, fault="commit.send:after")
+    empty(engine.paths(half.name)[0] / "detached")
+    engine.query(f"INSERT INTO {half.table} FORMAT CSV", body=rows_of(2000, 3))
+    engine.query(f"ALTER TABLE {half.table} DELETE WHERE a = 999")
+    until(lambda: engine.value(f"SELECT min(is_done) FROM system.mutations WHERE table = '{half.name}'") == "1")
+    insert_and_merge(half)
+    half.start()
+    answer_doubts(half, "back")
+    half.ends_well()
+
+
+@pytest.mark.parametrize("engine_name,store_name", [("26.7", "sqlite")])
+def test_what_was_gone_early_is_never_merged_away(engine, store, home):
+    """The room that is left when the sources of merges are removed changes nothing."""
+    until(lambda: int(engine.value("SELECT uptime()")) >= 2)
+    settings = forgets_soon(engine).replace("lifetime = 1", "lifetime = 99")
+    half = Half(engine, store, home, DEFINITION + settings, fault="commit.send:after")
+    empty(engine.paths(half.name)[0] / "detached")
+    half.start()
+    half.life.client.commit(half.xid).fails("BLOCKED")
+    engine.query(f"ALTER TABLE {half.table} MODIFY SETTING old_parts_lifetime = 0")
+    engine.query(f"INSERT INTO {half.table} FORMAT CSV", body=rows_of(2000, 3))
+    insert_and_merge(half)
+    until_only_merged_parts(half)
+    answer_doubts(half, "back")
     half.ends_well()
 
 
