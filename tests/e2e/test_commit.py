@@ -220,7 +220,7 @@ def in_the_alter(engine, start_node, hook, **options):
 def test_stolen_while_the_journal_cannot_be_written(engine, start_node, xid):
     """A part is taken from detached/ within the ATTACH, and that cannot be noted: still it does not count as attached,
     although the table gets others that equal it."""
-    until(lambda: int(engine.value("SELECT uptime()")) >= 2)  # after a restart of ClickHouse, it would be sent again
+    until(lambda: int(engine.value("SELECT uptime()")) >= 2)
     engine.make("a", COLUMNS, DEFINITION)
     detached = engine.paths("a")[0] / "detached"
     journal = next(root / "chxa" / f"t-{xid}" / "journal" for root in engine.roots())
