@@ -2,7 +2,7 @@
  *
  * See replica_quorum.h. A look takes four queries, because 18.16 reads system.zookeeper only by a
  * literal path: the table's path, the names of its replicas, the parts of all of them, and then the
- * parts that have rows here. The last one comes last, so that it shows every empty part of the third.
+ * parts that are here. The last one comes last, so that it shows every empty part of the third.
  */
 #include "ch/replica_quorum.h"
 
@@ -233,16 +233,20 @@ static uint64_t fewest_copies(const struct spans *wanted)
     return fewest;
 }
 
-/* A name in ZooKeeper is no evidence of rows: ClickHouse replaces a lost part by an empty one. */
-static void check_rows(struct replica_watch *watch, const struct spans *filled,
-                       const struct spans *empty, struct error *error)
+/* This replica's parts: active with rows, active without, and replaced ones with rows. */
+enum served { SERVED_FILLED, SERVED_EMPTY, SERVED_BEFORE, SERVED_COUNT };
+
+/* A name in ZooKeeper is no evidence of rows: ClickHouse replaces a lost part by an empty one. If a
+ * merge has emptied the part (TTL, collapsing), its source is still here for a while. */
+static void check_rows(struct replica_watch *watch, const struct spans *served, struct error *error)
 {
     bool missing = false;
     for (size_t i = 0; i < watch->wanted.n; i++) {
         const struct span *span = &watch->wanted.items[i];
-        bool here = spans_cover(filled, span);
+        bool empty = spans_cover(&served[SERVED_EMPTY], span);
+        bool here = spans_cover(&served[empty ? SERVED_BEFORE : SERVED_FILLED], span);
         missing = missing || !here || span->copies == 0;
-        watch->gone = watch->gone || (!here && (span->copies == 0 || spans_cover(empty, span)));
+        watch->gone = watch->gone || (!here && (span->copies == 0 || empty));
     }
     if (watch->gone)
         error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
@@ -254,23 +258,24 @@ static void check_rows(struct replica_watch *watch, const struct spans *filled,
                   "a part with the rows is missing on this replica");
 }
 
-/* Rows: [a part's name, 1 if it has rows]. */
+/* Rows: [a part's name, enum served]. */
 static void served_listed(void *arg, const struct ch_answer *answer)
 {
     struct replica_watch *watch = arg;
-    struct spans filled = {0}, empty = {0};
+    struct spans served[SERVED_COUNT] = {{0}};
     json_t *rows = rows_of(answer);
     for (size_t i = 0; i < json_array_size(rows); i++) {
         const json_t *row = json_array_get(rows, i);
-        spans_add_part(json_integer_value(json_array_get(row, 1)) ? &filled : &empty,
-                       member_at(row, 0), watch->old_syntax);
+        size_t kind = (size_t)json_integer_value(json_array_get(row, 1));
+        if (kind < SERVED_COUNT)
+            spans_add_part(&served[kind], member_at(row, 0), watch->old_syntax);
     }
-    spans_reduce(&filled);
-    spans_reduce(&empty);
+    for (size_t i = 0; i < SERVED_COUNT; i++)
+        spans_reduce(&served[i]);
     if (rows)
-        check_rows(watch, &filled, &empty, answer->error);
-    spans_clear(&filled);
-    spans_clear(&empty);
+        check_rows(watch, served, answer->error);
+    for (size_t i = 0; i < SERVED_COUNT; i++)
+        spans_clear(&served[i]);
     json_decref(rows);
     watch->done(watch->arg, answer->error->code, answer->error, fewest_copies(&watch->wanted));
 }
@@ -281,8 +286,8 @@ static void list_served(struct replica_watch *watch)
 {
     struct buf sql = {0};
     sql_put(&sql,
-            "SELECT name, filled FROM (SELECT name, toUInt8(rows > 0) AS filled FROM system.parts"
-            " WHERE active AND database = %q AND table = %q)",
+            "SELECT name, kind FROM (SELECT name, toUInt8(if(active, rows = 0, 2)) AS kind"
+            " FROM system.parts WHERE (active OR rows > 0) AND database = %q AND table = %q)",
             member_at(watch->place, PLACE_DATABASE), member_at(watch->place, PLACE_TABLE));
     in_partitions(watch, &sql);
     send_query(watch->client, &sql, watch->timeout_ms, served_listed, watch);

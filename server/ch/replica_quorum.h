@@ -34,8 +34,8 @@ void replica_watch_free(struct replica_watch *watch);
  * parts that this replica has in the partition at the first look stand in for it. */
 void replica_watch_add(struct replica_watch *watch, const char *partition_id, const char *name);
 
-/* copies: how many replicas have the rarest part. It is an error if an added part has no rows on this
- * replica. A watch of all parts skips those that no replica has; UINT64_MAX: no part is left. */
+/* copies: how many replicas have the rarest part. It is an error if this replica has lost an added
+ * part. A watch of all parts skips those that no replica has; UINT64_MAX: no part is left. */
 typedef void replica_watch_cb(void *arg, int code, struct error *error, uint64_t copies);
 void replica_watch_look(struct replica_watch *watch, struct ch_client *client,
                         const struct ch_caps *caps, uint64_t timeout_ms, replica_watch_cb *done,

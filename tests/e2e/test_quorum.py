@@ -184,6 +184,16 @@ def test_a_lost_part_is_no_quorum(engine, start_node, pair, xid, restart):
     assert engine.count(rescue) == 1
 
 
+def test_rows_that_expire_at_once(only_26, engine, client, xid):
+    expiring = " TTL d + INTERVAL 1 DAY SETTINGS remove_empty_parts = 0, old_parts_lifetime = 480"
+    pair = Pair(engine, DEFINITION + expiring)
+    client.written(xid, INSERT.format(pair.here), ROW, quorum=2)
+    waits(client, xid)
+    until(lambda: engine.count(pair.here) == 0)
+    pair.fetch()
+    client.commit(xid, wait_ms=30000).ok()
+
+
 def test_the_table_goes_away(engine, client, pair, xid):
     client.written(xid, INSERT.format(pair.here), ROW, quorum=2)
     waits(client, xid)
