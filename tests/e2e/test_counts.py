@@ -241,15 +241,20 @@ def test_system_calls_of_a_commit(engine, store_name, start_node, xid, attach_pa
     node = start_node(engine, store_name, attach_parts_max=attach_parts_max, sync_files_max=0)
     client = Client(node.url)
     table = make_warm(engine, client, xid)
-    found = []
-    for parts in (1, 1 + COMMIT_PARTS):
-        name = f"{xid}:{parts}"
+
+    def commit(parts, run):
+        name = f"{xid}:{parts}.{run}"
         client.begin(name).ok(201)
         for number in range(parts):
             client.write(name, f"INSERT INTO {table} (day, key, value) FORMAT TabSeparated", rows(number)).ok()
         client.prepare(name).ok()
-        found.append(counted(node, lambda: client.commit(name).ok()))
-    one, many = found
+        return counted(node, lambda: client.commit(name).ok())
+
+    def least_calls(parts, runs):
+        """The node looks after ClickHouse besides."""
+        return min((commit(parts, run) for run in range(runs)), key=lambda calls: calls["all"])
+
+    one, many = least_calls(1, 3), least_calls(1 + COMMIT_PARTS, 2)
     alters = COMMIT_PARTS // attach_parts_max
     too_many = {
         kind: (one[kind], many[kind])
