@@ -23,6 +23,7 @@ def streams(classes, flink):
     return call
 
 
+@pytest.mark.big
 @pytest.mark.parametrize("version", [pytest.param(OLDEST, marks=pytest.mark.slow), NEWEST])
 def test_one_node(streams, engine, node, version):
     streams([node], [engine], "encoderAndChangedType", "encoderAndHarmlessChanges", "encoderWithMistakes", "mapper",
