@@ -33,6 +33,7 @@ def todays_jar():
     return max(java.JAVA.glob("flink/target/flink-connector-chxa-*.jar"), key=lambda jar: jar.stat().st_mtime)
 
 
+@pytest.mark.big
 @pytest.mark.parametrize(("engine_name", "store_name"), [("26.7", "zookeeper")])
 def test_savepoint_with_pending_transactions(engine, store_name, start_node, tmp_path):
     flink = java.resolve("flink.xml", f"flink-{java.NEWEST}", f"-Dflink.version={java.NEWEST}")
