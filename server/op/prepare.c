@@ -252,10 +252,12 @@ static void room_known(void *arg, int code, struct error *error, uint64_t delay_
         return;
     }
     txn_note(op->txn, NULL);
-    if (delay_ms)
-        op_retry(op, prepare_sync, delay_ms);
-    else
+    if (delay_ms == 0) {
         op_next(op);
+        return;
+    }
+    txn_pump(op->txn); /* a rollback that came during the check need not wait for the delay */
+    op_retry(op, prepare_sync, delay_ms);
 }
 
 /* The last chance for back-pressure: once the rows are promised, they must be attached. */
