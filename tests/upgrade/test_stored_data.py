@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Each released revision leaves data, and today's chxad continues with it."""
 
+import contextlib
+import http.client
 import itertools
 import re
 import shutil
@@ -12,7 +14,7 @@ import released
 import servers
 import stored
 from old_data import begun, keys
-from rest import until
+from rest import Client, until
 
 each_release = pytest.mark.parametrize("revision", released.REVISIONS)
 
@@ -249,11 +251,19 @@ def start_until_upgraded(node):
     seen = node.log_path.stat().st_size
     node.spawn()
 
-    def is_over():
-        return node.process.poll() is not None or b"the store is upgraded" in node.log_path.read_bytes()[seen:]
+    def outcome():
+        """A start after a kill in the sync of the last change has nothing to convert, so only its metric tells."""
+        is_dead = node.process.poll() is not None
+        if b"the store is upgraded" in node.log_path.read_bytes()[seen:]:
+            return "upgraded"
+        if is_dead:
+            return "dead"
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            if b"\nchxa_store_upgraded 1\n" in Client(f"http://{node.address}").request("GET", "/metrics").body:
+                return "upgraded"
+        return None
 
-    until(is_over, node.log_tail, seconds=60, pause=0.02)
-    return b"the store is upgraded" in node.log_path.read_bytes()[seen:]
+    return until(outcome, node.log_tail, seconds=60, pause=0.02) == "upgraded"
 
 
 @each_release
