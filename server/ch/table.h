@@ -10,6 +10,7 @@
 #define CHXA_CH_TABLE_H
 
 #include "ch/ch_http.h"
+#include "ch/cluster.h"
 #include "ch/table_stamp.h"
 
 struct ch_caps {
@@ -60,6 +61,8 @@ struct ch_disk {      /* where staged parts of tables on this disk live */
 /* The engine that keeps no rows, and only hands them to materialized views. Such a table has no
  * disks. */
 #define TABLE_NULL "Null"
+/* The engine that hands its rows to the shards of a cluster. Such a table has no disks either. */
+#define TABLE_DISTRIBUTED "Distributed"
 
 struct ch_table {
     char *database;
@@ -85,8 +88,10 @@ struct ch_table {
     size_t n_disks;
     char **columns; /* the default column list of an INSERT, in order */
     size_t n_columns;
-    size_t n_views;           /* materialized views that read from it */
-    char *definition;         /* absolute path of ClickHouse's definition file; NULL: unknown */
+    struct cluster_route *route; /* of a Distributed table; else NULL */
+    char *structure;  /* of a Distributed table: its columns and constraints, for a CREATE */
+    size_t n_views;   /* materialized views that read from it */
+    char *definition; /* absolute path of ClickHouse's definition file; NULL: unknown */
     struct table_stamp stamp; /* that file's stamp, taken after ClickHouse answered */
     /* New db.name of the table that `staged` describes (table_cache_load). NULL: not renamed,
      * dropped, or unknown. */

@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What a Distributed table does with rows: the table that they go to, the sharding key, and the
+ * shards of its cluster. table.h loads and caches this as ch_table.route.
+ *
+ * Threads: the loop's for cluster_route_load; the rest is pure.
+ */
+#ifndef CHXA_CH_CLUSTER_H
+#define CHXA_CH_CLUSTER_H
+
+#include "ch/ch_http.h"
+
+struct cluster_replica {
+    char *address; /* host_name:port, as system.clusters shows them */
+    bool is_local; /* this server. 18.16 also says so of other servers on its machine */
+};
+
+enum cluster_replication { /* a shard's internal_replication */
+                           CLUSTER_INTERNAL,
+                           CLUSTER_NOT_INTERNAL,
+                           CLUSTER_UNTOLD, /* this version of ClickHouse does not show it */
+};
+
+struct cluster_shard {
+    uint32_t number; /* shard_num: its index plus one */
+    uint32_t weight;
+    enum cluster_replication replication;
+    struct cluster_replica *replicas; /* at least one */
+    size_t n_replicas;
+};
+
+struct cluster_route {
+    char *cluster;                /* with its macros expanded */
+    char *database, *table;       /* where the rows go on each shard */
+    char *key;                    /* the sharding key; "": none */
+    char *key_type;               /* NULL with one shard, where ClickHouse ignores the key */
+    struct cluster_shard *shards; /* at least one */
+    size_t n_shards;
+    bool tells_replication; /* system.clusters has internal_replication */
+    char *shards_text;      /* ClickHouse's answer to cluster_put_shards */
+    char *fingerprint;      /* SHA-256 of all of the above */
+};
+
+struct cluster_route *cluster_route_copy(const struct cluster_route *route); /* NULL gives NULL */
+void cluster_route_free(struct cluster_route *route);                        /* NULL is fine */
+
+/*
+ * Asks ClickHouse for the route of a table with this engine clause. The callback owns the route.
+ * Errors: as in ch_ask.h; TARGET_UNSUPPORTED, with the way out, if we cannot place rows as an
+ * INSERT does, or an INSERT would fail too.
+ */
+typedef void cluster_route_cb(void *arg, int code, struct error *error,
+                              struct cluster_route *route);
+void cluster_route_load(struct ch_client *client, const char *database, const char *table,
+                        const char *engine_full, uint64_t timeout_ms, cluster_route_cb *done,
+                        void *arg);
+
+/* Appends a scalar subquery. It gives route->shards_text while the cluster is unchanged. */
+void cluster_put_shards(const struct cluster_route *route, struct buf *sql);
+
+/* Decides whether every replica of the shard must get its rows, or any one. replicated: the
+ * shard's table is a Replicated one. TARGET_UNSUPPORTED if ClickHouse does not say. */
+int cluster_shard_needs_all(const struct cluster_route *route, const struct cluster_shard *shard,
+                            bool replicated, bool *ret_all, struct error *error);
+
+#endif
