@@ -768,6 +768,29 @@ components:
         discarding:
           type: boolean
           description: Committing, and an operator gave up the rows that cannot be attached.
+        parent:
+          type: string
+          nullable: true
+          description: If this is a branch, the id of its root, which alone decides how it ends.
+        branches:
+          type: array
+          nullable: true
+          description: >-
+            If it has written to a Distributed table: one entry for each node that holds rows of it, the owner included.
+            Until the prepare only the owner knows them, and lists show none.
+          items:
+            type: object
+            required: [xid, node, shards, rows, bytes]
+            properties:
+              xid:
+                allOf: [{$ref: "#/components/schemas/Id"}]
+                description: The transaction that holds the rows there. At the owner, that is the root itself.
+              node: {type: string}
+              shards:
+                type: array
+                items: {type: integer, minimum: 1}
+              rows: {$ref: "#/components/schemas/Count"}
+              bytes: {$ref: "#/components/schemas/Count"}
         rows:
           allOf: [{$ref: "#/components/schemas/Count"}]
           description: Rows that were written, without those that materialized views made of them.

@@ -10,6 +10,7 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
+#include "base/record_branch.h"
 #include "base/record_summary.h"
 #include "proto/errors.h"
 #include "proto/json_exact.h"
@@ -186,8 +187,11 @@ struct chxa_totals chxa_record_totals(const struct chxa_record *record)
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *write = &record->writes[i];
         bool by_client = write->view == NULL;
-        sum.inserts += by_client;
-        sum.rows = add(sum.rows, by_client ? write->rows : 0);
+        /* In a root, the client's write has counted the rows of its shares. */
+        bool counts = by_client && !write->dropped &&
+                      (record->parent || !chxa_is_share(record, write->write_id));
+        sum.inserts += counts;
+        sum.rows = add(sum.rows, counts ? write->rows : 0);
         sum.bytes = add(sum.bytes, write->bytes);
         sum.parts += write->n_parts;
         for (size_t j = 0; record->n_discarded && j < write->n_parts; j++)
@@ -228,6 +232,10 @@ void chxa_record_sum(struct chxa_record *record, const struct chxa_record *whole
     record->total_rows = sum.rows;
     record->total_bytes = sum.bytes;
     record->total_parts = sum.parts;
+    json_t *branches = chxa_record_is_root(whole) ? chxa_branches_sum(whole) : NULL;
+    free(record->branches);
+    record->branches = json_array_size(branches) ? json_dumps(branches, JSON_COMPACT) : NULL;
+    json_decref(branches);
 }
 
 /* ---- discarded parts ---- */
@@ -808,6 +816,8 @@ json_t *chxa_record_to_json(const struct chxa_record *record, enum chxa_shown sh
                        : NULL;
     put_shown(json, record_fields, &copy);
     json_object_set_new(json, "meta", meta ? meta : json_null());
+    json_object_set_new(json, "branches",
+                        chxa_record_is_root(record) ? chxa_branches_of(record) : json_null());
     if (shown != CHXA_SHOWN_LISTED || record->state != CHXA_INITIALIZED)
         put_totals(json, record);
     if (shown != CHXA_SHOWN_LISTED)

@@ -88,6 +88,12 @@ bool prepare_runs(const struct txn *txn)
     return txn->op && txn->op->kind == &prepare_kind;
 }
 
+bool prepare_drains(const struct txn *txn)
+{
+    return prepare_runs(txn) && prepare_steps[txn->op->at].run == prepare_drain &&
+           txn->writes_in_flight > 0;
+}
+
 static void drained(struct prepare *prepare)
 {
     struct op *op = &prepare->op;

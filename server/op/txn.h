@@ -295,6 +295,8 @@ void begin_start(struct txn *txn, const struct waiter *waiter);
 void prepare_start(struct txn *txn, bool one_phase);
 /* True while a prepare is running. It waits for the writes in flight. */
 bool prepare_runs(const struct txn *txn);
+/* True while it does wait for them, so that their shares may still be admitted. */
+bool prepare_drains(const struct txn *txn);
 /* recovering: the record already says Committing, so check the disk first. Or it says Committed
  * because an operator abandoned it: then attach nothing, and set the remaining parts aside. */
 void commit_start(struct txn *txn, bool recovering);

@@ -261,6 +261,12 @@ class AccessDenied(Error):
     code, retryable, outcome_known = "ACCESS_DENIED", False, True
 
 
+class MemberUnavailable(Error):
+    """A node that the transaction needs for a shard cannot be reached."""
+
+    code, retryable, outcome_known = "MEMBER_UNAVAILABLE", True, True
+
+
 class Unreachable(Error):
     """No node that could serve this can be reached."""
 

@@ -53,6 +53,7 @@ public enum ErrorCode {
     ROLLBACK_ONLY(XAException.XA_RBROLLBACK, false, true),
     UNAUTHENTICATED(XAException.XAER_RMFAIL, false, true),
     ACCESS_DENIED(XAException.XAER_RMFAIL, false, true),
+    MEMBER_UNAVAILABLE(XAException.XAER_RMFAIL, true, true),
 
     /** No node that could serve this can be reached. */
     UNREACHABLE(XAException.XAER_RMFAIL, true, true),

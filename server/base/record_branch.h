@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What a record says about a transaction over several nodes. op/branch.h has the protocol.
+ *
+ *   root    The client's transaction. It has a `token` and no `parent`.
+ *   branch  What another node holds of it: a transaction with the same token, and the root's xid as
+ *           its `parent`.
+ *   share   Rows for one shard: an ordinary write into the root or a branch, whose write_id begins
+ *           with chxa_share_prefix. It counts only if a client's write in the root names it.
+ *
+ * A client's write names all its shares in `shares`, those at the root's own node too:
+ *   [{"node": "n2", "id": "share.<token>.…", "shard": 2, "rows": 10, "bytes": 990}]
+ * The root's `branches` sums them by node. The entry of the root's own node has the root's xid:
+ *   [{"xid": "branch.<token>.n2", "node": "n2", "shards": [2], "rows": 10, "bytes": 990}]
+ *
+ * Pure; any thread. The caller frees every result.
+ */
+#ifndef CHXA_BASE_RECORD_BRANCH_H
+#define CHXA_BASE_RECORD_BRANCH_H
+
+#include "base/record.h"
+
+#define CHXA_TOKEN_BYTES 32u /* lower-case hex */
+
+static inline bool chxa_record_is_root(const struct chxa_record *record)
+{
+    return record->token && record->parent == NULL;
+}
+
+/* "branch.<token>.<node>" */
+char *chxa_branch_xid(const char *token, const char *node);
+/* The reverse. NULL if the xid is not that of a branch at this node. */
+char *chxa_branch_token(const char *xid, const char *node);
+
+/* "share.<token>." */
+char *chxa_share_prefix(const char *token);
+/* True if this is the write_id of a share in that root or branch. */
+bool chxa_is_share(const struct chxa_record *record, const char *write_id);
+/* The ids of the shares that count at the node, as an array. The root must have its writes. */
+json_t *chxa_shares_at(const struct chxa_record *root, const char *node);
+
+/* Sums the shares of the root's writes, as `branches` has them. */
+json_t *chxa_branches_sum(const struct chxa_record *root);
+/* The stored `branches` or, while the root is Initialized, that sum. Always an array. */
+json_t *chxa_branches_of(const struct chxa_record *root);
+/* The same without the root's own entry. */
+json_t *chxa_branches_elsewhere(const struct chxa_record *root);
+/* True if the root's stored `branches` has this xid. */
+bool chxa_branches_list(const struct chxa_record *root, const char *xid);
+
+#endif
