@@ -1128,6 +1128,10 @@ components:
               live:
                 type: boolean
                 description: The node holds its lock in the store.
+              addresses:
+                type: array
+                items: {type: string, example: "ch1.example:9000"}
+                description: How system.clusters names its ClickHouse. Empty with the SQLite store.
     Error:
       type: object
       required: [error]

@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
+#include "op/peers.h"
 
 #include <jansson.h>
 #include <signal.h>
@@ -119,6 +120,7 @@ static void part_stopped(void *arg)
     if (--daemon->stopping_parts > 0)
         return;
     coord_halt(daemon->coord);
+    peers_halt(coord_peers(daemon->coord));
     store_close(daemon->store, store_closed, daemon);
 }
 
@@ -223,9 +225,11 @@ static int start_store(struct daemon *daemon, struct error *error)
 {
     int code = store_open(&daemon->loop, &daemon->config, daemon->url, coord_store_event,
                           daemon->coord, &daemon->store, error);
-    if (code == 0)
-        coord_set_store(daemon->coord, daemon->store);
-    return code;
+    if (code)
+        return code;
+    coord_set_store(daemon->coord, daemon->store);
+    coord_set_peers(daemon->coord, peers_new(&daemon->config, daemon->client, daemon->store));
+    return 0;
 }
 
 static void *json_alloc(size_t bytes)

@@ -5,6 +5,8 @@
 #include "api/api_private.h"
 #include "base/metrics.h"
 
+#include <string.h>
+
 void api_healthz(struct api_call *call)
 {
     api_answer(call, 200, NULL, 0, "text/plain", "ok\n", 3);
@@ -27,14 +29,26 @@ void api_metrics(struct api_call *call)
     buf_clear(&page);
 }
 
+static json_t *addresses_json(const char *addresses)
+{
+    json_t *array = json_array();
+    for (const char *at = addresses; at && *at;) {
+        size_t len = strcspn(at, ",");
+        json_array_append_new(array, json_stringn(at, len));
+        at += len + (at[len] == ',');
+    }
+    return array;
+}
+
 json_t *api_nodes_json(const struct store_result *result)
 {
     json_t *nodes = json_array();
     for (size_t i = 0; i < result->n_nodes; i++) {
         const struct store_node *node = &result->nodes[i];
-        json_array_append_new(nodes, json_pack("{s:s,s:s?,s:I,s:b,s:s?}", "node", node->name, "url",
-                                               node->url, "epoch", (json_int_t)node->epoch, "live",
-                                               node->live, "version", node->version));
+        json_array_append_new(nodes, json_pack("{s:s,s:s?,s:I,s:b,s:s?,s:o}", "node", node->name,
+                                               "url", node->url, "epoch", (json_int_t)node->epoch,
+                                               "live", node->live, "version", node->version,
+                                               "addresses", addresses_json(node->addresses)));
     }
     return nodes;
 }

@@ -82,6 +82,7 @@ struct ch_request {
     void *arg;
     const char *verb; /* for the metrics; NULL: not counted */
     uint64_t started_us;
+    bool is_call; /* see ch_call */
 
     CURL *easy;
     struct curl_slist *own_headers; /* for a proxied request or another account; owned */
@@ -137,7 +138,7 @@ struct ch_client {
     struct buf overrides;  /* more parameters, see ch_client_override */
     size_t shared_bytes;   /* the start of them that uploads get */
     struct curl_slist *query_headers, *upload_headers;
-    char *ca_file; /* or NULL */
+    char *ca_file, *certificate_file, *key_file; /* or NULL */
     struct ch_client_config config;
 
     struct request_list queued[REQUEST_KINDS], running, due;
@@ -196,6 +197,7 @@ static void request_deliver(struct ch_request *request)
         .body = buf_str(&response->body),
         .body_bytes = response->body.len,
         .summary = response->summary ? response->summary : "",
+        .reason = request->reason,
         .error = &request->error,
     };
     uv_timer_stop(&request->timer);
@@ -323,6 +325,10 @@ static int classify(struct ch_request *request, CURLcode result)
     const char *text = "";
 
     int status = response->head_done ? response->status : 0;
+    if (request->is_call) /* an error may come before the body has ended */
+        return status >= 300 || (status && result == CURLE_OK)
+                   ? 0
+                   : classify_failure(request, result ? result : CURLE_GOT_NOTHING);
     if (status && ch_response_exception(response, &number, &text)) {
         if (ch_response_trimmed(text) == 0)
             return error_set(error, CHXA_E_CLICKHOUSE_REJECTED,
@@ -611,6 +617,8 @@ static void handle_gone(struct ch_client *client)
     curl_slist_free_all(client->query_headers);
     curl_slist_free_all(client->upload_headers);
     free(client->ca_file);
+    free(client->certificate_file);
+    free(client->key_file);
     free(client->url);
     buf_clear(&client->overrides);
     free(client);
@@ -758,6 +766,10 @@ static void set_options(struct ch_request *request, struct curl_slist *headers)
     if (client->ca_file) {
         curl_easy_setopt(easy, CURLOPT_CAINFO, client->ca_file);
         curl_easy_setopt(easy, CURLOPT_CAPATH, NULL); /* or the system's CAs stay trusted */
+    }
+    if (client->certificate_file) {
+        curl_easy_setopt(easy, CURLOPT_SSLCERT, client->certificate_file);
+        curl_easy_setopt(easy, CURLOPT_SSLKEY, client->key_file);
     }
     curl_easy_setopt(easy, CURLOPT_MAXAGE_CONN, CONNECTION_IDLE_S_MAX);
     curl_easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS, (long)client->config.connect_timeout_ms);
@@ -952,7 +964,7 @@ static void request_refuse(struct ch_request *request, int code, const char *why
 }
 
 /* Queues or refuses a new request. Either way, the callback comes later. */
-static void request_submit(struct ch_request *request, const struct ch_statement *statement)
+static void request_submit(struct ch_request *request, bool has_url)
 {
     struct ch_client *client = request->client;
     bool upload = request->kind == REQUEST_UPLOAD;
@@ -962,7 +974,7 @@ static void request_submit(struct ch_request *request, const struct ch_statement
         refusal = "the client is closing";
     else if (fault_prevents(request->end))
         refusal = FAULT_TEXT;
-    else if (!set_url(request, statement))
+    else if (!has_url)
         refusal = "the request cannot be made: out of memory, or the statement is too long";
     else if (!has_room(client, request->kind) && client->n_queued >= client->config.queue_max)
         refusal = "too many requests to ClickHouse are waiting";
@@ -973,8 +985,6 @@ static void request_submit(struct ch_request *request, const struct ch_statement
                        refusal);
         return;
     }
-    if (statement->n_account)
-        request->own_headers = make_headers(upload, statement->account, statement->n_account);
     set_options(request, request->own_headers ? request->own_headers
                          : upload             ? client->upload_headers
                                               : client->query_headers);
@@ -982,6 +992,14 @@ static void request_submit(struct ch_request *request, const struct ch_statement
     give_time(request);
     start_queued(client);
     request->blocked = upload && request->state == REQUEST_QUEUED;
+}
+
+static void statement_submit(struct ch_request *request, const struct ch_statement *statement)
+{
+    if (statement->n_account)
+        request->own_headers =
+            make_headers(request->kind == REQUEST_UPLOAD, statement->account, statement->n_account);
+    request_submit(request, set_url(request, statement));
 }
 
 static void request_start(struct ch_request *request)
@@ -1031,7 +1049,7 @@ struct ch_request *ch_query(struct ch_client *client, const struct ch_statement 
     struct ch_request *request = statement_new(client, REQUEST_QUERY, statement, done, arg);
     if (request->end == FAULT_OVERTAKEN)
         ch_query(client, statement, nobody, NULL);
-    request_submit(request, statement);
+    statement_submit(request, statement);
     return request;
 }
 
@@ -1055,7 +1073,7 @@ struct ch_request *ch_upload(struct ch_client *client, const struct ch_statement
         buf_puts(&request->body, statement->sql);
         buf_puts(&request->body, "\n");
     }
-    request_submit(request, statement);
+    statement_submit(request, statement);
     return request;
 }
 
@@ -1107,6 +1125,58 @@ void ch_request_cancel(struct ch_request *request)
                   was_sent(request) ? "the request to ClickHouse was cancelled after it was sent"
                                     : "the request to ClickHouse was cancelled before it was sent");
     request_finish_later(request);
+}
+
+/* ---- calls ---- */
+
+static bool set_call_url(struct ch_request *request, const struct ch_call *call)
+{
+    const char *base = request->client->url;
+    struct buf url = {0};
+    bool fits = true;
+    buf_append(&url, base, (size_t)(strrchr(base, '/') - base));
+    buf_puts(&url, call->path);
+    size_t query_at = url.len;
+    for (size_t i = 0; i < call->n_params; i++)
+        fits = fits && put_param(&url, call->params[i].name, call->params[i].value);
+    if (url.len > query_at)
+        url.data[query_at] = '?';
+    fits = fits && curl_easy_setopt(request->easy, CURLOPT_URL, buf_str(&url)) == CURLE_OK;
+    curl_easy_setopt(request->easy, CURLOPT_PATH_AS_IS, 1l); /* ".." is a valid id */
+    buf_clear(&url);
+    return fits;
+}
+
+struct ch_request *ch_call(struct ch_client *client, const struct ch_call *call, ch_answer_cb *done,
+                           void *arg)
+{
+    struct ch_request *request =
+        request_new(client, call->streams ? REQUEST_UPLOAD : REQUEST_QUERY, done, arg);
+    request->is_call = true;
+    request->timeout_ms = call->timeout_ms;
+    request->on_drain = call->on_drain;
+    request->end = fault_effect_starts(FAULT_CLICKHOUSE);
+    if (request->end == FAULT_OVERTAKEN)
+        request->end = FAULT_ANSWER_LOST;
+    if (request->end == FAULT_REFUSED)
+        request->end = FAULT_ERROR;
+    request->slow_ms = fault_slow_ms();
+    request->sql = mem_strdup(call->body ? call->body : "");
+    request->own_headers = make_headers(call->streams, call->headers, call->n_headers);
+    curl_easy_setopt(request->easy, CURLOPT_CUSTOMREQUEST, call->method);
+    request_submit(request, set_call_url(request, call));
+    return request;
+}
+
+struct ch_request *ch_call_refused(struct ch_client *client, struct error *error,
+                                   ch_answer_cb *done, void *arg)
+{
+    struct ch_request *request = request_new(client, REQUEST_UPLOAD, done, arg);
+    request->code = error->code;
+    error_move(&request->error, error);
+    request_enqueue(request);
+    request_finish_later(request);
+    return request;
 }
 
 /* ---- proxied requests ---- */
@@ -1228,7 +1298,9 @@ int ch_client_new(uv_loop_t *loop, const struct ch_client_config *config,
     client->loop = loop;
     client->config = *config;
     client->config.url = client->config.user = client->config.password = NULL;
-    client->config.ca_file = NULL;
+    client->config.ca_file = client->config.certificate_file = client->config.key_file = NULL;
+    client->certificate_file = mem_strdup(config->certificate_file);
+    client->key_file = mem_strdup(config->key_file);
     client->ca_file = config->ca_file ? mem_strdup(config->ca_file) : NULL;
     client->url =
         mem_printf("%s/?wait_end_of_query=1&send_progress_in_http_headers=0", config->url);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * HTTP requests to the node's own ClickHouse, with libcurl on the libuv loop. Only ch_http.c uses
- * curl. Statements are sent with wait_end_of_query=1 and send_progress_in_http_headers=0.
+ * HTTP requests to the node's own ClickHouse, and calls to other nodes, with libcurl on the libuv
+ * loop. Only ch_http.c uses curl. Statements are sent with wait_end_of_query=1 and
+ * send_progress_in_http_headers=0.
  *
  * Threads: the loop's. A request's done callback runs exactly once, even on cancel, and never
  * inside the call that started it. The request is freed afterwards.
@@ -48,7 +49,8 @@ struct ch_request;
 struct ch_client_config {
     const char *url;     /* http://host:port or https://…, as base/config_table.c checks it */
     const char *ca_file; /* https: CAs to trust instead of the system's, or NULL */
-    const char *user;    /* service account or NULL: sent as X-ClickHouse-User / X-ClickHouse-Key */
+    const char *certificate_file, *key_file; /* https: the client's certificate, or NULL */
+    const char *user; /* service account or NULL: sent as X-ClickHouse-User / X-ClickHouse-Key */
     const char *password; /* or NULL */
     uint64_t connect_timeout_ms;
     /* Concurrent requests; more are queued. A quarter is reserved for ch_query, so that slow
@@ -90,6 +92,7 @@ struct ch_answer {
     const char *body; /* NUL-terminated; valid during the callback */
     size_t body_bytes;
     const char *summary; /* X-ClickHouse-Summary or "" */
+    const char *reason;  /* curl's words for a failed connection, or "" */
     struct error *error; /* set if code is not 0; may be moved out */
 };
 typedef void ch_answer_cb(void *arg, const struct ch_answer *answer);
@@ -135,6 +138,26 @@ void ch_upload_end(struct ch_request *request);
 /* Closes the connection, so that ClickHouse sees a broken body; done gets CANCELLED. 18.16 inserts
  * a truncated body anyway, so the caller must retire the table that it wrote to. */
 void ch_request_cancel(struct ch_request *request);
+
+/* ---- calls to a server that is not ClickHouse ---- */
+
+struct ch_call {
+    const char *method, *path;
+    const struct ch_param *params;
+    size_t n_params;
+    const struct ch_param *headers; /* the client's own login is not sent */
+    size_t n_headers;
+    const char *body; /* or NULL */
+    bool streams;     /* the body follows, as after ch_upload */
+    void (*on_drain)(void *arg);
+    uint64_t timeout_ms; /* as in ch_statement */
+};
+/* Queued and limited like a statement; `call` is copied. done gets 0 for an answer of any status. */
+struct ch_request *ch_call(struct ch_client *client, const struct ch_call *call, ch_answer_cb *done,
+                           void *arg);
+/* A request that is never sent: done gets this error, which is moved. It discards a body. */
+struct ch_request *ch_call_refused(struct ch_client *client, struct error *error,
+                                   ch_answer_cb *done, void *arg);
 
 /* ---- proxied requests ---- */
 

@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "op/batch.h"
+#include "op/peers.h"
 #include "op/txn.h"
 #include "store/store_settle.h"
 
@@ -232,6 +233,16 @@ void coord_set_store(struct coord *coord, struct store *store)
     coord->store = store;
 }
 
+void coord_set_peers(struct coord *coord, struct peers *peers)
+{
+    coord->peers = peers;
+}
+
+struct peers *coord_peers(struct coord *coord)
+{
+    return coord->peers;
+}
+
 const char *coord_not_ready(const struct coord *coord)
 {
     return coord->not_ready;
@@ -275,6 +286,8 @@ void coord_store_event(void *arg, enum store_event event, const char *detail)
         mem_replace(&coord->store_trouble, NULL);
         log_info("store ready", "epoch=%llu detail=\"%s\"",
                  (unsigned long long)store_epoch(coord->store), detail);
+        if (coord->peers)
+            peers_store_ready(coord->peers);
         recover_again(coord);
         break;
     }

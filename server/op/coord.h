@@ -28,6 +28,7 @@
 struct budget;
 struct config;
 struct coord;
+struct peers;
 
 /* The arguments and the store are borrowed and must outlive the coordinator. url: the advertised
  * URL. memory: the budget for request bodies, or NULL. The coordinator is never freed, because
@@ -36,6 +37,9 @@ struct coord *coord_new(uv_loop_t *loop, const struct config *config, const char
                         struct budget *memory, struct ch_client *client);
 /* Call right after coord_new. It is separate because store_open needs the coordinator. */
 void coord_set_store(struct coord *coord, struct store *store);
+/* Likewise. Without peers, the coordinator can serve only local tables. */
+void coord_set_peers(struct coord *coord, struct peers *peers);
+struct peers *coord_peers(struct coord *coord);
 /* Pass this to store_open, with the coord as arg. READY starts recovery; LOST stops all changes. */
 void coord_store_event(void *coord, enum store_event event, const char *detail);
 /* Refuses new requests and gives running operations deadline_ms to finish. Any that remain are

@@ -7,7 +7,7 @@
  * setting clickhouse_addresses. The store keeps a copy of all that is published, so a lookup sends
  * no request. It may be a moment behind.
  *
- * A request names its addressee in the header PEERS_ADDRESSEE, and any other node refuses it. A node
+ * Requests to a node fail when it loses its lock. A request names its addressee in the header PEERS_ADDRESSEE, and any other node refuses it. A node
  * that serves https sends nothing over http.
  *
  * Threads: the loop's. A callback comes exactly once, on a later turn.
@@ -23,13 +23,15 @@
 
 #include <jansson.h>
 
-#define PEERS_ADDRESSEE "X-Chxa-Node"
+#define PEERS_ADDRESSEE "X-Chxa-Addressee"
 
 struct peers;
 
 /* The arguments are borrowed. Never freed. clickhouse: the client of the node's own server. */
 struct peers *peers_new(const struct config *config, struct ch_client *clickhouse,
                         struct store *store);
+/* Call when the store has become ready: the addresses are published without delay. */
+void peers_store_ready(struct peers *peers);
 /* Call before the store is closed. */
 void peers_halt(struct peers *peers);
 
@@ -81,7 +83,7 @@ typedef void peer_answer_cb(void *arg, const struct peer_answer *answer);
 struct ch_request *peers_ask(struct peers *peers, const struct peer_request *request,
                              peer_answer_cb *done, void *arg);
 /* A request with a streamed body: use ch_upload_takes, ch_upload_write and ch_upload_end, as after
- * ch_upload. Each node has connections and a queue of its own, so a frozen one delays no other. */
+ * ch_upload. It starts at once, and is not counted in the memory budget: the caller limits them. */
 struct ch_request *peers_upload(struct peers *peers, const struct peer_request *request,
                                 void (*on_drain)(void *arg), peer_answer_cb *done, void *arg);
 /* The node's HTTP client, for ch_proxy. Use it at once. MEMBER_UNAVAILABLE: the node is not live, or

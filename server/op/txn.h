@@ -134,6 +134,7 @@ struct coord {
     struct budget *memory; /* for request bodies in flight; or NULL */
     struct store *store;
     struct ch_client *client;
+    struct peers *peers;
     struct scratch_pool *pool;
     struct table_cache *tables;
     struct table_rooms *rooms; /* made by the first prepare */

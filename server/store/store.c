@@ -53,6 +53,7 @@ void store_base_init(struct store *store, const struct store_impl *impl, uv_loop
 void store_base_clear(struct store *store)
 {
     assert(store->mail_head == NULL && store->n_ops == 0 && store->n_settles == 0);
+    store_nodes_free(store->directory, store->n_directory);
     uv_mutex_destroy(&store->mail_mutex);
 }
 
@@ -168,6 +169,17 @@ const char *store_id(const struct store *store)
 
 /* ---- one request ---- */
 
+void store_nodes_free(struct store_node *nodes, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        free(nodes[i].name);
+        free(nodes[i].url);
+        free(nodes[i].version);
+        free(nodes[i].addresses);
+    }
+    free(nodes);
+}
+
 void store_op_clear_results(struct store_op *op)
 {
     struct store_result *ret = &op->ret;
@@ -179,14 +191,9 @@ void store_op_clear_results(struct store_op *op)
         free(ret->sinks[i].name);
         store_sink_clear(&ret->sinks[i].sink);
     }
-    for (size_t i = 0; i < ret->n_nodes; i++) {
-        free(ret->nodes[i].name);
-        free(ret->nodes[i].url);
-        free(ret->nodes[i].version);
-    }
     free(ret->records);
     free(ret->sinks);
-    free(ret->nodes);
+    store_nodes_free(ret->nodes, ret->n_nodes);
     free(ret->next);
     *ret = (struct store_result){0};
 }
@@ -218,6 +225,7 @@ static void op_deliver(struct store_mail *mail)
         [STORE_OP_ABANDON] = "abandon",   [STORE_OP_SINK_FORGET] = "sink_forget",
         [STORE_OP_SINKS] = "sinks",       [STORE_OP_COUNT] = "count",
         [STORE_OP_UPGRADE] = "upgrade",   [STORE_OP_UPGRADE_END] = "upgrade_end",
+        [STORE_OP_PUBLISH] = "publish",
     };
     struct store_op *op = (struct store_op *)mail;
     struct store_result *ret = &op->ret;
@@ -295,7 +303,7 @@ static struct store_op *op_new_for(struct store *store, enum store_op_kind kind,
     return op;
 }
 
-static bool writes_own_formats(const struct store *store)
+bool store_writes_own_formats(const struct store *store)
 {
     return clock_monotonic_ms() >= store->own_formats_ms;
 }
@@ -321,7 +329,8 @@ static int op_encode(struct store_op *op, const struct chxa_record *record)
         stored.has_writes = false; /* they stay in their old entries */
     else
         op->old_writes = record->old_writes;
-    bool is_own = writes_own_formats(op->store) || (op->writes && chxa_summary_is(op->writes));
+    bool is_own =
+        store_writes_own_formats(op->store) || (op->writes && chxa_summary_is(op->writes));
     int code = chxa_record_encode_as(&stored, is_own ? CHXA_RECORD_FORMAT : CHXA_RECORD_FORMAT_OLD,
                                      &op->text);
     op->text_bytes = code ? 0 : strlen(op->text);
@@ -385,7 +394,8 @@ void store_cas(struct store *store, const struct chxa_record *record, const char
 char *store_summary(const struct store *store, const struct chxa_record *record,
                     const struct chxa_record *whole)
 {
-    if (!writes_own_formats(store) || !record->has_writes || !chxa_record_ended_normally(record))
+    if (!store_writes_own_formats(store) || !record->has_writes ||
+        !chxa_record_ended_normally(record))
         return NULL;
     return chxa_summary_encode(whole->writes, whole->n_writes);
 }
@@ -441,7 +451,7 @@ bool store_is_upgraded(const struct store *store)
 
 bool store_upgrade_due(const struct store *store)
 {
-    return !store->upgraded && writes_own_formats(store);
+    return !store->upgraded && store_writes_own_formats(store);
 }
 
 uint64_t store_upgrade_era(const struct store *store)
@@ -468,7 +478,7 @@ void store_upgrade_record(struct store *store, const struct chxa_record *record,
 void store_upgrade_end(struct store *store, uint64_t era, store_result_cb *done, void *arg)
 {
     struct store_op *op = op_new(store, STORE_OP_UPGRADE_END, done, arg);
-    op_start(op, era == store->era && writes_own_formats(store) ? 0 : CHXA_E_STORE_CONFLICT);
+    op_start(op, era == store->era && store_writes_own_formats(store) ? 0 : CHXA_E_STORE_CONFLICT);
 }
 
 /* ---- sinks ---- */
@@ -595,6 +605,19 @@ void store_nodes(struct store *store, store_result_cb *done, void *arg)
 {
     struct store_op *op = op_new(store, STORE_OP_NODES, done, arg);
     op_start(op, 0);
+}
+
+const struct store_node *store_directory(const struct store *store, size_t *ret_n)
+{
+    *ret_n = store->n_directory;
+    return store->directory;
+}
+
+void store_publish(struct store *store, const char *addresses, store_result_cb *done, void *arg)
+{
+    struct store_op *op = op_new(store, STORE_OP_PUBLISH, done, arg);
+    op->text = mem_strdup(addresses);
+    op_start(op, is_sqlite(store->config) ? CHXA_E_INVALID_REQUEST : 0);
 }
 
 /* ---- for the implementations ---- */

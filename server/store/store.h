@@ -151,6 +151,8 @@ void store_count(struct store *store, store_result_cb *done, void *arg);
  */
 bool store_is_upgraded(const struct store *store);
 bool store_upgrade_due(const struct store *store);
+/* True in stages 2 and 3. Features that an older node would misread must wait for it. */
+bool store_writes_own_formats(const struct store *store);
 /* Changes whenever an older node has run. */
 uint64_t store_upgrade_era(const struct store *store);
 /* Indexes a record from store_get, of any owner. A finished one is also rewritten in today's
@@ -257,12 +259,19 @@ void store_list(struct store *store, const struct store_filter *filter, store_re
 
 struct store_node {
     char *name;
-    char *url;     /* last published */
-    char *version; /* the release that it ran last; NULL: it did not say */
+    char *url;       /* last published */
+    char *version;   /* the release that it ran last; NULL: it did not say */
+    char *addresses; /* of its ClickHouse, as last published; or NULL */
     uint64_t epoch;
     bool live; /* its lock is held now */
 };
 /* Every node the cluster has seen. */
 void store_nodes(struct store *store, store_result_cb *done, void *arg);
+/* The same nodes without a request, from a copy that ZooKeeper's watches keep up to date. Valid until
+ * the next turn. Empty with SQLite. */
+const struct store_node *store_directory(const struct store *store, size_t *ret_n);
+/* Publishes the addresses of this node's ClickHouse: "host:port,host:port". They stay until the next
+ * call, also across restarts. ZooKeeper only. */
+void store_publish(struct store *store, const char *addresses, store_result_cb *done, void *arg);
 
 #endif

@@ -45,6 +45,7 @@ enum store_op_kind {
     STORE_OP_ABANDON,
     STORE_OP_UPGRADE, /* a cas; without text if the record only needs its index entries */
     STORE_OP_UPGRADE_END,
+    STORE_OP_PUBLISH, /* text: the addresses */
 };
 
 /* One request. An implementation may use next; it fills the ret fields before store_op_finish. */
@@ -130,6 +131,8 @@ struct store {
     bool upgraded;
     uint64_t age_ms; /* at age_since_ms, which is monotonic */
     uint64_t age_since_ms;
+    struct store_node *directory; /* see store_directory */
+    size_t n_directory;
     size_t n_ops;
     size_t n_settles;
     struct store_settle *settles;
@@ -153,6 +156,8 @@ void store_post(struct store *store, struct store_mail *mail);
 void store_op_finish(struct store_op *op, int code);
 /* Clears the op's results, so that it can run again. */
 void store_op_clear_results(struct store_op *op);
+
+void store_nodes_free(struct store_node *nodes, size_t n);
 
 /* Sets `ready` and reports the event, unless it repeats the previous one. Loop's thread. */
 void store_emit(struct store *store, enum store_event event, uint64_t epoch, const char *detail);

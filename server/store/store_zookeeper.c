@@ -470,7 +470,7 @@ static void lock_taken(struct zk_call *call)
 static void lock_take(struct zk_store *zk, int32_t epoch_version, bool replaces)
 {
     const char *node = zk->base.config->node;
-    char *about = zk_about_text();
+    char *about = zk_about_text(zk, NULL);
     uint64_t epoch = (uint64_t)epoch_version + 1;
     char *text = mem_printf("%" PRIu64 " %s", epoch, zk->base.url);
     struct zk_multi *multi = zk_multi_new();

@@ -10,14 +10,15 @@
  *   store_zookeeper_read.c    get, list, count, nodes
  *   store_zookeeper_sink.c    the sink cache, sink_get, sinks
  *   store_zookeeper_sweep.c   removes znodes that are no longer needed
- *   store_zookeeper_formats.c which formats the other nodes read
+ *   store_zookeeper_formats.c which formats the other nodes read; the directory
  *   store_zookeeper_upgrade.c what older releases left
  *
  * Layout, below <chroot>/<cluster> (zk->base_path):
  *   format                   the number of this layout
  *   nodes/<node>             ephemeral: "<epoch> <url>"
  *   epochs/<node>            persistent: the URL last published; its data version is the epoch
- *   about/<node>             its release and the newest formats that it reads; set with the epoch
+ *   about/<node>             its release, the newest formats that it reads, and the addresses of
+ *                            its ClickHouse; set with the epoch, and when the addresses change
  *   txns/<00..ff>/<xid>      the record; bucket: first two hex digits of SHA-256 of the xid
  *   txns/…/<xid>/writes      all its writes, their summary, or "pieces:<bytes>"
  *   txns/…/<xid>/p-<i>       a piece of the writes; ignored unless "writes" says "pieces:"
@@ -323,9 +324,11 @@ bool zk_survey_repeat(struct zk_store *zk);
 void zk_survey_free(struct zk_survey *survey);
 /* The number in a successful get of `format`. */
 unsigned long zk_tree_format(const struct zk_call *call);
-/* Our `about`, and the release that one names (or NULL). The caller frees both. */
-char *zk_about_text(void);
-char *zk_about_version(const char *text);
+/* Our `about`, for the caller to free. addresses NULL: those that we published last. */
+char *zk_about_text(const struct zk_store *zk, const char *addresses);
+/* Sets the node's version and addresses from its `about`. */
+void zk_about_read(const char *text, struct store_node *node);
+void zk_publish(struct zk_run *run);
 
 /* ---- store_zookeeper_upgrade.c ---- */
 

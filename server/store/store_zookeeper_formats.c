@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Finds out which formats this node may write, and whether the indexes are complete: the stages of
- * store.h. The survey runs before the lock is taken, after it, and whenever a lock or the znode
- * `format` changes.
+ * store.h. The survey runs before the lock is taken, after it, and whenever a lock, an `about` or
+ * the znode `format` changes. What it reads of the nodes is kept as the store's directory.
  *
  * `format` has the number of the tree: 1 until the store is upgraded, then ZK_TREE_FORMAT. A node
  * publishes about/<node> in the multi that takes its epoch, which older releases do not. So a node
@@ -30,24 +30,51 @@ struct zk_survey {
     char **live; /* sorted */
     size_t n_live;
     struct surveyed_node {
-        char *name;
         int64_t epoch_zxid, about_zxid; /* 0: it never ran; it has no `about` */
     } * nodes;
+    struct store_node *directory; /* in the same order; NULL once the store has it */
     size_t n_nodes;
 };
 
-char *zk_about_text(void)
+char *zk_about_text(const struct zk_store *zk, const char *addresses)
 {
-    return mem_printf("{\"version\":\"%s\",\"tree\":%u,\"record\":%u,\"sink\":%d}", CHXA_VERSION,
-                      ZK_TREE_FORMAT, CHXA_RECORD_FORMAT, STORE_SINK_FORMAT);
+    const struct store *store = &zk->base;
+    for (size_t i = 0; i < store->n_directory && addresses == NULL; i++)
+        if (strcmp(store->directory[i].name, store->config->node) == 0)
+            addresses = store->directory[i].addresses;
+    json_t *about = json_pack("{s:s,s:i,s:i,s:i}", "version", CHXA_VERSION, "tree", ZK_TREE_FORMAT,
+                              "record", CHXA_RECORD_FORMAT, "sink", STORE_SINK_FORMAT);
+    if (addresses && *addresses)
+        json_object_set_new(about, "addresses", json_string(addresses));
+    char *text = mem_made(json_dumps(about, JSON_COMPACT));
+    json_decref(about);
+    return text;
 }
 
-char *zk_about_version(const char *text)
+void zk_about_read(const char *text, struct store_node *node)
 {
     json_t *about = json_loads(text, 0, NULL);
-    char *version = mem_strdup(json_string_value(json_object_get(about, "version")));
+    node->version = mem_strdup(json_string_value(json_object_get(about, "version")));
+    node->addresses = mem_strdup(json_string_value(json_object_get(about, "addresses")));
     json_decref(about);
-    return version;
+}
+
+static void published(struct zk_call *call)
+{
+    if (!zk_change_ended(call->run, call))
+        zk_run_finish(call->run, call->rc == ZOK ? 0 : CHXA_E_STORE_UNAVAILABLE);
+}
+
+void zk_publish(struct zk_run *run)
+{
+    struct store_op *op = run->op;
+    char *about = zk_about_text(run->zk, op->text);
+    free(op->text);
+    op->text = about;
+    struct zk_multi *multi = zk_change_new(run);
+    zk_multi_set(multi, zk_path(run->zk, "about", run->zk->base.config->node), about, strlen(about),
+                 -1);
+    zk_change_send(zk_call_new(run->zk, run, published), multi, true);
 }
 
 unsigned long zk_tree_format(const struct zk_call *call)
@@ -59,8 +86,7 @@ void zk_survey_free(struct zk_survey *survey)
 {
     if (survey == NULL)
         return;
-    for (size_t i = 0; i < survey->n_nodes; i++)
-        free(survey->nodes[i].name);
+    store_nodes_free(survey->directory, survey->directory ? survey->n_nodes : 0);
     free(survey->nodes);
     mem_free_texts(survey->live, survey->n_live);
     free(survey);
@@ -106,9 +132,9 @@ static bool judge_nodes(struct zk_store *zk, int64_t since_zxid)
     zk->has_about = false;
     for (size_t i = 0; i < survey->n_nodes; i++) {
         const struct surveyed_node *node = &survey->nodes[i];
-        bool is_us = strcmp(node->name, zk->base.config->node) == 0;
-        bool is_live = survey->n_live && bsearch(&node->name, survey->live, survey->n_live,
-                                                 sizeof *survey->live, mem_compare_texts);
+        const char *name = zk->base.directory[i].name;
+        bool is_us = strcmp(name, zk->base.config->node) == 0;
+        bool is_live = zk->base.directory[i].live;
         zk->has_about = zk->has_about || (is_us && node->about_zxid);
         if (node->epoch_zxid <= node->about_zxid || (!is_live && node->epoch_zxid <= since_zxid))
             continue;
@@ -116,7 +142,7 @@ static bool judge_nodes(struct zk_store *zk, int64_t since_zxid)
         if ((uint64_t)node->epoch_zxid > zk->base.era)
             zk->base.era = (uint64_t)node->epoch_zxid;
         if (!is_us) /* our predecessor will not come back while we have the lock */
-            *(is_live ? &running : &stopped) = node->name;
+            *(is_live ? &running : &stopped) = name;
     }
     set_stage(zk, running, stopped);
     return any;
@@ -135,6 +161,10 @@ static void format_got(struct zk_call *call)
         survey_end(zk, false);
         return;
     }
+    store_nodes_free(zk->base.directory, zk->base.n_directory);
+    zk->base.directory = zk->survey->directory;
+    zk->base.n_directory = zk->survey->n_nodes;
+    zk->survey->directory = NULL;
     bool is_ours = zk_tree_format(call) == ZK_TREE_FORMAT;
     bool older_ran = judge_nodes(zk, is_ours ? call->changed_zxid : 0);
     zk->format_version = call->version;
@@ -155,6 +185,8 @@ static void epoch_got(struct zk_call *call)
     struct zk_survey *survey = call->zk->survey;
     survey->failed = survey->failed || (call->rc != ZOK && call->rc != ZNONODE);
     survey->nodes[call->index].epoch_zxid = call->version > 0 ? call->changed_zxid : 0;
+    survey->directory[call->index].epoch = (uint64_t)call->version;
+    survey->directory[call->index].url = mem_strdup(call->data ? call->data : "");
 }
 
 static void about_got(struct zk_call *call)
@@ -162,6 +194,8 @@ static void about_got(struct zk_call *call)
     struct zk_survey *survey = call->zk->survey;
     survey->failed = survey->failed || (call->rc != ZOK && call->rc != ZNONODE);
     survey->nodes[call->index].about_zxid = call->changed_zxid;
+    if (call->rc == ZOK && call->changed_zxid >= survey->nodes[call->index].epoch_zxid)
+        zk_about_read(call->data, &survey->directory[call->index]);
 }
 
 /* The epoch is read first, so a node that starts in between does not look old. */
@@ -171,11 +205,16 @@ static void epochs_got(struct zk_call *call)
     struct zk_survey *survey = zk->survey;
     survey->failed = survey->failed || call->rc != ZOK;
     survey->nodes = mem_array(call->n_names, sizeof *survey->nodes);
+    survey->directory = mem_array(call->n_names, sizeof *survey->directory);
     survey->n_nodes = call->n_names;
     for (size_t i = 0; i < call->n_names; i++) {
         struct zk_call *epoch = zk_call_new(zk, NULL, epoch_got);
         struct zk_call *about = zk_call_new(zk, NULL, about_got);
-        survey->nodes[i].name = mem_strdup(call->names[i]);
+        survey->directory[i].name = mem_strdup(call->names[i]);
+        survey->directory[i].live =
+            survey->n_live && bsearch(&call->names[i], survey->live, survey->n_live,
+                                      sizeof *survey->live, mem_compare_texts);
+        about->watches = true;
         epoch->index = about->index = i;
         zk_call_get(epoch, zk_path(zk, "epochs", call->names[i]));
         zk_call_get(about, zk_path(zk, "about", call->names[i]));

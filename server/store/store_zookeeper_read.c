@@ -523,7 +523,7 @@ static void node_got(struct zk_call *call)
 static void about_got(struct zk_call *call)
 {
     if (call->rc == ZOK && call->changed_zxid >= call->run->stat.mzxid)
-        call->run->op->ret.nodes[call->index].version = zk_about_version(call->data);
+        zk_about_read(call->data, &call->run->op->ret.nodes[call->index]);
     nodes_part_got(call);
 }
 

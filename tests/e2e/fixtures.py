@@ -17,6 +17,7 @@ import pytest
 import servers
 from pairs import pytest_collection_modifyitems  # noqa: F401
 from rest import Client
+from shards import shards, start_shards  # noqa: F401
 from tables import Engine
 
 ENGINES = ("18.16", "26.7")
