@@ -12,17 +12,18 @@
 
 struct cluster_replica {
     char *address; /* host_name:port, as system.clusters shows them */
-    bool is_local; /* this server. 18.16 also says so of other servers on its machine */
+    bool is_local; /* this server. 18.16 says so of all replicas of this server's shard */
 };
 
-enum cluster_replication { /* a shard's internal_replication */
-                           CLUSTER_INTERNAL,
-                           CLUSTER_NOT_INTERNAL,
-                           CLUSTER_UNTOLD, /* this version of ClickHouse does not show it */
+/* A shard's internal_replication. */
+enum cluster_replication {
+    CLUSTER_INTERNAL,
+    CLUSTER_NOT_INTERNAL,
+    CLUSTER_UNTOLD, /* this version of ClickHouse does not show it */
 };
 
 struct cluster_shard {
-    uint32_t number; /* shard_num: its index plus one */
+    uint32_t number; /* shard_num */
     uint32_t weight;
     enum cluster_replication replication;
     struct cluster_replica *replicas; /* at least one */
@@ -30,10 +31,10 @@ struct cluster_shard {
 };
 
 struct cluster_route {
-    char *cluster;                /* with its macros expanded */
-    char *database, *table;       /* where the rows go on each shard */
-    char *key;                    /* the sharding key; "": none */
-    char *key_type;               /* NULL with one shard, where ClickHouse ignores the key */
+    char *cluster;          /* with its macros expanded */
+    char *database, *table; /* where the rows go on each shard */
+    char *key;              /* the sharding key; "": none */
+    unsigned key_bits;      /* its width; 0 with one shard, where ClickHouse ignores the key */
     struct cluster_shard *shards; /* at least one */
     size_t n_shards;
     bool tells_replication; /* system.clusters has internal_replication */
@@ -57,6 +58,11 @@ void cluster_route_load(struct ch_client *client, const char *database, const ch
 
 /* Appends a scalar subquery. It gives route->shards_text while the cluster is unchanged. */
 void cluster_put_shards(const struct cluster_route *route, struct buf *sql);
+
+/* The sum of the shards' weights. With several shards it is 1 to CLUSTER_WEIGHT_MAX, so that a
+ * statement can list one slot for each unit. */
+uint64_t cluster_weight(const struct cluster_route *route);
+#define CLUSTER_WEIGHT_MAX 32768u
 
 /* Decides whether every replica of the shard must get its rows, or any one. replicated: the
  * shard's table is a Replicated one. TARGET_UNSUPPORTED if ClickHouse does not say. */

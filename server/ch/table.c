@@ -92,6 +92,8 @@ void ch_table_clear(struct ch_table *table)
     }
     free(table->disks);
     mem_free_texts(table->columns, table->n_columns);
+    cluster_route_free(table->route);
+    free(table->structure);
     free(table->definition);
     free(table->moved_to);
     *table = (struct ch_table){0};
@@ -107,6 +109,8 @@ void ch_table_copy(const struct ch_table *from, struct ch_table *ret)
     copy.engine_full = mem_strdup(from->engine_full);
     copy.schema = mem_strdup(from->schema);
     copy.shape = mem_strdup(from->shape);
+    copy.route = cluster_route_copy(from->route);
+    copy.structure = mem_strdup(from->structure);
     copy.definition = mem_strdup(from->definition);
     copy.moved_to = mem_strdup(from->moved_to);
     copy.disks = mem_array(from->n_disks, sizeof *copy.disks);
@@ -260,9 +264,6 @@ static const struct {
     {"MaterializedView", "insert into the view's source, or into its target table"},
     {"LiveView", "insert into the table that the view reads from"},
     {"WindowView", "insert into the table that the view reads from"},
-    {"Distributed",
-     "insert into the local MergeTree table behind it, through the chxad of the node "
-     "that has it"},
     {"Buffer", "insert into the MergeTree table behind the buffer"},
     {"Merge", "insert into one of the tables that it merges"},
     {"Kafka", "insert into the MergeTree table that its rows go to"},
@@ -305,15 +306,20 @@ static const char *engine_full(const json_t *texts)
     return strcmp(engine, TABLE_NULL) == 0 ? engine : member_at(texts, TABLE_ENGINE_FULL);
 }
 
+static bool is_distributed(const struct ch_table *table)
+{
+    return strcmp(table->engine, TABLE_DISTRIBUTED) == 0;
+}
+
 static int read_engine(struct loading *loading, const json_t *texts)
 {
     struct ch_table *table = &loading->table;
     const char *full = engine_full(texts);
     const char *engine = member_at(texts, TABLE_ENGINE);
-    if (strcmp(engine, TABLE_NULL) == 0) {
+    if (strcmp(engine, TABLE_NULL) == 0 || (strcmp(engine, TABLE_DISTRIBUTED) == 0 && *full)) {
         table->engine = mem_strdup(engine);
-        table->engine_plain = mem_strdup(engine);
-        table->engine_full = mem_strdup(engine);
+        table->engine_plain = mem_strdup(full);
+        table->engine_full = mem_strdup(full);
         table->metadata_version = TABLE_VERSION_NONE;
         return 0;
     }
@@ -382,6 +388,8 @@ static void read_schema(struct loading *loading, const json_t *rows, const json_
         schema.alters[schema.n_alters++] = member_at(cells, 0);
     loading->table.schema = table_schema_encode(&schema);
     assert(loading->table.schema); /* read_engine has parsed the same text */
+    if (is_distributed(&loading->table))
+        loading->table.structure = table_schema_structure(&schema);
     free(schema.columns);
     free(schema.alters);
     free(plain);
@@ -503,8 +511,12 @@ static int read_disks(struct loading *loading, const json_t *rows)
 /* Returns ClickHouse's own path: that of the disk "default", whichever disks the table uses. */
 static char *server_path(const struct loading *loading, const json_t *rows)
 {
-    if (!loading->caps->has_disks)
-        return mem_strdup(loading->table.disks[0].root);
+    if (!loading->caps->has_disks) {
+        char *path = ch_path_clean(member_at(row_of(rows, "paths"), 0));
+        char *root = root_of_path(path);
+        free(path);
+        return root;
+    }
     const json_t *disk;
     for (size_t at = 0; (disk = next_of(rows, "disk", &at)) != NULL;)
         if (strcmp(member_at(disk, DISK_NAME), "default") == 0)
@@ -535,7 +547,7 @@ static int read_rows(struct loading *loading, const json_t *rows)
         return code;
     /* The answer is not a snapshot: a table that vanishes during the query has no columns or no
      * paths. (Other engines never have paths.) */
-    bool keeps_rows = strcmp(table->engine, TABLE_NULL) != 0;
+    bool keeps_rows = strcmp(table->engine, TABLE_NULL) != 0 && !is_distributed(table);
     if (row_of(rows, "column") == NULL ||
         (keeps_rows && json_array_size(row_of(rows, "paths")) == 0))
         return refuse_missing(loading);
@@ -544,7 +556,7 @@ static int read_rows(struct loading *loading, const json_t *rows)
     if (code != 0)
         return code;
     read_shape(table, texts);
-    char *path = keeps_rows ? server_path(loading, rows) : NULL;
+    char *path = keeps_rows || is_distributed(table) ? server_path(loading, rows) : NULL;
     if (path)
         table->definition = table_definition_path(path, table->database, table->table);
     free(path);
@@ -552,6 +564,12 @@ static int read_rows(struct loading *loading, const json_t *rows)
 }
 
 /* ---- checking the directories ---- */
+
+/* The folder that belongs to the table's stamp. A Distributed table has none that matters. */
+static const char *stamp_folder(const struct ch_table *table)
+{
+    return table->n_disks ? table->disks[0].table_path : "/";
+}
 
 /* On a worker: rename() between a table's directory and its disk's root must be possible. */
 static void check_disks(uv_work_t *work)
@@ -585,8 +603,7 @@ static void check_disks(uv_work_t *work)
     /* Without a stamp, a commit cannot notice a last ALTER. Accept that only if there is no file
      * that we may read. */
     errno = ENOENT;
-    if (table->n_disks &&
-        !table_stamp_read(table->definition, table->disks[0].table_path, &table->stamp) &&
+    if (!table_stamp_read(table->definition, stamp_folder(table), &table->stamp) &&
         errno != ENOENT && errno != ENOTDIR && errno != EACCES && errno != ENAMETOOLONG)
         loading->code = error_set(&loading->error, CHXA_E_IO_FAILED, "cannot look at %s: %s",
                                   table->definition, strerror(errno));
@@ -699,11 +716,40 @@ static void disks_checked(uv_work_t *work, int status)
     loaded(loading);
 }
 
-/* After the answer is parsed, checks the table's directories. */
+static void table_read(struct loading *loading);
+
+/* The route belongs to the table's schema and shape. */
+static void route_loaded(void *arg, int code, struct error *error, struct cluster_route *route)
+{
+    struct loading *loading = arg;
+    struct ch_table *table = &loading->table;
+    loading->code = code;
+    table->route = route;
+    if (code) {
+        error_move(&loading->error, error);
+    } else {
+        char *schema = table_schema_add_route(table->schema, route->fingerprint);
+        struct hash *hash = hash_new();
+        free(table->schema);
+        table->schema = schema;
+        hash_text(hash, table->shape);
+        hash_text(hash, route->fingerprint);
+        hash_final(hash, table->shape);
+    }
+    table_read(loading);
+}
+
+/* After the answer is parsed, loads a Distributed table's route, and checks the directories. */
 static void table_read(struct loading *loading)
 {
+    const struct ch_table *table = &loading->table;
     if (loading->code != 0) {
         loaded(loading);
+        return;
+    }
+    if (is_distributed(table) && table->route == NULL) {
+        cluster_route_load(loading->cache->client, table->database, table->table,
+                           table->engine_full, loading->timeout_ms, route_loaded, loading);
         return;
     }
     loading->work.data = loading;
@@ -857,7 +903,7 @@ static void several_answered(void *arg, const struct ch_answer *answer)
     free(together);
 }
 
-/* ---- refreshing only the view count ---- */
+/* ---- refreshing only the view count, and checking the shards ---- */
 
 static void views_answered(void *arg, const struct ch_answer *answer)
 {
@@ -870,7 +916,9 @@ static void views_answered(void *arg, const struct ch_answer *answer)
         loading->code = answer->code;
         error_move(&loading->error, answer->error);
         loading_end(loading);
-    } else if (row == NULL || known == NULL) {
+    } else if (row == NULL || known == NULL ||
+               (known->table.route &&
+                strcmp(known->table.route->shards_text, member_at(row, 1)) != 0)) {
         load_alone(loading); /* the full query shows what happened to the table */
     } else {
         known->table.n_views = (size_t)json_integer_value(json_array_get(row, 0));
@@ -881,10 +929,14 @@ static void views_answered(void *arg, const struct ch_answer *answer)
 
 static void load_views(struct loading *loading)
 {
+    const struct known *known = find(loading->cache, loading->table.database, loading->table.table);
     struct buf sql = {0};
-    sql_put(&sql,
-            "SELECT toUInt32(length(dependencies_table)) FROM system.tables WHERE database = %q"
-            " AND name = %q FORMAT JSONCompact",
+    buf_puts(&sql, "SELECT toUInt32(length(dependencies_table))");
+    if (known && known->table.route) {
+        buf_puts(&sql, ", ");
+        cluster_put_shards(known->table.route, &sql);
+    }
+    sql_put(&sql, " FROM system.tables WHERE database = %q AND name = %q FORMAT JSONCompact",
             loading->table.database, loading->table.table);
     ch_ask_tables(loading->cache->client, buf_str(&sql), loading->timeout_ms, views_answered,
                   loading);
@@ -912,7 +964,7 @@ static void looked(uv_work_t *work, int status)
         struct loading *loading = loadings[i];
         const struct known *known =
             status == 0 && together->ask != TABLE_ANEW ? find_same(loading) : NULL;
-        if (known && together->ask == TABLE_KNOWN) {
+        if (known && together->ask == TABLE_KNOWN && known->table.route == NULL) {
             take_known(loading, known);
         } else {
             loading->views_only = known != NULL;
@@ -960,7 +1012,7 @@ static struct loading *loading_new(struct table_cache *cache, const struct ch_ca
             table_schema_uuid(wanted->staged ? wanted->staged : known->table.schema);
     if (known && known->table.definition) {
         loading->definition = mem_strdup(known->table.definition);
-        loading->table_path = mem_strdup(known->table.disks[0].table_path);
+        loading->table_path = mem_strdup(stamp_folder(&known->table));
     }
     return loading;
 }

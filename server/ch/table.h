@@ -124,7 +124,8 @@ void ch_caps_probe(struct ch_client *client, uint64_t timeout_ms, ch_caps_cb *do
  * was checked, except for the views (see TABLE_VIEWS). An entry is used only if the file was
  * settled (table_stamp.h) and is unchanged since before the query. It expires after TABLE_CACHE_MS,
  * to catch changes that no file shows, such as a restart with another configuration. Replicated
- * tables are always queried, because their definition changes elsewhere first.
+ * tables are always queried, because their definition changes elsewhere first. The shards of a
+ * Distributed table are always checked, because the configuration is reloaded without a restart.
  */
 #define TABLE_CACHE_MS 10000u
 
@@ -141,12 +142,12 @@ enum table_ask {
 };
 
 /*
- * Loads a MergeTree-family or Null table. caps must live until the callback. The table is valid
+ * Loads a MergeTree-family, Null or Distributed table. caps must live until the callback. The table is valid
  * during the callback, and may be moved out. Its views are only counted; the caller decides.
  * staged: the ch_table.schema that rows were staged with, or NULL for the cached table of this
  * name. If that table was renamed, the error or moved_to has its new name (servers with UUIDs).
  * Errors: as in ch_http.h; IO_FAILED; TARGET_NOT_FOUND; TARGET_UNSUPPORTED, with advice, for other
- * engines (View, Distributed, Buffer, Memory, …) and for data that is not local or not on the
+ * engines (View, Buffer, Memory, …), as in cluster.h, and for data that is not local or not on the
  * filesystem of its disk's root.
  */
 typedef void ch_table_cb(void *arg, int code, struct error *error, struct ch_table *table);
@@ -176,7 +177,7 @@ void ch_table_scratch_ddl(const struct ch_table *table, const char *database, co
 /*
  * Pure. True if parts of structure `staged` may be attached to a table of structure `now`. These
  * must match: UUID (if any), engine and arguments, keys, TTL, each staged column's type, default
- * and TTL, and indexes of the same name. Added columns, indexes and projections, other settings,
+ * and TTL, indexes of the same name, and the route. Added columns, indexes and projections, other settings,
  * and a longer sorting key are harmless. If false, *ret_why (malloc'd) names the difference.
  */
 bool table_schema_compatible(const char *staged, const char *now, char **ret_why);

@@ -89,19 +89,24 @@ static void read_column_ttl(const char *p, const char *end, const json_t *column
     free(text);
 }
 
-/* Reads indexes, projections and column TTLs from `CREATE TABLE name (…) ENGINE …`. `columns` must
- * already be filled in. */
+/* Finds the list in `CREATE TABLE name (…) ENGINE …`, without its parentheses. NULL: none. */
+static const char *find_list(const char *create, const char **ret_end)
+{
+    const char *p = create;
+    while (p && *p && *p != '(')
+        p = table_text_token(p);
+    const char *behind = p && *p ? table_text_token(p) : NULL;
+    *ret_end = behind ? behind - 1 : NULL;
+    return behind ? p + 1 : NULL;
+}
+
+/* Reads indexes, projections and column TTLs from the CREATE. `columns` must already be filled
+ * in. */
 static void read_create(const char *create, const json_t *columns, json_t *indexes)
 {
     static const char *const kinds[] = {"INDEX", "PROJECTION"};
-    const char *p = create, *end;
-    while (p && *p && *p != '(')
-        p = table_text_token(p);
-    end = p && *p ? table_text_token(p) : NULL;
-    if (end == NULL)
-        return;
-    end--; /* the closing parenthesis */
-    for (p++; p && p < end; p = p < end ? p + 1 : p) {
+    const char *end;
+    for (const char *p = find_list(create, &end); p && p < end; p = p < end ? p + 1 : p) {
         while (p < end && isspace((unsigned char)*p))
             p++;
         const char *next = table_text_element(p, end), *behind = NULL;
@@ -157,6 +162,28 @@ char *table_schema_encode(const struct table_schema *schema)
     char *text = json_dumps(root, JSON_COMPACT | JSON_SORT_KEYS);
     json_decref(root);
     return text;
+}
+
+char *table_schema_structure(const struct table_schema *schema)
+{
+    static const char constraint[] = "CONSTRAINT ";
+    struct buf sql = {0};
+    for (size_t i = 0; i < schema->n_columns; i++) {
+        const struct table_schema_column *column = &schema->columns[i];
+        sql_put(&sql, "%s%i %s %s %s", i ? ", " : "", column->name, column->type,
+                column->default_kind, column->expression);
+    }
+    const char *end, *next;
+    for (const char *p = find_list(schema->create, &end); p && p < end; p = next + 1) {
+        next = table_text_element(p, end);
+        if (next == NULL)
+            break;
+        char *element = table_text_trimmed(p, next);
+        if (strncmp(element, constraint, sizeof constraint - 1) == 0)
+            sql_put(&sql, ", %s", element);
+        free(element);
+    }
+    return buf_take(&sql);
 }
 
 /* Searches the JSON text directly, where a column appears as "name":[… */
@@ -218,6 +245,8 @@ static char *compare_texts(const json_t *staged, const json_t *now)
         if (json_object_get(staged, texts[i].key) && strcmp(before, after) != 0)
             return mem_printf("the %s was \"%s\" and is \"%s\"", texts[i].what, before, after);
     }
+    if (strcmp(member_text(staged, "route"), member_text(now, "route")) != 0)
+        return mem_strdup("its sharding key, or its cluster's shards, replicas or weights changed");
     const char *before = member_text(staged, "sorting_key"),
                *after = member_text(now, "sorting_key");
     if (!key_extends(before, after))
@@ -295,6 +324,11 @@ char *table_schema_add_folder(const char *schema, uint64_t inode)
     assert(behind);
     return mem_printf("%.*s,\"folder\":%" PRIu64 "%s", (int)(behind - schema), schema, inode,
                       behind);
+}
+
+char *table_schema_add_route(const char *schema, const char *fingerprint)
+{
+    return mem_printf("{\"route\":\"%s\",%s", fingerprint, schema + 1);
 }
 
 /* Only for tables without a UUID. A UUID shows the same thing more directly. */

@@ -37,6 +37,7 @@
 #include "format/batch_body.h"
 #include "format/batch_values.h"
 #include "scratch/mirror.h"
+#include "scratch/outbox.h"
 #include "sql/insert_head.h"
 
 #include <stddef.h>
@@ -800,6 +801,10 @@ static void write_quorum(struct op *op)
     struct insert_quorum asked = quorum_asked(write);
     bool asks = false;
     int code = 0;
+    if (outbox_in(write->graph))
+        code = error_set(&op->error, CHXA_E_TARGET_UNSUPPORTED,
+                         "rows for %s.%s go through a Distributed table: insert into the local one",
+                         asked.tables[0].database, asked.tables[0].table);
     for (size_t i = 0; code == 0 && i < asked.n_tables; i++) {
         code = ch_table_check_listed(&asked.tables[i], &op->error);
         if (asked.tables[i].replicated)

@@ -9,6 +9,8 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "proto/member.h"
+#include "scratch/outbox.h"
 #include "sql/sql.h"
 #include "sql/view_text.h"
 #include "staging/part_dirs.h"
@@ -144,7 +146,10 @@ static void add_table(struct making *making, size_t i)
     copy->name = mem_strdup(graph->n_views ? table->table : making->params.name);
     copy->old_syntax = table->old_syntax;
     copy->metadata_version = table->metadata_version;
-    ch_table_scratch_ddl(table, copy->database, copy->name, &sql);
+    if (table->route)
+        outbox_put_create(table, making->params.caps, copy, &sql);
+    else
+        ch_table_scratch_ddl(table, copy->database, copy->name, &sql);
     add_statement(making, &sql, NULL);
     /* An old-syntax table cannot have the settings that disable merges. STOP MERGES lasts until
      * ClickHouse restarts; a merge after that costs a retry of the write (scratch_list). */
@@ -154,10 +159,9 @@ static void add_table(struct making *making, size_t i)
     }
 }
 
-static void add_view(struct making *making, const struct view *view)
+static void add_view(struct making *making, const struct view *view, const struct scratch *target)
 {
     struct buf sql = {0};
-    const struct scratch *target = &making->copies[view->target];
     char *database = copy_of(making, view->database);
     char *from_database = copy_of(making, view->from_database);
     size_t reads;
@@ -168,6 +172,43 @@ static void add_view(struct making *making, const struct view *view)
     add_statement(making, &sql, view);
     free(database);
     free(from_database);
+}
+
+/* The servers that chain views by name also compute no columns for a view's rows, so an outbox
+ * would not learn their shards. There the view writes to a Null table, and a second view takes its
+ * rows, and adds the shard. */
+static void add_sharding_view(struct making *making, size_t i)
+{
+    const struct view *view = &making->params.graph->views[i];
+    const struct ch_table *table = &making->params.graph->tables[view->target];
+    const struct scratch *outbox = &making->copies[view->target];
+    struct scratch nowhere = {.database = copy_of(making, view->database),
+                              .name = mem_printf("_chxa_null_%zu", i)};
+    struct buf sql = {0};
+    sql_put(&sql, "CREATE TABLE %t (%s) ENGINE = Null", nowhere.database, nowhere.name,
+            table->structure);
+    add_statement(making, &sql, view);
+    add_view(making, view, &nowhere);
+    sql_put(&sql, "CREATE MATERIALIZED VIEW %i.%s_view TO %t AS SELECT *, ", nowhere.database,
+            nowhere.name, outbox->database, outbox->name);
+    outbox_put_shard_column(table, &sql);
+    sql_put(&sql, " FROM %t", nowhere.database, view->name);
+    add_statement(making, &sql, view);
+    free(nowhere.database);
+    free(nowhere.name);
+}
+
+static void add_views(struct making *making)
+{
+    const struct view_graph *graph = making->params.graph;
+    for (size_t i = 0; i < graph->n_views; i++) {
+        const struct view *view = &graph->views[i];
+        const struct cluster_route *route = graph->tables[view->target].route;
+        if (route && route->n_shards > 1 && making->params.caps->views_fire_by_name)
+            add_sharding_view(making, i);
+        else
+            add_view(making, view, &making->copies[view->target]);
+    }
 }
 
 /* ---- the end ---- */
@@ -190,7 +231,9 @@ static int read_paths(const json_t *row, const struct ch_table *table, struct sc
                       struct error *error)
 {
     const json_t *paths = json_array_get(row, 2);
-    copy->paths = mem_array(table->n_disks, sizeof *copy->paths);
+    copy->paths = mem_array(json_array_size(paths), sizeof *copy->paths);
+    for (size_t i = 0; table->route && i < json_array_size(paths); i++) /* any disks will do */
+        copy->paths[copy->n_paths++] = ch_path_clean(member_at(paths, i));
     for (size_t i = 0; i < table->n_disks; i++) {
         const char *path = json_string_value(json_array_get(paths, i));
         const char *root = table->disks[i].root;
@@ -458,8 +501,8 @@ void mirror_make(const struct mirror_params *params, struct scratch *ret_copies,
     size_t n_databases = mirror_databases(graph);
     struct making *making = mem_alloc(sizeof *making);
     *making = (struct making){.params = *params, .copies = ret_copies, .done = done, .arg = arg};
-    making->statements =
-        mem_array(n_databases + 2 * graph->n_tables + graph->n_views, sizeof *making->statements);
+    making->statements = mem_array(n_databases + 2 * graph->n_tables + 3 * graph->n_views,
+                                   sizeof *making->statements);
     for (size_t i = 0; i < n_databases; i++) {
         struct buf sql = {0};
         char *database = mirror_database(graph, params->database, params->name, i);
@@ -469,8 +512,7 @@ void mirror_make(const struct mirror_params *params, struct scratch *ret_copies,
     }
     for (size_t i = 0; i < graph->n_tables; i++)
         add_table(making, i);
-    for (size_t i = 0; i < graph->n_views; i++)
-        add_view(making, &graph->views[i]);
+    add_views(making);
     making->at = graph->n_views == 0; /* skip CREATE DATABASE for the scratch database */
     run_statement(making);
 }

@@ -299,6 +299,10 @@ static char *stamp_of(const struct view_graph *graph)
         hash_text(hash, graph->views[i].definition);
         hash_text(hash, graph->views[i].identity);
     }
+    /* A view's Distributed target has no staged parts, so nothing else records its route. */
+    for (size_t i = 1; i < graph->n_tables; i++)
+        if (graph->tables[i].route)
+            hash_text(hash, graph->tables[i].route->fingerprint);
     return hex_of(hash);
 }
 
@@ -490,5 +494,12 @@ char *view_graph_changed(const struct view_graph *seen, const struct view_graph 
         if (find_view(now, seen->views[i].database, seen->views[i].name) == NULL)
             return mem_printf("the materialized view %s.%s was dropped", seen->views[i].database,
                               seen->views[i].name);
+    for (size_t i = 1; i < now->n_tables && i < seen->n_tables; i++) {
+        const struct cluster_route *was = seen->tables[i].route, *is = now->tables[i].route;
+        if (strcmp(was ? was->fingerprint : "", is ? is->fingerprint : "") != 0)
+            return mem_printf("the sharding key of %s.%s, or its cluster's shards, replicas or "
+                              "weights changed",
+                              now->tables[i].database, now->tables[i].table);
+    }
     return NULL;
 }

@@ -30,7 +30,7 @@ struct view_graph {
     struct view *views; /* each view comes after its source */
     size_t n_views;
     char *shape; /* a hash of tables and views: graphs with the same shape can share copies */
-    char *stamp; /* a hash of the views: it changes when one is created, dropped or altered */
+    char *stamp; /* a hash of the views and their targets' routes; changes when any of them does */
 };
 
 /* The stamp of a graph without views. */

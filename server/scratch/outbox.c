@@ -1,0 +1,142 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See outbox.h. ClickHouse gives each shard as many slots as its weight, in the shards' order, and
+ * sends a row to the slot `key % number of slots`. The outbox computes that in a MATERIALIZED
+ * column, because a partition key may not call rand() or read a dictionary. With one shard it has
+ * no such column, and no partitions.
+ */
+#include "scratch/outbox.h"
+
+#include "base/mem.h"
+#include "sql/insert_lexer.h"
+#include "sql/sql.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#define SHARD_COLUMN "_chxa_shard"
+
+bool outbox_in(const struct view_graph *graph)
+{
+    for (size_t i = 0; i < graph->n_tables; i++)
+        if (graph->tables[i].route)
+            return true;
+    return false;
+}
+
+/* ---- placing rows ---- */
+
+static bool key_reads_row(const struct ch_table *table)
+{
+    const char *key = table->route->key;
+    struct insert_lexer lexer = {.text = key, .len = strlen(key)};
+    for (;;) {
+        struct token token = insert_lexer_next(&lexer);
+        if (token.kind == TOKEN_END || token.kind == TOKEN_ERROR)
+            return token.kind == TOKEN_ERROR;
+        /* A dot is part of a nested column's name. */
+        if (token.kind == TOKEN_QUOTED || token_is_char(&lexer, &token, '.') ||
+            table_schema_may_name(table->schema, key + token.begin, token.end - token.begin))
+            return true;
+    }
+}
+
+/* ClickHouse takes the key as unsigned. It first widens a column of 8 or 16 bits to 32, with its
+ * sign, but not a constant. A key that reads no column is constant or random. */
+static void put_shard(const struct ch_table *table, struct buf *sql)
+{
+    const struct cluster_route *route = table->route;
+    unsigned bits = route->key_bits < 32 && key_reads_row(table) ? 32 : route->key_bits;
+    const char *separator = "toUInt32([";
+    for (size_t i = 0; i < route->n_shards; i++)
+        for (uint32_t slot = 0; slot < route->shards[i].weight; slot++) {
+            buf_printf(sql, "%s%u", separator, route->shards[i].number);
+            separator = ",";
+        }
+    buf_printf(sql, "][1 + toUInt%u(%s) %% %llu])", bits, route->key,
+               (unsigned long long)cluster_weight(route));
+}
+
+void outbox_put_shard_column(const struct ch_table *table, struct buf *sql)
+{
+    put_shard(table, sql);
+    buf_puts(sql, " AS " SHARD_COLUMN);
+}
+
+void outbox_put_create(const struct ch_table *table, const struct ch_caps *caps,
+                       const struct scratch *outbox, struct buf *sql)
+{
+    bool splits = table->route->n_shards > 1;
+    sql_put(sql, "CREATE TABLE %t (%s", outbox->database, outbox->name, table->structure);
+    if (splits) {
+        buf_puts(sql, ", " SHARD_COLUMN " UInt32 MATERIALIZED ");
+        put_shard(table, sql);
+    }
+    sql_put(sql, ") ENGINE = MergeTree%s ORDER BY tuple() SETTINGS %s",
+            splits ? " PARTITION BY " SHARD_COLUMN : "", caps->scratch_settings);
+    if (caps->has_disks) /* the server's default for new tables may be object storage */
+        buf_puts(sql, ", storage_policy = 'default'");
+}
+
+/* ---- taking rows out ---- */
+
+const struct cluster_shard *outbox_shard(const struct ch_table *table, const char *part)
+{
+    const struct cluster_route *route = table->route;
+    if (route->n_shards == 1)
+        return &route->shards[0];
+    char *end;
+    unsigned long number = strtoul(part, &end, 10);
+    for (size_t i = 0; *end == '_' && i < route->n_shards; i++)
+        if (route->shards[i].number == number)
+            return &route->shards[i];
+    return NULL;
+}
+
+/* As in a direct INSERT, each shard computes its own MATERIALIZED columns. */
+static void put_columns(const struct ch_table *table, struct buf *sql)
+{
+    for (size_t i = 0; i < table->n_columns; i++)
+        sql_put(sql, i ? ", %i" : "%i", table->columns[i]);
+}
+
+void outbox_put_select(const struct ch_table *table, const struct scratch *outbox, const char *part,
+                       struct buf *sql)
+{
+    buf_puts(sql, "SELECT ");
+    put_columns(table, sql);
+    sql_put(sql, " FROM %t WHERE _part = %q SETTINGS max_threads = 1 FORMAT Native",
+            outbox->database, outbox->name, part);
+}
+
+void outbox_put_insert(const struct ch_table *table, struct buf *sql)
+{
+    sql_put(sql, "INSERT INTO %t (", table->route->database, table->route->table);
+    put_columns(table, sql);
+    buf_puts(sql, ") FORMAT Native");
+}
+
+/* ---- settings ---- */
+
+static const struct {
+    const char *name, *advice;
+} settings_refused[] = {
+    {"insert_shard_id", "write into the local table, through a node of that shard"},
+    {"insert_distributed_one_random_shard", "give the table the sharding key rand()"},
+    {"insert_allow_materialized_columns", "make those columns DEFAULT, or leave them out"},
+};
+
+int outbox_check_setting(const struct view_graph *graph, const char *name, const char *value,
+                         struct error *error)
+{
+    if (!outbox_in(graph) || strcmp(value, "0") == 0 || strcasecmp(value, "false") == 0)
+        return 0;
+    for (size_t i = 0; i < sizeof settings_refused / sizeof settings_refused[0]; i++)
+        if (strcmp(name, settings_refused[i].name) == 0)
+            return error_set(error, CHXA_E_SETTING_REFUSED,
+                             "the setting %s cannot be used for rows that go through a Distributed "
+                             "table: %s",
+                             name, settings_refused[i].advice);
+    return 0;
+}
