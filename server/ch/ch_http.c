@@ -20,7 +20,8 @@
  *    transaction do not wait behind the bodies of slow clients.
  *  - A queued upload buffers no rows, unless the caller ignores ch_upload_takes. It reserves memory
  *    from the budget when it starts. The queue is FIFO, so no upload starves.
- *  - A proxied request never waits in a queue: it runs, or is refused.
+ *  - A proxied request never waits in a queue: it runs, or is refused. Nor does a download, because
+ *    the upload that it feeds may hold the last connection.
  */
 #include "ch/ch_http.h"
 
@@ -66,7 +67,7 @@
 #define PROXY_ANSWER_BYTES ((size_t)64 * 1024)
 
 enum request_state { REQUEST_QUEUED, REQUEST_RUNNING, REQUEST_FINISHED, REQUEST_DELIVERED };
-enum request_kind { REQUEST_QUERY, REQUEST_UPLOAD, REQUEST_PROXY, REQUEST_KINDS };
+enum request_kind { REQUEST_QUERY, REQUEST_UPLOAD, REQUEST_DOWNLOAD, REQUEST_PROXY, REQUEST_KINDS };
 
 TAILQ_HEAD(request_list, ch_request);
 
@@ -103,8 +104,10 @@ struct ch_request {
     struct buf body; /* curl has consumed the bytes before body_at */
     size_t body_at;
 
-    /* a proxied answer */
+    /* a proxied answer, or a download */
     const struct ch_proxy_handler *proxy;
+    ch_data_cb *on_data;
+    struct buf came; /* downloaded, and not yet given to on_data */
     uint64_t told_bytes;
     bool held_up;       /* the user asked to pause */
     bool answer_paused; /* curl is paused, too */
@@ -167,6 +170,7 @@ static void request_free(uv_handle_t *handle)
     buf_clear(&request->body);
     ch_response_clear(&request->response);
     buf_clear(&request->late);
+    buf_clear(&request->came);
     error_clear(&request->error);
     free(request);
     client->n_requests--;
@@ -402,6 +406,14 @@ static int proxy_classify(struct ch_request *request, CURLcode result)
     return classify_failure(request, result ? result : CURLE_GOT_NOTHING);
 }
 
+static void download_tell(struct ch_request *request)
+{
+    if (request->came.len == 0)
+        return;
+    request->held_up = !request->on_data(request->arg, request->came.data, request->came.len);
+    buf_consume(&request->came, request->came.len);
+}
+
 static void request_end(struct ch_request *request, CURLcode result)
 {
     struct ch_response *response = &request->response;
@@ -413,12 +425,21 @@ static void request_end(struct ch_request *request, CURLcode result)
         request->code = proxy_classify(request, result);
     request_detach(request);
     start_queued(request->client);
+    if (request->code == 0)
+        download_tell(request);
     request_deliver(request);
 }
 
 /* Runs the work deferred from curl's callbacks. */
 static void request_serve(struct ch_request *request)
 {
+    if (request->kind == REQUEST_DOWNLOAD) {
+        if (!request->held_up)
+            download_tell(request);
+        if (!request->held_up)
+            ch_proxy_resume(request);
+        return;
+    }
     if (request->deaf) {
         /* curl would not check the connection again until the user sent more data. Only then would
          * it report whether a chunked proxied answer is complete. So we assume that an error text
@@ -538,12 +559,25 @@ static size_t proxy_tell_data(struct ch_request *request, const char *data, size
     return len;
 }
 
+static size_t download_keep(struct ch_request *request, const char *data, size_t len)
+{
+    if (request->came.len && request->came.len + len > UPLOAD_READ_BYTES) {
+        request->answer_paused = true;
+        return CURL_WRITEFUNC_PAUSE;
+    }
+    buf_append(&request->came, data, len);
+    request_make_due(request);
+    return len;
+}
+
 static size_t curl_body(char *data, size_t size, size_t count, void *arg)
 {
     struct ch_request *request = arg;
     size_t len = size * count;
     if (request->proxy)
         return proxy_tell_data(request, data, len);
+    if (request->on_data && request->response.status == 200 && !request->response.header_exception)
+        return download_keep(request, data, len);
     ch_response_body(&request->response, data, len);
     /* A truncated error text is still useful; a truncated result is not. */
     if (request->response.body_cut && request->response.status < 300) {
@@ -831,7 +865,7 @@ static bool set_url(struct ch_request *request, const struct ch_statement *state
     buf_puts(&url, client->url);
     if (statement->n_account == 0)
         buf_append(&url, buf_str(&client->overrides),
-                   request->kind == REQUEST_QUERY ? client->overrides.len : client->shared_bytes);
+                   request->kind == REQUEST_UPLOAD ? client->shared_bytes : client->overrides.len);
     if (statement->query_id)
         fits = put_param(&url, "query_id", statement->query_id);
     for (size_t i = 0; i < statement->n_params; i++)
@@ -872,10 +906,10 @@ static struct ch_request *statement_new(struct ch_client *client, enum request_k
     request->timeout_ms = statement->timeout_ms;
     request->verb = sql_verb(statement->sql);
     request->end = fault_effect_starts(FAULT_CLICKHOUSE);
-    if (kind == REQUEST_UPLOAD && request->end == FAULT_OVERTAKEN)
+    if (kind != REQUEST_QUERY && request->end == FAULT_OVERTAKEN)
         request->end = FAULT_ANSWER_LOST;
     request->slow_ms = fault_slow_ms();
-    if (kind == REQUEST_QUERY)
+    if (kind != REQUEST_UPLOAD)
         request->sql = mem_strdup(statement->sql);
     return request;
 }
@@ -945,6 +979,8 @@ static bool has_room(const struct ch_client *client, enum request_kind kind)
     const size_t *running = client->n_running;
     size_t max = client->config.connections_max;
     size_t uploads_max = max > 1 ? max - (max + 3) / 4 : 1;
+    if (kind == REQUEST_DOWNLOAD)
+        return true;
     if (kind == REQUEST_PROXY)
         return running[REQUEST_PROXY] < client->config.proxy_connections_max;
     return running[REQUEST_QUERY] + running[REQUEST_UPLOAD] < max &&
@@ -1022,6 +1058,8 @@ static void start_queued(struct ch_client *client)
 {
     struct ch_request *request;
 
+    while ((request = TAILQ_FIRST(&client->queued[REQUEST_DOWNLOAD])))
+        request_start(request);
     while ((request = TAILQ_FIRST(&client->queued[REQUEST_QUERY])) &&
            has_room(client, REQUEST_QUERY))
         request_start(request);
@@ -1125,6 +1163,27 @@ void ch_request_cancel(struct ch_request *request)
                   was_sent(request) ? "the request to ClickHouse was cancelled after it was sent"
                                     : "the request to ClickHouse was cancelled before it was sent");
     request_finish_later(request);
+}
+
+/* ---- downloads ---- */
+
+struct ch_request *ch_download(struct ch_client *client, const struct ch_statement *statement,
+                               ch_data_cb *on_data, ch_answer_cb *done, void *arg)
+{
+    struct ch_request *request = statement_new(client, REQUEST_DOWNLOAD, statement, done, arg);
+    request->on_data = on_data;
+    curl_easy_setopt(request->easy, CURLOPT_BUFFERSIZE, CURL_BUFFER_BYTES_MAX);
+    statement_submit(request, statement);
+    return request;
+}
+
+void ch_download_resume(struct ch_request *request)
+{
+    if (!request->held_up || request->state != REQUEST_RUNNING)
+        return;
+    request->held_up = false;
+    request_make_due(request);
+    client_kick(request->client);
 }
 
 /* ---- calls ---- */

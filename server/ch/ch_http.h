@@ -139,6 +139,16 @@ void ch_upload_end(struct ch_request *request);
  * a truncated body anyway, so the caller must retire the table that it wrote to. */
 void ch_request_cancel(struct ch_request *request);
 
+/* The next piece of a result, at most 256 KiB. Return false to pause until ch_download_resume. The
+ * last piece comes even so. */
+typedef bool ch_data_cb(void *arg, const void *data, size_t len);
+/* Runs a SELECT, and streams its result. ClickHouse sends it when the query has succeeded, so it is
+ * whole if done gets 0. A download is never queued, and is not counted in connections_max or in the
+ * budget: the caller limits how many run. */
+struct ch_request *ch_download(struct ch_client *client, const struct ch_statement *statement,
+                               ch_data_cb *on_data, ch_answer_cb *done, void *arg);
+void ch_download_resume(struct ch_request *request);
+
 /* ---- calls to a server that is not ClickHouse ---- */
 
 struct ch_call {
