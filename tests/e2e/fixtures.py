@@ -14,8 +14,9 @@ import time
 
 import pytest
 
+import pairs
 import servers
-from pairs import pytest_collection_modifyitems  # noqa: F401
+import versions
 from rest import Client
 from shards import shards, start_shards  # noqa: F401
 from tables import Engine
@@ -38,6 +39,12 @@ def pytest_configure():
         raise KeyboardInterrupt("SIGTERM")
 
     signal.signal(signal.SIGTERM, terminated)
+
+
+def pytest_collection_modifyitems(config, items):
+    config.hook.pytest_deselected(items=[item for item in items if not versions.is_wanted(item)])
+    items[:] = [item for item in items if versions.is_wanted(item)]
+    pairs.pytest_collection_modifyitems(config, items)
 
 
 @pytest.fixture(autouse=True)

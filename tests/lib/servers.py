@@ -26,6 +26,8 @@ import time
 import urllib.parse
 import uuid
 
+import versions
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(os.environ.get("CHXA_BUILD", ROOT / "build"))
 LAUNCHER = pathlib.Path(os.environ.get("CHXA_LAUNCHER", BUILD / "tests" / "chdb_launcher"))
@@ -186,6 +188,7 @@ class ClickHouse(Server):
     """What both engines share: the HTTP port and how to ask."""
 
     engine = ""
+    version = ""  # the real one, where engine says "26.7"
     http_port = 0
     users = ""  # of a test's own, as in users.xml
     profiles = ""  # likewise
@@ -206,6 +209,7 @@ class ClickHouse(Server):
 
     def query(self, statement, body=None, timeout=120, settings=None, raw=False):
         """Runs one statement; body is an INSERT's data (bytes, a file or an iterator of bytes)."""
+        versions.skip_unless_possible(self.version, statement)
         connection = http.client.HTTPConnection("127.0.0.1", self.http_port, timeout=timeout)
         try:
             parameters = dict(settings or {})
@@ -290,7 +294,7 @@ class ClickHouse18(ClickHouse):
     """Debian's ClickHouse 18.16.1, with an own configuration."""
 
     name = "clickhouse18"
-    engine = "18.16"
+    engine = version = "18.16"
 
     def __init__(self, folder, zookeeper=None, replica="r1"):
         super().__init__(folder)
@@ -322,7 +326,7 @@ class ClickHouse18(ClickHouse):
 
 CONFIG_26 = """<clickhouse>
   {for_replicas}<listen_host>127.0.0.1</listen_host>{settings}
-  <logger><log>{folder}/engine.log</log></logger>
+  <logger><log>{folder}/engine.log</log><level>warning</level></logger>
   <timezone>UTC</timezone>
   <!-- A server's default. The engine in the library has 0; a test that needs that says so in its table's SETTINGS. -->
   <merge_tree><old_parts_lifetime>480</old_parts_lifetime></merge_tree>
@@ -376,6 +380,7 @@ class ClickHouse26(ClickHouse):
 
     name = "clickhouse26"
     engine = "26.7"
+    version = versions.CHOSEN
     flags = ()  # settings for every statement, as --name=value
 
     def __init__(self, folder, zookeeper=None, replica="r1"):
@@ -387,14 +392,18 @@ class ClickHouse26(ClickHouse):
         self.http_port, self.tcp_port = free_port(), free_port()
         for disk in ("disk1", "disk2"):
             (self.folder / disk).mkdir(exist_ok=True)
+        settings = self.settings
+        if self.version != versions.USUAL:
+            ports = {"http_port": self.http_port, "tcp_port": self.tcp_port, "interserver_port": free_port()}
+            settings += versions.config(self.version, folder=self.folder, **ports)
         self.folder.joinpath("config.xml").write_text(
             CONFIG_26.format(
                 folder=self.folder,
                 tcp_port=self.tcp_port,
                 replica=self.replica,
                 zookeeper=zookeeper_config(self.zookeeper),
-                settings=self.settings,
-                for_replicas="<listen_host>127.0.0.2</listen_host>" if self.zookeeper else "",
+                settings=settings,
+                for_replicas="<listen_host>127.0.0.2</listen_host>" if self.zookeeper and self.version == versions.USUAL else "",
             )
         )
 
@@ -403,7 +412,8 @@ class ClickHouse26(ClickHouse):
     def write_users(self):
         """Read at the start only: the engine in the library has no place for users that SQL makes."""
         grants = "".join(f"<query>{grant}</query>" for grant in documented_grants())
-        self.folder.joinpath("users.xml").write_text(self.with_own(USERS_26.format(grants=grants)))
+        users = self.with_own(USERS_26.format(grants=grants))
+        self.folder.joinpath("users.xml").write_text(versions.users(self.version, users))
 
     def environment(self):
         if self.zookeeper is None:
@@ -413,6 +423,9 @@ class ClickHouse26(ClickHouse):
         return {**ENVIRONMENT, "CHXA_TEST_REPLICA": f"{identity}:{self.http_port}"}
 
     def command(self):
+        if self.version != versions.USUAL:
+            assert not self.flags, f"{self.version} takes no flags: use a profile"
+            return versions.command(self.version)
         return [
             LAUNCHER,
             LIBCHDB,

@@ -1,0 +1,52 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs the ClickHouse in an unpacked Python package of chDB, with the config.xml of the current folder.
+
+    chdb_wheel.py FOLDER MODE
+
+server   The package has the whole clickhouse-server (24.8, 25.8).
+local    It has clickhouse-local, which can open an HTTP port (26.11).
+front    It has no HTTP at all (26.3): chdb_front.py answers for it.
+
+No code of the library is changed.
+"""
+import contextlib
+import ctypes
+import importlib
+import os
+import sys
+import types
+
+LISTEN = (
+    "SYSTEM START LISTEN HTTP; SYSTEM START LISTEN TCP; "
+    "SELECT sleepEachRow(3) FROM numbers(100000000) SETTINGS max_block_size=1 FORMAT Null"
+)
+
+
+def load(folder):
+    """The extension alone: the package's own Python wants pandas and pyarrow."""
+    package = types.ModuleType("chdb")
+    package.__path__ = [f"{folder}/chdb"]
+    sys.modules["chdb"] = package
+    with contextlib.chdir(package.__path__[0]):
+        return importlib.import_module("chdb._chdb")
+
+
+def run_server(engine):
+    os.environ["CLICKHOUSE_WATCHDOG_ENABLE"] = "0"
+    words = [b"clickhouse-server", b"--config-file=" + os.getcwdb() + b"/config.xml"]
+    main = ctypes.CDLL(engine.__file__)["_Z25mainEntryClickHouseServeriPPc"]
+    return main(len(words), (ctypes.c_char_p * (len(words) + 1))(*words, None))
+
+
+def run_local(engine):
+    print(engine.query(LISTEN, "TabSeparated", path=f"{os.getcwd()}/data").error_message(), flush=True)
+    return 1
+
+
+def run_front(engine):
+    return importlib.import_module("chdb_front").serve(engine)
+
+
+if __name__ == "__main__":
+    run = {"server": run_server, "local": run_local, "front": run_front}[sys.argv[2]]
+    os._exit(run(load(sys.argv[1])))  # no destructors of a library that still has threads

@@ -1,0 +1,91 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Other versions of ClickHouse, from chDB's packages on PyPI. Each is fetched when a test first needs it.
+
+CHXA_CLICKHOUSE=25.8 puts that version in the place of 26.7. The tests still call it "26.7": the modern engine.
+"""
+import dataclasses
+import functools
+import os
+import pathlib
+import re
+import subprocess
+import unittest
+
+LIB = pathlib.Path(__file__).resolve().parent
+USUAL = "26.7"
+CHOSEN = os.environ.get("CHXA_CLICKHOUSE") or USUAL
+
+
+@dataclasses.dataclass(frozen=True)
+class Version:
+    package: str
+    release: str
+    mode: str  # how chdb_wheel.py runs it
+    sha256: str
+
+    @functools.cached_property
+    def folder(self):
+        command = [LIB / "install", "wheel", self.package, self.release, self.sha256]
+        return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout.splitlines()[-1]
+
+
+VERSIONS = {
+    "24.8": Version("chdb", "3.2.0", "server",
+                    "4f86fbcfca16ab9f6a4c9bbf824aa28b64ad57f572fe6d9ef342f864643e83f1"),
+    "25.8": Version("chdb", "3.7.2", "server",
+                    "c119f0830c12438a4e4b60b8370859ba50992e8b1b01a8c681e1c57eeb2dc82d"),
+    "26.3": Version("chdb-core", "26.3.0", "front",
+                    "2b91a47a69db1185908f51aebdb32d1258cf7c0646e7dc6be3d2922cb694e3ad"),
+    "26.11": Version("chdb-core", "26.11.1", "local",
+                     "e24887b441f980f31b62d72b9894901ec756335af5ff7191ab17de368e57ff16"),
+}
+
+# What the library of 26.7 gets on its command line, or from its launcher.
+CONFIG = """
+  <path>{folder}/data/</path>
+  <http_port>{http_port}</http_port>
+  <tcp_port>{tcp_port}</tcp_port>
+  <log-level>warning</log-level>
+"""
+SERVER_CONFIG = """
+  <interserver_http_host>127.0.0.1</interserver_http_host>
+  <interserver_http_port>{interserver_port}</interserver_http_port>
+  <access_control_path>{folder}/data/access/</access_control_path>
+  <mlock_executable>false</mlock_executable>
+  <disable_internal_dns_cache>1</disable_internal_dns_cache>
+  <send_crash_reports><enabled>false</enabled></send_crash_reports>
+"""
+
+
+def numbers(version):
+    return tuple(int(number) for number in version.split("."))
+
+
+def config(version, **values):
+    return (CONFIG + (SERVER_CONFIG if VERSIONS[version].mode == "server" else "")).format(**values)
+
+
+def users(version, text):
+    """Before 24.10, a grant has no wildcards within a name."""
+    return re.sub(r" ON \w+\*\.\*", " ON *.*", text) if numbers(version) < (24, 10) else text
+
+
+def skip_unless_possible(version, statement):
+    """Only a whole server has replicated tables, and 26.7 through its launcher."""
+    lacks_replicas = version in VERSIONS and VERSIONS[version].mode != "server"
+    if lacks_replicas and re.match(r"\s*(CREATE|ATTACH) .*ENGINE ?= ?Replicated", statement, re.S):
+        raise unittest.SkipTest(f"chDB's package of {version} cannot replicate")
+
+
+def command(version):
+    """It reads config.xml in the current folder."""
+    return ["/usr/bin/python3", "-B", LIB / "chdb_wheel.py", VERSIONS[version].folder, VERSIONS[version].mode]
+
+
+def is_wanted(item):
+    """@pytest.mark.versions(since="26.9") leaves a test out on an older engine."""
+    mark = item.get_closest_marker("versions")
+    if mark is None or "since" not in mark.kwargs:
+        return True
+    params = item.callspec.params if hasattr(item, "callspec") else {}
+    return params.get("engine_name", USUAL) == USUAL and numbers(CHOSEN) >= numbers(mark.kwargs["since"])
