@@ -14,6 +14,7 @@
 
 /* In the order of the key's choices. */
 enum config_access { CONFIG_ACCESS_CLICKHOUSE, CONFIG_ACCESS_NONE };
+enum config_shard_access { CONFIG_SHARD_ACCESS_CALLER, CONFIG_SHARD_ACCESS_NODE };
 
 enum config_action {
     CONFIG_RUN,

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
+#include "base/record_branch.h"
 #include "op/batch.h"
 #include "op/peers.h"
 #include "op/txn.h"
@@ -686,7 +687,7 @@ void txn_add_write(struct txn *txn, struct chxa_write *write)
     if (write->seq > txn->last_seq)
         txn->last_seq = write->seq;
     txn->n_parts += write->n_parts;
-    if (write->view == NULL) {
+    if (write->view == NULL || chxa_is_share(record, write->write_id)) {
         struct batch_known known = {.write_id = write->write_id, .body_bytes = write->body_bytes};
         memcpy(known.query_hash, write->query_hash, sizeof known.query_hash);
         memcpy(known.body_hash, write->body_hash, sizeof known.body_hash);

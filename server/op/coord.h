@@ -75,6 +75,7 @@ struct coord_reply {
     uint64_t body_bytes; /* size of that batched write */
     bool replay;         /* an earlier request already did the work */
     bool pending;        /* still running after wait_ms: ask again */
+    json_t *share;       /* for a share, in place of `write`: the answer of op/share.h */
 };
 /* The reply and what it points to are valid during the call. */
 typedef void coord_cb(void *arg, const struct coord_reply *reply);
@@ -216,6 +217,15 @@ struct coord_writer {
     uint64_t epoch;
 };
 
+#define COORD_HOPS_MAX 5u /* ClickHouse's default max_distributed_depth */
+
+/* Marks a write as a share: rows that an outbox sends to their shard (op/share.h). */
+struct coord_share {
+    unsigned hop;     /* the Distributed tables that the rows have passed; 0: it is no share */
+    const char *view; /* the materialized view that made the rows, or NULL */
+    bool batched;     /* the client has its answer already */
+};
+
 struct coord_write_params {
     const char *xid;
     const char *query;    /* the INSERT */
@@ -232,6 +242,7 @@ struct coord_write_params {
     const char *profile;          /* that the client named, or NULL; only its quorum counts */
     struct access_caller *caller; /* referenced until the write ends */
     bool batches;                 /* set by batch.c only: this is the INSERT of a batch */
+    struct coord_share share;
     /* Flow control. true: send (more of) the body; false: pause. */
     void (*flow)(void *arg, bool want);
 };

@@ -78,6 +78,7 @@ void txn_free(struct txn *txn)
         free(target);
     }
     batch_clear(txn);
+    json_decref(txn->members);
     error_clear(&txn->load_error);
     chxa_record_clear(&txn->record);
     free(txn->home);

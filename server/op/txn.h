@@ -59,6 +59,7 @@ struct txn_target {
     size_t n_quorums;
     size_t fullest;   /* with `batch`: the most parts that its writes have put into one partition */
     char *quorum_key; /* describes the last write that asked ClickHouse for them; or NULL */
+    bool has_guests;  /* its batches may have rows of users whose grants are checked on shards */
 };
 
 struct txn {
@@ -103,6 +104,7 @@ struct txn {
     /* The encoded writes, for the change that ends Initialized. Only txn->op and its worker threads
      * use them. */
     char *encoded;
+    json_t *members; /* by shard, see share_member.h; NULL until needed */
     /* Batching, see batch.h */
     int64_t begun_ms; /* created_ms of the record that this process created, or 0 */
     void *known;      /* tsearch tree of struct batch_known */
@@ -137,7 +139,9 @@ struct coord {
     struct peers *peers;
     struct scratch_pool *pool;
     struct table_cache *tables;
-    struct table_rooms *rooms; /* made by the first prepare */
+    struct table_rooms *rooms;   /* made by the first prepare */
+    struct turn_line *turns;     /* made by the first write that has shares, see turn.h */
+    struct share_grants *grants; /* likewise, see share_access.h */
     struct ch_caps caps;
     char **roots; /* the roots of all known disks */
     size_t n_roots;
@@ -337,6 +341,8 @@ void retention_start(struct coord *coord);
 void txn_add_write(struct txn *txn, struct chxa_write *write);
 /* Returns the target as this transaction first saw it in this process, or NULL. */
 struct txn_target *txn_find_target(struct txn *txn, const struct chxa_target *named);
+/* coord_write_fail that also ends a write whose body is complete, if that write has shares. */
+void write_cancel(struct coord_write *write, int code, const char *message);
 /* Cancels every write of the transaction (a rollback does not wait for bodies). */
 void write_cancel_all(struct txn *txn);
 /* Fails the running writes because the sink has a newer epoch. */

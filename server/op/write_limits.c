@@ -83,7 +83,7 @@ int write_limits_check(const struct txn *txn, struct txn_target *target,
                          "transaction %s would have %zu parts, and parts_per_transaction_max is "
                          "%zu: commit it, and send this write in another one",
                          txn_xid(txn), parts, config->parts_per_transaction_max);
-    if (parts <= config->parts_per_partition_max && !txn->record.batch)
+    if (parts <= config->parts_per_partition_max && !txn->record.batch && !pending->is_share)
         return 0;
     for (size_t i = 0; i < pending->n_own; i++) {
         const struct chxa_write *entry = pending->entries[i];
@@ -108,4 +108,24 @@ bool write_limits_are_near(const struct txn *txn, const struct txn_target *targe
     size_t open = batch_count(txn);
     return target->fullest + open >= config->parts_per_partition_max ||
            txn->n_parts + open >= config->parts_per_transaction_max;
+}
+
+static size_t left_of(size_t most, size_t used)
+{
+    return most > used ? most - used : 0;
+}
+
+size_t write_limits_room(const struct txn *txn, const struct txn_target *target)
+{
+    const struct config *config = txn->coord->config;
+    size_t in_partition = left_of(config->parts_per_partition_max, target->fullest);
+    size_t in_all = left_of(config->parts_per_transaction_max, txn->n_parts);
+    return in_partition < in_all ? in_partition : in_all;
+}
+
+void write_limits_note_room(const struct txn *txn, struct txn_target *target, size_t room)
+{
+    size_t fullest = left_of(txn->coord->config->parts_per_partition_max, room);
+    if (fullest > target->fullest)
+        target->fullest = fullest;
 }

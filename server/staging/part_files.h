@@ -70,6 +70,10 @@ bool part_stands(const struct part_entry *part, char *const *paths);
 /* Like part_stands, but also true if the storage policy has moved the part to another disk. */
 bool part_remains(const struct part_entry *part, char *const *paths, size_t n_paths);
 
+/* Counts the rows of <table_path>/<name>, a part that has count.txt. */
+int part_count_rows(const char *table_path, const char *name, uint64_t *ret_rows,
+                    struct error *error);
+
 /*
  * Hard-links the files and projections of <table_path>/<entry_name> into the new directory
  * <root>/chxa/<txn dir>/<number>. It replaces a leftover of an earlier attempt, and removes the

@@ -12,6 +12,7 @@
 #include "proto/text.h"
 #include "sql/sql.h"
 #include "staging/part_checksums.h"
+#include "staging/part_files.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -72,5 +73,16 @@ int part_rows_read(int dir, const char *path, bool old_syntax, uint64_t *ret_row
         return dirs_failed(error, result, "read", path, "columns.txt");
     result = rows_from_dates(dir, path, buf_str(&text), ret_rows, error);
     buf_clear(&text);
+    return result;
+}
+
+int part_count_rows(const char *table_path, const char *name, uint64_t *ret_rows,
+                    struct error *error)
+{
+    int dir = dirs_open_below(table_path, name);
+    if (dir < 0)
+        return dirs_failed(error, dir, "open", table_path, name);
+    int result = part_rows_read(dir, table_path, false, ret_rows, error);
+    dirs_close(&dir);
     return result;
 }
