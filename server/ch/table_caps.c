@@ -80,6 +80,11 @@ static const struct setting guest_settings[] = {
     {"format_schema_source", "file"},
 };
 
+/* A Distributed table does not turn a NULL into the default of its shard's column. */
+static const struct setting share_settings[] = {
+    {"input_format_null_as_default", "0"},
+};
+
 /* Scratch tables never hold data worth protecting. */
 static const struct setting drop_settings[] = {
     {"database_atomic_wait_for_drop_and_detach_synchronously", "1"},
@@ -103,6 +108,7 @@ void ch_caps_clear(struct ch_caps *caps)
     ch_params_free(caps->drop_params, caps->n_drop_params);
     ch_params_free(caps->insert_params, caps->n_insert_params);
     ch_params_free(caps->guest_params, caps->n_guest_params);
+    ch_params_free(caps->share_params, caps->n_share_params);
     free(caps->views_trouble);
     *caps = (struct ch_caps){0};
 }
@@ -137,6 +143,7 @@ static char *caps_sql(void)
     put_names(&sql, drop_settings, COUNT(drop_settings));
     put_names(&sql, insert_settings, COUNT(insert_settings));
     put_names(&sql, guest_settings, COUNT(guest_settings));
+    put_names(&sql, share_settings, COUNT(share_settings));
     for (size_t i = 0; i < COUNT(query_settings); i++)
         sql_put(&sql, "%q, ", query_settings[i]);
     buf_puts(&sql, "'') FORMAT TSV");
@@ -221,6 +228,8 @@ static void caps_read(const char *body, struct ch_caps *caps)
               &caps->n_insert_params);
     add_known(body, guest_settings, COUNT(guest_settings), &caps->guest_params,
               &caps->n_guest_params);
+    add_known(body, share_settings, COUNT(share_settings), &caps->share_params,
+              &caps->n_share_params);
 }
 
 struct caps_probe {
