@@ -106,7 +106,10 @@ public final class Core {
     }
 
     static void errors() throws Exception {
-        expectError(ErrorCode.INVALID_XID, () -> chxa.begin("white space?".replace(' ', '+')));
+        for (String id : List.of("plus+", "white space", "cut?here", "cut#here", "a%41", "line\r\nbreak", "\u00fc")) {
+            expectError(ErrorCode.INVALID_XID, () -> chxa.begin(id));
+        }
+        expectError(ErrorCode.INVALID_REQUEST, () -> chxa.sink("cut?here"));
         expectError(ErrorCode.TXN_NOT_FOUND, () -> chxa.transaction("nobody", null).commit());
         expectError(ErrorCode.CLICKHOUSE_REJECTED, () -> chxa.query("SELECT * FROM nowhere"));
         Transaction one = chxa.begin("errors-1", "{\"sink\": \"errors\", \"epoch\": 3}");

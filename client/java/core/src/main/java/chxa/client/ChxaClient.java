@@ -204,12 +204,12 @@ public final class ChxaClient {
 
     /** This node is asked first; null: by the write mode. */
     Transaction beginAt(String node, String id, String options) throws ChxaException {
-        return new Transaction(this, id, ownerUrl(request("PUT", "/v1/transactions/" + id, options).send(node)), options);
+        return new Transaction(this, id, ownerUrl(request("PUT", "/v1/transactions/" + segment(id), options).send(node)), options);
     }
 
     /** Begins a transaction whose record chxad may remove soon after its end, and returns the address of its owner. */
     String beginReleased(String id, String options) throws ChxaException {
-        return ownerUrl(request("PUT", "/v1/transactions/" + id, options).withHeader("X-Chxa-Retention: checkpoint").send(null));
+        return ownerUrl(request("PUT", "/v1/transactions/" + segment(id), options).withHeader("X-Chxa-Retention: checkpoint").send(null));
     }
 
     /** A transaction that was begun before, perhaps by another process. Sends nothing. The address of its owner may be null. */
@@ -258,7 +258,7 @@ public final class ChxaClient {
 
     /** A sink's epoch, what it committed last, and its open transactions. */
     public Json sink(String name) throws ChxaException {
-        return call(null, "GET", "/v1/sinks/" + name, null);
+        return call(null, "GET", "/v1/sinks/" + segment(name), null);
     }
 
     /** The sinks whose names begin with the prefix, each as in {@link #sink}, but without its open transactions. */
@@ -272,7 +272,7 @@ public final class ChxaClient {
      * <p>What it committed last is lost. Stop its writers first.
      */
     public void forgetSink(String name) throws ChxaException {
-        call(null, "DELETE", "/v1/sinks/" + name, null);
+        call(null, "DELETE", "/v1/sinks/" + segment(name), null);
     }
 
     /**
@@ -287,7 +287,7 @@ public final class ChxaClient {
     public Json recover(String name, long epoch, Collection<String> commit, Collection<String> rollback) throws ChxaException {
         String body = "{\"epoch\": " + epoch + ", \"commit\": " + array(commit)
             + (rollback == null ? "" : ", \"rollback\": " + array(rollback)) + "}";
-        return call(null, "POST", "/v1/sinks/" + name + "/recover", body);
+        return call(null, "POST", "/v1/sinks/" + segment(name) + "/recover", body);
     }
 
     /**
@@ -373,6 +373,11 @@ public final class ChxaClient {
     String query(String node, String statement) throws ChxaException {
         Request request = request("POST", QUERY_PATH, statement);
         return (node == null ? request.send(null) : request.sendTo(URI.create(node))).body;
+    }
+
+    /** An id or a name as part of a path. A valid one stays as it is; chxad refuses the others, and says why. */
+    static String segment(String name) {
+        return URLEncoder.encode(name, StandardCharsets.UTF_8).replace("+", "%20").replace("%3A", ":");
     }
 
     /** The name of a database, a table or a column for a statement, in quotes. */

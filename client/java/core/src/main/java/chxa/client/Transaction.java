@@ -138,6 +138,6 @@ public final class Transaction {
     }
 
     String path() {
-        return "/v1/transactions/" + id;
+        return "/v1/transactions/" + ChxaClient.segment(id);
     }
 }
