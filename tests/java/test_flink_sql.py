@@ -109,6 +109,7 @@ def test_a_table_that_does_not_fit(engine, node, sql):
         "    other: ClickHouse's table has no such column",
         "    m: ClickHouse's table has no such column",
         "    c8: DOUBLE does not fit into Int256",
+        "With 'sink.nulls' = 'default', a NULL becomes the column's default.",
     ]
     fitting = output.split("These columns do:\n")[1].split("\n\t")[0]
     status, output = sql([f"CREATE TABLE t (\n{fitting}\n) {options(engine, node, 't')}", "CREATE TABLE s (i INT) WITH ('connector' = 'datagen')",

@@ -185,3 +185,28 @@ def test_stores_and_password(guarded, start_node, sql, tmp_path):
                     ssl__keystore__password="changeit", ssl__truststore__location=authority.certificate)
     succeed(sql, f"CREATE TABLE t (n INT NOT NULL) {given}", "INSERT INTO t VALUES (1)")
     assert select(engine) == ["1"]
+
+
+def test_times_when_the_clocks_change(engine, node, sql):
+    """A time that the column's zone skips or shows twice becomes what it does in a direct INSERT."""
+    columns = "n Int32, a DateTime('Europe/Berlin'), b DateTime64(3, 'Europe/Berlin'), c DateTime('America/Sao_Paulo')"
+    engine.make("t", columns, PLAIN)
+    direct = engine.make("direct", columns, PLAIN)
+    times = ["2024-03-31 02:30:00", "2024-10-27 02:30:00", "2018-11-04 00:00:00", "2018-02-17 23:30:00"]
+    rows = ", ".join(f"({n}, TIMESTAMP '{at}.5', TIMESTAMP '{at}.5', TIMESTAMP '{at}')" for n, at in enumerate(times))
+    fields = "n INT, a TIMESTAMP(3), b TIMESTAMP(3), c TIMESTAMP(3)"
+    table = f"CREATE TABLE t ({fields}) {options(engine, node, 't', sink__nulls='default')}"
+    succeed(sql, table, f"INSERT INTO t VALUES {rows}")
+    lines = "".join(f'{{"n": {n}, "a": "{at}", "b": "{at}.5", "c": "{at}"}}\n' for n, at in enumerate(times))
+    engine.query(f"INSERT INTO {direct} FORMAT JSONEachRow", body=lines.encode())
+    what = "toInt64(a), toUnixTimestamp64Milli(b), toInt64(c), a"
+    assert select(engine, what) == select(engine, what, "direct")
+    assert select(engine, "a")[0] == "2024-03-31 01:30:00"
+
+
+def test_login_and_name_are_checked(engine, node, sql):
+    """A password without a username is that of the user default."""
+    engine.make("t", "n Int32", PLAIN)
+    for wrong, text in (({"password": "wrong"}, "Authentication failed"), ({"sink.name": "a b"}, "1-120 characters")):
+        table = f"CREATE TABLE t (n INT NOT NULL) {options(engine, node, 't', **wrong)}"
+        refuse(sql, text, table, "INSERT INTO t VALUES (1)")

@@ -168,10 +168,17 @@ final class Literals {
     private String local(LocalDateTime value, ClickHouseType type) {
         if (isDateTime(type)) {
             ZoneId zone = zones.computeIfAbsent(type.timeZone(serverZone), name -> ZoneId.of(name, ZoneId.SHORT_IDS));
-            return instant(value.atZone(zone).toInstant(), type);
+            String exact = instant(value.atZone(zone).toInstant(), type);
+            // A time that the clocks skip or show twice: Java and ClickHouse have different rules for it.
+            return zone.getRules().getTransition(value) == null ? exact
+                : wallClock(type.name().equals("DateTime") ? value.withNano(0) : value);
         }
         return isDate(type) || INTEGER_BITS.containsKey(type.name()) ? instant(value.toInstant(ZoneOffset.UTC), type)
-            : quoted(DateTimeFormatter.ISO_LOCAL_DATE_TIME.format(value).replace('T', ' '));
+            : wallClock(value);
+    }
+
+    private static String wallClock(LocalDateTime value) {
+        return quoted(DateTimeFormatter.ISO_LOCAL_DATE_TIME.format(value).replace('T', ' '));
     }
 
     /** For an integer it is days. */

@@ -302,9 +302,7 @@ public final class ChxaSink<T>
         public ChxaSink<T> build() {
             Objects.requireNonNull(tableName, "tableName is required");
             Objects.requireNonNull(rows, "a mapper or an encoder is required");
-            if (sinkName == null || !sinkName.matches("[A-Za-z0-9._-]{1,120}")) {
-                throw new IllegalArgumentException("sinkName must have 1-120 characters of A-Z a-z 0-9 . _ -, not \"" + sinkName + "\"");
-            }
+            checkSinkName();
             if (quorum < 0 || batchRows < 1 || writeIdle.toMillis() < 1 || batchInterval != null && batchInterval.toMillis() < 1) {
                 throw new IllegalArgumentException("quorum must not be negative; batchRows, batchInterval and writeIdle must be positive");
             }
@@ -355,6 +353,12 @@ public final class ChxaSink<T>
 
         ChxaClient client(Duration deadline) {
             return connection(deadline).trustStore(trustStore, trustStorePassword).keyStore(keyStore, keyStorePassword).build();
+        }
+
+        void checkSinkName() {
+            if (sinkName == null || !sinkName.matches("[A-Za-z0-9._-]{1,120}")) {
+                throw new IllegalArgumentException("sinkName must have 1-120 characters of A-Z a-z 0-9 . _ -, not \"" + sinkName + "\"");
+            }
         }
 
         private ChxaClient.Builder connection(Duration deadline) {

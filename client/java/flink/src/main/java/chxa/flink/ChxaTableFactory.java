@@ -130,8 +130,8 @@ public final class ChxaTableFactory implements DynamicTableSinkFactory {
         if (options.get(BAD_ROWS) == BadRows.SKIP) {
             sink.skipBadRows();
         }
-        if (options.getOptional(USERNAME).isPresent()) {
-            sink.credentials(options.get(USERNAME), options.get(PASSWORD));
+        if (options.getOptional(USERNAME).isPresent() || !options.get(PASSWORD).isEmpty()) {
+            sink.credentials(options.getOptional(USERNAME).orElse("default"), options.get(PASSWORD));
         }
         if (options.get(DELIVERY_GUARANTEE) == Guarantee.AT_LEAST_ONCE) {
             sink.atLeastOnce();

@@ -98,6 +98,7 @@ final class ChxaTableSink implements DynamicTableSink {
 
     private void check(SqlRows rows) {
         try {
+            sink.checkSinkName();
             ChxaClient client = sink.client(DEADLINE);
             client.sink(sink.sinkName + ".0"); // fails if the address is ClickHouse's, which knows the columns too
             client.requireOneCluster();

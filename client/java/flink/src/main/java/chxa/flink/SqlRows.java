@@ -116,8 +116,8 @@ final class SqlRows implements TableEncoder<RowData> {
         if (!problems.isEmpty()) {
             boolean hasNulls = problems.stream().anyMatch(problem -> problem.contains(": is nullable here"));
             throw new IllegalArgumentException(
-                (hasNulls ? "With 'sink.nulls' = 'default', a NULL becomes the column's default. " : "")
-                + "The table does not fit ClickHouse's " + table.name() + ":\n    " + String.join("\n    ", problems)
+                "The table does not fit ClickHouse's " + table.name() + ":\n    " + String.join("\n    ", problems)
+                + (hasNulls ? "\nWith 'sink.nulls' = 'default', a NULL becomes the column's default." : "")
                 + "\nThese columns do:\n    "
                 + table.columns()
                       .entrySet()
