@@ -10,10 +10,8 @@ import java.util.Map;
 import org.apache.kafka.connect.data.Struct;
 import org.apache.kafka.connect.errors.DataException;
 
-/** Debezium's envelope, with or without a schema, as a row of a ReplacingMergeTree(_version, is_deleted). */
+/** Debezium's envelope, with or without a schema. {@link ChangeColumns} makes a row of it. */
 final class ChangeEvent {
-    static final String VERSION = "_version";
-    static final String DELETED = "is_deleted";
     /** Debezium sends this for a large value that an update has not changed, and the database has not logged. */
     private static final String UNAVAILABLE = "__debezium_unavailable_value";
     private static final byte[] UNAVAILABLE_BYTES = UNAVAILABLE.getBytes(StandardCharsets.US_ASCII);

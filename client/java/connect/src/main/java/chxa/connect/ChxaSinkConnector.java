@@ -32,6 +32,9 @@ public final class ChxaSinkConnector extends SinkConnector {
     public void start(Map<String, String> given) {
         properties = given;
         OfficialKeys.remarks(given).forEach(remark -> LOG.warn("{}: {}", given.get("name"), remark));
+        for (String key : Options.unknownKeys(given)) {
+            LOG.warn("{}: {} is not an option of this connector, and has no effect", given.get("name"), key);
+        }
     }
 
     @Override

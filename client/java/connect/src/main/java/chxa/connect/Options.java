@@ -11,6 +11,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.function.Consumer;
+import java.util.stream.Collectors;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.ConfigDef.Importance;
@@ -96,6 +97,13 @@ final class Options {
             return chosen.equals("skip");
         }
         return setting == null ? byDefault : setting.equals("1") || setting.equalsIgnoreCase("true");
+    }
+
+    /** Keys that look like this connector's, and are not. Configurations with them have always been accepted. */
+    static List<String> unknownKeys(Map<String, String> given) {
+        return given.keySet().stream().filter(key -> key.matches("(sink|chxa|ssl)[._].*"))
+            .filter(key -> !key.startsWith(SETTINGS_PREFIX) && !KEYS.names().contains(key)).sorted()
+            .collect(Collectors.toList());
     }
 
     static boolean isName(String name) {

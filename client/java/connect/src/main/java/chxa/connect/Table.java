@@ -7,10 +7,15 @@ import chxa.client.JsonRow;
 import chxa.client.TableSchema;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
+import java.text.ParsePosition;
 import java.time.Instant;
 import java.time.LocalDate;
+import java.time.Month;
 import java.time.ZoneOffset;
 import java.time.format.DateTimeFormatter;
+import java.time.temporal.ChronoField;
+import java.time.temporal.TemporalAccessor;
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -34,6 +39,7 @@ final class Table {
     private final Insert fieldsInsert;
     private final Insert textInsert;
     private final Values values;
+    private final ChangeColumns changeColumns; // null: the records are no change events
 
     Table(TableSchema schema, Options options) {
         this.schema = schema;
@@ -49,6 +55,7 @@ final class Table {
         textInsert = options.textFormat == TextFormat.JSON ? fieldsInsert
             : Insert.of(schema, List.of(), options.textFormat.format, parameters);
         values = new Values(options.exactNumbers);
+        changeColumns = options.debezium ? new ChangeColumns(schema) : null;
     }
 
     /** The statement that takes this record's row. */
@@ -87,14 +94,7 @@ final class Table {
         }
         Map<String, Object> fields = fields(null, row);
         ChangeEvent.requireAvailable(fields);
-        if (columns.containsKey(ChangeEvent.VERSION)) {
-            fields.put(ChangeEvent.VERSION, event.version());
-        }
-        if (columns.containsKey(ChangeEvent.DELETED)) {
-            fields.put(ChangeEvent.DELETED, event.isDelete() ? 1 : 0);
-        } else if (event.isDelete()) {
-            throw new ConnectException(schema.name() + " cannot store a delete: add the column is_deleted UInt8");
-        }
+        changeColumns.fill(fields, event);
         return fields;
     }
 
@@ -110,10 +110,14 @@ final class Table {
             Schema ofValues = Values.partsOf(valueSchema);
             ((Map<?, ?>) value).forEach((name, field) -> add(String.valueOf(name), ofValues, field, fields, unknown));
         } else {
-            throw new DataException("the value is a " + value.getClass().getSimpleName()
-                + ", and not a record with fields. Use a converter such as JsonConverter");
+            throw new DataException("the value is a " + (value instanceof List ? "list" : "single value")
+                + ", and not a record with fields. Send an object for each row, or wrap it with HoistField");
         }
         if (!unknown.isEmpty() && !options.skipsUnknownFields) {
+            if (unknown.stream().allMatch(schema::isComputed)) {
+                throw new DataException("ClickHouse computes the columns " + unknown
+                    + " itself. Leave these fields out, or set sink.unknown.fields=skip");
+            }
             throw new DataException("the table has no column for " + unknown
                 + ". Add it, or set sink.unknown.fields=skip");
         }
@@ -129,15 +133,39 @@ final class Table {
         DateTimeFormatter format = options.timeFormats.get(name);
         try {
             fields.put(name, format != null && value instanceof String ? time((String) value, format)
-                : type == null ? values.nested(fieldSchema, value, part -> columns.get(name + "." + part))
+                : type == null ? values.nested(fieldSchema, value, part -> member(name + "." + part, unknown))
                 : values.convert(fieldSchema, value, type));
         } catch (RuntimeException e) {
             throw new DataException("column " + name + (type == null ? "" : ", " + type) + ": " + e.getMessage(), e);
         }
     }
 
+    /** The array that holds a field of a Nested. */
+    private ClickHouseType member(String name, Set<String> unknown) {
+        if (!columns.containsKey(name)) {
+            unknown.add(name);
+        }
+        return columns.get(name);
+    }
+
     /** Without an offset it is a time in UTC. */
     private static Object time(String text, DateTimeFormatter format) {
-        return format.withZone(ZoneOffset.UTC).parseBest(text, Instant::from, LocalDate::from);
+        TemporalAccessor parsed = format.withZone(ZoneOffset.UTC).parse(text);
+        // Java moves 31 February to the month's last day. Its strict style would refuse most patterns.
+        TemporalAccessor written = format.parseUnresolved(text, new ParsePosition(0));
+        if (written.isSupported(ChronoField.DAY_OF_MONTH) && written.isSupported(ChronoField.MONTH_OF_YEAR)) {
+            Month month = Month.of((int) written.getLong(ChronoField.MONTH_OF_YEAR));
+            if (written.getLong(ChronoField.DAY_OF_MONTH) > month.length(LocalDate.from(parsed).isLeapYear())) {
+                throw new IllegalArgumentException(text + " is not a day of the calendar");
+            }
+        }
+        if (parsed.isSupported(ChronoField.INSTANT_SECONDS)) {
+            return Instant.from(parsed);
+        }
+        if (Arrays.stream(ChronoField.values()).anyMatch(field -> field.isTimeBased() && parsed.isSupported(field))) {
+            throw new IllegalArgumentException("dateTimeFormats does not tell the hour of " + text
+                + ". Use HH, or hh together with a");
+        }
+        return LocalDate.from(parsed);
     }
 }

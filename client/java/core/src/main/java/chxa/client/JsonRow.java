@@ -188,9 +188,33 @@ public final class JsonRow {
     private void text(String text, ClickHouseType type) {
         if (type.name().equals("JSON") && isObject(text)) {
             add(text);
+        } else if (hasSurrogate(text)) {
+            escapingLoneSurrogates(text);
         } else {
             string(text.getBytes(StandardCharsets.UTF_8));
         }
+    }
+
+    private static boolean hasSurrogate(String text) {
+        for (int i = 0; i < text.length(); i++) {
+            if (Character.isSurrogate(text.charAt(i))) {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    /** UTF-8 has no form for half a pair, and Java would write a question mark. ClickHouse decides about the escape. */
+    private void escapingLoneSurrogates(String text) {
+        StringBuilder json = new StringBuilder();
+        Json.quote(text).codePoints().forEach(point -> {
+            if (Character.getType(point) == Character.SURROGATE) {
+                json.append("\\u").append(Integer.toHexString(point));
+            } else {
+                json.appendCodePoint(point);
+            }
+        });
+        add(json.toString());
     }
 
     /** Anything else could end its value early, and become other fields or rows. */

@@ -3,6 +3,7 @@ package chxa.client;
 
 import java.util.Collections;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -19,6 +20,7 @@ public final class TableSchema {
     private final Map<String, ClickHouseType> columns = new LinkedHashMap<>();
     private final Map<String, String> defaultKinds = new HashMap<>();
     private final Map<String, Map<String, ClickHouseType>> nested = new HashMap<>();
+    private final Set<String> computed = new HashSet<>();
     private final Json about; // the server, and the table's engine
 
     private TableSchema(String name, List<Json> described, Json about) {
@@ -27,6 +29,7 @@ public final class TableSchema {
         for (Json column : described) {
             String columnName = column.text("name");
             if (column.text("default_type").matches("MATERIALIZED|ALIAS")) {
+                computed.add(columnName);
                 continue;
             }
             ClickHouseType type = ClickHouseType.parse(column.text("type"));
@@ -125,6 +128,16 @@ public final class TableSchema {
     /** An INSERT fills such a column only if it names it. */
     public boolean isEphemeral(String column) {
         return "EPHEMERAL".equals(defaultKinds.get(column));
+    }
+
+    /** Whether the column has an expression for its default. */
+    public boolean hasDefault(String column) {
+        return "DEFAULT".equals(defaultKinds.get(column));
+    }
+
+    /** MATERIALIZED or ALIAS. It is not among the {@link #columns}. */
+    public boolean isComputed(String column) {
+        return computed.contains(column);
     }
 
     /** The server's. */
