@@ -356,6 +356,7 @@ static int apply_nodes(struct sqlite_store *store, struct store_op *op)
     while ((rc = sqlite3_step(stmt)) == SQLITE_ROW) {
         op->ret.nodes = mem_realloc(op->ret.nodes, (op->ret.n_nodes + 1) * sizeof *op->ret.nodes);
         struct store_node *node = &op->ret.nodes[op->ret.n_nodes++];
+        *node = (struct store_node){0};
         node->name = mem_strdup((const char *)sqlite3_column_text(stmt, 0));
         node->url = mem_strdup((const char *)sqlite3_column_text(stmt, 1));
         node->epoch = (uint64_t)sqlite3_column_int64(stmt, 2);
