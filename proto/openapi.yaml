@@ -1038,6 +1038,33 @@ components:
           type: object
           description: ClickHouse's settings for reading a body, with the values of the node's account.
           additionalProperties: {type: string}
+        route:
+          type: object
+          description: Of a Distributed table only. Where it sends its rows.
+          required: [cluster, database, table, sharding_key, shards]
+          properties:
+            cluster: {type: string, description: With its macros expanded.}
+            database: {type: string}
+            table: {type: string}
+            sharding_key: {type: string, description: An expression; empty if there is none.}
+            shards:
+              type: array
+              items:
+                type: object
+                required: [shard, weight, replicas]
+                properties:
+                  shard: {$ref: "#/components/schemas/Count"}
+                  weight: {$ref: "#/components/schemas/Count"}
+                  replicas: {type: array, items: {type: string, description: "host:port"}}
+                  internal_replication: {type: boolean, description: Missing if ClickHouse does not show it.}
+            local:
+              type: object
+              description: The shards' table as in system.tables, if this node's server has it.
+              required: [engine, engine_full, sorting_key]
+              properties:
+                engine: {type: string}
+                engine_full: {type: string}
+                sorting_key: {type: string}
         limits:
           type: object
           description: The node's settings of these names.

@@ -7,6 +7,7 @@
  */
 #include "api/api_private.h"
 
+#include "api/target_route.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "proto/member.h"
@@ -59,6 +60,11 @@ static void ask(struct inquiry *inquiry, struct buf *sql, ch_answer_cb *done)
     buf_clear(sql);
 }
 
+static void route_added(void *arg, int code, struct error *error)
+{
+    inquiry_end(arg, code, code ? error_message(error) : NULL);
+}
+
 static void columns_came(void *arg, const struct ch_answer *answer)
 {
     struct inquiry *inquiry = arg;
@@ -74,9 +80,15 @@ static void columns_came(void *arg, const struct ch_answer *answer)
                                         "default_expression", member_at(row, 3)));
     json_decref(rows);
     json_object_set_new(inquiry->answer, "columns", columns);
+    const struct api *api = inquiry->call->api;
+    if (json_array_size(columns)) {
+        target_route_add(api->clickhouse, inquiry->database, inquiry->head.table,
+                         api->config->clickhouse_timeout_ms, inquiry->answer, route_added, inquiry);
+        return;
+    }
     struct buf message = {0};
     buf_printf(&message, "table %s.%s does not exist", inquiry->database, inquiry->head.table);
-    inquiry_end(inquiry, json_array_size(columns) ? 0 : CHXA_E_TARGET_NOT_FOUND, buf_str(&message));
+    inquiry_end(inquiry, CHXA_E_TARGET_NOT_FOUND, buf_str(&message));
     buf_clear(&message);
 }
 
