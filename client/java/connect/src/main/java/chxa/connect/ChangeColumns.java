@@ -2,6 +2,7 @@
 package chxa.connect;
 
 import chxa.client.ClickHouseType;
+import chxa.client.Route;
 import chxa.client.TableSchema;
 import java.util.ArrayList;
 import java.util.List;
@@ -27,18 +28,20 @@ final class ChangeColumns {
     private final String deleted; // likewise
     private final List<String> key = new ArrayList<>(); // without these, a delete would hit another row
 
-    ChangeColumns(TableSchema schema) {
+    /** route: of a Distributed table, whose shards have the engine and the key; else null. */
+    ChangeColumns(TableSchema schema, Route route) {
         table = schema.name();
         Map<String, ClickHouseType> columns = schema.columns();
-        Matcher engine = ENGINE.matcher(schema.engineFull());
+        Matcher engine = ENGINE.matcher(route == null ? schema.engineFull() : route.engineFull());
         boolean hasBoth = engine.lookingAt();
         String engineVersion = hasBoth ? unquoted(engine.group(1)) : null;
         version = columns.containsKey(VERSION) ? VERSION
             : Values.isInteger(columns.get(engineVersion)) ? engineVersion : null;
         deleted = hasBoth && columns.containsKey(unquoted(engine.group(2))) ? unquoted(engine.group(2))
             : columns.containsKey(DELETED) ? DELETED : null;
-        Matcher words = KEY_WORD.matcher(schema.sortingKey());
-        while (schema.engine().endsWith("ReplacingMergeTree") && words.find()) {
+        Matcher words = KEY_WORD.matcher(route == null ? schema.sortingKey() : route.sortingKey());
+        boolean replaces = (route == null ? schema.engine() : route.engine()).endsWith("ReplacingMergeTree");
+        while (replaces && words.find()) {
             String name = words.group(1) == null ? null : unquoted(words.group(1));
             if (columns.containsKey(name) && !columns.get(name).name().equals("Nullable") && !schema.hasDefault(name)) {
                 key.add(name);

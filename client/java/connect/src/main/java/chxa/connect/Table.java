@@ -4,6 +4,7 @@ package chxa.connect;
 import chxa.client.ClickHouseType;
 import chxa.client.Insert;
 import chxa.client.JsonRow;
+import chxa.client.Route;
 import chxa.client.TableSchema;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
@@ -41,7 +42,8 @@ final class Table {
     private final Values values;
     private final ChangeColumns changeColumns; // null: the records are no change events
 
-    Table(TableSchema schema, Options options) {
+    /** route: of a Distributed table that takes change events; else null. */
+    Table(TableSchema schema, Route route, Options options) {
         this.schema = schema;
         this.options = options;
         columns = schema.columns();
@@ -55,7 +57,7 @@ final class Table {
         textInsert = options.textFormat == TextFormat.JSON ? fieldsInsert
             : Insert.of(schema, List.of(), options.textFormat.format, parameters);
         values = new Values(options.exactNumbers);
-        changeColumns = options.debezium ? new ChangeColumns(schema) : null;
+        changeColumns = options.debezium ? new ChangeColumns(schema, route) : null;
     }
 
     /** The statement that takes this record's row. */

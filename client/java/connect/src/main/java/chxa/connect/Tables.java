@@ -4,6 +4,7 @@ package chxa.connect;
 import chxa.client.ChxaClient;
 import chxa.client.ChxaException;
 import chxa.client.ErrorCode;
+import chxa.client.Route;
 import chxa.client.TableSchema;
 import java.util.List;
 import java.util.Map;
@@ -42,8 +43,12 @@ final class Tables {
             return table;
         }
         try {
-            Table read = new Table(TableSchema.read(client, name.get(0), name.get(1)), options);
-            if (options.debezium && options.hasSeveralNodes) {
+            TableSchema schema = TableSchema.read(client, name.get(0), name.get(1));
+            Route route = options.debezium && schema.isDistributed() ? Route.read(client, schema) : null;
+            Table read = new Table(schema, route, options);
+            if (route != null) {
+                requireOneShardPerKey(route);
+            } else if (options.debezium && options.hasSeveralNodes) {
                 requireReplicas(read.schema, name);
             }
             table = known.putIfAbsent(name, read);
@@ -62,6 +67,14 @@ final class Tables {
     /** It is read again when it is needed. */
     void forget(Table table) {
         known.values().remove(table);
+    }
+
+    /** A plain MergeTree keeps every event, so there it does not matter where an event goes. */
+    private static void requireOneShardPerKey(Route route) {
+        String why = route.engine().matches("(Replicated)?MergeTree") ? null : route.whyRowsPart();
+        if (why != null) {
+            throw new ConnectException("old and deleted rows would stay on other servers than their change events: " + why);
+        }
     }
 
     /** A transaction goes to any node, whatever its keys are. A row replaces another only within the same data. */

@@ -343,7 +343,7 @@ public final class ChxaClient {
         return askEach("POST", QUERY_PATH, statement);
     }
 
-    private Map<URI, String> askEach(String method, String path, String body) throws ChxaException {
+    Map<URI, String> askEach(String method, String path, String body) throws ChxaException {
         ChxaClient hurried = impatient(Duration.ofSeconds(1));
         Map<URI, String> answers = new LinkedHashMap<>();
         for (URI node : nodes.all()) {

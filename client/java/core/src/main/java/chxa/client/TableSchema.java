@@ -15,6 +15,7 @@ import java.util.Set;
 public final class TableSchema {
     /** ClickHouse's codes for an unknown table, and an unknown database. */
     private static final Set<Integer> NOT_FOUND = Set.of(60, 81);
+    private static final String DISTRIBUTED = "Distributed";
 
     private final String name;
     private final Map<String, ClickHouseType> columns = new LinkedHashMap<>();
@@ -46,7 +47,7 @@ public final class TableSchema {
     /**
      * Asks any node's ClickHouse.
      *
-     * @throws ChxaException TARGET_NOT_FOUND; TARGET_UNSUPPORTED if it is not of the MergeTree family
+     * @throws ChxaException TARGET_NOT_FOUND; TARGET_UNSUPPORTED if it is neither of the MergeTree family nor Distributed
      */
     public static TableSchema read(ChxaClient client, String database, String table) throws ChxaException {
         String name = ChxaClient.quote(database) + "." + ChxaClient.quote(table);
@@ -59,10 +60,10 @@ public final class TableSchema {
             throw notFound(name, null);
         }
         String engine = about.get(0).text("engine");
-        if (!engine.endsWith("MergeTree")) {
+        if (!engine.endsWith("MergeTree") && !engine.equals(DISTRIBUTED)) {
             throw new ChxaException(ErrorCode.TARGET_UNSUPPORTED,
                 "TARGET_UNSUPPORTED: " + name + " has the engine " + engine
-                    + ". Write into a table of the MergeTree family, such as the local table behind a Distributed one",
+                    + ". Write into a table of the MergeTree family, or into a Distributed one",
                 null, null);
         }
         return new TableSchema(name, described, about.get(0));
@@ -148,6 +149,11 @@ public final class TableSchema {
     /** Without its arguments: {@code ReplacingMergeTree}. */
     public String engine() {
         return about.text("engine");
+    }
+
+    /** Then {@link Route} has the engine and the keys of the tables that keep its rows. */
+    public boolean isDistributed() {
+        return engine().equals(DISTRIBUTED);
     }
 
     /** The engine with its arguments and clauses. */

@@ -3,6 +3,7 @@ package chxa.flink;
 
 import chxa.client.ChxaClient;
 import chxa.client.ChxaException;
+import chxa.client.Route;
 import chxa.client.RowBinary;
 import chxa.client.TableSchema;
 import java.time.Duration;
@@ -103,8 +104,10 @@ final class ChxaTableSink implements DynamicTableSink {
             client.sink(sink.sinkName + ".0"); // fails if the address is ClickHouse's, which knows the columns too
             client.requireOneCluster();
             TableSchema table = TableSchema.read(client, sink.databaseName, sink.tableName);
-            if (deletedColumn != null) {
-                checkReplacing(table);
+            if (deletedColumn != null && table.isDistributed()) {
+                checkShards(Route.read(client, table));
+            } else if (deletedColumn != null) {
+                checkReplacing(table.engineFull(), table.sortingKey());
                 checkReplicas(client, table);
             }
             sink.bind(rows, table);
@@ -116,14 +119,22 @@ final class ChxaTableSink implements DynamicTableSink {
     }
 
     /** ClickHouse replaces rows that are equal in ORDER BY; Flink updates those that are equal in the primary key. */
-    private void checkReplacing(TableSchema table) {
+    private void checkReplacing(String engineFull, String orderBy) {
         String own = sink.versionColumn + ", " + deletedColumn;
-        String engine = table.engineFull().replace("`", "");
+        String engine = engineFull.replace("`", "");
         boolean replaces = engine.matches("(?s)\\w*ReplacingMergeTree\\(('.*', )?" + Pattern.quote(own) + "\\).*");
-        Set<String> sortingKey = new HashSet<>(Arrays.asList(table.sortingKey().replace("`", "").split(", ")));
+        Set<String> sortingKey = new HashSet<>(Arrays.asList(orderBy.replace("`", "").split(", ")));
         if (primaryKey.isEmpty() || !replaces || !primaryKey.equals(sortingKey)) {
             throw new ValidationException("Updates of " + sink.table() + " need ENGINE = ReplacingMergeTree(" + own + ") and an ORDER BY "
                 + "of the columns that are the PRIMARY KEY here. The table has " + engine);
+        }
+    }
+
+    private void checkShards(Route route) {
+        checkReplacing(route.engineFull(), route.sortingKey());
+        String why = route.whyRowsPart();
+        if (why != null) {
+            throw new ValidationException("Old and deleted rows would stay on other servers than their updates: " + why);
         }
     }
 

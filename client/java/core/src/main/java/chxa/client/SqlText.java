@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.client;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.regex.MatchResult;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+
+/** Reads expressions as ClickHouse's system tables show them: without comments, and with odd names in backticks. */
+final class SqlText {
+    /** A string; a name (group 1), which may be a function's (group 2); or another character. */
+    private static final Pattern TOKEN = Pattern.compile(
+        "(?s)'(?:[^'\\\\]|\\\\.)*+'|((?:`(?:[^`\\\\]|\\\\.)*+`|[\\w.])++)(\\()?|.");
+
+    private SqlText() {
+    }
+
+    private static List<MatchResult> tokens(String text) {
+        return TOKEN.matcher(text).results().collect(Collectors.toList());
+    }
+
+    /** The text without the quotes of its names. */
+    static String bare(String text) {
+        return text.replaceAll("\\\\(.)|`", "$1").trim();
+    }
+
+    /** The expressions of a list, each as {@link #bare} gives it. */
+    static List<String> elements(String list) {
+        List<String> elements = new ArrayList<>();
+        int depth = 0;
+        int begin = 0;
+        for (MatchResult token : tokens(list)) {
+            if (token.group(2) != null || token.group().matches("[(\\[]")) {
+                depth++;
+            } else if (token.group().matches("[)\\]]")) {
+                depth--;
+            } else if (depth == 0 && token.group().equals(",")) {
+                elements.add(bare(list.substring(begin, token.start())));
+                begin = token.end();
+            }
+        }
+        elements.add(bare(list.substring(begin)));
+        return elements;
+    }
+
+    /** The functions that the expression calls. */
+    static List<String> functions(String expression) {
+        return tokens(expression).stream().filter(token -> token.group(2) != null).map(token -> token.group(1))
+            .collect(Collectors.toList());
+    }
+
+    /** Whether the expression names this column, or a part of it such as {@code column.1}. */
+    static boolean names(String expression, String column) {
+        return tokens(expression).stream().filter(token -> token.group(1) != null && token.group(2) == null)
+            .anyMatch(token -> (bare(token.group(1)) + ".").startsWith(column + "."));
+    }
+}
