@@ -9,6 +9,7 @@
  */
 #include "proto/advice.h"
 
+#include "proto/advice_shards.h"
 #include "proto/human.h"
 #include "proto/member.h"
 #include "proto/text.h"
@@ -296,15 +297,44 @@ static void advise_open(FILE *why, FILE *next, const json_t *record)
               next);
 }
 
+/* Only its root decides a branch. */
+static void advise_branch(FILE *why, FILE *next, const json_t *record)
+{
+    fputs(advice_obstacle(record), why);
+    fputs("it is one node's part of a larger transaction, and ends as that does:\n", next);
+    put_command(next, "show", member_text(record, "parent"), "");
+}
+
+/* Another node has rows of the transaction, and is down. */
+static void advise_lost_member(FILE *why, FILE *next, const json_t *record, const json_t *line)
+{
+    const char *node = member_text(line, "node"), *xid = member_text(line, "xid");
+    bool is_asked = *advice_obstacle(record) != '\0';
+    char shards[ADVICE_SHARDS_BYTES];
+    fprintf(why, "node %s of shard %s is down%s%s", node, advice_shards(shards, line),
+            is_asked ? "; " : "", advice_obstacle(record));
+    fprintf(next, "%sstart node %s again: %s. It has ",
+            advice_is(record, "Prepared") ? "nothing of it is visible yet; " : "", node,
+            is_asked ? "the commit then continues by itself" : "a commit needs it");
+    put_rows(next, line);
+    fputs(" of this transaction on its disk. Only if that disk is lost for good, see:\n", next);
+    put_command(next, "show", xid, "");
+}
+
 /* The record must have "owner_live" and "passed". sink may be NULL, as it is for a group. */
 static void advise(json_t *record, const json_t *sink)
 {
     struct saying why_said = {0}, next_said = {0};
     FILE *why = say(&why_said), *next = say(&next_said);
+    const json_t *missing = advice_line_missing(record);
     if (advice_finished(record))
         advise_finished(why, next, record);
     else if (json_is_false(json_object_get(record, "owner_live")))
         advise_lost_owner(why, next, record);
+    else if (missing)
+        advise_lost_member(why, next, record, missing);
+    else if (*member_text(record, "parent") && !member_true(record, "blocked"))
+        advise_branch(why, next, record);
     else if (member_true(record, "blocked") && !member_true(record, "discarding"))
         advise_blocked(why, next, record);
     else if (advice_is(record, "Prepared") && *advice_obstacle(record) == '\0')
@@ -328,6 +358,7 @@ void advice_add(json_t *record, const json_t *live, const json_t *sink)
                         live && !advice_finished(record) ? json_boolean(is_live) : json_null());
     json_object_set_new(record, "passed",
                         json_boolean(advice_is(record, "Prepared") && is_passed(record, sink)));
+    advice_lines_add_live(record, live);
     advise(record, sink);
 }
 

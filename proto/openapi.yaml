@@ -62,6 +62,10 @@ paths:
           in: query
           description: "1: only transactions whose commit is blocked. They need an operator."
           schema: {type: integer, enum: [0, 1], default: 0}
+        - name: branches
+          in: query
+          description: "1: also the branches of transactions over several shards."
+          schema: {type: integer, enum: [0, 1], default: 0}
         - name: older_than_ms
           in: query
           description: Only transactions that began at least this long ago.

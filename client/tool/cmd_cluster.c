@@ -170,7 +170,10 @@ int tool_cmd_nodes(struct tool *tool)
     struct view view;
     view_init(&view, tool);
     struct tally tally = {"owner", tool_keep_json(json_object()), &view, down};
-    rc = list_pages(tool, "?unfinished=1", tally_page, &tally);
+    /* A release that shows no addresses knows no branches. */
+    bool has_branches = json_object_get(json_array_get(nodes, 0), "addresses") != NULL;
+    rc = list_pages(tool, has_branches ? "?unfinished=1&branches=1" : "?unfinished=1", tally_page,
+                    &tally);
     view_clear(&view);
     json_array_foreach (nodes, i, node) {
         const json_t *counts = json_object_get(tally.by_name, member_text(node, "node"));

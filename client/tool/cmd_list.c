@@ -105,6 +105,8 @@ static const char *make_query(const struct tool_options *options)
         query = ask_query_add(query, "in_doubt", "1");
     if (options->blocked)
         query = ask_query_add(query, "blocked", "1");
+    if (options->branches)
+        query = ask_query_add(query, "branches", "1");
     return query;
 }
 

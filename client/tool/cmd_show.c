@@ -4,15 +4,21 @@
  */
 #include "ask.h"
 #include "proto/advice.h"
+#include "proto/advice_shards.h"
 #include "table.h"
 #include "text.h"
 #include "view.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 
 static const struct table_column write_columns[] = {
     {"WRITE", false, 0, 0}, {"TABLE", false, 1, 0}, {"ROWS", true, 0, 0},
     {"BYTES", true, 3, 0},  {"PARTS", true, 2, 0},  {"AT", false, 4, 0},
+};
+static const struct table_column shard_columns[] = {
+    {"SHARD", false, 0, 0}, {"NODE", false, 0, 0}, {"STATE", false, 0, 0},
+    {"ROWS", true, 0, 0},   {"BYTES", true, 1, 0}, {"XID", false, 2, 0},
 };
 static const struct table_column part_columns[] = {
     {"PART", false, 0, 0}, {"PARTITION", false, 2, 24}, {"ROWS", true, 0, 0},
@@ -45,6 +51,29 @@ static void put_table(const struct tool *tool, struct table *table)
     if (table->n_rows > 0)
         putchar('\n');
     table_flush(table, stdout, tool->width, tool->colour);
+}
+
+static void put_shards(const struct tool *tool, const json_t *record)
+{
+    struct table table;
+    size_t i;
+    const json_t *line;
+    table_init(&table, shard_columns, sizeof shard_columns / sizeof shard_columns[0]);
+    json_array_foreach (json_object_get(record, "branches"), i, line) {
+        struct table_row *row = table_add(&table);
+        const char *reason = member_text(line, "reason");
+        char shards[ADVICE_SHARDS_BYTES], *state = advice_line_state(line);
+        row->cells[0] = text_safe(advice_shards(shards, line));
+        row->cells[1] = text_safe(member_text(line, "node"));
+        row->cells[2] = text_safe(state);
+        row->cells[3] = rows_cell(line);
+        row->cells[4] = bytes_cell(line);
+        row->cells[5] = text_safe(member_text(line, "xid"));
+        row->colour = advice_line_alarms(line) ? "31" : NULL;
+        row->notes[0] = *reason ? tool_printf("why:  %s", reason) : NULL;
+        free(state);
+    }
+    put_table(tool, &table);
 }
 
 static void put_writes(const struct tool *tool, const json_t *record)
@@ -132,6 +161,7 @@ static void put_record(const struct tool *tool, const json_t *record)
     const json_t *meta = json_object_get(record, "meta");
     bool is_down = json_is_false(json_object_get(record, "owner_live"));
     put_field(tool, "xid", member_text(record, "xid"));
+    put_field(tool, "branch of", member_text(record, "parent"));
     put_field(tool, "state",
               tool_printf("%s%s", advice_state(record),
                           member_true(record, "blocked") ? ", blocked" : ""));
@@ -170,9 +200,26 @@ static void put_record(const struct tool *tool, const json_t *record)
     put_field(tool, "became", member_text(record, "converted_to"));
     put_field(tool, "why", member_text(record, "why"));
     put_field(tool, "next", member_text(record, "next"));
+    put_shards(tool, record);
     put_writes(tool, record);
     if (tool->options->parts)
         put_parts(tool, record);
+}
+
+/* Any node can read a branch from the store, also while the branch's own node is down. */
+static void complete_shards(struct tool *tool, const json_t *record)
+{
+    json_t *line;
+    size_t i;
+    json_array_foreach (json_object_get(record, "branches"), i, line) {
+        struct chxa_error error;
+        json_t *branch = NULL;
+        if (!advice_line_is_root(record, line) &&
+            ask(tool, NULL, "GET", ask_txn_path(member_text(line, "xid"), ""), NULL, &branch,
+                &error) != TOOL_OK)
+            branch = NULL;
+        advice_line_add(record, line, branch);
+    }
 }
 
 static int show(struct tool *tool, struct view *view, const char *xid, bool is_first)
@@ -190,6 +237,7 @@ static int show(struct tool *tool, struct view *view, const char *xid, bool is_f
             TOOL_OK)
             record = whole;
     }
+    complete_shards(tool, record);
     view_complete(view, record);
     if (tool->document) {
         json_array_append(json_object_get(tool->document, "transactions"), record);

@@ -7,6 +7,7 @@
 #include "ask.h"
 #include "cmd_list.h"
 #include "proto/advice.h"
+#include "proto/advice_shards.h"
 #include "text.h"
 
 #include <ctype.h>
@@ -120,7 +121,8 @@ void view_columns(struct table *table)
 
 static const char *colour_of(const json_t *record)
 {
-    if (member_true(record, "blocked") || json_is_false(json_object_get(record, "owner_live")))
+    if (member_true(record, "blocked") || json_is_false(json_object_get(record, "owner_live")) ||
+        advice_line_missing(record))
         return "31";
     return member_true(record, "in_doubt") ? "33" : NULL;
 }
@@ -131,6 +133,18 @@ static const char *table_cell(const json_t *record)
     size_t n = json_array_size(tables);
     const char *first = n ? json_string_value(json_array_get(tables, 0)) : "";
     return text_safe(n > 1 ? tool_printf("%s +%zu", first, n - 1) : first);
+}
+
+/* "n1 +2": the owner, and the number of other nodes that have rows. */
+static const char *owner_cell(const json_t *record)
+{
+    const json_t *line;
+    size_t i, n = 0;
+    json_array_foreach (json_object_get(record, "branches"), i, line)
+        n += !advice_line_is_root(record, line);
+    const char *owner = member_text(record, "owner");
+    return text_safe(n && !json_object_get(record, "members") ? tool_printf("%s +%zu", owner, n)
+                                                              : owner);
 }
 
 void view_add_row(struct table *table, const json_t *record)
@@ -146,7 +160,7 @@ void view_add_row(struct table *table, const json_t *record)
     row->cells[2] = text_duration(member_number(record, "in_state_ms"));
     row->cells[3] = tool_printf("%s%s", rows, member_true(record, "more_rows") ? "+" : "");
     row->cells[4] = table_cell(record);
-    row->cells[5] = text_safe(member_text(record, "owner"));
+    row->cells[5] = owner_cell(record);
     row->cells[6] = text_safe(member_text(record, "sink"));
     row->cells[7] = text_duration(member_number(record, "age_ms"));
     row->colour = colour_of(record);

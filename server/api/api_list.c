@@ -148,12 +148,14 @@ bool api_param_prefix(struct api_call *call)
 void api_list(struct api_call *call)
 {
     struct http_request *request = call->request;
-    uint64_t limit = PAGE_DEFAULT, older_than_ms = 0, unfinished = 0, in_doubt = 0, blocked = 0;
+    uint64_t limit = PAGE_DEFAULT, older_than_ms = 0, unfinished = 0, in_doubt = 0, blocked = 0,
+             branches = 0;
     if (!api_param_number(call, "limit", 1, PAGE_MAX, &limit) ||
         !api_param_number(call, "older_than_ms", 0, INT64_MAX / 2, &older_than_ms) ||
         !api_param_number(call, "unfinished", 0, 1, &unfinished) ||
         !api_param_number(call, "in_doubt", 0, 1, &in_doubt) ||
-        !api_param_number(call, "blocked", 0, 1, &blocked) || !api_param_prefix(call) ||
+        !api_param_number(call, "blocked", 0, 1, &blocked) ||
+        !api_param_number(call, "branches", 0, 1, &branches) || !api_param_prefix(call) ||
         !check_name(call, "sink", true))
         return;
     struct store_filter filter = {
@@ -163,6 +165,7 @@ void api_list(struct api_call *call)
         .after = http_request_param(request, "page"),
         .unfinished = unfinished != 0,
         .skip_unreadable = true, /* fsck reports them */
+        .skip_branches = !branches,
         .limit = limit,
         .created_before_ms = older_than_ms ? clock_wall_ms() - (int64_t)older_than_ms : 0,
     };

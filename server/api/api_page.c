@@ -3,8 +3,8 @@
  * The web page: GET /ui/…, which is also what a browser gets at "/". This file collects the data;
  * page.c writes the HTML.
  *
- *   nodes ──┬──> transactions ──> what their sinks committed last ──┬──> disks ──> the page
- *           └──> whether they are ready ────────────────────────────┘
+ *   nodes ──┬──> transactions ──> branches ──> their sinks' last commits ──┬──> disks ──> the page
+ *           └──> whether they are ready ───────────────────────────────────┘
  *
  * An operator ends transactions with a form (POST /ui/end):
  *
@@ -14,18 +14,22 @@
  */
 #include "api/api_private.h"
 #include "api/page.h"
-#include "api/peer.h"
 #include "base/clock.h"
 #include "base/mem.h"
+#include "op/peers.h"
 #include "proto/advice.h"
+#include "proto/advice_shards.h"
 #include "proto/member.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#define PAGE_RECORDS   512u
-#define PEERS_MAX      16u
-#define FORM_BYTES_MAX ((size_t)256 * 1024)
+#define PAGE_RECORDS    512u
+#define PAGE_COMMITS    50u
+#define PAGE_SINKS      200u
+#define PEERS_MAX       16u
+#define PEER_TIMEOUT_MS 2000u
+#define FORM_BYTES_MAX  ((size_t)256 * 1024)
 
 struct visit {
     struct api_call *call;
@@ -218,6 +222,88 @@ static void read_list(struct visit *visit)
     list_after(visit, http_request_param(visit->call->request, "page"));
 }
 
+static void commits_listed(void *arg, const struct store_result *result)
+{
+    struct visit *visit = arg;
+    if (result->code) {
+        fail(visit, result->code, chxa_error_text(result->code));
+        return;
+    }
+    for (size_t i = 0; i < result->n_records; i++)
+        add_record(visit, &result->records[i], CHXA_SHOWN_LISTED);
+    ask_sinks(visit);
+}
+
+static void read_commits(struct visit *visit)
+{
+    static const struct store_filter filter = {
+        .states = 1u << CHXA_COMMITTED,
+        .finished_before_age_ms = INT64_MAX,
+        .latest_first = true,
+        .skip_unreadable = true,
+        .skip_branches = true,
+        .limit = PAGE_COMMITS,
+    };
+    store_list(coord_store(visit->call->api->coord), &filter, commits_listed, visit);
+}
+
+static void sinks_listed(void *arg, const struct store_result *result)
+{
+    struct visit *visit = arg;
+    if (result->code) {
+        fail(visit, result->code, chxa_error_text(result->code));
+        return;
+    }
+    visit->page.sinks = json_object();
+    for (size_t i = 0; i < result->n_sinks; i++) {
+        const struct store_sink_entry *entry = &result->sinks[i];
+        if (!api_sink_is_unused(&entry->sink))
+            json_object_set_new(visit->page.sinks, entry->name,
+                                api_sink_json(entry->name, &entry->sink));
+    }
+    visit->page.next = mem_strdup(result->next);
+    sinks_known(visit);
+}
+
+static void read_sinks(struct visit *visit)
+{
+    store_sinks(coord_store(visit->call->api->coord), NULL,
+                http_request_param(visit->call->request, "page"), PAGE_SINKS, sinks_listed, visit);
+}
+
+/* ---- one transaction, and its branches ---- */
+
+static void branch_came(void *arg, const struct store_result *result)
+{
+    struct question *question = arg;
+    struct visit *visit = question->visit;
+    json_t *branch =
+        result->record ? api_record_json(visit->call, result->record, CHXA_SHOWN_TOTALS) : NULL;
+    advice_line_add(json_array_get(visit->page.records, 0), question->about, branch);
+    json_decref(branch);
+    free(question);
+    if (--visit->asked == 0)
+        ask_sinks(visit);
+}
+
+static void ask_branches(struct visit *visit)
+{
+    const json_t *root = json_array_get(visit->page.records, 0);
+    json_t *line;
+    size_t i;
+    json_array_foreach (json_object_get(root, "branches"), i, line) {
+        if (advice_line_is_root(root, line)) {
+            advice_line_add(root, line, NULL);
+            continue;
+        }
+        visit->asked++;
+        store_get(coord_store(visit->call->api->coord), member_text(line, "xid"), branch_came,
+                  question_new(visit, line));
+    }
+    if (visit->asked == 0)
+        ask_sinks(visit);
+}
+
 static void got(void *arg, const struct coord_reply *reply)
 {
     struct visit *visit = arg;
@@ -226,7 +312,7 @@ static void got(void *arg, const struct coord_reply *reply)
         return;
     }
     add_record(visit, reply->record, api_shown(visit->call->api, reply->record));
-    ask_sinks(visit);
+    ask_branches(visit);
 }
 
 static void read_one(struct visit *visit)
@@ -236,12 +322,21 @@ static void read_one(struct visit *visit)
 
 /* ---- nodes: every page reads them first ---- */
 
-static void peer_told(void *arg, bool was_asked, const char *why)
+/* Where TLS may be in the way, silence does not prove that the node is not ready. */
+static void peer_told(void *arg, const struct peer_answer *answer)
 {
     struct question *question = arg;
     struct visit *visit = question->visit;
-    if (was_asked)
-        json_object_set_new(question->about, "why", why ? json_string(why) : json_null());
+    const struct config *config = visit->call->api->config;
+    const char *why = member_text(json_object_get(answer->body, "error"), "message");
+    bool is_tls = strncmp(member_text(question->about, "url"), "https://", 8) == 0;
+    if (answer->code == 0)
+        json_object_set_new(question->about, "why", json_null());
+    else if (answer->http_status)
+        json_object_set_new(question->about, "why",
+                            json_string(*why ? why : "it does not say why"));
+    else if (is_tls ? *config->peer_ca : !*config->tls_certificate)
+        json_object_set_new(question->about, "why", json_string("it does not answer"));
     free(question);
     visit->peers--;
     go_on(visit);
@@ -255,12 +350,14 @@ static void ask_peers(struct visit *visit)
         if (!member_true(node, "live") || visit->peers == PEERS_MAX ||
             strcmp(member_text(node, "node"), visit->page.node) == 0)
             continue;
-        struct question *question = question_new(visit, node);
-        if (peer_ask_ready(ch_client_loop(visit->call->api->clickhouse), member_text(node, "url"),
-                           peer_told, question))
-            visit->peers++;
-        else
-            free(question);
+        const struct peer_request request = {.node = member_text(node, "node"),
+                                             .method = "GET",
+                                             .path = "/readyz",
+                                             .anonymous = true,
+                                             .timeout_ms = PEER_TIMEOUT_MS};
+        visit->peers++;
+        peers_ask(coord_peers(visit->call->api->coord), &request, peer_told,
+                  question_new(visit, node));
     }
 }
 
@@ -320,7 +417,12 @@ void api_page(struct api_call *call)
 {
     const char *xid = http_request_param(call->request, "xid");
     if (xid == NULL) {
-        visit_start(call, read_list, page_put_overview);
+        const char *show = http_request_param(call->request, "show");
+        visit_start(call,
+                    show && strcmp(show, "commits") == 0 ? read_commits
+                    : show && strcmp(show, "sinks") == 0 ? read_sinks
+                                                         : read_list,
+                    page_put_overview);
     } else if (!chxa_xid_valid(xid)) { /* typed into the search field */
         api_answer_code(call, CHXA_E_INVALID_XID);
     } else {

@@ -94,6 +94,8 @@ json_t *api_nodes_json(const struct store_result *result);
 
 /* {"sink", "epoch", "checkpoint"} */
 json_t *api_sink_json(const char *name, const struct store_sink *sink);
+/* True if the sink was forgotten or never used. Lists omit such sinks. */
+bool api_sink_is_unused(const struct store_sink *sink);
 /* Adds "history_starts_ms", which says how far back the records go, and answers. */
 void api_answer_with_history(struct api_call *call, int status, json_t *value);
 json_t *api_error_json(const struct error *error, const struct chxa_record *record);

@@ -18,8 +18,7 @@
 
 /* ---- list ---- */
 
-/* True if the sink was forgotten or never used. Lists omit such sinks. */
-static bool is_unused(const struct store_sink *sink)
+bool api_sink_is_unused(const struct store_sink *sink)
 {
     return sink->forgotten_age_ms ||
            (sink->epoch == 0 && sink->begun == 0 && sink->checkpoint.xid == NULL);
@@ -34,7 +33,7 @@ static void sinks_listed(void *arg, const struct store_result *result)
     }
     json_t *sinks = json_array();
     for (size_t i = 0; i < result->n_sinks; i++)
-        if (!is_unused(&result->sinks[i].sink))
+        if (!api_sink_is_unused(&result->sinks[i].sink))
             json_array_append_new(sinks,
                                   api_sink_json(result->sinks[i].name, &result->sinks[i].sink));
     api_answer_json(call, 200, json_pack("{s:o, s:s?}", "sinks", sinks, "next", result->next));
@@ -170,7 +169,7 @@ static void sink_read(void *arg, const struct store_result *result)
         error_clear(&error);
         return;
     }
-    if (look->forgets && is_unused(result->sink)) {
+    if (look->forgets && api_sink_is_unused(result->sink)) {
         answer_forgotten(call, result->sink);
         free(look);
         return;

@@ -5,9 +5,10 @@
 #include "api/page.h"
 
 #include "api/html.h"
+#include "api/page_tables.h"
 #include "base/mem.h"
 #include "proto/advice.h"
-#include "proto/human.h"
+#include "proto/advice_shards.h"
 #include "proto/json_exact.h"
 #include "proto/member.h"
 #include "proto/text.h"
@@ -21,12 +22,6 @@
 #define META_SHOWN   100u /* members */
 #define META_DEPTH   8u
 #define OPEN_SHOWN   4u /* transactions beside a sink's last commit */
-
-#define COUNT(n)     human_count(HUMAN_ROOM, (uint64_t)(n))
-#define SIZE(n)      human_size(HUMAN_ROOM, (uint64_t)(n))
-#define DURATION(ms) human_duration(HUMAN_ROOM, ms)
-#define TIME(ms)     human_time(HUMAN_ROOM, ms)
-#define PLURAL(n)    ((n) == 1 ? "" : "s")
 
 void page_clear(struct page *page)
 {
@@ -126,7 +121,7 @@ static bool owner_is_down(const json_t *record)
 /* Returns the CSS class for the record's severity. */
 static const char *kind_of(const json_t *record)
 {
-    if (member_true(record, "blocked") || owner_is_down(record) ||
+    if (member_true(record, "blocked") || owner_is_down(record) || advice_line_missing(record) ||
         strcmp(member_text(record, "heuristic"), "hazard") == 0)
         return "alarm";
     return member_true(record, "in_doubt") ? "doubt" : "calm";
@@ -202,7 +197,8 @@ bool page_allows(const struct page *page, const json_t *record, enum page_action
     bool is_prepared = advice_is(record, "Prepared");
     if (action == PAGE_ABANDON)
         return owner_is_down(record) && !is_here(page, record) && !advice_finished(record);
-    if (!is_here(page, record))
+    bool ends = action == PAGE_COMMIT || action == PAGE_ROLLBACK;
+    if (!is_here(page, record) || (ends && *member_text(record, "parent")))
         return false;
     switch (action) {
     case PAGE_COMMIT:
@@ -316,6 +312,8 @@ static void put_entry(struct buf *out, const struct page *page, json_t *record)
     put_tables(out, record);
     html_put(out, " · ");
     put_size(out, record);
+    if (!members)
+        page_put_spread(out, record);
     if (*sink && !members)
         html_put(out, " · sink <a href=\"/ui/sinks/%s\">%s</a>", sink, sink);
     html_put(out, "</p>\n");
@@ -334,9 +332,20 @@ static int worse_first(const void *left, const void *right)
     return is_worse ? -is_worse : -(older > 0) + (older < 0);
 }
 
+/* A root stands for its branches. A branch is shown only where it can be given up for a lost node. */
+static json_t *listed_records(const struct page *page)
+{
+    json_t *listed = json_array(), *record;
+    size_t i;
+    json_array_foreach (page->records, i, record)
+        if (*member_text(record, "parent") == '\0' || owner_is_down(record))
+            json_array_append(listed, record);
+    return listed;
+}
+
 static void put_list(struct buf *out, const struct page *page)
 {
-    json_t *groups = advice_group(page->records);
+    json_t *listed = listed_records(page), *groups = advice_group(listed);
     size_t n = json_array_size(groups);
     json_t **sorted = mem_array(n, sizeof *sorted);
     for (size_t i = 0; i < n; i++)
@@ -346,9 +355,7 @@ static void put_list(struct buf *out, const struct page *page)
         put_entry(out, page, sorted[i]);
     free(sorted);
     json_decref(groups);
-    if (page->next)
-        html_put(out, "<p><a href=\"/ui/?show=%s&#38;page=%s\">More transactions</a></p>\n",
-                 page->show, page->next);
+    json_decref(listed);
 }
 
 /* ---- nodes, disks ---- */
@@ -444,22 +451,28 @@ static void put_disks(struct buf *out, const struct page *page)
 
 /* ---- the overview ---- */
 
+enum list { LIST_DOUBT, LIST_BLOCKED, LIST_OPEN, LIST_COMMITS, LIST_SINKS, LISTS };
 static const struct {
     const char *show, *title, *none;
-} lists[] = {
-    {"doubt", "In doubt", "Nothing is in doubt."},
-    {"blocked", "Blocked", "No commit is blocked."},
-    {"open", "Being written", "No transaction is being written."},
+    void (*put)(struct buf *out, const struct page *page);
+} lists[LISTS] = {
+    {"doubt", "In doubt", "Nothing is in doubt.", put_list},
+    {"blocked", "Blocked", "No commit is blocked.", put_list},
+    {"open", "Being written", "No transaction is being written.", put_list},
+    {"commits", "Recent commits", "Nothing was committed lately.", page_put_commits},
+    {"sinks", "Sinks", "No sink is in use.", page_put_sinks},
 };
 
 static void put_summary(struct buf *out, const struct page *page)
 {
-    size_t n = json_array_size(page->records), blocked = 0, down = 0, i;
+    json_t *listed = listed_records(page);
+    size_t n = json_array_size(listed), blocked = 0, down = 0, i;
     const json_t *record;
-    json_array_foreach (page->records, i, record) {
+    json_array_foreach (listed, i, record) {
         blocked += member_true(record, "blocked");
         down += owner_is_down(record);
     }
+    json_decref(listed);
     const char *more = page->next ? " or more" : "";
     html_put(out, "<p class=\"summary %s\"><b>%s%s</b> transaction%s in doubt",
              blocked || down ? "alarm" : "doubt", COUNT(n), more, PLURAL(n));
@@ -472,28 +485,35 @@ static void put_summary(struct buf *out, const struct page *page)
 
 void page_put_overview(struct buf *out, const struct page *page)
 {
-    size_t at = 0, n = json_array_size(page->records);
-    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
+    size_t at = LIST_DOUBT;
+    for (size_t i = 0; i < LISTS; i++)
         at = strcmp(lists[i].show, page->show) == 0 ? i : at;
-    char *title = n ? mem_printf("%s: %zu%s", lists[at].title, n, page->next ? "+" : "")
-                    : mem_strdup(lists[at].title);
+    json_t *listed = listed_records(page);
+    size_t n = at == LIST_SINKS ? json_object_size(page->sinks) : json_array_size(listed);
+    json_decref(listed);
+    char *title = n && at != LIST_COMMITS
+                      ? mem_printf("%s: %zu%s", lists[at].title, n, page->next ? "+" : "")
+                      : mem_strdup(lists[at].title);
     put_head(out, page->node, page->trouble ? "Not ready" : title);
     free(title);
     put_top(out, page);
     html_put(out, "<nav>");
-    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
+    for (size_t i = 0; i < LISTS; i++)
         html_put(out,
                  i == at ? "<a href=\"/ui/?show=%s\" aria-current=\"page\">%s</a>\n"
                          : "<a href=\"/ui/?show=%s\">%s</a>\n",
                  lists[i].show, lists[i].title);
     html_put(out, "</nav>\n<section>\n<h2>%s</h2>\n", lists[at].title);
-    if (n && at < 2)
+    if (n && at <= LIST_BLOCKED)
         put_summary(out, page);
     if (page->records && n == 0)
         html_put(out, "<p class=\"summary calm\">%s</p>\n",
                  page->next ? "None on this page." : lists[at].none);
-    if (page->records)
-        put_list(out, page);
+    if (n)
+        lists[at].put(out, page);
+    if (page->records && page->next)
+        html_put(out, "<p><a href=\"/ui/?show=%s&#38;page=%s\">More %s</a></p>\n", page->show,
+                 page->next, at == LIST_SINKS ? "sinks" : "transactions");
     html_put(out, "</section>\n");
     put_nodes(out, page);
     put_disks(out, page);
@@ -763,10 +783,13 @@ void page_put_transaction(struct buf *out, const struct page *page)
     put_tables(out, record);
     html_put(out, " · ");
     put_size(out, record);
+    page_put_spread(out, record);
     html_put(out, "</p>\n");
     put_why(out, page, record);
     put_buttons(out, page, record);
-    html_put(out, "</article>\n<section>\n<h2>What has happened</h2>\n");
+    html_put(out, "</article>\n");
+    page_put_shards(out, record);
+    html_put(out, "<section>\n<h2>What has happened</h2>\n");
     put_timeline(out, page, record);
     html_put(out, "</section>\n");
     if (sink) {

@@ -432,7 +432,7 @@ static struct ch_request *exchange_start(struct exchange *exchange,
         {"X-ClickHouse-User", config->clickhouse_user},
         {"X-ClickHouse-Key", config->clickhouse_password},
     };
-    size_t n_headers = 3;
+    size_t n_headers = request->anonymous ? 1 : 3;
     if (request->caller && request->caller->user)
         n_headers = 1 + access_account(request->caller, headers + 1);
     char *body = request->body ? chxa_json_dump(request->body, JSON_COMPACT) : NULL;

@@ -641,6 +641,8 @@ bool store_filter_matches(const struct store_filter *filter, const struct chxa_r
         return false;
     if (filter->sink && (record->sink == NULL || !sink_matches(filter->sink, record->sink)))
         return false;
+    if (filter->skip_branches && record->parent)
+        return false;
     if (filter->blocked && !record->blocked)
         return false;
     if (filter->checkpointed && !record->checkpointed)

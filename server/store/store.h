@@ -246,9 +246,13 @@ struct store_filter {
     bool blocked;         /* only blocked commits */
     bool unfinished;      /* only unfinished records (indexed, fast) */
     bool skip_unreadable; /* else they are INVALID_RECORD, unless they cannot be of `sink` */
-    bool xids_only;       /* xids are enough; combine only with `unfinished` and `owner` */
-    const char *after;    /* page token of the previous answer, NULL: first page */
-    size_t limit;         /* 1-1000 */
+    bool skip_branches;   /* only records without a parent */
+    /* With finished_before_age_ms: the latest first. One page only; it may lack the records of older
+     * releases. */
+    bool latest_first;
+    bool xids_only;    /* xids are enough; combine only with `unfinished` and `owner` */
+    const char *after; /* page token of the previous answer, NULL: first page */
+    size_t limit;      /* 1-1000 */
 };
 
 /* Lists records without their writes. The order depends on the store, and is stable while nothing

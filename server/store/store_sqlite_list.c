@@ -28,6 +28,7 @@ enum list_stmt_id {
     LIST_OPEN_OWNER,
     LIST_OPEN_SINK,
     LIST_FINISHED,
+    LIST_LATEST,
     LIST_CHECKPOINTED,
     LIST_SINKS,
     LIST_COUNT,
@@ -47,6 +48,9 @@ static const char *const list_sql[LIST_STMTS] = {
     [LIST_FINISHED] = "SELECT xid, version, record, " SQLITE_FINISHED_AGE " FROM txns "
                       "WHERE NOT unfinished AND " SQLITE_FINISHED_AGE " >= ?1 "
                       "AND " SQLITE_FINISHED_AGE " < ?2 ORDER BY " SQLITE_FINISHED_AGE ", xid",
+    [LIST_LATEST] = "SELECT xid, version, record, " SQLITE_FINISHED_AGE " FROM txns "
+                    "WHERE NOT unfinished AND " SQLITE_FINISHED_AGE " >= ?1 "
+                    "AND " SQLITE_FINISHED_AGE " < ?2 ORDER BY " SQLITE_FINISHED_AGE " DESC",
     [LIST_CHECKPOINTED] =
         "SELECT xid, version, record, " SQLITE_FINISHED_AGE " FROM txns "
         "INDEXED BY txns_checkpointed WHERE NOT unfinished AND " SQLITE_CHECKPOINTED
@@ -80,6 +84,8 @@ static bool token_read(const char *token, int64_t *ret_ms, const char **ret_xid)
 
 static enum list_stmt_id list_stmt_id(const struct store_filter *filter)
 {
+    if (filter->latest_first)
+        return LIST_LATEST;
     if (filter->finished_before_age_ms)
         return filter->checkpointed ? LIST_CHECKPOINTED : LIST_FINISHED;
     if (store_filter_is_of_sink(filter))

@@ -271,8 +271,9 @@ static bool check_done_entry(struct zk_run *run, const struct zk_call *call)
     if (call->rc == ZOK && !store_state_unfinished(call->record.state) &&
         call->record.finished_age_ms == age_ms)
         return true;
-    zk_sweep_one(run->zk, mem_printf("%s/done/%s/%s", run->zk->base_path,
-                                     list->folders[list->next_folder - 1], name));
+    if (!run->op->filter.latest_first) /* which does not know the entry's folder */
+        zk_sweep_one(run->zk, mem_printf("%s/done/%s/%s", run->zk->base_path,
+                                         list->folders[list->next_folder - 1], name));
     return false;
 }
 
@@ -370,6 +371,54 @@ static void folder_got(struct zk_call *call)
     list_step(run);
 }
 
+/* ---- the latest records ----
+ * Gathers the names of the last folders of done/, and then reads them as if they were one. The
+ * folders of one span overlap in time, so all of them are taken. */
+
+#define LATEST_NAMES_PER_RECORD 8u /* the filter may not want them all */
+
+static int later_first(const void *left, const void *right)
+{
+    return -mem_compare_texts(left, right);
+}
+
+static void latest_got(struct zk_call *call);
+
+static void latest_gather(struct zk_run *run)
+{
+    struct zk_list *list = run->list;
+    size_t at = list->next_folder;
+    bool has_enough = list->n_names >= LATEST_NAMES_PER_RECORD * run->op->filter.limit;
+    if (at < list->n_folders && (!has_enough || strtoull(list->folders[at], NULL, 16) ==
+                                                    strtoull(list->folders[at - 1], NULL, 16))) {
+        zk_call_children(zk_call_new(run->zk, run, latest_got),
+                         zk_path(run->zk, "done", list->folders[list->next_folder++]));
+        return;
+    }
+    if (list->n_names)
+        qsort(list->names, list->n_names, sizeof *list->names, later_first);
+    list->next_folder = list->n_folders;
+    list_step(run);
+}
+
+static void latest_got(struct zk_call *call)
+{
+    struct zk_run *run = call->run;
+    struct zk_list *list = run->list;
+    if (call->rc != ZOK && call->rc != ZNONODE) {
+        zk_run_finish(run, CHXA_E_STORE_UNAVAILABLE);
+        return;
+    }
+    for (size_t i = 0; i < call->n_names; i++) {
+        if (name_xid(run, call->names[i]) == NULL)
+            continue;
+        list->names = mem_grow(list->names, list->n_names, sizeof *list->names);
+        list->names[list->n_names++] = call->names[i];
+        call->names[i] = NULL;
+    }
+    latest_gather(run);
+}
+
 /* ---- the walk ---- */
 
 /* An expensive page ends early, so a short page is not always the last. */
@@ -420,6 +469,11 @@ static void folders_got(struct zk_call *call)
     for (size_t i = 0; i < call->n_names; i++)
         if (list->walk != WALK_DONE || zk_done_folder_is_due(call->names[i], &run->op->filter))
             list->folders[list->n_folders++] = mem_strdup(call->names[i]);
+    if (run->op->filter.latest_first) {
+        qsort(list->folders, list->n_folders, sizeof *list->folders, later_first);
+        latest_gather(run);
+        return;
+    }
     list_skip_folders(list);
     list_step(run);
 }
@@ -440,7 +494,7 @@ static enum walk choose_walk(const struct zk_run *run)
 {
     const struct store_filter *filter = &run->op->filter;
     bool is_indexed = filter->after ? *filter->after == *NEW_INDEX : run->zk->base.upgraded;
-    if (is_indexed && filter->finished_before_age_ms)
+    if ((is_indexed || filter->latest_first) && filter->finished_before_age_ms)
         return WALK_DONE;
     if (is_indexed && store_filter_is_of_sink(filter) && chxa_xid_valid(filter->sink))
         return WALK_SINK;

@@ -54,7 +54,8 @@ class Member:
         path = self.folder / "config.xml"
         macros = f"<cluster>all</cluster><shard>{self.shard}</shard><replica>{self.replica}</replica>"
         port = "" if "<tcp_port>" in path.read_text() else f"<tcp_port>{self.tcp_port}</tcp_port>"
-        text = re.sub(r"(?s)<remote_servers>.*</remote_servers>", f"{port}<remote_servers>{clusters}</remote_servers>", path.read_text())
+        known = f"{port}<remote_servers>{clusters}</remote_servers>"
+        text = re.sub(r"(?s)<remote_servers>.*</remote_servers>", known, path.read_text())
         path.with_suffix(".new").write_text(re.sub(r"<macros>.*</macros>", f"<macros>{macros}</macros>", text))
         path.with_suffix(".new").rename(path)
 
@@ -149,7 +150,7 @@ class Shards:
             node.wait_up()
         self.clients = [connect(node.url) for node in self.nodes]
         self.client = self.clients[0]
-        until(lambda: all(node["addresses"] for node in self.client.request("GET", "/v1/nodes").ok()["nodes"]), "addresses")
+        until(lambda: all(node["addresses"] for node in self.client.request("GET", "/v1/nodes").ok()["nodes"]))
         return self
 
     def query_all(self, statement):

@@ -1,0 +1,100 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See advice_shards.h.
+ */
+#include "proto/advice_shards.h"
+
+#include "proto/advice.h"
+#include "proto/member.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define NUMBER_BYTES 28u /* the longest number with its comma, then the ellipsis */
+
+const char *advice_shards(char room[ADVICE_SHARDS_BYTES], const json_t *line)
+{
+    const json_t *shards = json_object_get(line, "shards");
+    size_t at = 0, i = 0;
+    room[0] = '\0';
+    for (; i < json_array_size(shards) && at + NUMBER_BYTES < ADVICE_SHARDS_BYTES; i++)
+        at += (size_t)snprintf(room + at, ADVICE_SHARDS_BYTES - at, "%s%lld", i ? ", " : "",
+                               (long long)json_integer_value(json_array_get(shards, i)));
+    if (i < json_array_size(shards))
+        snprintf(room + at, ADVICE_SHARDS_BYTES - at, " …");
+    return room;
+}
+
+bool advice_line_is_root(const json_t *root, const json_t *line)
+{
+    return strcmp(member_text(line, "xid"), member_text(root, "xid")) == 0;
+}
+
+/* The root's reason is about all shards, and is shown once, above the lines. */
+void advice_line_add(const json_t *root, json_t *line, const json_t *branch)
+{
+    bool is_root = advice_line_is_root(root, line);
+    const char *reason = is_root ? "" : advice_obstacle(branch);
+    json_object_set_new(line, "state", json_string(advice_state(is_root ? root : branch)));
+    json_object_set_new(line, "blocked", json_boolean(!is_root && member_true(branch, "blocked")));
+    json_object_set_new(line, "reason", *reason ? json_string(reason) : json_null());
+}
+
+static bool is_down(const json_t *line)
+{
+    return json_is_false(json_object_get(line, "node_live")) && !advice_finished(line);
+}
+
+char *advice_line_state(const json_t *line)
+{
+    char *text;
+    if (asprintf(&text, "%s%s%s", advice_state(line),
+                 member_true(line, "blocked") ? ", blocked" : "",
+                 is_down(line) ? ", node down" : "") < 0)
+        abort();
+    return text;
+}
+
+bool advice_line_alarms(const json_t *line)
+{
+    return is_down(line) || member_true(line, "blocked");
+}
+
+void advice_lines_add_live(json_t *root, const json_t *live)
+{
+    const json_t *lines = json_object_get(root, "branches");
+    for (size_t i = 0; i < json_array_size(lines); i++) {
+        json_t *line = json_array_get(lines, i);
+        bool is_live = json_object_get(live, member_text(line, "node")) != NULL;
+        json_object_set_new(line, "node_live", live ? json_boolean(is_live) : json_null());
+    }
+}
+
+/* Depends on the wording of the node's message: "shard 2 (node n2)". */
+static bool is_named(const char *reason, const char *node)
+{
+    static const char before[] = "(node ";
+    size_t bytes = strlen(node);
+    for (const char *at = strstr(reason, before); at; at = strstr(at, before)) {
+        at += sizeof before - 1;
+        if (strncmp(at, node, bytes) == 0 && at[bytes] == ')')
+            return true;
+    }
+    return false;
+}
+
+/* After the decision, a branch may have finished before its node stopped. */
+const json_t *advice_line_missing(const json_t *root)
+{
+    const json_t *lines = json_object_get(root, "branches");
+    for (size_t i = 0; i < json_array_size(lines); i++) {
+        const json_t *line = json_array_get(lines, i);
+        if (is_down(line) && !advice_line_is_root(root, line) &&
+            (advice_is(root, "Prepared") ||
+             (advice_is(root, "Committing") &&
+              is_named(member_text(root, "reason"), member_text(line, "node")))))
+            return line;
+    }
+    return NULL;
+}
