@@ -766,6 +766,10 @@ static json_t *writes_to_json(const struct chxa_record *record)
     for (size_t i = 0; i < record->n_writes; i++) {
         json_t *write = json_object();
         put_shown(write, write_fields, &record->writes[i]);
+        /* Clients take every entry without a view for a write of their own. */
+        if (record->parent == NULL && record->writes[i].view == NULL &&
+            chxa_is_share(record, record->writes[i].write_id))
+            json_object_set_new(write, "view", json_string("(shard)"));
         json_object_set_new(write, "part_count",
                             json_integer((json_int_t)chxa_write_part_count(&record->writes[i])));
         json_object_set_new(write, "parts", parts_to_json(record, &record->writes[i]));
@@ -784,10 +788,18 @@ static void put_totals(json_t *json, const struct chxa_record *record)
 {
     bool has = record->n_writes > 0;
     struct chxa_totals sum = chxa_record_totals(record);
+    uint64_t bytes = has ? sum.bytes : record->total_bytes;
+    uint64_t parts = sum.parts ? sum.parts : record->total_parts; /* a summary lists none */
+    /* Clients take a transaction without parts for read-only, so a root counts its branches'. */
+    json_t *branches = chxa_record_is_root(record) ? chxa_branches_elsewhere(record) : NULL;
+    for (size_t i = 0; i < json_array_size(branches); i++) {
+        bytes = add(bytes, (uint64_t)member_number(json_array_get(branches, i), "bytes"));
+        parts = add(parts, (uint64_t)member_number(json_array_get(branches, i), "parts"));
+    }
+    json_decref(branches);
     put_total(json, "rows", has ? sum.rows : record->total_rows);
-    put_total(json, "bytes", has ? sum.bytes : record->total_bytes);
-    put_total(json, "parts",
-              sum.parts ? sum.parts : record->total_parts); /* a summary lists none */
+    put_total(json, "bytes", bytes);
+    put_total(json, "parts", parts);
     json_object_set_new(json, "tables",
                         has || record->tables == NULL ? tables_of(record)
                                                       : json_loads(record->tables, 0, NULL));

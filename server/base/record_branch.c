@@ -82,8 +82,8 @@ static json_t *branch_at(json_t *branches, const struct chxa_record *root, const
     }
     char *xid =
         strcmp(node, root->owner) == 0 ? mem_strdup(root->xid) : chxa_branch_xid(root->token, node);
-    json_t *branch = mem_made(json_pack("{s:s,s:s,s:[],s:i,s:i}", "xid", xid, "node", node,
-                                        "shards", "rows", 0, "bytes", 0));
+    json_t *branch = mem_made(json_pack("{s:s,s:s,s:[],s:i,s:i,s:i}", "xid", xid, "node", node,
+                                        "shards", "rows", 0, "bytes", 0, "parts", 0));
     free(xid);
     json_array_insert_new(branches, at, branch);
     return branch;
@@ -115,6 +115,7 @@ json_t *chxa_branches_sum(const struct chxa_record *root)
             add_shard(json_object_get(branch, "shards"), member_number(share, "shard"));
             add_total(branch, share, "rows");
             add_total(branch, share, "bytes");
+            add_total(branch, share, "parts");
         }
         json_decref(shares);
     }

@@ -9,9 +9,9 @@
  *           with chxa_share_prefix. It counts only if a client's write in the root names it.
  *
  * A client's write names all its shares in `shares`, those at the root's own node too:
- *   [{"node": "n2", "id": "share.<token>.…", "shard": 2, "rows": 10, "bytes": 990}]
+ *   [{"node": "n2", "id": "share.<token>.…", "shard": 2, "rows": 10, "bytes": 990, "parts": 1}]
  * The root's `branches` sums them by node. The entry of the root's own node has the root's xid:
- *   [{"xid": "branch.<token>.n2", "node": "n2", "shards": [2], "rows": 10, "bytes": 990}]
+ *   [{"xid": "branch.<token>.n2", "node": "n2", "shards": [2], "rows": 10, "bytes": 990, …}]
  *
  * Pure; any thread. The caller frees every result.
  */

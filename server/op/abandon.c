@@ -10,6 +10,9 @@
  * becomes Committed with the outcome `hazard` and all parts listed as discarded, because this node
  * cannot know which ones the owner attached. If the owner returns, it obeys (recover.c,
  * commit_blocked.c): it attaches nothing more, and sets its remaining parts aside.
+ *
+ * The branches of an abandoned root follow it by themselves (branch.h). Nobody waits for them any
+ * more, so a decided root is `hazard` even if it has no parts of its own.
  */
 #include "op/txn.h"
 
@@ -100,7 +103,7 @@ static void abandon_read(struct op *op)
 
 /* ---- record ---- */
 
-static void discard_all(const struct chxa_record *record, struct chxa_record *next)
+void record_discard_all(struct chxa_record *next, const struct chxa_record *record)
 {
     size_t n = 0;
     uint64_t *numbers = mem_array(chxa_record_totals(record).parts, sizeof *numbers);
@@ -108,8 +111,6 @@ static void discard_all(const struct chxa_record *record, struct chxa_record *ne
         for (size_t j = 0; j < record->writes[i].n_parts; j++)
             numbers[n++] = record->writes[i].parts[j].number;
     chxa_record_set_discarded(next, record, numbers, n);
-    if (n)
-        next->heuristic = CHXA_HEURISTIC_HAZARD;
     free(numbers);
 }
 
@@ -158,7 +159,9 @@ static void abandon_record(struct op *op)
     free(next->op_id);
     next->op_id = coord_op_id(op->coord);
     if (next->state == CHXA_COMMITTED)
-        discard_all(record, next);
+        record_discard_all(next, record);
+    if (next->state == CHXA_COMMITTED && (next->n_discarded || next->branches))
+        next->heuristic = CHXA_HEURISTIC_HAZARD;
     store_settle_abandon(op->coord->store, next,
                          clock_monotonic_ms() + op->coord->config->store_timeout_ms, was_recorded,
                          abandon);

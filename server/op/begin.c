@@ -4,6 +4,7 @@
  * A crash after it leaves an empty Initialized transaction, which times out.
  */
 #include "op/batch.h"
+#include "op/branch.h"
 #include "op/txn.h"
 
 #include "base/clock.h"
@@ -57,6 +58,7 @@ static void begin_recorded(void *arg, const struct store_result *result)
         begin->record.sink_number = result->sink_number;
         txn_take_record(txn, &begin->record);
         batch_begin(txn);
+        txn->look_ms = clock_monotonic_ms() + BRANCH_LOOK_MS;
         if (txn->record.sink)
             txn_fence_older(op->coord, txn->record.sink, txn->record.sink_epoch);
         metrics_transition(CHXA_INITIALIZED);
@@ -88,6 +90,11 @@ static void begin_record(struct op *op)
 {
     struct begin *begin = (struct begin *)op;
     struct coord *coord = op->coord;
+    if (begin->record.parent && branch_gate(coord, &op->error)) {
+        op->txn->loaded = false; /* the record was never read */
+        op_end(op, op->error.code);
+        return;
+    }
     store_settle_create(coord->store, &begin->record,
                         clock_monotonic_ms() + coord->config->store_timeout_ms, begin_recorded,
                         begin);

@@ -28,6 +28,10 @@
 #include "base/record_branch.h"
 #include "op/txn.h"
 
+#define BRANCH_LOOK_MS 2000u /* between a branch's own looks at its root */
+#define BRANCH_GRACE_MS                                                                            \
+    5000u /* a node gets this long to answer, beyond the time that it may work */
+
 /* ---- for a write that has shares (branch_begin.c) ---- */
 
 /* A step: makes sure that op->txn has a token in the store, then continues with the next step. */
@@ -48,5 +52,31 @@ char *branch_xid(const struct txn *txn, const char *node);
  */
 typedef void branch_begun_cb(void *arg, int code, struct error *error);
 bool branch_begin(struct txn *txn, const char *node, branch_begun_cb *done, void *arg);
+/* NOT_READY while a node of an older release may run: it would take a branch for an ordinary
+ * transaction. */
+int branch_gate(const struct coord *coord, struct error *error);
+
+/* ---- a branch (branch_look.c) ---- */
+
+/* Lets the branch look at its root, if that is due. */
+void branch_sweep(struct txn *txn, uint64_t now_ms);
+/* WRONG_STATE if the request would end a branch without its root, or takes another transaction for
+ * a branch. PARTS_LOST if the branch was prepared with other shares. */
+int branch_refuses(const struct waiter *waiter, struct error *error);
+/* Tells all branches of a rolled-back root to look, and waits for none. */
+void branches_tell(const struct txn *txn);
+
+/* ---- finished records (branch_hold.c) ---- */
+
+/* Returns false, without calling done, if nothing can need this finished record. Otherwise done gets
+ * 0 if it may be removed, WRONG_STATE if it is needed, or the store's error. */
+typedef void branch_hold_cb(void *arg, int code, const struct error *error);
+bool branch_may_hold(struct coord *coord, const struct chxa_record *record, branch_hold_cb *done,
+                     void *arg);
+
+/* ---- metrics (branch_round.c) ---- */
+
+void branch_count_request(const char *action, int code);
+void branch_collect_metrics(struct coord *coord);
 
 #endif

@@ -16,6 +16,10 @@
  *   - Committed is recorded only when every part is accounted for: durably in its table and done in
  *     the journal, or given up by an operator. A missing part or journal proves nothing.
  *
+ * A root (branch.h) also asks its branches before the decision, and waits for them after it. A branch
+ * runs the first pass when it is asked. It commits only after its root's decision, so it then skips
+ * that pass.
+ *
  * After a crash in  recovery finds
  *   check … decide  the old state, or Committing with all parts staged.
  *   clone, move     Committing, with clones staged or in detached/. It moves the rest and attaches.
@@ -25,7 +29,7 @@
  *                   It renames the latter back and attaches them. A power cut can break a clone in
  *                   the table. ClickHouse then moves it to detached/, or deletes it.
  *   settle, record  Committing, with the attached parts done in the journal. It records Committed.
- *   quorum          the same, but it first waits for the replicas again.
+ *   gather, quorum  the same, but it first waits for the branches or the replicas again.
  *   resolve         Committing. If `discarding` was not stored, the operator must ask again.
  *   discard         Committing with `discarding`. It finds the unattachable parts again.
  *   clear           Committed, with a staging folder. recover.c removes it or sets it aside.
@@ -35,6 +39,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "op/branch_round.h"
 #include "op/promise.h"
 #include "op/quorum.h"
 #include "sql/sql.h"
@@ -54,6 +59,7 @@ static const struct op_step commit_steps[] = {
     {"replica", commit_replica}, /* - replicated: check that the replica is writable */
     {"look", commit_look},       /* locate the parts, unless known, and plan the work */
     {"explain", commit_explain}, /* after the last table: look for parts that the record lacks */
+    {"ask", commit_ask},         /* (a root: have each branch run this pass) */
     {"decide", commit_decide},   /* record Committing; start pass two */
     {"mend", commit_mend},       /* - after a crash: rename attaching_N and ignored_N back to N */
     {"clone", commit_clone},     /* clone the parts; ClickHouse gets the clones */
@@ -68,6 +74,7 @@ static const struct op_step commit_steps[] = {
     {"block", commit_block},     /* - record the reason, answer the waiters, retry later */
     {"resolve", commit_resolve}, /* - record the operator's request to discard */
     {"discard", commit_discard}, /* - give up the unattachable parts; continue with the rest */
+    {"gather", commit_gather},   /* (a root: wait until its branches have finished) */
     {"follow", commit_follow},   /* - after a conversion: commit <xid>:converted */
     {"quorum", commit_quorum},   /* (with a quorum: wait until enough replicas have the parts) */
     {"record", commit_record},   /* record Committed */
@@ -88,6 +95,12 @@ void commit_start(struct txn *txn, bool recovering)
     txn->op = &commit->op;
     txn->commit_waits = txn->record.state == CHXA_PREPARED && txn->record.blocked;
     op_start(&commit->op, &commit_kind, txn->coord, txn, recovering ? commit_quiet : commit_check);
+}
+
+void commit_start_check(struct txn *txn)
+{
+    commit_start(txn, false);
+    ((struct commit *)txn->op)->checks = true;
 }
 
 /* ---- iterating over the tables ---- */
@@ -111,7 +124,7 @@ void commit_forget_tables(struct commit *commit)
     commit->chunk = NULL;
     commit->n_tables = commit->at = commit->n_chunk = 0;
     commit->n_lost = 0;
-    commit->hazard = commit->explained = commit->recheck = false;
+    commit->hazard = commit->explained = commit->asked = commit->recheck = false;
     error_clear(&commit->trouble);
 }
 
@@ -162,12 +175,18 @@ void commit_take_turn(struct commit *commit)
         op_goto(op, commit_table(commit)->unsure ? commit_quiet : commit_check);
     else if (!commit->explained && !commit->trouble.code && !commit->obey)
         op_goto(op, commit_explain);
+    else if (commit_must_ask(commit))
+        op_goto(op, commit_ask);
     else if (any_trouble(commit) && !(op->txn->decide_anyway && !commit_is_decided(commit)))
         op_goto(op, commit_block);
+    else if (commit->checks)
+        op_end(op, 0);
     else if (!commit_is_decided(commit))
         op_goto(op, commit_decide);
     else if (commit->obey)
         op_goto(op, commit_clear);
+    else if (op->txn->record.branches && !commit->gathered)
+        op_goto(op, commit_gather);
     else
         op_goto(op, op->txn->record.converted_to ? commit_follow : commit_quorum);
 }
@@ -269,6 +288,10 @@ void commit_check(struct op *op)
     }
     if (commit->tables == NULL)
         read_tables(commit);
+    if (op->txn->record.parent && !commit->checks && !commit_is_decided(commit)) {
+        op_goto(op, commit_decide);
+        return;
+    }
     if (commit->at >= commit->n_tables ||
         commit_table(commit)->done) { /* no rows, or all converted */
         commit_take_turn(commit);
@@ -471,6 +494,8 @@ static void commit_decided(struct op *op, int code)
         if (op->txn->decide_anyway)
             op->txn->discard_asked = false; /* stored with the decision */
         op->txn->commit_waits = op->txn->decide_anyway = false;
+        if (op->txn->record.branches)
+            commit_tell_branches(commit);
         commit_forget_troubles(commit);
         commit->at = 0;
         commit_take_turn(commit);
@@ -778,12 +803,18 @@ static void commit_recorded(struct op *op, int code)
     }
 }
 
+static void amend_outcome(struct op *op, struct chxa_record *record)
+{
+    commit_outcome(op, record);
+    commit_outcome_of_branches((const struct commit *)op, record);
+}
+
 static void commit_record(struct op *op)
 {
     const struct commit *commit = (const struct commit *)op;
     txn_store_amended(op, CHXA_COMMITTED,
                       commit->unexplained ? commit->unexplained : commit->remark, false,
-                      commit_outcome, commit_recorded);
+                      amend_outcome, commit_recorded);
 }
 
 /* ---- clear ---- */
@@ -834,7 +865,9 @@ void commit_clear(struct op *op)
 
 static void commit_finished(struct op *op, int code)
 {
-    txn_op_finished(op->txn, op, TXN_COMMIT, code);
+    struct commit *commit = (struct commit *)op;
+    branch_round_free(commit->round);
+    txn_op_finished(op->txn, op, commit->checks ? TXN_PREPARE : TXN_COMMIT, code);
 }
 
 static void commit_release(struct op *op)

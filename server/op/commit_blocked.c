@@ -34,6 +34,7 @@
 #define CONVERT_POLL_MS 100u
 #define QUIET_POLL_MS   50u
 #define RETRY_MAX_MS    60000u
+#define ROOT_MAX_MS     3000u /* a root does not hear of it when its branch is mended */
 #define FOLLOW_WAIT_MS  10000u
 #define ASLEEP_MS       1000u /* a stall of the loop; well below any session timeout */
 #define REASONS_MAX     3u    /* tables named in one reason */
@@ -135,9 +136,10 @@ void commit_wait(struct commit *commit, op_step_run *step)
 {
     struct op *op = &commit->op;
     uint64_t now = clock_monotonic_ms();
+    uint64_t max_ms = op->txn->record.branches ? ROOT_MAX_MS : RETRY_MAX_MS;
     if (commit->blocks == 0 || now >= commit->next_ms)
         commit->next_ms =
-            now + op_backoff_ms(++commit->blocks, op->coord->config->commit_retry_ms, RETRY_MAX_MS);
+            now + op_backoff_ms(++commit->blocks, op->coord->config->commit_retry_ms, max_ms);
     uint64_t pause_ms = commit->next_ms > now ? commit->next_ms - now : 1;
     op->txn->record.tries = commit->blocks;
     op->txn->record.next_try_ms = clock_wall_ms() + (int64_t)pause_ms;
@@ -147,6 +149,10 @@ void commit_wait(struct commit *commit, op_step_run *step)
 
 void commit_wait_for_clickhouse(struct commit *commit, const struct error *error)
 {
+    if (commit->checks) {
+        op_fail(&commit->op, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s", error_message(error));
+        return;
+    }
     look_again(commit);
     txn_note(commit->op.txn, "waiting for ClickHouse: %s", error_message(error));
     commit_wait(commit, commit_quiet);
@@ -380,7 +386,7 @@ static void blocked_told(struct commit *commit)
     txn_pump(txn); /* serve requests that arrived meanwhile */
     bool now = decided ? txn->discard_asked : txn->give_way || txn->decide_anyway;
     commit_forget_troubles(commit);
-    commit->explained = false; /* someone may move files before the retry */
+    commit->explained = commit->asked = false; /* someone may move files before the retry */
     for (size_t i = 0; i < commit->n_tables; i++)
         commit->tables[i].looked = false;
     if (now)
@@ -403,7 +409,7 @@ static void block_stored(struct op *op, int code)
     blocked_told(commit);
 }
 
-/* A one-phase commit has promised nothing: report the error and leave the transaction open. */
+/* A one-phase commit or a branch's check has promised nothing: report the error and leave the transaction open. */
 static void refuse_one_phase(struct commit *commit)
 {
     struct op *op = &commit->op;
@@ -423,7 +429,7 @@ void commit_block(struct op *op)
     const struct chxa_record *record = &op->txn->record;
     if (promise_delays(op))
         return;
-    if (record->state == CHXA_INITIALIZED) {
+    if (record->state == CHXA_INITIALIZED || commit->checks) {
         refuse_one_phase(commit);
         return;
     }

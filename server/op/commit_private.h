@@ -53,6 +53,7 @@ struct commit_table {
 struct commit {
     struct op op;
     bool obey;      /* abandoned while this node was down: attach nothing, set the parts aside */
+    bool checks;    /* for a branch's root: run the first pass only, and change nothing */
     uint64_t epoch; /* the node's epoch when the record was read; reread it if that changes */
     struct commit_table *tables;
     size_t n_tables, at;
@@ -79,6 +80,12 @@ struct commit {
     bool hazard;  /* a given-up part may be in its table */
     char **roots; /* disks with staged parts */
     size_t n_roots;
+    /* A root's branches (commit_branches.c) */
+    struct branch_round *round;                        /* the last requests to them; or NULL */
+    enum { SENT_NOTHING, SENT_CHECK, SENT_LOOK } sent; /* … if their answers are not judged yet */
+    bool asked;                                        /* "ask" has run in this attempt */
+    bool tells;                                        /* the round is the one after the decision */
+    bool gathered;                                     /* all have finished */
 };
 
 /* Before the decision, the commit changes neither disks nor tables. */
@@ -119,6 +126,16 @@ void commit_find_roots(struct commit *commit, bool with_node);
 /* ---- commit_explain.c ---- */
 
 op_step_run commit_explain;
+
+/* ---- commit_branches.c ---- */
+
+op_step_run commit_ask, commit_gather;
+/* True if the step "ask" is due. */
+bool commit_must_ask(const struct commit *commit);
+/* Tells the branches of the decision. "gather" collects their answers. */
+void commit_tell_branches(struct commit *commit);
+/* Adds the outcomes of the gathered branches to the root's own. */
+void commit_outcome_of_branches(const struct commit *commit, struct chxa_record *record);
 
 /* ---- commit_settle.c ---- */
 

@@ -11,6 +11,7 @@
 #include "base/metrics.h"
 #include "base/record_branch.h"
 #include "op/batch.h"
+#include "op/branch.h"
 #include "op/peers.h"
 #include "op/txn.h"
 #include "store/store_settle.h"
@@ -123,7 +124,9 @@ static const char *expired(const struct txn *txn, uint64_t now_ms)
     uint64_t idle_ms = txn->coord->config->idle_timeout_ms;
     if (now_ms >= txn->expires_ms)
         return "transaction time-out: not prepared within timeout_ms or transaction_timeout_ms";
-    if (txn->writes_in_flight == 0 && now_ms >= txn->touched_ms + idle_ms)
+    /* A branch is idle while its root gets rows for other shards. */
+    if (txn->record.parent == NULL && txn->writes_in_flight == 0 &&
+        now_ms >= txn->touched_ms + idle_ms)
         return "idle time-out: no request within idle_timeout_ms";
     return NULL;
 }
@@ -145,6 +148,8 @@ static void sweep(uv_timer_t *timer)
     struct txn *txn, *next;
     for (txn = TAILQ_FIRST(&coord->txns); txn; txn = next) {
         next = TAILQ_NEXT(txn, link);
+        if (txn->record.parent && !txn->newer && txn_is_ours(txn))
+            branch_sweep(txn, now_ms);
         if (txn->op || txn->newer || !txn->loaded || !txn_is_ours(txn))
             continue;
         if (txn->stale) {
@@ -178,6 +183,7 @@ static void collect_metrics(void *arg)
     metrics_set(METRIC_ready, coord->not_ready == NULL && coord->store_trouble == NULL, NULL);
     if (coord->seen_ms)
         metrics_set(METRIC_clickhouse_up, coord->clickhouse_down == NULL, NULL);
+    branch_collect_metrics(coord);
     metrics_set(METRIC_batches, (double)coord->n_batches, NULL);
     metrics_set(METRIC_staged_parts, (double)stats.staged_parts, NULL);
     metrics_set(METRIC_staged_bytes, (double)stats.staged_bytes, NULL);
@@ -206,6 +212,7 @@ struct coord *coord_new(uv_loop_t *loop, const struct config *config, const char
     TAILQ_INIT(&coord->pumps);
     uv_timer_init(loop, &coord->pump_timer);
     TAILQ_INIT(&coord->batches);
+    TAILQ_INIT(&coord->rounds);
     uv_timer_init(loop, &coord->sweep_timer);
     uv_timer_init(loop, &coord->stop_timer);
     coord->pump_timer.data = coord->sweep_timer.data = coord->stop_timer.data = coord;

@@ -92,6 +92,8 @@ struct coord_begin {
     uint64_t quorum;   /* replicas that must have the rows before the commit succeeds; 0: none */
     struct access_caller *caller;
     const char *user; /* the transaction's user if there is no caller; or NULL */
+    /* A branch, as in base/record.def; else NULL */
+    const char *token, *parent, *parent_owner;
 };
 void coord_begin(struct coord *coord, const char *xid, const struct coord_begin *params,
                  coord_cb *done, void *arg);
@@ -136,6 +138,18 @@ void coord_forget(struct coord *coord, struct access_caller *caller, const char 
 struct store *coord_store(struct coord *coord);
 /* A new operation id, "<node>-<epoch>-<process>-<n>", for the caller to free. */
 char *coord_op_id(struct coord *coord);
+
+/* ---- branches (op/branch.h); the HTTP layer admits operators only ---- */
+
+/* Prepares a branch. keep: the write ids of the shares that count, with spaces between them. It drops
+ * the others. PARTS_LOST: one is missing, or the branch was prepared with others. */
+void coord_prepare_branch(struct coord *coord, const char *xid, const char *keep, uint64_t wait_ms,
+                          coord_cb *done, void *arg);
+/* Checks that a prepared branch could be committed now, with this quorum. Changes nothing. */
+void coord_check_branch(struct coord *coord, const char *xid, uint64_t quorum, uint64_t wait_ms,
+                        coord_cb *done, void *arg);
+/* Makes a branch read its root and obey it. Replies with the branch's record, in any state. */
+void coord_look(struct coord *coord, const char *xid, uint64_t wait_ms, coord_cb *done, void *arg);
 
 /* ---- fsck ---- */
 

@@ -13,8 +13,11 @@
  *                    fsync, the parts are deleted (throw_away). The client rolls back and replays.
  *                    After a store was restored from a backup, see leave_to_operator.
  *   after "record"   Prepared.
+ *
+ * branch_prepare.h describes the steps of a root or a branch.
  */
 #include "op/batch.h"
+#include "op/branch_prepare.h"
 #include "op/txn.h"
 
 #include "base/clock.h"
@@ -37,17 +40,22 @@ struct prepare {
     size_t n_parts;
     char **table_paths; /* by root */
     size_t n_paths;
-    bool noted; /* the record and its writes are saved beside the staged rows */
+    struct branch_round *round; /* a root's requests to its branches; or NULL */
+    bool ask_again;             /* their answers are judged, and some were not yes */
+    bool noted;                 /* the record and its writes are saved beside the staged rows */
 };
 
-static op_step_run prepare_drain, prepare_check, prepare_limits, prepare_sync, prepare_record;
+static op_step_run prepare_drain, prepare_keep, prepare_branches, prepare_check, prepare_limits,
+    prepare_sync, prepare_record;
 
 static const struct op_step prepare_steps[] = {
     {"drain", prepare_drain},   /* refuse new writes, end batches, wait (bounded) for the rest */
+    {"keep", prepare_keep},     /* (drop the shares that do not count; a root asks its branches) */
     {"check", prepare_check},   /* per target: check that schema and views fit the staged rows */
     {"limits", prepare_limits}, /* per target: wait or refuse while it has too many parts */
     {"sync", prepare_sync},     /* per target: find and fsync every staged part; back to check */
-    {"record", prepare_record}, /* record Prepared (a one-phase commit decides next instead) */
+    {"branches", prepare_branches}, /* (a root: wait until its branches are prepared) */
+    {"record", prepare_record},     /* record Prepared (a one-phase commit decides next instead) */
 };
 
 OP_KIND(prepare);
@@ -79,6 +87,8 @@ void prepare_start(struct txn *txn, bool one_phase)
     prepare->again = txn->noted != NULL;
     if (prepare->again && txn->new_meta == NULL)
         txn->new_meta = restore_meta(txn->noted); /* from the prepare that the store lost */
+    if (txn->record.parent) /* the shares that count were answered before the root asked */
+        write_cancel_all(txn);
     txn->op = &prepare->op;
     op_start(&prepare->op, &prepare_kind, txn->coord, txn, NULL);
 }
@@ -94,12 +104,21 @@ bool prepare_drains(const struct txn *txn)
            txn->writes_in_flight > 0;
 }
 
+static void start_targets(struct prepare *prepare)
+{
+    struct op *op = &prepare->op;
+    prepare->targets = txn_targets(op->txn, &prepare->n_targets);
+    op_goto(op, prepare->n_targets ? prepare_check : prepare_record);
+}
+
 static void drained(struct prepare *prepare)
 {
     struct op *op = &prepare->op;
     mem_replace(&op->txn->encoded, NULL); /* left by a failed prepare; may be outdated */
-    prepare->targets = txn_targets(op->txn, &prepare->n_targets);
-    op_goto(op, prepare->n_targets ? prepare_check : prepare_record);
+    if (shares_matter(op->txn))
+        op_next(op);
+    else
+        start_targets(prepare);
 }
 
 static void prepare_drain(struct op *op)
@@ -119,6 +138,35 @@ static void prepare_drain(struct op *op)
                 txn->writes_in_flight);
     else
         op_retry(op, NULL, DRAIN_POLL_MS);
+}
+
+static void keep_work(struct op *op)
+{
+    op->work_code = shares_remove(op->txn, &op->work_error);
+}
+
+/* The branches prepare while the root checks and syncs its own parts. */
+static void kept(struct op *op)
+{
+    struct prepare *prepare = (struct prepare *)op;
+    if (op->work_code) {
+        error_move(&op->error, &op->work_error);
+        prepare_failed(op, op->work_code);
+        return;
+    }
+    shares_drop(op->txn);
+    prepare->round = branches_prepare(op->txn);
+    start_targets(prepare);
+}
+
+static void prepare_keep(struct op *op)
+{
+    if (shares_choose(op->txn, &op->error)) {
+        op_end(op, op->error.code);
+        return;
+    }
+    op_blocking(op, keep_work, kept);
+    op_sent(op);
 }
 
 static void target_done(struct prepare *prepare)
@@ -355,13 +403,37 @@ static void prepare_synced(struct op *op)
     if (++prepare->at < prepare->n_targets)
         op_goto(op, prepare_check);
     else
-        op_next(op);
+        op_goto(op, prepare->round ? prepare_branches : prepare_record);
 }
 
 static void prepare_sync(struct op *op)
 {
     op_blocking(op, sync_work, prepare_synced);
     op_sent(op);
+}
+
+static void prepare_branches(struct op *op)
+{
+    struct prepare *prepare = (struct prepare *)op;
+    if (op->txn->give_way) {
+        txn_give_way(op);
+        return;
+    }
+    if (prepare->ask_again)
+        branches_prepare_again(prepare->round);
+    prepare->ask_again = false;
+    op_sent(op);
+    if (branch_round_awaits(prepare->round, op))
+        return;
+    int code = branches_prepared(prepare->round, &prepare->ask_again, &op->error);
+    if (code) {
+        prepare_failed(op, code);
+    } else if (prepare->ask_again) {
+        op_retry(op, NULL, DRAIN_POLL_MS);
+    } else {
+        txn_note(op->txn, NULL);
+        op_next(op);
+    }
 }
 
 /* Once the state is no longer Initialized, for any reason, the state table answers the waiters. */
@@ -386,6 +458,7 @@ static void prepare_record(struct op *op)
 static void prepare_finished(struct op *op, int code)
 {
     struct prepare *prepare = (struct prepare *)op;
+    branch_round_free(prepare->round);
     if (code == 0 && prepare->one_phase)
         commit_start(op->txn, false);
     else

@@ -10,6 +10,9 @@
  *   read → check → commit → the answer
  *                     └→ (too late) check → wait → commit → the answer
  *
+ * A late request at a root is sent on to its branches. The check of a branch (branch.h) comes here
+ * too, to see that its tables have enough replicas.
+ *
  * The operation changes nothing by itself. After a crash, the client repeats the request.
  */
 #include "op/quorum.h"
@@ -17,6 +20,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "ch/insert_quorum.h"
+#include "op/branch_round.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -40,32 +44,31 @@ struct quorum_request {
     struct quorum_wait *wait; /* not NULL: the request came too late */
     char *why;                /* what the wait still lacks, or NULL */
     bool replay;
+    bool checks;                /* it ends with a branch's check, not with a commit */
+    struct branch_round *round; /* too late at a root: the same request to its branches */
 };
 
 static op_step_run quorum_request_read, quorum_request_check, quorum_request_wait,
-    quorum_request_commit;
+    quorum_request_branches, quorum_request_commit;
 
 static const struct op_step quorum_request_steps[] = {
-    {"read", quorum_request_read},     /* read the record */
-    {"check", quorum_request_check},   /* per table: check that it has enough replicas */
-    {"wait", quorum_request_wait},     /* (too late: wait for the replicas) */
-    {"commit", quorum_request_commit}, /* send the ordinary commit request */
+    {"read", quorum_request_read},         /* read the record */
+    {"check", quorum_request_check},       /* per table: check that it has enough replicas */
+    {"wait", quorum_request_wait},         /* (too late: wait for the replicas) */
+    {"branches", quorum_request_branches}, /* (… and for those of a root's branches) */
+    {"commit", quorum_request_commit},     /* send the ordinary commit request */
 };
 
 OP_KIND(quorum_request);
 
 static void overdue(uv_timer_t *timer);
 
-void coord_commit_quorum(struct coord *coord, struct access_caller *caller, const char *xid,
-                         uint64_t quorum, const char *reason, const char *meta, uint64_t wait_ms,
-                         coord_cb *done, void *arg)
+static struct quorum_request *start(struct coord *coord, const char *xid, uint64_t quorum,
+                                    uint64_t wait_ms, coord_cb *done, void *arg)
 {
     struct quorum_request *request = mem_alloc(sizeof *request);
     request->done = done;
     request->arg = arg;
-    request->caller = access_hold(caller);
-    request->reason = mem_strdup(reason);
-    request->meta = mem_strdup(meta);
     request->quorum = quorum;
     request->deadline_ms = clock_monotonic_ms() + wait_ms;
     request->op.xid = mem_strdup(xid);
@@ -73,6 +76,27 @@ void coord_commit_quorum(struct coord *coord, struct access_caller *caller, cons
     request->timer.data = request;
     uv_timer_start(&request->timer, overdue, wait_ms + GRACE_MS, OVERDUE_POLL_MS);
     op_start(&request->op, &quorum_request_kind, coord, NULL, NULL);
+    return request;
+}
+
+void coord_commit_quorum(struct coord *coord, struct access_caller *caller, const char *xid,
+                         uint64_t quorum, const char *reason, const char *meta, uint64_t wait_ms,
+                         coord_cb *done, void *arg)
+{
+    struct quorum_request *request = start(coord, xid, quorum, wait_ms, done, arg);
+    request->caller = access_hold(caller);
+    request->reason = mem_strdup(reason);
+    request->meta = mem_strdup(meta);
+}
+
+void coord_check_branch(struct coord *coord, const char *xid, uint64_t quorum, uint64_t wait_ms,
+                        coord_cb *done, void *arg)
+{
+    if (quorum > 1)
+        start(coord, xid, quorum, wait_ms, done, arg)->checks = true;
+    else
+        txn_request(coord, NULL, xid, TXN_PREPARE, NULL, NULL, wait_ms, done, arg)->role =
+            WAITER_CHECKS;
 }
 
 static uint64_t time_left_ms(const struct quorum_request *request)
@@ -96,8 +120,9 @@ static void add_target(struct quorum_request *request, const struct chxa_target 
 static void add_graph(struct quorum_request *request, const struct view_graph *graph)
 {
     for (size_t i = 0; graph && i < graph->n_tables; i++)
-        add_target(request, &(struct chxa_target){.database = graph->tables[i].database,
-                                                  .table = graph->tables[i].table});
+        if (graph->tables[i].route == NULL)
+            add_target(request, &(struct chxa_target){.database = graph->tables[i].database,
+                                                      .table = graph->tables[i].table});
 }
 
 /* Notes the record and its tables, including those of batches that are still open. */
@@ -109,7 +134,7 @@ static void take_record(struct quorum_request *request, const struct chxa_record
     chxa_record_copy(record, &request->seen);
     request->at = 0;
     for (size_t i = 0; i < record->n_writes; i++)
-        if (record->writes[i].rows)
+        if (chxa_write_part_count(&record->writes[i])) /* a Distributed table has none */
             add_target(request, &record->writes[i].target);
     if (txn && txn->writes_in_flight)
         TAILQ_FOREACH (target, &txn->targets, link)
@@ -203,12 +228,48 @@ static void looked(void *arg, const char *why)
     if (why && left_ms && !op->coord->stopping)
         op_retry(op, NULL, pause_ms < left_ms ? pause_ms : left_ms);
     else
-        op_next(op);
+        op_goto(op,
+                why || !request->seen.branches ? quorum_request_commit : quorum_request_branches);
 }
 
 static void quorum_request_wait(struct op *op)
 {
     quorum_wait_look(((struct quorum_request *)op)->wait, op->coord, looked, op);
+}
+
+/* ---- branches ---- */
+
+static void quorum_request_branches(struct op *op)
+{
+    struct quorum_request *request = (struct quorum_request *)op;
+    if (op->tries == 1) {
+        request->round = branch_round_new(op->coord, chxa_branches_elsewhere(&request->seen));
+        if (request->round)
+            branch_round_send(request->round,
+                              &(struct branch_request){.action = "commit",
+                                                       .ordinary = true,
+                                                       .wait_ms = time_left_ms(request),
+                                                       .quorum = request->quorum});
+    }
+    struct branch_round *round = request->round;
+    if (round && branch_round_awaits(round, op))
+        return;
+    int code = 0;
+    bool reached = true;
+    for (size_t i = 0; round && i < round->n_replies; i++) {
+        struct branch_reply *reply = &round->replies[i];
+        reply->settled = reply->error.code == 0 && !reply->pending;
+        reached = reached && reply->settled;
+        code = code ? code : reply->error.code;
+    }
+    request->why = reached ? NULL : branch_round_explain(round);
+    if (code == CHXA_E_TXN_NOT_FOUND) /* a branch's record has expired; the root's has not */
+        code = CHXA_E_WRONG_STATE;
+    if (code)
+        op_fail(op, code, "the transaction is committed, but its quorum is not known at %s",
+                request->why);
+    else
+        op_next(op);
 }
 
 /* ---- commit ---- */
@@ -240,7 +301,8 @@ static void committed(void *arg, const struct coord_reply *reply)
 {
     struct quorum_request *request = arg;
     struct op *op = &request->op;
-    if (reply->code || reply->pending || reply->record->quorum >= request->quorum) {
+    if (reply->code || reply->pending || request->checks ||
+        reply->record->quorum >= request->quorum) {
         answer(request, reply);
         op_next(op);
     } else if (request->wait) {
@@ -270,9 +332,10 @@ static void quorum_request_commit(struct op *op)
         return;
     }
     struct waiter *waiter =
-        txn_request(op->coord, request->caller, op->xid, TXN_COMMIT, request->reason, request->meta,
-                    time_left_ms(request), committed, request);
-    waiter->quorum = request->quorum;
+        txn_request(op->coord, request->caller, op->xid, request->checks ? TXN_PREPARE : TXN_COMMIT,
+                    request->reason, request->meta, time_left_ms(request), committed, request);
+    waiter->role = request->checks ? WAITER_CHECKS : WAITER_ORDINARY;
+    waiter->quorum = request->checks ? 0 : request->quorum;
 }
 
 /* ---- the end ---- */
@@ -281,6 +344,7 @@ static void quorum_request_finished(struct op *op, int code)
 {
     struct quorum_request *request = (struct quorum_request *)op;
     const struct chxa_record *seen = request->seen.xid ? &request->seen : NULL;
+    branch_round_free(request->round);
     if (request->done)
         answer(request, &(struct coord_reply){.code = code, .error = &op->error, .record = seen});
 }

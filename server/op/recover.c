@@ -834,8 +834,9 @@ static void resume(struct op *op)
     TAILQ_FOREACH (txn, &coord->txns, link) {
         if (!coord->set_back && txn->record.created_ms >= coord->history_ms)
             mem_replace(&txn->noted, NULL);
+        /* A branch waits for its root, which knows the shares that count. */
         if (txn->noted && !txn->newer && !txn->stale && txn->op == NULL && txn_is_ours(txn) &&
-            txn->record.state == CHXA_INITIALIZED)
+            txn->record.state == CHXA_INITIALIZED && txn->record.parent == NULL)
             prepare_again(txn);
         promise_resume(txn);
         txn_pump(txn);

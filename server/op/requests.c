@@ -8,6 +8,7 @@
  * of arrival, except for reads and for a rollback that overtakes an undecided operation.
  */
 #include "op/batch.h"
+#include "op/branch.h"
 #include "op/promise.h"
 #include "op/txn.h"
 #include "store/store_settle.h"
@@ -27,6 +28,7 @@ static void waiter_closed(uv_handle_t *handle)
     struct waiter *waiter = handle->data;
     chxa_record_clear(&waiter->begin);
     free(waiter->meta);
+    json_decref(waiter->keep);
     free(waiter->given_reason);
     access_release(waiter->caller);
     free(waiter);
@@ -66,7 +68,8 @@ static bool is_repeated(const struct waiter *waiter)
 {
     const struct waiter *other;
     TAILQ_FOREACH (other, &waiter->txn->waiters, link)
-        if (other->told && other->event == waiter->event && other->resolve == waiter->resolve)
+        if (other->told && other->event == waiter->event && other->resolve == waiter->resolve &&
+            other->role == waiter->role)
             return true;
     return false;
 }
@@ -181,7 +184,14 @@ static void start_operation(struct waiter *waiter)
         }
         break;
     case TXN_PREPARE:
-        prepare_start(txn, false);
+        if (waiter->keep) {
+            json_decref(txn->keep);
+            txn->keep = json_incref(waiter->keep);
+        }
+        if (waiter->role == WAITER_CHECKS)
+            commit_start_check(txn);
+        else
+            prepare_start(txn, false);
         break;
     case TXN_COMMIT:
         if (txn->record.state == CHXA_INITIALIZED)
@@ -224,6 +234,21 @@ static void forgotten(void *arg, const struct store_result *result)
     txn_pump(txn);
 }
 
+static void remove_record(void *arg, int code, const struct error *error)
+{
+    struct waiter *waiter = arg;
+    struct txn *txn = waiter->txn;
+    if (code) {
+        waiter_answer_error(waiter, code, "transaction %s cannot be forgotten yet: %s",
+                            txn_xid(txn), error_message(error));
+        txn_pump(txn);
+        return;
+    }
+    store_settle_remove(txn->coord->store, txn_xid(txn), waiter->begin.version,
+                        clock_monotonic_ms() + txn->coord->config->store_timeout_ms, forgotten,
+                        waiter);
+}
+
 static void answer_forget(struct waiter *waiter)
 {
     struct txn *txn = waiter->txn;
@@ -234,9 +259,9 @@ static void answer_forget(struct waiter *waiter)
         return;
     }
     waiter->started = true;
-    store_settle_remove(txn->coord->store, txn_xid(txn), txn->record.version,
-                        clock_monotonic_ms() + txn->coord->config->store_timeout_ms, forgotten,
-                        waiter);
+    waiter->begin.version = txn->record.version;
+    if (!branch_may_hold(txn->coord, &txn->record, remove_record, waiter))
+        remove_record(waiter, 0, NULL);
 }
 
 /* The removal was sent to the store. Only `forgotten` may answer this waiter. */
@@ -295,7 +320,8 @@ static bool refuse_other_quorum(struct waiter *waiter)
 static void answer_waive(struct waiter *waiter)
 {
     struct txn *txn = waiter->txn;
-    if (txn->quorum_wait == NULL) {
+    bool has_branches = txn->record.branches && txn->record.state == CHXA_COMMITTING && txn->op;
+    if (txn->quorum_wait == NULL && !has_branches) {
         waiter_answer_error(waiter, CHXA_E_WRONG_STATE, "transaction %s does not wait for a quorum",
                             txn_xid(txn));
         return;
@@ -399,6 +425,17 @@ static bool refuse_other_user(struct waiter *waiter)
     return true;
 }
 
+/* Does not wait for the request's turn: a 202 would promise what can never be done. */
+static bool refuse_for_branch(struct waiter *waiter)
+{
+    struct error error = {0};
+    if (branch_refuses(waiter, &error) == 0)
+        return false;
+    waiter_answer_error(waiter, error.code, "%s", error_message(&error));
+    error_clear(&error);
+    return true;
+}
+
 /* Returns true if the following waiters may be served. */
 static bool answer_waiter(struct waiter *waiter)
 {
@@ -439,6 +476,8 @@ static bool answer_waiter(struct waiter *waiter)
     if (waiter->event == TXN_BEGIN && cell.verdict == TXN_REPLAY && !waiter->started &&
         (refuse_other_writer(waiter) || refuse_other_quorum(waiter)))
         return true;
+    if (waiter->role == WAITER_CHECKS && cell.verdict == TXN_REPLAY && !waiter->started)
+        cell.verdict = TXN_GO;
     switch (cell.verdict) {
     case TXN_GO:
         if (refuse_lost(waiter))
@@ -467,7 +506,7 @@ static void answer_waiters(struct txn *txn)
     bool in_line = false;
     for (waiter = TAILQ_FIRST(&txn->waiters); waiter; waiter = next) {
         next = TAILQ_NEXT(waiter, link);
-        if (refuse_other_user(waiter))
+        if (refuse_other_user(waiter) || refuse_for_branch(waiter))
             continue;
         overtake(waiter);
         if (!in_line || (waiter->read_only && !waiter->forget))
@@ -592,7 +631,7 @@ static void waiter_timed_out(uv_timer_t *timer)
         uv_timer_start(timer, waiter_timed_out, OVERDUE_POLL_MS, 0);
         return;
     }
-    if (promise_is_pending(waiter))
+    if (waiter->role != WAITER_OBEYS && promise_is_pending(waiter)) /* the root has that request */
         return;
     if (waiter->unpromised)
         waiter_answer_error(waiter, CHXA_E_STORE_UNKNOWN,
@@ -644,6 +683,9 @@ void coord_begin(struct coord *coord, const char *xid, const struct coord_begin 
         .batch = params->batch,
         .checkpointed = params->checkpointed,
         .quorum = params->quorum,
+        .token = mem_strdup(params->token),
+        .parent = mem_strdup(params->parent),
+        .parent_owner = mem_strdup(params->parent_owner),
     };
     /* A begin skips the read: if the xid exists, the create returns its record. */
     struct txn *txn = waiter->txn;

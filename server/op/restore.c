@@ -8,6 +8,10 @@
  * transaction returns as Committing. If the xid is taken (an operator gave up the rows, or the xid
  * was reused), the rows return as <xid>:restored.
  *
+ * A root returns with its list of branches. A branch returns as a branch if the store has its root,
+ * and that is not rolled back. Rows that return under another xid, or without their root, form an
+ * ordinary transaction.
+ *
  * How folders get into lost/
  *   The prepare adds the file "record" to a folder, and removal deletes that file first. So
  *   recovery need not know why a transaction is not open: a lost store, an old backup, or an
@@ -15,7 +19,7 @@
  *   rolled-back transaction, even if a power cut brings its folder back.
  *
  * State after a crash, by step. Repeating the request completes the restore.
- *   read, judge  Unchanged.
+ *   read … judge Unchanged.
  *   create       Possibly an Initialized record with has_writes but no writes, so nobody can commit
  *                it. If it times out, the next restore replaces it.
  *   promise      Possibly Prepared or Committing, with the folder in lost/. Recovery moves it back.
@@ -26,6 +30,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/record_branch.h"
 #include "proto/text.h"
 #include "staging/part_files.h"
 #include "store/store_settle.h"
@@ -52,15 +57,17 @@ struct restore {
     size_t n_staged;
     bool left;     /* ClickHouse received some parts, so the commit was decided */
     bool given_up; /* an operator gave the parts up, and now decides about them again */
+    bool has_root; /* it is a branch, and its root can still commit it */
     bool gone;     /* there is no such folder: it may be back already */
 };
 
-static op_step_run restore_clear, restore_read, restore_judge, restore_create, restore_promise,
-    restore_move;
+static op_step_run restore_clear, restore_read, restore_root, restore_judge, restore_create,
+    restore_promise, restore_move;
 
 static const struct op_step restore_steps[] = {
     {"clear", restore_clear},     /* (instead of all other steps: remove the folder) */
     {"read", restore_read},       /* read the record saved in the folder */
+    {"root", restore_root},       /* (a branch: look up its root) */
     {"judge", restore_judge},     /* look up <xid> in the store; if it is taken, <xid>:restored */
     {"create", restore_create},   /* create the record as Initialized */
     {"promise", restore_promise}, /* record Prepared or Committing, with the writes */
@@ -386,9 +393,41 @@ static void read_work(struct op *op)
     free(text);
 }
 
+static void was_read(struct op *op)
+{
+    if (op->work_code == 0 && ((struct restore *)op)->record.parent == NULL)
+        op_goto(op, restore_judge);
+    else
+        op_worked(op);
+}
+
 static void restore_read(struct op *op)
 {
-    begin_work(op, read_work, op_worked);
+    begin_work(op, read_work, was_read);
+}
+
+/* ---- root ---- */
+
+static void root_read(void *arg, const struct store_result *result)
+{
+    struct restore *restore = arg;
+    const struct chxa_record *root = result->record;
+    if (result->code && result->code != CHXA_E_TXN_NOT_FOUND) {
+        op_fail(&restore->op, result->code, "cannot read transaction %s from the store: %s",
+                restore->record.parent, chxa_error_text(result->code));
+        return;
+    }
+    restore->has_root = root && chxa_record_is_root(root) && restore->record.token &&
+                        strcmp(root->token, restore->record.token) == 0 &&
+                        (root->state == CHXA_INITIALIZED ||
+                         (root->state != CHXA_ABORTING && root->state != CHXA_ABORTED &&
+                          chxa_branches_list(root, restore->record.xid)));
+    op_next(&restore->op);
+}
+
+static void restore_root(struct op *op)
+{
+    store_get(op->coord->store, ((struct restore *)op)->record.parent, root_read, op);
 }
 
 /* ---- judge ---- */
@@ -465,11 +504,29 @@ static bool is_of_these_rows(const struct restore *restore, const struct chxa_re
     return names;
 }
 
+/* Makes a root or a branch an ordinary transaction of the rows at this node. */
+static void stand_alone(struct chxa_record *record)
+{
+    mem_replace(&record->token, NULL);
+    mem_replace(&record->parent, NULL);
+    mem_replace(&record->parent_owner, NULL);
+    mem_replace(&record->branches, NULL);
+    for (size_t i = 0; i < record->n_writes; i++) {
+        struct chxa_write *write = &record->writes[i];
+        if (write->shares && write->n_parts == 0)
+            write->rows = 0;
+        mem_replace(&write->shares, NULL);
+    }
+}
+
 /* Turns the saved record into the one to create. */
 static void begin_anew(struct restore *restore)
 {
     const struct coord *coord = restore->op.coord;
     struct chxa_record *record = &restore->record;
+    if (restore->given_up || strcmp(record->xid, restore->xid) != 0 ||
+        (record->parent && !restore->has_root))
+        stand_alone(record);
     mem_replace(&record->xid, restore->xid);
     mem_replace(&record->owner, coord->config->node);
     mem_replace(&record->owner_url, coord->url);

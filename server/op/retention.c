@@ -15,9 +15,12 @@
  * were abandoned, converted or partly discarded: the owner may still have their parts, and needs
  * the records to set them aside when it returns.
  *
+ * The record of a root or a branch stays while the other is unfinished (branch.h).
+ *
  * Time is measured by the store's age (store.h), which only grows while a node is running. So no
  * change to a wall clock can expire a record early.
  */
+#include "op/branch.h"
 #include "op/txn.h"
 #include "op/upgrade.h"
 
@@ -43,18 +46,19 @@ struct retention {
     struct chxa_record *old; /* this page's records to remove */
     size_t n_old;
     char *next;       /* next page token, for records and later for sinks; or NULL */
-    size_t in_flight; /* removals */
+    size_t in_flight; /* removals, or questions of "spare" */
     size_t n_removed; /* in this pass */
     bool failed;      /* a store request failed: list no more records */
 };
 
-static op_step_run retention_age, retention_nodes, retention_list, retention_history,
-    retention_remove, retention_sinks, retention_count;
+static op_step_run retention_age, retention_nodes, retention_list, retention_spare,
+    retention_history, retention_remove, retention_sinks, retention_count;
 
 static const struct op_step retention_steps[] = {
     {"age", retention_age},         /* save the store's age */
     {"nodes", retention_nodes},     /* find the running nodes */
     {"list", retention_list},       /* list a page of expired records */
+    {"spare", retention_spare},     /* (keep those that a root or a branch still needs) */
     {"history", retention_history}, /* move the start of history past the newest of them */
     {"remove", retention_remove},   /* remove them; back to list */
     {"sinks", retention_sinks},     /* remove the expired entries of forgotten sinks */
@@ -120,7 +124,7 @@ static void retention_nodes(struct op *op)
     store_nodes(op->coord->store, nodes_known, op);
 }
 
-/* ---- list, history, remove ---- */
+/* ---- list, spare, history, remove ---- */
 
 static void old_clear(struct retention *retention)
 {
@@ -152,16 +156,18 @@ static void listed(void *arg, const struct store_result *result)
     struct retention *retention = arg;
     retention->failed = result->code != 0;
     mem_replace(&retention->next, result->next);
+    bool any_token = false;
     retention->old = mem_array(result->n_records, sizeof *retention->old);
     for (size_t i = 0; i < result->n_records; i++) {
         struct chxa_record *record = &result->records[i];
         assert(chxa_state_kind(record->state) == CHXA_KIND_FINAL);
         if (!is_to_go(retention, record))
             continue;
+        any_token = any_token || record->token;
         retention->old[retention->n_old++] = *record;
         *record = (struct chxa_record){0};
     }
-    op_next(&retention->op);
+    op_goto(&retention->op, any_token ? retention_spare : retention_history);
 }
 
 static void retention_list(struct op *op)
@@ -183,6 +189,48 @@ static void retention_list(struct op *op)
         store_list(op->coord->store, &filter, listed, retention);
     else
         op_goto(op, retention_count);
+}
+
+struct question {
+    struct retention *retention;
+    struct chxa_record *record;
+};
+
+static void one_judged(struct retention *retention)
+{
+    if (--retention->in_flight > 0)
+        return;
+    size_t n = 0;
+    for (size_t i = 0; i < retention->n_old; i++)
+        if (retention->old[i].xid)
+            retention->old[n++] = retention->old[i];
+    retention->n_old = n;
+    op_next(&retention->op);
+}
+
+static void hold_known(void *arg, int code, const struct error *error)
+{
+    struct question *question = arg;
+    (void)error;
+    if (code)
+        chxa_record_clear(question->record);
+    one_judged(question->retention);
+    free(question);
+}
+
+static void retention_spare(struct op *op)
+{
+    struct retention *retention = (struct retention *)op;
+    retention->in_flight = 1; /* until all are asked */
+    for (size_t i = 0; i < retention->n_old; i++) {
+        struct question *question = mem_alloc(sizeof *question);
+        *question = (struct question){retention, &retention->old[i]};
+        if (branch_may_hold(op->coord, question->record, hold_known, question))
+            retention->in_flight++;
+        else
+            free(question);
+    }
+    one_judged(retention);
 }
 
 static void history_raised(void *arg, const struct store_result *result)

@@ -5,11 +5,16 @@
  * After a crash      recovery finds
  *   before "decide"  the transaction unchanged.
  *   after "decide"   Aborting. It resumes at "clear", which removes any remaining parts.
+ *
+ * A root tells its branches after the decision (branch.h). A prepared branch whose root is gone may
+ * hold promised rows: its record lists them as discarded, and "clear" moves them to lost/.
  */
 #include "op/batch.h"
+#include "op/branch.h"
 #include "op/promise.h"
 #include "op/txn.h"
 
+#include "base/log.h"
 #include "base/mem.h"
 
 #include <stdlib.h>
@@ -76,6 +81,8 @@ static void rollback_decided(struct op *op, int code)
 {
     enum chxa_state state = op->txn->record.state;
     if (state == CHXA_ABORTING) {
+        if (op->txn->record.token)
+            branches_tell(op->txn);
         op_next(op);
     } else if (state != CHXA_INITIALIZED && state != CHXA_PREPARED) {
         op_end(op, 0);                          /* somebody else ended it */
@@ -96,9 +103,20 @@ static void encode_work(struct op *op)
     (void)chxa_writes_encode(record->writes, record->n_writes, &op->txn->encoded);
 }
 
+static void amend_orphan(struct op *op, struct chxa_record *record)
+{
+    const struct txn *txn = op->txn;
+    if (!txn->orphaned || (txn->record.state != CHXA_PREPARED && txn->noted == NULL))
+        return;
+    record_discard_all(record, &txn->record);
+    log_error("hazard: the root of a prepared branch is gone: its rows move to lost/",
+              "xid=%s root=%s", op->xid, record->parent);
+}
+
 static void encoded(struct op *op)
 {
-    txn_store_state(op, CHXA_ABORTING, ((struct rollback *)op)->reason, false, rollback_decided);
+    txn_store_amended(op, CHXA_ABORTING, ((struct rollback *)op)->reason, false, amend_orphan,
+                      rollback_decided);
 }
 
 static void rollback_decide(struct op *op)
@@ -114,7 +132,14 @@ static void rollback_decide(struct op *op)
 static void clear_work(struct op *op)
 {
     struct rollback *rollback = (struct rollback *)op;
-    op->work_code = staged_remove(op->xid, rollback->roots, rollback->n_roots, &op->work_error);
+    const struct chxa_record *record = &op->txn->record;
+    if (record->n_discarded == 0)
+        op->work_code = staged_remove(op->xid, rollback->roots, rollback->n_roots, &op->work_error);
+    for (size_t i = 0; record->n_discarded && op->work_code == 0 && i < rollback->n_roots; i++) {
+        bool kept;
+        op->work_code =
+            restore_put_away(rollback->roots[i], op->xid, record, &kept, &op->work_error);
+    }
 }
 
 static void rollback_cleared(struct op *op)

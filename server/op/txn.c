@@ -90,6 +90,8 @@ void txn_free(struct txn *txn)
     free(txn->note);
     free(txn->new_meta);
     free(txn->waiver);
+    json_decref(txn->begun);
+    json_decref(txn->keep);
     quorum_wait_free(txn->quorum_wait);
     free(txn->given_reason);
     access_release(txn->ender);
@@ -155,7 +157,8 @@ void txn_take_record(struct txn *txn, struct chxa_record *record)
     }
     if (txn->record.created_ms != record->created_ms) { /* the xid was reused */
         txn->expires_ms = 0;
-        txn->fenced = false;
+        txn->fenced = txn->orphaned = false;
+        json_object_clear(txn->begun);
         mem_replace(&txn->noted, NULL);
     }
     /* The tree is ordered by the xid string's content, so the string may be replaced while it is in

@@ -27,6 +27,14 @@
 #define TXN_OTHER_USER                                                                             \
     "transaction %s was begun by user %s: only that user and operators may do this, not %s"
 
+/* What a request asks of a branch (branch.h). */
+enum waiter_role {
+    WAITER_ORDINARY,
+    WAITER_KEEPS,  /* TXN_PREPARE, with the shares that count */
+    WAITER_CHECKS, /* TXN_PREPARE of a prepared branch: run the commit's first pass */
+    WAITER_OBEYS   /* TXN_COMMIT or TXN_ROLLBACK, as the root's record says */
+};
+
 /* A request that waits for its turn, or for the running operation to end. */
 struct waiter {
     TAILQ_ENTRY(waiter) link;
@@ -34,6 +42,8 @@ struct waiter {
     enum txn_event event;
     bool read_only; /* a GET or forget: answered as soon as the record is loaded */
     bool forget;
+    enum waiter_role role;
+    json_t *keep;               /* WAITER_KEEPS: an object with the shares' write ids as its keys */
     enum coord_resolve resolve; /* the operator's action; event is then TXN_COMMIT */
     bool started;               /* it started the operation, so its answer is not a replay */
     bool joined;                /* it waits for an operation that another request started */
@@ -105,6 +115,11 @@ struct txn {
      * use them. */
     char *encoded;
     json_t *members; /* by shard, see share_member.h; NULL until needed */
+    /* Roots and branches, see branch.h */
+    json_t *begun;    /* {node: xid} of the branches that this process has begun; or NULL */
+    json_t *keep;     /* the last prepare's shares, as in struct waiter; or NULL */
+    uint64_t look_ms; /* monotonic: when a branch next looks at its root */
+    bool orphaned;    /* its last look found no root */
     /* Batching, see batch.h */
     int64_t begun_ms; /* created_ms of the record that this process created, or 0 */
     void *known;      /* tsearch tree of struct batch_known */
@@ -160,9 +175,11 @@ struct coord {
     TAILQ_HEAD(, txn) pumps;
     TAILQ_HEAD(, batch) batches; /* open batches, least recently used first */
     size_t n_batches;
-    uv_timer_t pump_timer;  /* fires on the next turn when `pumps` is not empty */
-    uv_timer_t sweep_timer; /* time-outs of batches and of Initialized transactions */
-    uint64_t swept_ms;      /* when that timer last fired; detects a suspended process */
+    TAILQ_HEAD(, branch_round) rounds; /* requests of roots to their branches */
+    json_t *awaited;                   /* {node: roots that wait for it}, for the metric; or NULL */
+    uv_timer_t pump_timer;             /* fires on the next turn when `pumps` is not empty */
+    uv_timer_t sweep_timer;            /* time-outs of batches and of Initialized transactions */
+    uint64_t swept_ms;                 /* when that timer last fired; detects a suspended process */
 
     _Atomic uint64_t next_number; /* the next part number; worker threads take numbers too */
     uint64_t op_counter;
@@ -230,6 +247,8 @@ void txn_load(struct txn *txn);
 bool txn_is_ours(const struct txn *txn);
 /* Sets the record's ended_by and ended_from; NULL: the node decided. */
 void record_ender(struct chxa_record *record, const struct access_caller *caller);
+/* Lists all parts of `record`, which must have its writes, as discarded in `next`. */
+void record_discard_all(struct chxa_record *next, const struct chxa_record *record);
 /* Fails the operation because the sink belongs to another user. An operator may recover such a
  * sink, but not begin a transaction in it. */
 void txn_refuse_sink(struct op *op, struct access_caller *caller, const char *sink);
@@ -305,6 +324,8 @@ bool prepare_drains(const struct txn *txn);
 /* recovering: the record already says Committing, so check the disk first. Or it says Committed
  * because an operator abandoned it: then attach nothing, and set the remaining parts aside. */
 void commit_start(struct txn *txn, bool recovering);
+/* Runs the checks of a prepared branch's commit, and ends like a prepare. */
+void commit_start_check(struct txn *txn);
 /* reason may be NULL. If the transaction is rollback-only, the cause is recorded too. */
 void rollback_start(struct txn *txn, const char *reason);
 /* Converts the rows of a blocked commit, which waits meanwhile. A failure is reported to the

@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * /v1/branches/{xid}: what a root's node asks of the nodes that hold its branches (op/branch.h).
+ */
+#include "api/api_private.h"
+#include "base/record_branch.h"
+#include "proto/member.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define USER_BYTES_MAX 1024u
+
+static void answered(void *arg, const struct coord_reply *reply)
+{
+    api_answer_reply(arg, reply, false);
+}
+
+static void begun(void *arg, const struct coord_reply *reply)
+{
+    struct api_call *call = arg;
+    call->status = reply->replay ? 200 : 201;
+    answered(call, reply);
+}
+
+static bool is_number(const json_t *body, const char *name, json_int_t max)
+{
+    const json_t *value = json_object_get(body, name);
+    return value == NULL || (json_is_integer(value) && json_integer_value(value) >= 0 &&
+                             json_integer_value(value) <= max);
+}
+
+/* Returns what is wrong with the request, or NULL. */
+static const char *check_begin(const struct api_call *call, const struct coord_begin *begin)
+{
+    const json_t *checkpointed = json_object_get(call->body, "checkpointed");
+    if (begin->token == NULL)
+        return "the id of a branch is branch.<token>.<this node>, with a token of 32 hex digits";
+    if (!chxa_xid_valid(begin->parent) || strcmp(begin->parent, call->xid) == 0)
+        return "parent must be the id of the root";
+    if (!chxa_name_valid(begin->parent_owner))
+        return "parent_owner must be the name of the root's node";
+    if (json_object_get(call->body, "user") &&
+        (begin->user == NULL || *begin->user == '\0' || strlen(begin->user) > USER_BYTES_MAX))
+        return "user must be the name of the root's user";
+    if (!is_number(call->body, "timeout_ms", INT64_MAX))
+        return "timeout_ms must be a whole number";
+    if (!is_number(call->body, "quorum", COORD_QUORUM_MAX))
+        return "quorum must be a whole number from 0 to 1000";
+    return checkpointed && !json_is_boolean(checkpointed) ? "checkpointed must be true or false"
+                                                          : NULL;
+}
+
+void api_branch_begin(struct api_call *call)
+{
+    char *token = chxa_branch_token(call->xid, call->api->config->node);
+    const struct coord_begin begin = {
+        .token = token,
+        .parent = member_text(call->body, "parent"),
+        .parent_owner = member_text(call->body, "parent_owner"),
+        .user = json_string_value(json_object_get(call->body, "user")),
+        .timeout_ms = member_number(call->body, "timeout_ms"),
+        .quorum = (uint64_t)member_number(call->body, "quorum"),
+        .checkpointed = member_true(call->body, "checkpointed"),
+    };
+    const char *wrong = check_begin(call, &begin);
+    if (wrong)
+        api_answer_error(call, CHXA_E_INVALID_REQUEST, "%s", wrong);
+    else
+        coord_begin(call->api->coord, call->xid, &begin, begun, call);
+    free(token);
+}
+
+void api_branch_prepare(struct api_call *call)
+{
+    const char *keep = json_string_value(json_object_get(call->body, "keep"));
+    if (keep == NULL)
+        api_answer_error(call, CHXA_E_INVALID_REQUEST,
+                         "keep must be a text: the ids of the shares that count, with spaces "
+                         "between them");
+    else
+        coord_prepare_branch(call->api->coord, call->xid, keep, call->wait_ms, answered, call);
+}
+
+void api_branch_check(struct api_call *call)
+{
+    uint64_t quorum = 0;
+    if (api_param_number(call, "quorum", 0, COORD_QUORUM_MAX, &quorum))
+        coord_check_branch(call->api->coord, call->xid, quorum, call->wait_ms, answered, call);
+}
+
+void api_branch_look(struct api_call *call)
+{
+    coord_look(call->api->coord, call->xid, call->wait_ms, answered, call);
+}

@@ -1,0 +1,225 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The commit steps of a root (branch.h). The step table is in commit.c.
+ *
+ *   ask     Before the decision, every branch runs the first pass over its own tables. A refusal, or
+ *           no answer, blocks the commit. It changes nothing.
+ *   gather  After the decision the branches are told to look, and attach their parts while the root
+ *           attaches its own. Then the root waits until each one is finished. If a node does not
+ *           answer, the store shows its branch, which an operator may have abandoned.
+ *
+ * After a crash in "gather", recovery finds Committing, and gathers again. The branches have
+ * continued meanwhile.
+ */
+#include "op/branch_round.h"
+#include "op/commit_private.h"
+
+#include "base/buf.h"
+#include "base/mem.h"
+
+#include <stdlib.h>
+
+#define PAUSE_FIRST_MS 10u
+#define PAUSE_MAX_MS   1000u
+
+static void forget_round(struct commit *commit)
+{
+    branch_round_free(commit->round);
+    commit->round = NULL;
+    commit->sent = SENT_NOTHING;
+}
+
+static void new_round(struct commit *commit)
+{
+    forget_round(commit);
+    commit->round =
+        branch_round_new(commit->op.coord, chxa_branches_elsewhere(&commit->op.txn->record));
+}
+
+/* ---- ask ---- */
+
+bool commit_must_ask(const struct commit *commit)
+{
+    const struct txn *txn = commit->op.txn;
+    /* In one phase, the branches were checked a moment ago, but not for the request's quorum. */
+    return chxa_record_is_root(&txn->record) && !commit_is_decided(commit) && !commit->asked &&
+           !commit->trouble.code && !txn->decide_anyway &&
+           (txn->record.state == CHXA_PREPARED || txn->new_quorum > txn->record.quorum);
+}
+
+static void send_check(struct commit *commit)
+{
+    const struct txn *txn = commit->op.txn;
+    struct branch_request request = {
+        .action = "check",
+        .wait_ms = BRANCH_PREPARE_WAIT_MS,
+        .quorum = txn->new_quorum > txn->record.quorum ? txn->new_quorum : txn->record.quorum,
+    };
+    if (commit->round == NULL)
+        new_round(commit);
+    for (size_t i = 0; commit->round && i < commit->round->n_replies; i++)
+        commit->round->replies[i].settled = false; /* an earlier yes may be outdated */
+    if (commit->round)
+        branch_round_send(commit->round, &request);
+    commit->sent = SENT_CHECK;
+}
+
+/* Returns the code of a refusal, or 0. */
+static int judge_checks(struct branch_round *round)
+{
+    int code = 0;
+    for (size_t i = 0; round && i < round->n_replies; i++) {
+        struct branch_reply *reply = &round->replies[i];
+        if (reply->pending)
+            error_set(&reply->error, CHXA_E_MEMBER_UNAVAILABLE, "its check takes too long%s%s",
+                      reply->reason ? ": " : "", reply->reason ? reply->reason : "");
+        reply->settled = reply->error.code == 0;
+        if (!reply->settled && code != CHXA_E_SETTING_REFUSED)
+            code = reply->error.code;
+    }
+    return code;
+}
+
+void commit_ask(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    struct txn *txn = op->txn;
+    if (txn->give_way) {
+        txn_give_way(op);
+        return;
+    }
+    if (commit->sent != SENT_CHECK) {
+        send_check(commit);
+        op_sent(op);
+    }
+    if (commit->round && branch_round_awaits(commit->round, op))
+        return;
+    commit->sent = SENT_NOTHING;
+    commit->asked = true;
+    int code = judge_checks(commit->round);
+    if (code) {
+        char *whom = branch_round_explain(commit->round);
+        error_set(&commit->trouble, code, "%s", whom);
+        free(whom);
+    }
+    if (code == CHXA_E_SETTING_REFUSED && txn->new_quorum > txn->record.quorum)
+        op_next_or_end(op, code, &commit->trouble); /* the request is wrong, not the transaction */
+    else
+        commit_take_turn(commit);
+}
+
+/* ---- gather ---- */
+
+static void send_look(struct commit *commit)
+{
+    const char *waiver = commit->op.txn->waiver;
+    struct branch_request request = {
+        .action = "look", .wait_ms = BRANCH_COMMIT_WAIT_MS, .reads = true};
+    /* A branch that does not wait for a quorum refuses this, and looks by itself. */
+    json_t *waive =
+        waiver ? json_pack("{s:s,s:s}", "action", "waive_quorum", "reason", waiver) : NULL;
+    if (waive) {
+        request.action = "resolve";
+        request.ordinary = true;
+        request.body = waive;
+    }
+    branch_round_send(commit->round, &request);
+    commit->sent = SENT_LOOK;
+    json_decref(waive);
+}
+
+void commit_tell_branches(struct commit *commit)
+{
+    new_round(commit);
+    commit->tells = true;
+    if (commit->round)
+        send_look(commit);
+}
+
+/* Returns true if the branch needs an operator. */
+static bool judge_end(const struct commit *commit, struct branch_reply *reply)
+{
+    reply->settled = chxa_state_kind(reply->state) == CHXA_KIND_FINAL ||
+                     (reply->missing && commit->op.txn->record.discarding);
+    if (reply->settled)
+        return false;
+    if (reply->missing)
+        error_set(&reply->error, CHXA_E_BLOCKED,
+                  "the store has lost its branch %s. Restore its rows from lost/ at that node, or "
+                  "discard them",
+                  reply->xid);
+    else if (reply->blocked)
+        error_set(&reply->error, CHXA_E_BLOCKED, "its branch %s is blocked: %s", reply->xid,
+                  reply->reason ? reply->reason : "");
+    return reply->missing || reply->blocked;
+}
+
+void commit_gather(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    if (!commit->tells)
+        commit_tell_branches(commit);
+    else if (commit->round && commit->sent != SENT_LOOK)
+        send_look(commit);
+    struct branch_round *round = commit->round;
+    op_sent(op);
+    if (round && branch_round_awaits(round, op))
+        return;
+    bool blocked = false, finished = true;
+    commit->sent = SENT_NOTHING;
+    for (size_t i = 0; round && i < round->n_replies; i++) {
+        blocked = judge_end(commit, &round->replies[i]) || blocked;
+        finished = finished && round->replies[i].settled;
+    }
+    char *whom = finished ? NULL : branch_round_explain(round);
+    commit->gathered = finished;
+    if (blocked)
+        error_set(&commit->trouble, CHXA_E_BLOCKED, "%s", whom);
+    else
+        txn_note(op->txn, finished ? NULL : "waiting for %s", whom);
+    free(whom);
+    if (finished || blocked)
+        commit_take_turn(commit);
+    else
+        op_retry(op, NULL, op_backoff_ms(op->tries, PAUSE_FIRST_MS, PAUSE_MAX_MS));
+}
+
+/* ---- the outcome ---- */
+
+static enum chxa_heuristic outcome_of(const struct branch_reply *reply)
+{
+    return reply->missing                 ? CHXA_HEURISTIC_HAZARD
+           : reply->state == CHXA_ABORTED ? CHXA_HEURISTIC_ROLLED_BACK
+                                          : reply->heuristic;
+}
+
+static enum chxa_heuristic combine(enum chxa_heuristic a, enum chxa_heuristic b)
+{
+    if (a == CHXA_HEURISTIC_HAZARD || b == CHXA_HEURISTIC_HAZARD)
+        return CHXA_HEURISTIC_HAZARD;
+    return a == b ? a : CHXA_HEURISTIC_MIXED;
+}
+
+void commit_outcome_of_branches(const struct commit *commit, struct chxa_record *record)
+{
+    const struct branch_round *round = commit->round;
+    bool counts = record->total_parts > 0 || record->heuristic; /* the root has an outcome itself */
+    struct buf reason = {0};
+    for (size_t i = 0; round && i < round->n_replies; i++) {
+        const struct branch_reply *reply = &round->replies[i];
+        enum chxa_heuristic outcome = outcome_of(reply);
+        record->heuristic = counts ? combine(record->heuristic, outcome) : outcome;
+        counts = true;
+        const char *before = reason.len ? "; " : "";
+        if (outcome)
+            buf_printf(&reason, "%s%s: its branch %s ended %s", before, reply->name, reply->xid,
+                       chxa_heuristic_name(outcome));
+        else if (reply->reason)
+            buf_printf(&reason, "%s%s: %s", before, reply->name, reply->reason);
+    }
+    if (reason.len && record->reason)
+        buf_printf(&reason, "; %s", record->reason);
+    if (reason.len)
+        mem_replace(&record->reason, buf_str(&reason));
+    buf_clear(&reason);
+}
