@@ -15,6 +15,8 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/table_disks.h"
+#include "ch/table_file.h"
 #include "ch/table_schema.h"
 #include "proto/member.h"
 #include "sql/sql.h"
@@ -25,11 +27,11 @@
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 #include <sys/queue.h>
 #include <sys/stat.h>
 
 #define FAMILY         "MergeTree"
+#define NOT_LOADED     "TableProxy" /* the engine of a lazy database's table, until its first use */
 #define VERSION_UNREAD "unread"
 
 /* Settings that are useless or harmful in a copy of the table. */
@@ -57,6 +59,8 @@ struct loading {
     void *arg;
     uint64_t timeout_ms;
     bool views_only; /* everything else is cached */
+    bool woken;      /* we have made ClickHouse load the table */
+    bool has_secret; /* ClickHouse has hidden a piece of the definition */
     /* UUID of the table that rows were staged for, or else of the cached table. "": the table had
      * no UUID. NULL: there is no such table. */
     char *staged_uuid;
@@ -84,6 +88,9 @@ void ch_table_clear(struct ch_table *table)
     free(table->engine);
     free(table->engine_plain);
     free(table->engine_full);
+    free(table->column_list);
+    free(table->hot_disk);
+    free(table->server_path);
     free(table->schema);
     free(table->shape);
     for (size_t i = 0; i < table->n_disks; i++) {
@@ -107,6 +114,9 @@ void ch_table_copy(const struct ch_table *from, struct ch_table *ret)
     copy.engine = mem_strdup(from->engine);
     copy.engine_plain = mem_strdup(from->engine_plain);
     copy.engine_full = mem_strdup(from->engine_full);
+    copy.column_list = mem_strdup(from->column_list);
+    copy.hot_disk = mem_strdup(from->hot_disk);
+    copy.server_path = mem_strdup(from->server_path);
     copy.schema = mem_strdup(from->schema);
     copy.shape = mem_strdup(from->shape);
     copy.route = cluster_route_copy(from->route);
@@ -125,7 +135,7 @@ void ch_table_copy(const struct ch_table *from, struct ch_table *ret)
 
 bool ch_table_same_disks(const struct ch_table *a, const struct ch_table *b)
 {
-    if (a->n_disks != b->n_disks)
+    if (a->n_disks != b->n_disks || a->tiered != b->tiered)
         return false;
     for (size_t i = 0; i < a->n_disks; i++)
         if (strcmp(a->disks[i].root, b->disks[i].root) != 0)
@@ -133,15 +143,24 @@ bool ch_table_same_disks(const struct ch_table *a, const struct ch_table *b)
     return true;
 }
 
-int ch_table_check_listed(const struct ch_table *table, struct error *error)
+int ch_table_check_writable(const struct ch_table *table, struct error *error)
 {
-    if (!table->unlisted)
-        return 0;
-    return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
-                     "rows for %s.%s cannot be committed: its database has lazy_load_tables = 1, "
-                     "so system.replicas does not list the table. Turn that setting off, and "
-                     "restart ClickHouse",
-                     table->database, table->table);
+    uint64_t readonly = 0;
+    table_engine_number(table->engine_plain, "table_readonly", &readonly);
+    if (readonly)
+        return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                         "%s.%s takes no rows: it has the setting table_readonly. Turn that off "
+                         "with ALTER TABLE … RESET SETTING table_readonly",
+                         table->database, table->table);
+    if (table->unlisted)
+        return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                         "rows for %s.%s cannot be committed: " TABLE_UNLISTED_ADVICE,
+                         table->database, table->table);
+    if (table->tiered && table->hot_disk == NULL)
+        return table_disks_refuse(table, "its local disks come later in its storage policy",
+                                  "its first volume is not local, or is encrypted or a cache",
+                                  error);
+    return 0;
 }
 
 /* ---- the query ---- */
@@ -186,8 +205,9 @@ static char *load_sql(const struct ch_caps *caps, struct loading *const *loading
             "SELECT row.1 AS kind, row.2 AS texts, database, name FROM (SELECT database, name,"
             " arrayJoin([('table', [engine,"
             " engine_full, %s, partition_key, sorting_key, primary_key, sampling_key,"
-            " create_table_query, %s, ",
-            caps->has_uuid ? "toString(uuid)" : "''", caps->has_unique_key ? "unique_key" : "''");
+            " create_table_query, %s, %s, ",
+            caps->has_uuid ? "toString(uuid)" : "''", caps->has_unique_key ? "unique_key" : "''",
+            caps->has_disks ? "storage_policy" : "''");
     if (caps->has_metadata_version && n == 1)
         sql_put(&sql, VERSION ", toString(" REPLICA ")", database, name, database, name, database,
                 name);
@@ -201,11 +221,7 @@ static char *load_sql(const struct ch_caps *caps, struct loading *const *loading
     buf_puts(&sql, ") UNION ALL SELECT 'column', [name, type, default_kind, default_expression],"
                    " database, table FROM system.columns WHERE ");
     put_which(&sql, loadings, n, "table");
-    if (caps->has_disks)
-        sql_put(&sql,
-                " UNION ALL SELECT 'disk', [path, type, %s, %s, name], '', '' FROM system.disks",
-                caps->has_disk_encrypted ? "toString(is_encrypted)" : "'0'",
-                caps->has_disk_cache ? "cache_path" : "''");
+    table_disks_put_sql(caps, &sql);
     if (caps->has_mutations) {
         buf_puts(&sql, " UNION ALL SELECT 'alter', [concat(command, ', ', mutation_id)],"
                        " database, table FROM system.mutations WHERE ");
@@ -235,6 +251,15 @@ static const json_t *row_of(const json_t *rows, const char *kind)
     return next_of(rows, kind, &at);
 }
 
+static json_t *all_of(const json_t *rows, const char *kind)
+{
+    json_t *all = json_array();
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        if (strcmp(member_at(json_array_get(rows, i), 0), kind) == 0)
+            json_array_append(all, json_array_get(json_array_get(rows, i), 1));
+    return all;
+}
+
 enum table_text { /* of the row 'table', in the order of load_sql */
                   TABLE_ENGINE,
                   TABLE_ENGINE_FULL,
@@ -245,17 +270,10 @@ enum table_text { /* of the row 'table', in the order of load_sql */
                   TABLE_SAMPLING_KEY,
                   TABLE_CREATE_QUERY,
                   TABLE_UNIQUE_KEY,
+                  TABLE_POLICY,
                   TABLE_VERSION,
                   TABLE_REPLICA,
 };
-
-enum disk_text {
-    DISK_PATH,
-    DISK_TYPE,
-    DISK_ENCRYPTED,
-    DISK_CACHE,
-    DISK_NAME
-}; /* of a row 'disk' */
 
 static const struct {
     const char *engine, *advice;
@@ -316,10 +334,12 @@ static int read_engine(struct loading *loading, const json_t *texts)
     struct ch_table *table = &loading->table;
     const char *full = engine_full(texts);
     const char *engine = member_at(texts, TABLE_ENGINE);
-    if (strcmp(engine, TABLE_NULL) == 0 || (strcmp(engine, TABLE_DISTRIBUTED) == 0 && *full)) {
+    bool is_alias = strcmp(engine, TABLE_ALIAS) == 0 && *full;
+    if (strcmp(engine, TABLE_NULL) == 0 || is_alias ||
+        (strcmp(engine, TABLE_DISTRIBUTED) == 0 && *full)) {
         table->engine = mem_strdup(engine);
         table->engine_plain = mem_strdup(full);
-        table->engine_full = mem_strdup(full);
+        table->engine_full = mem_strdup(is_alias ? TABLE_NULL : full);
         table->metadata_version = TABLE_VERSION_NONE;
         return 0;
     }
@@ -372,6 +392,7 @@ static void read_schema(struct loading *loading, const json_t *rows, const json_
         .sorting_key = member_at(texts, TABLE_SORTING_KEY),
         .primary_key = member_at(texts, TABLE_PRIMARY_KEY),
         .sampling_key = member_at(texts, TABLE_SAMPLING_KEY),
+        .tiered = loading->table.tiered,
     };
     const json_t *cells;
     schema.columns = mem_array(json_array_size(rows), sizeof *schema.columns);
@@ -410,118 +431,27 @@ static void read_shape(struct ch_table *table, const json_t *texts)
     hash_final(hash, table->shape);
 }
 
-/* ---- disks ---- */
-
-/* 18.16 shows <root>//data/… once a table was renamed. */
-char *ch_path_clean(const char *path)
+static void extend_shape(struct ch_table *table, const char *text)
 {
-    char *clean = mem_strdup(path);
-    size_t len = 0;
-    for (const char *c = path; *c; c++)
-        if (*c != '/' || len == 0 || clean[len - 1] != '/')
-            clean[len++] = *c;
-    if (len > 1 && clean[len - 1] == '/')
-        len--;
-    clean[len] = '\0';
-    return clean;
+    struct hash *hash = hash_new();
+    hash_text(hash, table->shape);
+    hash_text(hash, text);
+    hash_final(hash, table->shape);
 }
 
-/* <root>/data/<database>/<table> or <root>/store/<3 digits>/<uuid> → <root>; NULL otherwise. */
-static char *root_of_path(const char *table_path)
+static int read_disks(struct loading *loading, const json_t *rows, bool keeps_rows)
 {
-    char *root = mem_strdup(table_path);
-    for (size_t i = 0; i < 3; i++) {
-        char *slash = strrchr(root, '/');
-        if (slash == NULL || slash == root)
-            goto no_root;
-        if (i == 2 && strcmp(slash, "/data") != 0 && strcmp(slash, "/store") != 0)
-            goto no_root;
-        *slash = '\0';
-    }
-    return root;
-no_root:
-    free(root);
-    return NULL;
-}
-
-/* Returns the disk whose path is the longest prefix of table_path. */
-static const json_t *disk_of_path(const json_t *rows, const char *table_path)
-{
-    const json_t *disk, *found = NULL;
-    size_t found_len = 0;
-    for (size_t at = 0; (disk = next_of(rows, "disk", &at)) != NULL;) {
-        char *path = ch_path_clean(member_at(disk, DISK_PATH));
-        size_t len = strlen(path);
-        if (len > found_len && strncmp(table_path, path, len) == 0 &&
-            (table_path[len] == '/' || len == 1)) {
-            found = disk;
-            found_len = len;
-        }
-        free(path);
-    }
-    return found;
-}
-
-static int refuse_disk(struct loading *loading, const char *path, const char *what)
-{
-    return error_set(&loading->error, CHXA_E_TARGET_UNSUPPORTED,
-                     "rows for %s.%s cannot be staged: %s (%s); use a storage policy whose disks "
-                     "are all plain local directories",
-                     loading->table.database, loading->table.table, what, path);
-}
-
-static int read_disk(struct loading *loading, const json_t *rows, const char *data_path)
-{
-    if (*data_path != '/')
-        return refuse_disk(loading, data_path, "its data is not at an absolute path");
-    struct ch_disk *disk = &loading->table.disks[loading->table.n_disks++];
-    disk->table_path = ch_path_clean(data_path);
-    if (!loading->caps->has_disks) {
-        disk->root = root_of_path(disk->table_path);
-        return disk->root ? 0 : refuse_disk(loading, data_path, "its disk's root is not known");
-    }
-    const json_t *found = disk_of_path(rows, disk->table_path);
-    if (found == NULL)
-        return refuse_disk(loading, data_path, "its data is on none of ClickHouse's disks");
-    if (strcasecmp(member_at(found, DISK_TYPE), "local") != 0)
-        return refuse_disk(loading, data_path, "its disk is not local");
-    if (strcmp(member_at(found, DISK_ENCRYPTED), "0") != 0)
-        return refuse_disk(loading, data_path, "its disk is encrypted");
-    if (*member_at(found, DISK_CACHE))
-        return refuse_disk(loading, data_path, "its disk is a cache");
-    disk->root = ch_path_clean(member_at(found, DISK_PATH));
-    return 0;
-}
-
-static int read_disks(struct loading *loading, const json_t *rows)
-{
-    const json_t *paths = row_of(rows, "paths");
-    size_t n = json_array_size(paths);
-    if (n == 0)
-        return refuse_disk(loading, "", "ClickHouse does not say where its data is");
-    loading->table.disks = mem_array(n, sizeof *loading->table.disks);
-    for (size_t i = 0; i < n; i++) {
-        int code = read_disk(loading, rows, member_at(paths, i));
-        if (code != 0)
-            return code;
-    }
-    return 0;
-}
-
-/* Returns ClickHouse's own path: that of the disk "default", whichever disks the table uses. */
-static char *server_path(const struct loading *loading, const json_t *rows)
-{
-    if (!loading->caps->has_disks) {
-        char *path = ch_path_clean(member_at(row_of(rows, "paths"), 0));
-        char *root = root_of_path(path);
-        free(path);
-        return root;
-    }
-    const json_t *disk;
-    for (size_t at = 0; (disk = next_of(rows, "disk", &at)) != NULL;)
-        if (strcmp(member_at(disk, DISK_NAME), "default") == 0)
-            return ch_path_clean(member_at(disk, DISK_PATH));
-    return NULL;
+    struct ch_table *table = &loading->table;
+    json_t *disks = all_of(rows, "disk"), *volumes = all_of(rows, "volume");
+    const struct table_disks_told told = {
+        row_of(rows, "paths"), member_at(row_of(rows, "table"), TABLE_POLICY), disks, volumes};
+    table->server_path = table_disks_server_path(loading->caps, &told);
+    int code = keeps_rows ? table_disks_read(loading->caps, &told, table, &loading->error) : 0;
+    json_decref(disks);
+    json_decref(volumes);
+    if (table->old_syntax || !loading->caps->has_disk_setting)
+        mem_replace(&table->hot_disk, NULL); /* its copy could not be kept on that disk */
+    return code;
 }
 
 static int refuse_missing(struct loading *loading)
@@ -547,20 +477,59 @@ static int read_rows(struct loading *loading, const json_t *rows)
         return code;
     /* The answer is not a snapshot: a table that vanishes during the query has no columns or no
      * paths. (Other engines never have paths.) */
-    bool keeps_rows = strcmp(table->engine, TABLE_NULL) != 0 && !is_distributed(table);
-    if (row_of(rows, "column") == NULL ||
+    bool keeps_rows = is_family(table->engine), is_alias = strcmp(table->engine, TABLE_ALIAS) == 0;
+    if ((row_of(rows, "column") == NULL && !is_alias) ||
         (keeps_rows && json_array_size(row_of(rows, "paths")) == 0))
         return refuse_missing(loading);
-    read_schema(loading, rows, texts);
-    code = keeps_rows ? read_disks(loading, rows) : 0;
+    code = read_disks(loading, rows, keeps_rows);
     if (code != 0)
         return code;
+    read_schema(loading, rows, texts);
     read_shape(table, texts);
-    char *path = keeps_rows || is_distributed(table) ? server_path(loading, rows) : NULL;
-    if (path)
-        table->definition = table_definition_path(path, table->database, table->table);
-    free(path);
+    const char *create = member_at(texts, TABLE_CREATE_QUERY);
+    loading->has_secret = table_file_is_needed(create) && !is_alias;
+    table->column_list = keeps_rows ? table_engine_columns_of(create) : NULL;
+    if (table->server_path && (keeps_rows || is_distributed(table)))
+        table->definition =
+            table_definition_path(table->server_path, table->database, table->table);
     return 0;
+}
+
+/* ---- secrets ---- */
+
+/* On a worker. Takes from ClickHouse's file what its answer has hidden. CREATE … AS copies the
+ * columns with their secrets, so most copies can do without the file. */
+static int read_secrets(struct loading *loading)
+{
+    struct ch_table *table = &loading->table;
+    char *file = table_file_read(table->server_path, table->database, table->table);
+    char *engine = file ? table_engine_of(file) : NULL;
+    char *plain = engine ? table_engine_plain(engine) : NULL;
+    free(table->column_list);
+    table->column_list = file ? table_engine_columns_of(file) : NULL;
+    if (file)
+        extend_shape(table, file);
+    if (plain && table->n_disks) {
+        free(table->engine_full);
+        table->engine_full =
+            table_engine_with_settings(plain, loading->caps->scratch_settings, SETTINGS_DROPPED);
+    }
+    if (table->column_list && table->structure)
+        mem_replace(&table->structure, table->column_list);
+    bool is_missing =
+        plain == NULL && (table->structure || table_file_is_needed(table->engine_full));
+    free(file);
+    free(engine);
+    free(plain);
+    if (is_distributed(table) && table_file_is_needed(table->engine_full))
+        return error_set(&loading->error, CHXA_E_TARGET_UNSUPPORTED,
+                         "rows for %s.%s cannot be staged, its sharding key contains a secret: "
+                         "compute the key in a MATERIALIZED column",
+                         table->database, table->table);
+    return is_missing ? error_set(&loading->error, CHXA_E_TARGET_UNSUPPORTED,
+                                  "rows for %s.%s cannot be staged: " TABLE_FILE_NEEDED,
+                                  table->database, table->table)
+                      : 0;
 }
 
 /* ---- checking the directories ---- */
@@ -589,9 +558,9 @@ static void check_disks(uv_work_t *work)
             return;
         }
         if (status[0].st_dev != status[1].st_dev) {
-            loading->code =
-                refuse_disk(loading, table->disks[i].table_path,
-                            "its data and the root of its disk are on different filesystems");
+            loading->code = table_disks_refuse(
+                table, table->disks[i].table_path,
+                "its data and the root of its disk are on different filesystems", &loading->error);
             return;
         }
         if (i == 0) {
@@ -607,6 +576,8 @@ static void check_disks(uv_work_t *work)
         errno != ENOENT && errno != ENOTDIR && errno != EACCES && errno != ENAMETOOLONG)
         loading->code = error_set(&loading->error, CHXA_E_IO_FAILED, "cannot look at %s: %s",
                                   table->definition, strerror(errno));
+    else if (loading->has_secret)
+        loading->code = read_secrets(loading);
 }
 
 static void loading_end(struct loading *loading)
@@ -729,12 +700,9 @@ static void route_loaded(void *arg, int code, struct error *error, struct cluste
         error_move(&loading->error, error);
     } else {
         char *schema = table_schema_add_route(table->schema, route->fingerprint);
-        struct hash *hash = hash_new();
         free(table->schema);
         table->schema = schema;
-        hash_text(hash, table->shape);
-        hash_text(hash, route->fingerprint);
-        hash_final(hash, table->shape);
+        extend_shape(table, route->fingerprint);
     }
     table_read(loading);
 }
@@ -821,9 +789,38 @@ static bool ask_whether_lazy(struct loading *loading, const json_t *rows)
     return true;
 }
 
-/* rows: this table's rows and the disk rows. */
+static void load_alone(struct loading *loading);
+
+static void woken(void *arg, const struct ch_answer *answer)
+{
+    struct loading *loading = arg;
+    loading->code = answer->code;
+    if (answer->code == 0) {
+        load_alone(loading);
+        return;
+    }
+    error_move(&loading->error, answer->error);
+    loaded(loading);
+}
+
+/* Makes ClickHouse load the table, as an INSERT would. Returns false instead if it is loaded. */
+static bool wake(struct loading *loading, const json_t *rows)
+{
+    if (loading->woken || strcmp(member_at(row_of(rows, "table"), TABLE_ENGINE), NOT_LOADED) != 0)
+        return false;
+    struct buf sql = {0};
+    loading->woken = true;
+    sql_put(&sql, "SELECT 1 FROM %t LIMIT 0", loading->table.database, loading->table.table);
+    ch_ask_tables(loading->cache->client, buf_str(&sql), loading->timeout_ms, woken, loading);
+    buf_clear(&sql);
+    return true;
+}
+
+/* rows: this table's rows, and those of the disks and volumes. */
 static void take_rows(struct loading *loading, const json_t *rows)
 {
+    if (wake(loading, rows))
+        return;
     if (json_is_array(rows))
         loading->code = read_rows(loading, rows);
     else
@@ -1040,9 +1037,28 @@ void table_cache_load(struct table_cache *cache, const struct ch_caps *caps, enu
     table_cache_load_several(cache, caps, ask, &wanted, 1, timeout_ms, done);
 }
 
+/* ---- the DDL of a copy ---- */
+
+static void put_scratch_engine(const struct ch_table *table, struct buf *out)
+{
+    bool pins = table->tiered && table->hot_disk;
+    char *pinned = pins ? table_engine_on_disk(table->engine_full, table->hot_disk) : NULL;
+    sql_put(out, " ENGINE = %s", pinned ? pinned : table->engine_full);
+    free(pinned);
+}
+
 void ch_table_scratch_ddl(const struct ch_table *table, const char *database, const char *name,
                           struct buf *out)
 {
-    sql_put(out, "CREATE TABLE %t AS %t ENGINE = %s", database, name, table->database, table->table,
-            table->engine_full);
+    sql_put(out, "CREATE TABLE %t AS %t", database, name, table->database, table->table);
+    put_scratch_engine(table, out);
+}
+
+bool ch_table_scratch_definition(const struct ch_table *table, struct buf *out)
+{
+    if (table->column_list == NULL)
+        return false;
+    sql_put(out, "(%s)", table->column_list);
+    put_scratch_engine(table, out);
+    return true;
 }

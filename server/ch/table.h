@@ -32,6 +32,9 @@ struct ch_caps {
     bool has_parallel_quorum;     /* insert_quorum_parallel, and the function getSetting */
     bool has_lazy_tables;         /* databases may have lazy_load_tables, and would say so */
     bool has_query_cache;         /* use_query_cache */
+    bool has_disk_setting;        /* a table may name a `disk` in place of a storage policy */
+    bool has_dependencies;        /* system.tables.loading_dependencies_database */
+    bool checks_references;       /* a table that a view names cannot be dropped */
     /* ATTACH PART into a replicated table may deduplicate equal parts (since 23.8). Also true for
      * some earlier versions. */
     bool may_drop_repeats;
@@ -65,14 +68,18 @@ struct ch_disk {      /* where staged parts of tables on this disk live */
 #define TABLE_NULL "Null"
 /* The engine that hands its rows to the shards of a cluster. Such a table has no disks either. */
 #define TABLE_DISTRIBUTED "Distributed"
+/* The engine that hands its rows to another table. It has no disks, and its copy is a Null. */
+#define TABLE_ALIAS "Alias"
 
 struct ch_table {
     char *database;
     char *table;
     char *engine;       /* without Replicated */
     char *engine_plain; /* the whole clause, without replication */
-    /* For the scratch table: without replication, and with merges off if it can have settings. */
+    /* For the scratch table: without replication, and with merges off if it can have settings. This
+     * and column_list may contain secrets (table_file.h). */
     char *engine_full;
+    char *column_list; /* with indexes, projections and constraints, as in its CREATE; or NULL */
     bool replicated;
     bool unlisted;   /* replicated, but its database loads lazily, and system.replicas lacks it */
     bool old_syntax; /* MergeTree(date, key, granularity): part names carry dates */
@@ -86,8 +93,11 @@ struct ch_table {
     /* SHA-256 of the whole definition, including defaults, codecs, indexes, TTL, settings and
      * disks. It changes whenever a different scratch table is needed. */
     char *shape;
-    struct ch_disk *disks;
+    struct ch_disk *disks; /* the plain local ones */
     size_t n_disks;
+    bool tiered;       /* it has other disks, too: see table_disks.h */
+    char *hot_disk;    /* the name of its first volume's plain disk with the most room; or NULL */
+    char *server_path; /* ClickHouse's own folder; NULL: unknown */
     char **columns; /* the default column list of an INSERT, in order */
     size_t n_columns;
     struct cluster_route *route; /* of a Distributed table; else NULL */
@@ -106,8 +116,14 @@ void ch_table_copy(const struct ch_table *from, struct ch_table *ret);
 /* Also compares the order, because parts refer to disks by index. */
 bool ch_table_same_disks(const struct ch_table *a, const struct ch_table *b);
 
-/* TARGET_UNSUPPORTED if the table is unlisted: no commit could find its ZooKeeper. */
-int ch_table_check_listed(const struct ch_table *table, struct error *error);
+#define TABLE_UNLISTED_ADVICE                                                                      \
+    "its database has lazy_load_tables = 1, so system.replicas does not list the table. DETACH "   \
+    "and ATTACH the table, which helps until ClickHouse restarts; or turn that setting off, and "  \
+    "restart ClickHouse"
+
+/* TARGET_UNSUPPORTED if the table takes no new rows: it is unlisted, read-only by its settings, or
+ * its first volume is not local. A load does not check this, because a commit must go on. */
+int ch_table_check_writable(const struct ch_table *table, struct error *error);
 
 #define TABLE_VERSION_NONE   (-1)
 #define TABLE_VERSION_UNREAD (-2)
@@ -144,12 +160,12 @@ enum table_ask {
 };
 
 /*
- * Loads a MergeTree-family, Null or Distributed table. caps must live until the callback. The table is valid
+ * Loads a MergeTree-family, Null, Alias or Distributed table. caps must live until the callback. The table is valid
  * during the callback, and may be moved out. Its views are only counted; the caller decides.
  * staged: the ch_table.schema that rows were staged with, or NULL for the cached table of this
  * name. If that table was renamed, the error or moved_to has its new name (servers with UUIDs).
  * Errors: as in ch_http.h; IO_FAILED; TARGET_NOT_FOUND; TARGET_UNSUPPORTED, with advice, for other
- * engines (View, Buffer, Memory, …), as in cluster.h, and for data that is not local or not on the
+ * engines (View, Buffer, Memory, …), as in cluster.h, and for data that is on no local disk or not on the
  * filesystem of its disk's root.
  */
 typedef void ch_table_cb(void *arg, int code, struct error *error, struct ch_table *table);
@@ -175,6 +191,8 @@ char *ch_path_clean(const char *path);
 /* DDL of an empty scratch table like `table`. Appends to out. Run it with caps->create_params. */
 void ch_table_scratch_ddl(const struct ch_table *table, const char *database, const char *name,
                           struct buf *out);
+/* Appends "(columns) ENGINE = …" for the same table. False if the columns are unknown. */
+bool ch_table_scratch_definition(const struct ch_table *table, struct buf *out);
 
 /*
  * Pure. True if parts of structure `staged` may be attached to a table of structure `now`. These
@@ -186,6 +204,9 @@ bool table_schema_compatible(const char *staged, const char *now, char **ret_why
 /* Pure. True if both describe the same table, even after ALTERs, or if staged is NULL. False:
  * another table has taken its name. */
 bool table_schema_same_table(const char *staged, const char *now);
+
+/* Pure. True if the table was tiered. */
+bool table_schema_is_tiered(const char *schema);
 
 /* Pure. False if no column has this name, ignoring case. */
 bool table_schema_may_name(const char *schema, const char *name, size_t len);

@@ -23,12 +23,28 @@ static const struct setting scratch_settings[] = {
     {"max_bytes_to_merge_at_min_space_in_pool", "1"},
     {"max_number_of_merges_with_ttl_in_pool", "0"},
     {"min_age_to_force_merge_seconds", "0"},
+    {"min_partition_age_to_force_merge_seconds", "0"},
     {"parts_to_delay_insert", "1000000000"},
     {"parts_to_throw_insert", "1000000000"},
     {"max_parts_in_total", "1000000000"},
     {"inactive_parts_to_delay_insert", "0"},
     {"inactive_parts_to_throw_insert", "0"},
     {"max_avg_part_size_for_too_many_parts", "0"},
+    {"dead_blobs_to_delay_insert", "0"},
+    {"dead_blobs_to_throw_insert", "0"},
+    /* The target's limits apply to the target (table_room.h), not to all that a copy has seen. */
+    {"max_table_size_rows", "0"},
+    {"max_table_size_bytes_compressed", "0"},
+    {"max_table_size_bytes_uncompressed", "0"},
+    {"max_partitions_to_read", "-1"},
+    {"table_readonly", "0"},
+    /* We read and add single files of a part, so they must not be packed into one. */
+    {"min_bytes_for_full_part_storage", "0"},
+    {"min_rows_for_full_part_storage", "0"},
+    {"min_level_for_full_part_storage", "0"},
+    /* Checks that came after people had created such tables. They do not change a part. */
+    {"allow_dimensions_outside_sorting_key", "1"},
+    {"allow_suspicious_indices", "1"},
     /* A repeated INSERT into the same scratch table must not be deduplicated. */
     {"non_replicated_deduplication_window", "0"},
     {"async_insert", "0"},
@@ -58,6 +74,8 @@ static const struct setting create_settings[] = {
     {"data_type_default_nullable", "0"},
     /* For a materialized view's SELECT, the INSERT's own setting decides. */
     {"joined_subquery_requires_alias", "0"},
+    /* An INSERT ignores the columns of a SELECT that the view's target lacks. */
+    {"allow_materialized_view_with_bad_select", "1"},
 };
 
 /* These override the server's profiles, so that all rows are stored when a staged INSERT returns.
@@ -136,7 +154,9 @@ static char *caps_sql(void)
              " UNION ALL SELECT 'merge_tree', name FROM system.merge_tree_settings"
              " WHERE name IN (");
     put_names(&sql, scratch_settings, COUNT(scratch_settings));
-    buf_puts(&sql, "'') UNION ALL SELECT 'create', name FROM system.settings"
+    buf_puts(&sql, "'disk') UNION ALL SELECT 'on', name FROM system.settings"
+                   " WHERE name = 'check_referential_table_dependencies' AND value = '1'"
+                   " UNION ALL SELECT 'create', name FROM system.settings"
                    " WHERE match(name, '" CREATE_PATTERN "')"
                    " UNION ALL SELECT 'setting', name FROM system.settings WHERE name IN (");
     put_names(&sql, create_settings, COUNT(create_settings));
@@ -217,6 +237,9 @@ static void caps_read(const char *body, struct ch_caps *caps)
     caps->has_parallel_quorum = has_line(body, "setting", "insert_quorum_parallel");
     caps->has_lazy_tables = has_line(body, "column databases", "engine_full");
     caps->has_query_cache = has_line(body, "setting", "use_query_cache");
+    caps->has_disk_setting = has_line(body, "merge_tree", "disk");
+    caps->checks_references = has_line(body, "on", "check_referential_table_dependencies");
+    caps->has_dependencies = has_line(body, "column tables", "loading_dependencies_database");
     caps->scratch_settings = settings_known(body);
     static const char create[] = "\ncreate\t";
     for (const char *at = body; (at = strstr(at, create)) != NULL; at++)

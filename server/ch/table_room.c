@@ -210,7 +210,7 @@ static char *figures_sql(const struct ch_caps *caps, const struct ch_table *tabl
 static bool has_few_folders(const struct table_rooms *rooms, const struct ch_table *table)
 {
     struct figures figures = rooms->server[table->replicated].settings;
-    if (table->n_disks != 1 || table->stamp.subfolders == 0 ||
+    if (table->n_disks != 1 || table->tiered || table->stamp.subfolders == 0 ||
         clock_monotonic_ms() >= rooms->server[table->replicated].until_ms)
         return false;
     apply_own_settings(table, &figures);

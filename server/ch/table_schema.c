@@ -159,6 +159,8 @@ char *table_schema_encode(const struct table_schema *schema)
     json_object_set_new(root, "columns", columns);
     json_object_set_new(root, "indexes", indexes);
     json_object_set_new(root, "alters", alters);
+    if (schema->tiered)
+        json_object_set_new(root, "tiered", json_true());
     char *text = json_dumps(root, JSON_COMPACT | JSON_SORT_KEYS);
     json_decref(root);
     return text;
@@ -316,6 +318,12 @@ char *table_schema_uuid(const char *schema)
     const char *uuid = strstr(schema, head);
     uuid = uuid ? uuid + strlen(head) : "";
     return mem_strndup(uuid, strcspn(uuid, "\""));
+}
+
+/* Likewise. The keys are sorted, and a column of that name is followed by a bracket. */
+bool table_schema_is_tiered(const char *schema)
+{
+    return strstr(schema, ",\"tiered\":true,\"ttl\":") != NULL;
 }
 
 char *table_schema_add_folder(const char *schema, uint64_t inode)

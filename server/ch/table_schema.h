@@ -27,6 +27,7 @@ struct table_schema {
     size_t n_columns;
     const char **alters; /* each RENAME COLUMN that the server still lists */
     size_t n_alters;
+    bool tiered;
 };
 
 /* Canonical JSON text, malloc'd; NULL when the engine cannot be parsed. */

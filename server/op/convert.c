@@ -273,7 +273,9 @@ static void convert_target(struct op *op)
         table_cache_load(op->coord->tables, &op->coord->caps, TABLE_ANEW, target->database,
                          target->table, target->schema, op->coord->config->clickhouse_timeout_ms,
                          target_loaded, convert);
-    } else if (convert->n_numbers == 0) {
+    } else if (convert->n_numbers == 0 && (convert->tries || op->txn->record.branches == NULL)) {
+        /* A root goes on without parts of its own: only after its decision can its branches be
+         * converted. */
         convert_failed(convert, "the staged rows fit their tables: there is nothing to convert");
     } else {
         op_goto(op, convert->tries ? convert_undo : convert_prepare);

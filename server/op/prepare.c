@@ -19,6 +19,7 @@
 #include "op/batch.h"
 #include "op/branch_prepare.h"
 #include "op/txn.h"
+#include "op/unbind.h"
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -114,6 +115,8 @@ static void start_targets(struct prepare *prepare)
 static void drained(struct prepare *prepare)
 {
     struct op *op = &prepare->op;
+    if (unbind_delays(op))
+        return;
     mem_replace(&op->txn->encoded, NULL); /* left by a failed prepare; may be outdated */
     if (shares_matter(op->txn))
         op_next(op);
@@ -241,7 +244,9 @@ static int check_disks(const struct prepare *prepare, const struct ch_table *tab
         const struct chxa_target *staged = &record->writes[i].target;
         if (!target_equal(staged, prepare->targets[prepare->at]))
             continue;
-        bool same = staged->n_roots == table->n_disks;
+        bool same =
+            staged->n_roots == table->n_disks &&
+            (staged->schema == NULL || !table->tiered || table_schema_is_tiered(staged->schema));
         for (size_t j = 0; same && j < staged->n_roots; j++)
             same = strcmp(staged->roots[j], table->disks[j].root) == 0;
         if (!same)
@@ -261,7 +266,7 @@ static void prepare_checked(void *arg, int code, struct error *error, struct ch_
     if (code == 0) {
         code = txn_check_schema(op->txn, target, table, &op->error);
         code = code ? code : check_disks(prepare, table, &op->error);
-        code = code ? code : ch_table_check_listed(table, &op->error);
+        code = code ? code : ch_table_check_writable(table, &op->error);
     } else if (code == CHXA_E_TARGET_NOT_FOUND) {
         error_set(&op->error, code = CHXA_E_SCHEMA_CHANGED, "%s", error_message(error));
     } else {

@@ -13,6 +13,7 @@
 #include "op/branch.h"
 #include "op/promise.h"
 #include "op/txn.h"
+#include "op/unbind.h"
 
 #include "base/log.h"
 #include "base/mem.h"
@@ -156,7 +157,7 @@ static void rollback_cleared(struct op *op)
 static void rollback_clear(struct op *op)
 {
     struct rollback *rollback = (struct rollback *)op;
-    if (promise_delays(op))
+    if (promise_delays(op) || unbind_delays(op))
         return;
     if (restore_moves(op->coord, op->xid)) {
         op_retry(op, NULL, RESTORE_POLL_MS);

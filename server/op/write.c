@@ -39,6 +39,7 @@
 #include "scratch/mirror.h"
 #include "scratch/outbox.h"
 #include "sql/insert_head.h"
+#include "sql/table_engine.h"
 
 #include <stddef.h>
 #include <stdlib.h>
@@ -72,6 +73,7 @@ struct coord_write {
     struct batch_item item;
     struct error abort; /* code: the body will not come, or the transaction is being rolled back */
     struct txn_target *target;
+    unsigned n_aliases;       /* that it has followed to its target */
     struct view_graph *graph; /* a counted reference: the target and its views' targets */
     struct scratch *scratch;  /* a scratch table for each of them */
     bool retire;              /* the scratch tables' contents are unknown: do not reuse them */
@@ -610,11 +612,36 @@ static void name_roots(struct chxa_target *recorded, const struct ch_table *tabl
         recorded->roots[recorded->n_roots++] = mem_strdup(table->disks[i].root);
 }
 
+#define ALIASES_MAX 16u
+
+/* Starts over with the table behind the Alias, which the caller must be allowed to write to. */
+static void follow_alias(struct coord_write *write, const struct ch_table *alias)
+{
+    struct chxa_target *named = &write->write.target;
+    char *database, *table;
+    if (++write->n_aliases > ALIASES_MAX ||
+        !table_engine_alias(alias->engine_plain, alias->database, &database, &table)) {
+        op_fail(&write->op, CHXA_E_TARGET_UNSUPPORTED,
+                "the Alias %s.%s leads to no table: insert into the table itself", alias->database,
+                alias->table);
+        return;
+    }
+    free(named->database);
+    free(named->table);
+    named->database = database;
+    named->table = table;
+    op_goto(&write->op, write_access);
+}
+
 static void use_target(struct coord_write *write, struct txn_target *target)
 {
     struct op *op = &write->op;
     const struct ch_table *table = &target->alone->tables[0];
     bool feeds = table->n_views && !write->skip_views;
+    if (!feeds && strcmp(table->engine, TABLE_ALIAS) == 0) {
+        follow_alias(write, table);
+        return;
+    }
     if (!feeds && strcmp(table->engine, TABLE_NULL) == 0) {
         op_fail(op, CHXA_E_TARGET_UNSUPPORTED,
                 "%s.%s keeps no rows, its engine is Null: only its materialized views get them",
@@ -806,10 +833,10 @@ static void write_quorum(struct op *op)
                          "rows for %s.%s go through a Distributed table: insert into the local one",
                          asked.tables[0].database, asked.tables[0].table);
     for (size_t i = 0; code == 0 && i < asked.n_tables; i++) {
-        code = ch_table_check_listed(&asked.tables[i], &op->error);
+        code = ch_table_check_writable(&asked.tables[i], &op->error);
         if (asked.tables[i].replicated)
             asks = !write->batches;
-        else
+        else if (code == 0)
             code = insert_quorum_check(&asked.tables[i], asked.at_least, 0, &op->error);
     }
     if (asks && write->target->quorum_key) {

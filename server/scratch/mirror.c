@@ -4,6 +4,10 @@
  * because a copy is useless if its original was altered meanwhile. That check is reliable:
  * ClickHouse changes a table's structure and its ALTER count together, and the count only grows.
  * Finally a query fetches the directories of the copies, and a worker thread syncs them.
+ *
+ * A CREATE checks more than an INSERT needs, and each version of ClickHouse adds checks that older
+ * tables do not pass. So after a refused CREATE we ATTACH the same definition, which loads it as a
+ * restart would.
  */
 #include "scratch/mirror.h"
 
@@ -12,6 +16,7 @@
 #include "proto/member.h"
 #include "scratch/outbox.h"
 #include "sql/sql.h"
+#include "sql/table_engine.h"
 #include "sql/view_text.h"
 #include "staging/part_dirs.h"
 
@@ -20,10 +25,13 @@
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 #include <unistd.h>
 
 struct statement {
     char *sql;
+    char *fallback;          /* the same as an ATTACH, or NULL */
+    const char *database;    /* where short names are looked up: the original's; or NULL */
     const struct view *view; /* the view that it copies, or NULL */
 };
 
@@ -43,7 +51,9 @@ struct making {
 #define CH_UNKNOWN_TABLE    60
 #define CH_UNKNOWN_DATABASE 81
 #define CH_READONLY         164
+#define CH_CONSTRAINT       452
 #define CH_ACCESS_DENIED    497
+#define CH_TOO_MANY_TABLES  724
 
 /* ---- names ---- */
 
@@ -130,10 +140,27 @@ static char *copy_of(const struct making *making, const char *database)
                            number_of(params->graph, database));
 }
 
-static void add_statement(struct making *making, struct buf *sql, const struct view *view)
+static struct statement *add_statement(struct making *making, struct buf *sql,
+                                       const struct view *view)
 {
-    making->statements[making->n_statements++] =
-        (struct statement){.sql = buf_take(sql), .view = view};
+    struct statement *statement = &making->statements[making->n_statements++];
+    *statement = (struct statement){.sql = buf_take(sql), .view = view};
+    return statement;
+}
+
+/* kind: TABLE or MATERIALIZED VIEW. An ATTACH with a definition needs a UUID. */
+static void add_fallback(const struct making *making, struct statement *statement, const char *kind,
+                         const char *database, const char *name, const char *definition)
+{
+    uint16_t id[8];
+    if (!making->params.caps->has_uuid || getrandom(id, sizeof id, 0) != sizeof id)
+        return;
+    struct buf sql = {0};
+    sql_put(&sql, "ATTACH %s %t", kind, database, name);
+    buf_printf(&sql, " UUID '%04x%04x-%04x-%04x-%04x-%04x%04x%04x' ", id[0], id[1], id[2], id[3],
+               id[4], id[5], id[6], id[7]);
+    buf_puts(&sql, definition);
+    statement->fallback = buf_take(&sql);
 }
 
 static void add_table(struct making *making, size_t i)
@@ -150,7 +177,11 @@ static void add_table(struct making *making, size_t i)
         outbox_put_create(table, making->params.caps, copy, &sql);
     else
         ch_table_scratch_ddl(table, copy->database, copy->name, &sql);
-    add_statement(making, &sql, NULL);
+    struct statement *create = add_statement(making, &sql, NULL);
+    create->database = table->database;
+    if (table->n_disks && ch_table_scratch_definition(table, &sql))
+        add_fallback(making, create, "TABLE", copy->database, copy->name, buf_str(&sql));
+    buf_clear(&sql);
     /* An old-syntax table cannot have the settings that disable merges. STOP MERGES lasts until
      * ClickHouse restarts; a merge after that costs a retry of the write (scratch_list). */
     if (table->old_syntax) {
@@ -161,15 +192,27 @@ static void add_table(struct making *making, size_t i)
 
 static void add_view(struct making *making, const struct view *view, const struct scratch *target)
 {
-    struct buf sql = {0};
+    struct buf sql = {0}, select = {0};
     char *database = copy_of(making, view->database);
     char *from_database = copy_of(making, view->from_database);
+    char *head = mem_strndup(view->definition, view->select);
+    char *columns = table_engine_columns_of(head);
     size_t reads;
-    sql_put(&sql, "CREATE MATERIALIZED VIEW %t TO %t AS ", database, view->name, target->database,
-            target->name);
     view_text_move(view->definition + view->select, view->from_database, view->from_table,
-                   from_database, &sql, &reads);
-    add_statement(making, &sql, view);
+                   from_database, &select, &reads);
+    sql_put(&sql, "CREATE MATERIALIZED VIEW %t TO %t AS %s", database, view->name, target->database,
+            target->name, buf_str(&select));
+    struct statement *create = add_statement(making, &sql, view);
+    create->database = view->database;
+    if (columns) { /* with them, the SELECT is first analyzed by the INSERT, with its settings */
+        sql_put(&sql, "TO %t (%s) AS %s", target->database, target->name, columns,
+                buf_str(&select));
+        add_fallback(making, create, "MATERIALIZED VIEW", database, view->name, buf_str(&sql));
+    }
+    buf_clear(&sql);
+    buf_clear(&select);
+    free(columns);
+    free(head);
     free(database);
     free(from_database);
 }
@@ -216,8 +259,10 @@ static void add_views(struct making *making)
 static void making_end(struct making *making, int code, struct error *error, struct view_graph *now)
 {
     making->done(making->arg, code, error, now);
-    for (size_t i = 0; i < making->n_statements; i++)
+    for (size_t i = 0; i < making->n_statements; i++) {
         free(making->statements[i].sql);
+        free(making->statements[i].fallback);
+    }
     free(making->statements);
     error_clear(&making->refusal);
     error_clear(&making->sync_error);
@@ -226,35 +271,52 @@ static void making_end(struct making *making, int code, struct error *error, str
 
 /* ---- the copies' directories ---- */
 
-/* Reads the copy's directories from the row. Fails if they are not on the original's disks. */
+enum copy_cell { COPY_DATABASE, COPY_NAME, COPY_PATHS, COPY_BINDS };
+
+/* Returns the index of the table's disk that the path is on, or n_disks. Disks may be nested. */
+static size_t disk_of(const struct ch_table *table, const char *path)
+{
+    size_t found = table->n_disks, found_len = 0;
+    for (size_t i = 0; i < table->n_disks; i++) {
+        size_t len = strlen(table->disks[i].root);
+        if (len > found_len && strncmp(path, table->disks[i].root, len) == 0 &&
+            (path[len] == '/' || len == 1)) {
+            found = i;
+            found_len = len;
+        }
+    }
+    return found;
+}
+
+/* Reads the copy's directories from the row. They must be on the original's disks: on all of them,
+ * or on one if it is tiered. */
 static int read_paths(const json_t *row, const struct ch_table *table, struct scratch *copy,
                       struct error *error)
 {
-    const json_t *paths = json_array_get(row, 2);
-    copy->paths = mem_array(json_array_size(paths), sizeof *copy->paths);
-    for (size_t i = 0; table->route && i < json_array_size(paths); i++) /* any disks will do */
-        copy->paths[copy->n_paths++] = ch_path_clean(member_at(paths, i));
-    for (size_t i = 0; i < table->n_disks; i++) {
-        const char *path = json_string_value(json_array_get(paths, i));
-        const char *root = table->disks[i].root;
-        size_t len = strlen(root);
-        if (path == NULL || json_array_size(paths) != table->n_disks ||
-            strncmp(path, root, len) != 0 || (path[len] != '/' && len > 1))
-            return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
-                             "rows for %s.%s cannot be staged: its copy is on other disks. Name a "
-                             "storage_policy in the table's SETTINGS",
-                             table->database, table->table);
-        copy->paths[copy->n_paths++] = ch_path_clean(path);
+    const json_t *paths = json_array_get(row, COPY_PATHS);
+    size_t n = table->route || table->n_disks ? json_array_size(paths) : 0;
+    bool good = table->route || n == (table->tiered ? 1 : table->n_disks);
+    copy->n_paths = table->route ? n : table->n_disks; /* any disks will do for an outbox */
+    copy->paths = mem_array(copy->n_paths, sizeof *copy->paths);
+    for (size_t i = 0; good && i < n; i++) {
+        size_t disk = table->route ? i : disk_of(table, member_at(paths, i));
+        good = disk < copy->n_paths && copy->paths[disk] == NULL;
+        if (good)
+            copy->paths[disk] = ch_path_clean(member_at(paths, i));
     }
-    return 0;
+    return good ? 0
+                : error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                            "rows for %s.%s cannot be staged: its copy is on other disks. Name a "
+                            "storage_policy in the table's SETTINGS",
+                            table->database, table->table);
 }
 
 static const json_t *row_of(const json_t *rows, const struct scratch *copy)
 {
     for (size_t i = 0; i < json_array_size(rows); i++) {
         const json_t *row = json_array_get(rows, i);
-        if (strcmp(json_string_value(json_array_get(row, 0)), copy->database) == 0 &&
-            strcmp(json_string_value(json_array_get(row, 1)), copy->name) == 0)
+        if (strcmp(member_at(row, COPY_DATABASE), copy->database) == 0 &&
+            strcmp(member_at(row, COPY_NAME), copy->name) == 0)
             return row;
     }
     return NULL;
@@ -273,6 +335,11 @@ static int read_copies(struct making *making, const json_t *rows, struct error *
         if (read_paths(row, table, &making->copies[i], error))
             return error->code;
     }
+    /* The first copy speaks for the whole mirror, with its views. */
+    making->copies[0].binds = graph->n_views && making->params.caps->checks_references;
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        if (strcmp(member_at(json_array_get(rows, i), COPY_BINDS), "1") == 0)
+            making->copies[0].binds = true;
     return 0;
 }
 
@@ -297,7 +364,8 @@ static void sync_copies(uv_work_t *work)
     struct making *making = work->data;
     for (size_t i = 0; i < making->params.graph->n_tables; i++)
         for (size_t j = 0; j < making->copies[i].n_paths; j++)
-            if (sync_format_version(making->copies[i].paths[j], &making->sync_error))
+            if (making->copies[i].paths[j] &&
+                sync_format_version(making->copies[i].paths[j], &making->sync_error))
                 return;
 }
 
@@ -334,17 +402,22 @@ static void ask_paths(struct making *making)
 {
     const struct mirror_params *params = &making->params;
     const struct view_graph *graph = params->graph;
-    struct buf sql = {0};
-    sql_put(&sql, "SELECT database, name, %s FROM system.tables WHERE database IN (",
-            making->params.caps->has_data_paths ? "data_paths" : "[data_path]");
-    for (size_t i = 0; i < mirror_databases(making->params.graph); i++) {
+    struct buf sql = {0}, databases = {0};
+    for (size_t i = 0; i < mirror_databases(graph); i++) {
         char *database = mirror_database(graph, params->database, params->name, i);
-        sql_put(&sql, i ? ", %q" : "%q", database);
+        sql_put(&databases, i ? ", %q" : "%q", database);
         free(database);
     }
+    sql_put(&sql, "SELECT database, name, %s",
+            params->caps->has_data_paths ? "data_paths" : "[data_path]");
+    if (params->caps->has_dependencies)
+        sql_put(&sql, ", toString(NOT hasAll([%s], loading_dependencies_database))",
+                buf_str(&databases));
+    sql_put(&sql, " FROM system.tables WHERE database IN (%s)", buf_str(&databases));
     if (graph->n_views == 0)
-        sql_put(&sql, ") AND name IN (%q", params->name);
-    buf_puts(&sql, ") FORMAT JSONCompact");
+        sql_put(&sql, " AND name IN (%q)", params->name);
+    buf_puts(&sql, " FORMAT JSONCompact");
+    buf_clear(&databases);
     ch_ask_tables(making->params.client, buf_str(&sql), making->params.timeout_ms, paths_answered,
                   making);
     buf_clear(&sql);
@@ -441,6 +514,22 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
 
 static void run_statement(struct making *making);
 
+/* Runs the statement's ATTACH, unless the CREATE was refused for a limit that the operator set. */
+static bool falls_back(struct making *making)
+{
+    struct statement *statement = &making->statements[making->at];
+    int number = making->refusal_number;
+    if (statement->fallback == NULL || is_denied(number) || number == CH_CONSTRAINT ||
+        number == CH_TOO_MANY_TABLES || number == CH_UNKNOWN_DATABASE ||
+        (number == CH_UNKNOWN_TABLE && statement->view == NULL))
+        return false;
+    free(statement->sql);
+    statement->sql = statement->fallback;
+    statement->fallback = NULL;
+    run_statement(making);
+    return true;
+}
+
 static void answered(void *arg, const struct ch_answer *answer)
 {
     struct making *making = arg;
@@ -467,10 +556,15 @@ static void answered(void *arg, const struct ch_answer *answer)
         making_end(making, answer->error->code, answer->error, NULL);
         return;
     }
-    if (rejected) {
+    if (!rejected) {
+        error_clear(&making->refusal);
+    } else if (making->refusal.code == 0) { /* the CREATE says more than the ATTACH */
         error_move(&making->refusal, answer->error);
         making->refusal_number = answer->ch_code;
-    } else if (++making->at < making->n_statements) {
+    }
+    if (rejected && falls_back(making))
+        return;
+    if (!rejected && ++making->at < making->n_statements) {
         run_statement(making);
         return;
     }
@@ -484,14 +578,22 @@ static void run_statement(struct making *making)
     const struct mirror_params *params = &making->params;
     free(*params->query_id);
     *params->query_id = mem_printf("%s:%zu", params->name, making->n_sent++);
+    const struct statement *own = &making->statements[making->at];
+    size_t n = params->caps->n_create_params;
+    struct ch_param *settings = mem_array(n + 1, sizeof *settings);
+    for (size_t i = 0; i < n; i++)
+        settings[i] = params->caps->create_params[i];
+    if (own->database)
+        settings[n++] = (struct ch_param){"database", own->database};
     struct ch_statement statement = {
-        .sql = making->statements[making->at].sql,
+        .sql = own->sql,
         .query_id = *params->query_id,
-        .params = params->caps->create_params,
-        .n_params = params->caps->n_create_params,
+        .params = settings,
+        .n_params = n,
         .timeout_ms = params->timeout_ms,
     };
     *params->running = ch_query(params->client, &statement, answered, making);
+    free(settings);
 }
 
 void mirror_make(const struct mirror_params *params, struct scratch *ret_copies, mirror_cb *done,

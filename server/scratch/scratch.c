@@ -33,6 +33,8 @@
 #define BORROWERS_MAX 65536u
 #define RETRY_MS_MIN  250u
 #define RETRY_MS_MAX  30000u
+#define BOUND_IDLE_MS 1000u
+#define UNBIND_MS     2000u
 
 #define CH_UNKNOWN_TABLE  60
 #define CH_UNKNOWN_SCHEMA 81 /* a database that does not exist */
@@ -50,6 +52,7 @@ struct entry {
     bool has_successor; /* its replacement has been started */
     bool promised;      /* in grow: reserved for a borrower, or unavailable */
     size_t n_dropped;   /* DROP statements completed */
+    const void *asker;  /* of scratch_unbind, who waits for the DROP; only compared */
     /* Its last statement or INSERT, or NULL. A retired entry is not dropped while that runs. */
     char *query_id;
     uint64_t retry_at_ms; /* RETIRED: when to try dropping it */
@@ -379,7 +382,7 @@ static bool has_more_parts(const struct entry *entry, size_t n)
 static void make_successor(struct scratch_pool *pool, struct entry *entry)
 {
     if (has_more_parts(entry, pool->config.parts_max * 3 / 4) && !entry->has_successor &&
-        pool->n_entries < pool->config.tables_max) {
+        !entry->tables[0].binds && pool->n_entries < pool->config.tables_max) {
         entry->has_successor = true;
         entry_create(pool, entry->graph);
     }
@@ -552,7 +555,33 @@ void scratch_retire(struct scratch_pool *pool, struct scratch *scratch, const ch
     step_ended(pool);
 }
 
+bool scratch_unbind(struct scratch_pool *pool, const struct ch_table *table, const void *asker)
+{
+    bool waits = false;
+    struct entry *entry;
+    TAILQ_FOREACH (entry, &pool->entries, link) {
+        const struct ch_table *original = &entry->graph->tables[0];
+        if (!entry->tables[0].binds || strcmp(original->table, table->table) != 0 ||
+            strcmp(original->database, table->database) != 0)
+            continue;
+        if (entry->state == ENTRY_IDLE && !pool->deadline_passed) {
+            entry->asker = asker;
+            entry_drop(entry);
+        }
+        waits = waits || (entry->state == ENTRY_DROPPING && entry->asker == asker &&
+                          clock_monotonic_ms() - entry->since_ms < UNBIND_MS);
+    }
+    return waits;
+}
+
 /* ---- time ---- */
+
+static bool has_expired(const struct entry *entry, uint64_t now)
+{
+    uint64_t idle_ms = now - entry->since_ms;
+    return idle_ms >= entry->pool->config.idle_ms ||
+           (entry->tables[0].binds && idle_ms >= BOUND_IDLE_MS);
+}
 
 /* The queue is FIFO, so it is sorted by deadline. */
 static void expire(struct scratch_pool *pool, uint64_t now)
@@ -585,7 +614,7 @@ static void tick(uv_timer_t *timer)
             continue;
         if (entry->state == ENTRY_RETIRED && entry->request == NULL && entry->retry_at_ms <= now)
             entry_reap(entry);
-        else if (entry->state == ENTRY_IDLE && now - entry->since_ms >= pool->config.idle_ms)
+        else if (entry->state == ENTRY_IDLE && has_expired(entry, now))
             entry_drop(entry);
     }
     expire(pool, now);

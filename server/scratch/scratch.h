@@ -26,6 +26,10 @@
  * advance. With tables_max tables, an acquire waits up to timeout_ms for a release, then gets BUSY.
  * An idle table is dropped after idle_ms, or (longest idle first) when another target needs room.
  *
+ * A copy binds if it names a dictionary, a Join or a Set table: ClickHouse then refuses to drop
+ * these, or their database. Such a copy stays idle only for a second, which serves a stream of
+ * writes, and is dropped when a transaction that used it ends (scratch_unbind).
+ *
  * Threads: the loop's, except for scratch_list. Callbacks run on a later turn, exactly once.
  */
 #ifndef CHXA_CH_SCRATCH_H
@@ -85,6 +89,10 @@ bool scratch_is_missing(const struct scratch *scratch, const struct ch_answer *a
 /* Returns tables in all other cases. They are never lent again, and are dropped after query_id has
  * ended (NULL: none of our queries is running). */
 void scratch_retire(struct scratch_pool *pool, struct scratch *scratch, const char *query_id);
+
+/* Drops the idle copies of this table that bind. Returns true while a DROP that `asker` has started
+ * is running, for two seconds at most: then call it again later. */
+bool scratch_unbind(struct scratch_pool *pool, const struct ch_table *table, const void *asker);
 
 /* Returns a new, malloc'd name for a table that the caller creates in the scratch database. Such
  * tables are also dropped at startup. */

@@ -12,9 +12,10 @@
 struct scratch {
     char *database;
     char *name;
-    char **paths; /* its directory per disk, index = the target's disk index */
+    char **paths; /* its directory per disk, index = the target's; NULL where it has none */
     size_t n_paths;
     bool old_syntax;
+    bool binds; /* while it exists, ClickHouse refuses to drop a dictionary or table of the user */
     const char *schema;       /* the structure its parts are staged with; newer after an ALTER */
     int64_t metadata_version; /* the target's, when it had this structure */
     struct part_entry last;   /* the part with the highest block; no name: no parts yet */

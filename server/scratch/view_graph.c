@@ -9,8 +9,10 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/table_file.h"
 #include "proto/member.h"
 #include "sql/sql.h"
+#include "sql/table_engine.h"
 #include "sql/view_text.h"
 
 #include <jansson.h>
@@ -42,6 +44,7 @@ struct graph_load {
     size_t n_wanted;
     struct slot *slots;
     size_t n_loading;
+    uv_work_t work;
     bool anew; /* the walk was restarted, because a view may be dropped between two queries */
     int code;
     struct error error;
@@ -208,6 +211,36 @@ static int add_view(struct graph_load *load, const json_t *definition, const cha
     return check_select(load, view);
 }
 
+/* If the source is an Alias, adds the view that stands for it. Like the Alias, it leaves the
+ * MATERIALIZED columns to the table behind it. */
+static void add_alias(struct view_graph *graph, const json_t *source)
+{
+    const char *database = member_at(source, DATABASE), *name = member_at(source, NAME);
+    char *engine = table_engine_of(member_at(source, CREATE)), *to_database, *to_table;
+    if (engine && table_engine_alias(engine, database, &to_database, &to_table)) {
+        struct buf text = {0};
+        sql_put(&text, "%s ", engine);
+        size_t select = text.len;
+        sql_put(&text,
+                "SELECT * FROM %t SETTINGS asterisk_include_materialized_columns = 0,"
+                " asterisk_include_alias_columns = 0",
+                database, name);
+        graph->views = mem_grow(graph->views, graph->n_views, sizeof *graph->views);
+        graph->views[graph->n_views++] =
+            (struct view){.database = mem_strdup(database),
+                          .name = mem_printf("%s (Alias)", name),
+                          .from_database = mem_strdup(database),
+                          .from_table = mem_strdup(name),
+                          .definition = buf_take(&text),
+                          .select = select,
+                          .identity = mem_strdup(member_at(source, IDENTITY)),
+                          .target = ensure_table(graph, to_database, to_table)};
+        free(to_database);
+        free(to_table);
+    }
+    free(engine);
+}
+
 /* Returns the i-th source whose rows fire views. The sources are the graph's tables or, with
  * views_fire_by_name, the INSERT's table followed by the views. */
 static bool source_at(const struct graph_load *load, size_t i, const char **ret_database,
@@ -249,6 +282,8 @@ static int walk(struct graph_load *load)
         const json_t *fires = json_array_get(source, FIRES);
         if (source == NULL)
             want(load, database, name);
+        else
+            add_alias(load->graph, source);
         for (size_t j = 0; j < json_array_size(fires); j++) {
             const char *view_database = member_at(json_array_get(fires, j), 0);
             const char *view_name = member_at(json_array_get(fires, j), 1);
@@ -380,6 +415,58 @@ static void load_tables(struct graph_load *load)
     free(wanted);
 }
 
+/* ---- secrets ---- */
+
+static bool has_secret(const struct view *view)
+{
+    return table_file_is_needed(view->definition + view->select);
+}
+
+/* On a worker; nothing else touches the load meanwhile. */
+static void read_secrets(uv_work_t *work)
+{
+    struct graph_load *load = work->data;
+    for (size_t i = 0; i < load->graph->n_views && load->code == 0; i++) {
+        struct view *view = &load->graph->views[i];
+        if (!has_secret(view))
+            continue;
+        char *file = table_file_read(load->root.server_path, view->database, view->name);
+        const char *select = file ? view_text_select(file) : NULL;
+        if (select) {
+            char *whole = mem_printf("%.*s%s", (int)view->select, view->definition, select);
+            free(view->definition);
+            view->definition = whole;
+            check_select(load, view);
+        } else {
+            refuse(load, view->database, view->name, "and " TABLE_FILE_NEEDED, "");
+        }
+        free(file);
+    }
+}
+
+static void secrets_read(uv_work_t *work, int status)
+{
+    struct graph_load *load = work->data;
+    if (status != 0)
+        load->code = error_set(&load->error, CHXA_E_CANCELLED, "the node is stopping");
+    if (load->code)
+        load_end(load);
+    else
+        load_tables(load);
+}
+
+static void load_secrets(struct graph_load *load)
+{
+    size_t i = 0;
+    while (i < load->graph->n_views && !has_secret(&load->graph->views[i]))
+        i++;
+    load->work.data = load;
+    if (i < load->graph->n_views)
+        uv_queue_work(ch_client_loop(load->client), &load->work, read_secrets, secrets_read);
+    else
+        load_tables(load);
+}
+
 /* ---- queries ---- */
 
 static void step(struct graph_load *load);
@@ -454,7 +541,7 @@ static void step(struct graph_load *load)
     else if (load->n_wanted)
         ask(load);
     else
-        load_tables(load);
+        load_secrets(load);
 }
 
 void view_graph_load(struct ch_client *client, struct table_cache *tables,

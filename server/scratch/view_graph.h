@@ -6,6 +6,9 @@
  * Versions chain views differently; view_probe.h finds out how. Newer servers fire the views that
  * read from a view's target table, older ones those that read from the view itself.
  *
+ * An Alias hands its rows to another table, and fires its own views, too. So the graph has it as a
+ * table without rows, and a made-up view from it into the other table.
+ *
  * Ownership: reference-counted (view_graph_hold). A graph never changes after its callback.
  * Threads: the loop's. Callbacks on a later turn, exactly once.
  */
@@ -17,7 +20,7 @@
 struct view {
     char *database, *name;
     char *from_database, *from_table; /* its source: a table or a view */
-    char *definition;                 /* as ClickHouse shows it; the SELECT begins at `select` */
+    char *definition; /* may contain secrets (table_file.h); the SELECT begins at `select` */
     size_t select;
     char *identity; /* changes when the view is dropped and created again */
     size_t target;  /* index into graph->tables */

@@ -6,6 +6,7 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
+#include "sql/sql.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -268,6 +269,30 @@ char *table_engine_ttl(const char *engine_plain)
     return ttl ? table_text_trimmed(ttl, end) : mem_strdup("");
 }
 
+/* Reads 7, true, or a string like '10G' or '10Gi', which must be all of [value, end). */
+static bool read_number(const char *value, const char *end, uint64_t *ret_number)
+{
+    static const char units[] = "KMGT";
+    char *rest;
+    uint64_t number = strtoull(value, &rest, 10);
+    const char *at = rest, *unit = *at ? strchr(units, toupper((unsigned char)*at)) : NULL;
+    if (strncmp(value, "true", 4) == 0 || strncmp(value, "false", 5) == 0) {
+        number = *value == 't';
+        at = value + (number ? 4 : 5);
+    } else if (!isdigit((unsigned char)*value)) {
+        return false;
+    } else if (unit) {
+        bool binary = at[1] == 'i';
+        for (const char *each = units; each <= unit; each++)
+            number *= binary ? 1024 : 1000;
+        at += binary ? 2 : 1;
+    }
+    if (at + strspn(at, " '") < end)
+        return false;
+    *ret_number = number;
+    return true;
+}
+
 bool table_engine_number(const char *engine_plain, const char *setting, uint64_t *ret_number)
 {
     struct engine_text engine;
@@ -280,12 +305,7 @@ bool table_engine_number(const char *engine_plain, const char *setting, uint64_t
         if (!setting_name(begin, next, &name, &len) || len != strlen(setting) ||
             strncmp(name, setting, len) != 0)
             continue;
-        const char *value = name + len + strspn(name + len, " ='");
-        size_t digits = strspn(value, "0123456789");
-        if (digits == 0 || value + digits + strspn(value + digits, " '") < next)
-            return false;
-        *ret_number = strtoull(value, NULL, 10);
-        return true;
+        return read_number(name + len + strspn(name + len, " ='"), next, ret_number);
     }
     return false;
 }
@@ -329,4 +349,92 @@ char *table_engine_with_settings(const char *engine_plain, const char *settings,
         buf_puts(&out, settings);
     }
     return buf_take(&out);
+}
+
+/* ---- copies on one disk ---- */
+
+/* Returns the position after "TO VOLUME " or "TO DISK " at p, if a name follows. Else NULL. */
+static const char *skip_move(const char *p)
+{
+    static const char *const moves[] = {"TO VOLUME '", "TO DISK '"};
+    for (size_t i = 0; i < sizeof moves / sizeof moves[0]; i++)
+        if (strncmp(p, moves[i], strlen(moves[i])) == 0)
+            return p + strlen(moves[i]) - 1;
+    return NULL;
+}
+
+char *table_engine_on_disk(const char *engine_plain, const char *disk)
+{
+    struct buf moved = {0}, setting = {0};
+    for (const char *p = engine_plain, *next; *p; p = next) {
+        const char *name = skip_move(p);
+        next = name ? name : table_text_token(p);
+        next = next ? next : p + strlen(p);
+        buf_append(&moved, p, (size_t)(next - p));
+        buf_puts(&moved, name ? "IF EXISTS " : "");
+    }
+    sql_put(&setting, "disk = %q", disk);
+    char *engine =
+        table_engine_with_settings(buf_str(&moved), buf_str(&setting), "storage_policy = 0");
+    buf_clear(&moved);
+    buf_clear(&setting);
+    return engine;
+}
+
+/* ---- whole definitions ---- */
+
+char *table_engine_of(const char *definition)
+{
+    const char *end = definition + strlen(definition), *at = definition;
+    while ((at = table_text_behind(at, end, "ENGINE")) != NULL && strncmp(at, " = ", 3) != 0)
+        ;
+    if (at == NULL)
+        return NULL;
+    at += strlen(" = ");
+    for (const char *p = at; (p = table_text_behind(p, end, "COMMENT")) != NULL;)
+        if (element_is_string(p, end))
+            return table_text_trimmed(at, p - strlen("COMMENT"));
+    return table_text_trimmed(at, end);
+}
+
+char *table_engine_columns_of(const char *definition)
+{
+    const char *p = definition;
+    while (p && *p && *p != '(')
+        p = table_text_token(p);
+    const char *end = p && *p ? table_text_token(p) : NULL;
+    return end ? table_text_trimmed(p + 1, end - 1) : NULL;
+}
+
+/* Returns the text of the string literal that is all of [p, end), or NULL. */
+static char *read_string(const char *p, const char *end)
+{
+    if (!element_is_string(p, end))
+        return NULL;
+    p = skip_spaces(p);
+    char *text = mem_strndup(p + 1, (size_t)(skip_quoted(p) - p) - 2);
+    sql_tsv_unescape(text);
+    return text;
+}
+
+bool table_engine_alias(const char *engine_full, const char *own_database, char **ret_database,
+                        char **ret_table)
+{
+    struct engine_text engine;
+    if (strncmp(engine_full, "Alias(", strlen("Alias(")) != 0 || !engine_read(engine_full, &engine))
+        return false;
+    const char *at = engine.arguments, *end = at + engine.arguments_len, *begin, *next;
+    char *first = element_next(&at, end, &begin, &next) ? read_string(begin, next) : NULL;
+    bool has_two = first && at < end;
+    char *second = has_two ? read_string(at, end) : NULL;
+    if (first == NULL || (has_two && second == NULL)) {
+        free(first);
+        return false;
+    }
+    const char *dot = second ? NULL : strchr(first, '.');
+    *ret_table = second ? second : mem_strdup(dot ? dot + 1 : first);
+    *ret_database =
+        dot ? mem_strndup(first, (size_t)(dot - first)) : mem_strdup(second ? first : own_database);
+    free(first);
+    return true;
 }

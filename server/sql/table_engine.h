@@ -35,7 +35,7 @@ bool table_engine_is_old_syntax(const char *engine_plain);
 /* The TTL clause without its first word, "" when there is none. malloc'd. */
 char *table_engine_ttl(const char *engine_plain);
 
-/* Reads a number from the SETTINGS. False if the clause does not set it to a plain number. */
+/* Reads a number from the SETTINGS; true is 1. False if the clause does not set it to a number. */
 bool table_engine_number(const char *engine_plain, const char *setting, uint64_t *ret_number);
 
 /* Builds a scratch table's engine clause (malloc'd). `settings` ("name = value, …") override the
@@ -43,5 +43,19 @@ bool table_engine_number(const char *engine_plain, const char *setting, uint64_t
  * cannot have settings, and stay unchanged. */
 char *table_engine_with_settings(const char *engine_plain, const char *settings,
                                  const char *dropped);
+
+/* Returns the clause (malloc'd) of a copy that has only this disk. Its TTL keeps the moves, with IF
+ * EXISTS, so that each part knows when it is due. */
+char *table_engine_on_disk(const char *engine_plain, const char *disk);
+
+/* These return a piece of a CREATE or ATTACH statement that ClickHouse has written (malloc'd), or
+ * NULL: the engine clause, and the list of columns without its parentheses. */
+char *table_engine_of(const char *definition);
+char *table_engine_columns_of(const char *definition);
+
+/* Reads the table that an Alias in own_database stands for; both names are malloc'd. False for
+ * other engines, and if the clause cannot be parsed. */
+bool table_engine_alias(const char *engine_full, const char *own_database, char **ret_database,
+                        char **ret_table);
 
 #endif

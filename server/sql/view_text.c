@@ -85,6 +85,14 @@ bool view_text_read(const char *create, char **ret_database, char **ret_table, s
     return true;
 }
 
+const char *view_text_select(const char *attach)
+{
+    struct insert_lexer lexer = {.text = attach, .len = strlen(attach)};
+    if (!skip_to_select(&lexer))
+        return NULL;
+    return attach + lexer.pos + strspn(attach + lexer.pos, " \n");
+}
+
 bool view_text_move(const char *select, const char *database, const char *table, const char *mirror,
                     struct buf *out, size_t *ret_reads)
 {

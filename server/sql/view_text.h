@@ -15,6 +15,9 @@
  * The names are for the caller to free, and NULL if the view has a table of its own. */
 bool view_text_read(const char *create, char **ret_database, char **ret_table, size_t *ret_select);
 
+/* Returns the SELECT within the ATTACH statement of a view's file, or NULL. */
+const char *view_text_select(const char *attach);
+
 /* Appends the SELECT, and replaces the database of `database`.`table` by `mirror` wherever the
  * table is named. *ret_reads: how often the SELECT reads the table; a name in front of a column
  * does not count. False: the text has something that ClickHouse's versions read differently. */

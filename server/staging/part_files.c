@@ -76,6 +76,8 @@ int part_list_read(const struct part_entry *last, char *const *paths, size_t n_p
      * disk meanwhile. */
     for (size_t i = 0; i + 1 < 2 * n_paths; i++) {
         size_t disk = i < n_paths ? i : 2 * n_paths - 2 - i;
+        if (paths[disk] == NULL)
+            continue;
         struct listing listing = {last, &list, old_syntax, (uint32_t)disk};
         int result = dirs_open(paths[disk]);
         if (result >= 0)
@@ -122,6 +124,8 @@ bool part_remains(const struct part_entry *part, char *const *paths, size_t n_pa
     bool remains = part_stands(part, paths);
     int failure = 0; /* an error counts as a missing part, which fails the write */
     for (size_t i = 0; i < n_paths && !remains; i++) {
+        if (paths[i] == NULL)
+            continue;
         char *path = mem_printf("%s/%s", paths[i], part->name);
         remains = i != part->disk && dirs_inode(AT_FDCWD, path, &failure);
         free(path);

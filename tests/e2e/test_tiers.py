@@ -1,0 +1,188 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tables with a local first volume and cold ones in object storage, and tables with disks of their own.
+
+The cold disk is ClickHouse's local object storage. With CHXA_TEST_S3=1 (the tier `s3`) it is a real S3 server.
+"""
+import os
+import re
+
+import pytest
+import servers
+from rest import Client, until
+from tables import Engine
+
+pytestmark = pytest.mark.versions
+
+COLUMNS = "k UInt32, d Date"
+BY_MONTH = "PARTITION BY toYYYYMM(d) ORDER BY k"
+MOVES = "TTL d + INTERVAL 1 YEAR TO VOLUME 'cold'"
+OLD, NEW = b"1,2001-01-01\n2,2001-02-01\n", b"3,2100-01-01\n"
+POLICIES = {
+    "hot": {"hot": ["first"]},
+    "tiered": {"hot": ["first"], "cold": ["cold"]},
+    "wide": {"hot": ["first", "second"], "cold": ["cached"]},
+    "three": {"hot": ["second"], "warm": ["first"], "cold": ["cold"]},
+    "remote": {"cold": ["cold"]},
+    "cold_first": {"cold": ["cold"], "hot": ["first"]},
+    "encrypted": {"hot": ["secret"]},
+}
+
+
+class Tiered(servers.ClickHouse26):
+    cold = "<type>object_storage</type><object_storage_type>local</object_storage_type><metadata_type>local</metadata_type><path>{}/blobs/</path>"
+
+    def choose_ports(self):
+        self.settings = f"<custom_local_disks_base_directory>{self.folder}/own/</custom_local_disks_base_directory>"
+        super().choose_ports()
+        disks = (
+            f"<cold>{self.cold.format(self.folder)}</cold>"
+            "<cached><type>cache</type><disk>cold</disk><path>cached/</path><max_size>10Mi</max_size></cached>"
+            "<secret><type>encrypted</type><disk>first</disk><key>sixteen-byte-key</key></secret>"
+        )
+        config = self.folder / "config.xml"
+        text = config.read_text().replace("</disks>", f"{disks}</disks>")
+        config.write_text(re.sub("<policies>.*</policies>", f"<policies>{policies_xml()}</policies>", text, flags=re.S))
+
+    def environment(self):
+        return {**super().environment(), "AWS_EC2_METADATA_DISABLED": "true"}
+
+
+def policies_xml():
+    def tag(name, pieces):
+        return f"<{name}>{''.join(pieces)}</{name}>"
+
+    def volumes(policy):
+        return tag("volumes", (tag(name, (tag("disk", disk) for disk in disks)) for name, disks in policy.items()))
+
+    return "".join(tag(name, (volumes(policy), tag("move_factor", "0"))) for name, policy in POLICIES.items())
+
+
+@pytest.fixture(scope="module")
+def server(folder, lab):
+    server = Tiered(folder / "tiered", lab.zookeeper)
+    started = []
+    try:
+        if os.environ.get("CHXA_TEST_S3"):
+            import s3
+
+            started.append(s3.Seaweed(folder / "s3").start())
+            server.cold = started[0].disk
+        started.append(server.start())
+        yield server
+    finally:
+        for each in reversed(started):
+            each.stop()
+
+
+@pytest.fixture
+def engine(server):
+    engine = Engine(server, "tiers")
+    engine.create()
+    yield engine
+    engine.drop()
+    engine.clean_staged()
+
+
+@pytest.fixture
+def node(engine, start_node):
+    return start_node(engine, "sqlite")
+
+
+def make(engine, name, policy="tiered", ttl=MOVES, kind="MergeTree"):
+    return engine.make(name, COLUMNS, f"ENGINE = {kind.format(name)} {BY_MONTH} {ttl} SETTINGS storage_policy = '{policy}'")
+
+
+def insert(table):
+    return f"INSERT INTO {table} FORMAT CSV"
+
+
+def placed(engine, name):
+    """Each row, and whether it is in object storage."""
+    cold = f"SELECT name FROM system.parts WHERE database = 'tiers' AND table = '{name}' AND active AND disk_name IN ('cold', 'cached')"
+    return engine.rows(f"SELECT *, _part IN ({cold}) FROM {engine.table(name)} ORDER BY k")
+
+
+def assert_as_direct(engine, node, name):
+    """Also after the copies are gone, which must share no blob with the table."""
+    until(lambda: placed(engine, name) == placed(engine, "direct"), "the old rows move", seconds=60, pause=0.2)
+    assert node.stop() == 0
+    assert [row[-1] for row in placed(engine, name)] == ["1", "1", "0"]
+    assert engine.value(f"CHECK TABLE {engine.table(name)} SETTINGS check_query_single_value_result = 1") == "1"
+
+
+def slow(*values):
+    return pytest.param(*values, marks=pytest.mark.slow)
+
+
+@pytest.mark.parametrize(
+    ("policy", "ttl", "kind"),
+    [
+        ("tiered", MOVES, "MergeTree"),
+        slow("tiered", MOVES, "ReplicatedMergeTree('/tiers/{}', 'r')"),
+        slow("wide", "TTL d + INTERVAL 1 YEAR TO DISK 'cached', d + INTERVAL 40 YEAR DELETE WHERE k = 0", "ReplacingMergeTree"),
+        slow("three", "TTL d + INTERVAL 1 DAY TO VOLUME 'warm', d + INTERVAL 1 YEAR TO VOLUME IF EXISTS 'cold'", "MergeTree"),
+    ],
+)
+def test_old_rows_move(engine, node, client, xid, policy, ttl, kind):
+    table, direct = (make(engine, name, policy, ttl, kind) for name in ("t", "direct"))
+    engine.query(insert(direct), OLD + NEW)
+    client.prepared(xid, insert(table), OLD + NEW)
+    assert engine.value("SELECT count() FROM system.parts WHERE database = 'chxa' AND disk_name NOT IN ('first', 'second')") == "0"
+    assert engine.count(table) == 0
+    client.commit(xid).ok()
+    assert_as_direct(engine, node, "t")
+
+
+def test_behind_a_view(engine, node, client, xid):
+    source = make(engine, "source", "hot", "")
+    table, direct = make(engine, "t"), make(engine, "direct")
+    engine.query(f"CREATE MATERIALIZED VIEW tiers.v TO {table} AS SELECT * FROM {source}")
+    engine.query(insert(direct), OLD + NEW)
+    client.written(f"{xid}.undone", insert(source), OLD)
+    client.rollback(f"{xid}.undone").ok()
+    client.prepared(xid, insert(source), OLD + NEW)
+    client.commit(xid).ok()
+    assert_as_direct(engine, node, "t")
+
+
+@pytest.mark.parametrize("policy", ["tiered", "cold_first"])
+def test_a_volume_is_added(engine, client, xid, policy):
+    """A prepared transaction commits. An open one may have missed parts, had its copy got the volume, too."""
+    table = make(engine, "t", "hot", "")
+    client.prepared(xid, insert(table), OLD + NEW)
+    client.written(f"{xid}.open", insert(table), NEW)
+    engine.query(f"ALTER TABLE {table} MODIFY SETTING storage_policy = '{policy}'")
+    assert "other disks" in client.prepare(f"{xid}.open").fails("SCHEMA_CHANGED").error["message"]
+    client.commit(xid).ok()
+    assert engine.count(table) == 3
+
+
+def test_rows_are_converted(engine, client, xid):
+    table = make(engine, "t", "hot", "")
+    client.prepared(xid, insert(table), OLD + NEW)
+    engine.query(f"ALTER TABLE {table} MODIFY SETTING storage_policy = 'wide'")
+    engine.query(f"ALTER TABLE {table} MODIFY {MOVES}")
+    client.commit(xid).fails("BLOCKED")
+    client.request("POST", client.path(xid, "resolve"), b'{"action": "convert"}').ok()
+    assert engine.count(table) == 3
+
+
+def test_disks_that_are_refused(engine, client, xid):
+    client.begin(xid).ok(201)
+    for policy, why in (("remote", "not local"), ("cold_first", "first volume is not local"), ("encrypted", "encrypted")):
+        table = make(engine, policy, policy, "")
+        assert why in client.write(xid, insert(table), NEW).fails("TARGET_UNSUPPORTED").error["message"]
+        assert engine.count(table) == 0
+
+
+def test_a_disk_of_its_own(engine, node, client, xid):
+    """ClickHouse hides the disk's path. The disk is new to the node, which is killed in between."""
+    disk = f"disk(type = 'local', path = '{engine.server.folder}/own/t/')"
+    table = engine.make("t", COLUMNS, f"ENGINE = MergeTree {BY_MONTH} SETTINGS disk = {disk}")
+    client.written(xid, insert(table), OLD)
+    client.prepared(f"{xid}.prepared", insert(table), NEW)
+    node.kill()
+    client = Client(node.start().url)
+    for each in (xid, f"{xid}.prepared"):
+        client.commit(each).ok()
+    assert engine.query(f"SELECT k, toString(d) FROM {table} ORDER BY k FORMAT TSV") == (OLD + NEW).decode().replace(",", "\t")
