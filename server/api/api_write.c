@@ -18,6 +18,10 @@ static void written(void *arg, const struct coord_reply *reply)
         api_answer_reply(call, reply, false);
         return;
     }
+    if (reply->share) {
+        api_answer_json(call, 200, json_incref(reply->share));
+        return;
+    }
     if (reply->batched) { /* only received so far: there are no row or part counts yet */
         api_answer_json(call, 200,
                         json_pack("{s:s, s:s, s:b, s:I, s:b}", "xid", call->xid, "write_id",
@@ -29,6 +33,25 @@ static void written(void *arg, const struct coord_reply *reply)
     json_object_set_new(json, "xid", json_string(call->xid));
     json_object_set_new(json, "replay", json_boolean(reply->replay));
     api_answer_json(call, 200, json);
+}
+
+/* The parameters that only another node sends. */
+static int read_share(const struct http_request *request, struct coord_share *share,
+                      struct error *error)
+{
+    const char *hop = http_request_param(request, "share_hop");
+    const char *view = http_request_param(request, "share_view");
+    uint64_t number;
+    if (hop == NULL)
+        return 0;
+    if (!chxa_number(hop, 1, COORD_HOPS_MAX, &number) || (view && !chxa_reason_valid(view)))
+        return error_set(error, CHXA_E_INVALID_REQUEST,
+                         "share_hop must be a number from 1 to %u, and share_view a name",
+                         COORD_HOPS_MAX);
+    *share = (struct coord_share){.hop = (unsigned)number,
+                                  .view = view,
+                                  .batched = http_request_param(request, "share_batched") != NULL};
+    return 0;
 }
 
 void api_write(struct api_call *call)
@@ -46,8 +69,11 @@ void api_write(struct api_call *call)
     int code = write_request_open(in, call, &error);
     if (code == 0)
         code = write_request_name(in, call->xid, query, http_request_param(request, "write_id"),
-                                  http_request_param(request, "views"), "write_id views sink epoch",
+                                  http_request_param(request, "views"),
+                                  "write_id views sink epoch share_hop share_view share_batched",
                                   &error);
+    if (code == 0)
+        code = read_share(request, &in->params.share, &error);
     if (code == 0 && epoch)
         code = write_request_writer(in, http_request_param(request, "sink"), epoch, &error);
     if (code == 0) {

@@ -14,6 +14,10 @@
  * If the table has materialized views, the INSERT goes into a mirror (scratch/mirror.h) of the table and
  * the views' targets. Each table's parts are staged separately, and recorded in one journal line.
  *
+ * If one of these tables is Distributed, its copy is an outbox. Its parts are not staged, but
+ * forwarded to their shards (write_forward.h). Each of those shares is a write again, and the
+ * journal's line names them all. A crash before that line leaves shares that the prepare drops.
+ *
  * With `batch`, a small body is buffered and joined with others (batch.h). A body that is too large
  * or cannot be joined waits for the table's batches, then runs as its own INSERT.
  *
@@ -22,7 +26,11 @@
  * answers 200 to it.
  */
 #include "op/batch.h"
+#include "op/branch.h"
+#include "op/share_take.h"
+#include "op/turn.h"
 #include "op/txn.h"
+#include "op/write_forward.h"
 #include "op/write_limits.h"
 
 #include "base/budget.h"
@@ -63,6 +71,7 @@ struct coord_write {
     char *profile;
     struct insert_head head;
     struct access_caller *caller; /* a counted reference; NULL: the node itself */
+    struct coord_share share;     /* its view is owned */
     /* progress */
     bool batches;     /* it is the INSERT of a batch */
     bool collects;    /* its body is kept in `kept`, to be batched */
@@ -90,11 +99,14 @@ struct coord_write {
     bool recording;           /* it has passed the limits, and counts against them */
     bool rows_told;           /* ClickHouse said how many rows it wrote */
     uint64_t rows_written;
+    struct forward *forward; /* NULL: the graph has no outbox */
+    struct turn turn;        /* for the outboxes */
+    bool unready;            /* a shard may refuse its rows, so it is not batched */
 };
 
 static op_step_run write_fence, write_admit, write_compare, write_access, write_target, write_views,
-    write_quorum, write_batch, write_journal, write_announce, write_scratch, write_insert,
-    write_link, write_record;
+    write_quorum, write_shards, write_batch, write_journal, write_announce, write_turn,
+    write_scratch, write_insert, write_link, write_forward, write_record;
 
 static const struct op_step write_steps[] = {
     {"fence", write_fence},       /* (with an epoch: check that it is still the sink's newest) */
@@ -104,12 +116,16 @@ static const struct op_step write_steps[] = {
     {"target", write_target},     /* load the table's definition, once per transaction */
     {"views", write_views},       /* (load its materialized views and their targets) */
     {"quorum", write_quorum},     /* (replicated: find the quorum, check that it can be reached) */
+    {"shards", write_shards},     /* (outbox: check the settings; for a batch, the members) */
     {"batch", write_batch},       /* (with `batch`: join a small write with others) */
     {"journal", write_journal},   /* (first write: create the transaction's journal) */
     {"announce", write_announce}, /* (first write: set has_writes in the store) */
+    {"root", root_announce},      /* (outbox: store the token that names shares and branches) */
+    {"turn", write_turn},         /* (outbox: wait until scratch tables are left for its shares) */
     {"scratch", write_scratch},   /* borrow empty copies of the table and its views' targets */
     {"insert", write_insert},     /* stream the body into the copy */
     {"link", write_link},         /* hard-link the new parts into the staging area */
+    {"forward", write_forward},   /* (outbox: send each shard its rows) */
     {"record", write_record},     /* append a line to the journal: now the write exists */
 };
 
@@ -136,6 +152,8 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->skip_views = params->skip_views;
     write->caller = access_hold(params->caller);
     write->batches = params->batches;
+    write->share = params->share;
+    write->share.view = mem_strdup(params->share.view);
     write->settings = ch_params_copy(params->settings, params->n_settings);
     write->n_settings = params->n_settings;
     write->profile = mem_strdup(params->profile);
@@ -241,19 +259,32 @@ void coord_write_fail(struct coord_write *write, int code, const char *message)
         go_on(write);
 }
 
+void write_cancel(struct coord_write *write, int code, const char *message)
+{
+    coord_write_fail(write, code, message);
+    if (write->forward == NULL)
+        return;
+    if (write->abort.code == 0)
+        error_set(&write->abort, code, "%s", message);
+    if (write->turn.line && !write->turn.held)
+        op_wake(&write->op);
+    forward_cancel(write->forward);
+}
+
 void write_cancel_all(struct txn *txn)
 {
     struct coord_write *write;
     TAILQ_FOREACH (write, &txn->writes, link)
-        coord_write_fail(write, CHXA_E_WRONG_STATE, "the transaction is being rolled back");
+        write_cancel(write, CHXA_E_WRONG_STATE, "the transaction is being rolled back");
 }
 
 void write_fence_all(struct txn *txn)
 {
     struct coord_write *write;
+    /* A batch is acknowledged already: the prepare reports the fence. Shares end with their write. */
     TAILQ_FOREACH (write, &txn->writes, link)
-        if (!write->batches) /* a batch is acknowledged already: the prepare reports the fence */
-            coord_write_fail(write, CHXA_E_FENCED, "its sink has a newer epoch now");
+        if (!write->batches && write->share.hop == 0)
+            write_cancel(write, CHXA_E_FENCED, "its sink has a newer epoch now");
 }
 
 /* Returns true, and ends the step, if the write was aborted. */
@@ -383,9 +414,12 @@ static void admit(struct coord_write *write, struct txn *txn)
     struct coord *coord = op->coord;
     struct txn_cell cell = txn_next(txn->record.state, TXN_WRITE);
     const char *user = txn->record.user;
-    if (coord->stopping) {
+    bool is_share = write->share.hop > 0; /* it belongs to a write that was admitted */
+    if (coord->stopping && !is_share) {
         op_fail(op, CHXA_E_NOT_READY, "the node is stopping");
-    } else if (!access_owns(write->caller, user)) {
+    } else if (share_admit(txn, write->caller, write->write_id, &write->share, &op->error)) {
+        op_end(op, op->error.code);
+    } else if (!is_share && !access_owns(write->caller, user)) {
         op_fail(op, CHXA_E_ACCESS_DENIED, TXN_OTHER_USER, op->xid, user, write->caller->user);
     } else if (!txn_is_ours(txn) && chxa_state_kind(txn->record.state) != CHXA_KIND_FINAL) {
         op_fail(op, CHXA_E_NOT_OWNER, "transaction %s is owned by node %s at %s: write there",
@@ -405,10 +439,11 @@ static void admit(struct coord_write *write, struct txn *txn)
     } else if (txn->op && find_known(txn, write->write_id).body_hash) {
         op_fail(op, CHXA_E_BUSY, "the %s of transaction %s is running; try write %s again",
                 txn->op->kind->name, op->xid, write->write_id);
-    } else if (txn->op && !(write->batches && prepare_runs(txn))) {
+    } else if (txn->op && !(write->batches && prepare_runs(txn)) &&
+               !(is_share && prepare_drains(txn))) {
         op_fail(op, CHXA_E_WRONG_STATE, "cannot write: the %s of transaction %s has begun",
                 txn->op->kind->name, op->xid);
-    } else if (txn->fenced) {
+    } else if (txn->fenced && !is_share) {
         op_fail(op, CHXA_E_FENCED,
                 "transaction %s was begun by epoch %llu of sink %s, which has a newer epoch now",
                 op->xid, (unsigned long long)txn->record.sink_epoch, txn->record.sink);
@@ -422,7 +457,7 @@ static void admit(struct coord_write *write, struct txn *txn)
     } else if (write_id_in_flight(txn, write->write_id)) {
         op_fail(op, CHXA_E_BUSY, "write %s is still running; try again", write->write_id);
     } else if (txn->n_known + txn->writes_in_flight >= coord->config->writes_per_transaction_max &&
-               !write->batches && !find_known(txn, write->write_id).body_hash) {
+               !write->batches && !is_share && !find_known(txn, write->write_id).body_hash) {
         op_fail(op, CHXA_E_TOO_MANY_PARTS,
                 "transaction %s has %zu writes already (writes_per_transaction_max)", op->xid,
                 txn->n_known);
@@ -767,6 +802,11 @@ static void write_views(struct op *op)
 
 /* ---- quorum ---- */
 
+static void quorum_checked(struct coord_write *write)
+{
+    op_goto(&write->op, outbox_in(write->graph) ? write_shards : write_batch);
+}
+
 /* The statement's value wins over the URL's, and a later parameter over an earlier one. */
 static const char *setting_of(const struct coord_write *write, const char *name, const char *stated)
 {
@@ -818,8 +858,10 @@ static void quorum_known(void *arg, int code, struct error *error, const uint64_
     if (code == 0) {
         free(target->quorum_key);
         target->quorum_key = quorum_key(&asked);
+        quorum_checked(write);
+    } else {
+        op_next_or_end(&write->op, code, error);
     }
-    op_next_or_end(&write->op, code, error);
 }
 
 static void write_quorum(struct op *op)
@@ -828,15 +870,11 @@ static void write_quorum(struct op *op)
     struct insert_quorum asked = quorum_asked(write);
     bool asks = false;
     int code = 0;
-    if (outbox_in(write->graph))
-        code = error_set(&op->error, CHXA_E_TARGET_UNSUPPORTED,
-                         "rows for %s.%s go through a Distributed table: insert into the local one",
-                         asked.tables[0].database, asked.tables[0].table);
     for (size_t i = 0; code == 0 && i < asked.n_tables; i++) {
         code = ch_table_check_writable(&asked.tables[i], &op->error);
         if (asked.tables[i].replicated)
             asks = !write->batches;
-        else if (code == 0)
+        else if (code == 0 && asked.tables[i].route == NULL) /* else the members check it */
             code = insert_quorum_check(&asked.tables[i], asked.at_least, 0, &op->error);
     }
     if (asks && write->target->quorum_key) {
@@ -850,7 +888,38 @@ static void write_quorum(struct op *op)
         insert_quorum_load(op->coord->client, &op->coord->caps, &asked,
                            op->coord->config->clickhouse_timeout_ms, quorum_known, write);
     else
-        op_next(op);
+        quorum_checked(write);
+}
+
+/* ---- shards ---- */
+
+static bool may_batch(const struct coord_write *write);
+
+static void shards_asked(void *arg, bool ready)
+{
+    struct coord_write *write = arg;
+    write->unready = !ready;
+    op_next(&write->op);
+}
+
+static void write_shards(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    struct share_origin origin = {
+        .txn = op->txn,
+        .caller = write->caller,
+        .settings = write->settings,
+        .n_settings = write->n_settings,
+        .as_share = write->share,
+        .skip_views = write->skip_views,
+    };
+    bool ready = true;
+    origin.as_share.batched |= write->batches;
+    write->forward = forward_new(&origin, &write->head, write->graph, write->target);
+    if (forward_check(write->forward, &op->error))
+        op_end(op, op->error.code);
+    else if (!may_batch(write) || forward_is_ready(write->forward, &ready, shards_asked, write))
+        shards_asked(write, ready);
 }
 
 /* ---- batch ---- */
@@ -897,11 +966,17 @@ static bool is_values(const struct insert_head *head)
            (head->source == INSERT_FORMAT && strcmp(head->format, "Values") == 0);
 }
 
+/* True for a client's write in a transaction with `batch`. */
+static bool follows_batches(const struct coord_write *write)
+{
+    return write->op.txn->record.batch && !write->batches && write->share.hop == 0;
+}
+
 /* True if the statement allows batching. body_joins checks the body later. */
 static bool may_batch(const struct coord_write *write)
 {
     const struct insert_head *head = &write->head;
-    return write->op.txn->record.batch && !write->batches &&
+    return follows_batches(write) && !write->unready &&
            (is_values(head) ||
             (head->source == INSERT_FORMAT && batch_format_joins(head->format))) &&
            write->body_bytes_told <= write->op.coord->config->batch_body_bytes_max &&
@@ -953,8 +1028,7 @@ static bool body_joins(struct coord_write *write)
 static void batch_not(struct coord_write *write)
 {
     struct op *op = &write->op;
-    if (op->txn->record.batch && !write->batches &&
-        batch_end_before(op->txn, &write->write.target, &write->behind))
+    if (follows_batches(write) && batch_end_before(op->txn, &write->write.target, &write->behind))
         op_retry(op, NULL, BATCH_POLL_MS);
     else
         op_next(op);
@@ -1008,6 +1082,11 @@ static void journal_made(struct op *op)
     op_worked(op);
 }
 
+static op_step_run *after_announce(const struct coord_write *write)
+{
+    return write->forward ? root_announce : write_scratch;
+}
+
 static void write_journal(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
@@ -1015,7 +1094,7 @@ static void write_journal(struct op *op)
     if (write_gave_up(write))
         return;
     if (txn->record.has_writes) {
-        op_goto(op, write_scratch);
+        op_goto(op, after_announce(write));
     } else if (txn->announcing) {
         op_retry(op, NULL, ANNOUNCE_POLL_MS);
     } else {
@@ -1033,7 +1112,7 @@ static void announced(struct op *op, int code)
 {
     op->txn->announcing = false;
     if (code == 0)
-        op_next(op);
+        op_goto(op, after_announce((struct coord_write *)op));
     else if (code == CHXA_E_STORE_UNKNOWN || code == CHXA_E_STORE_CONFLICT)
         op_fail(op, CHXA_E_STORE_UNAVAILABLE,
                 "the store has not confirmed the transaction's first write: try again");
@@ -1043,8 +1122,9 @@ static void announced(struct op *op, int code)
 
 static void amend_has_writes(struct op *op, struct chxa_record *record)
 {
-    (void)op;
     record->has_writes = true;
+    if (((struct coord_write *)op)->forward)
+        root_amend_token(op, record);
 }
 
 static void write_announce(struct op *op)
@@ -1053,7 +1133,14 @@ static void write_announce(struct op *op)
                       announced);
 }
 
-/* ---- scratch ---- */
+/* ---- turn, scratch ---- */
+
+static void write_turn(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    if (!write_gave_up(write) && turn_take(&write->turn, op, TURN_OUTBOX, write->share.hop))
+        op_next(op);
+}
 
 static void scratch_lent(void *arg, int code, struct error *error, struct scratch *scratch)
 {
@@ -1151,13 +1238,16 @@ static void write_insert(struct op *op)
     write->query_id = coord_query_id(op->coord, op->xid, "write");
     const struct ch_caps *caps = &op->coord->caps;
     bool guest = write->caller && !write->caller->is_node;
-    struct ch_param *params = mem_array(
-        write->n_settings + caps->n_insert_params + caps->n_guest_params + 1, sizeof *params);
+    struct ch_param *params = mem_array(write->n_settings + caps->n_insert_params +
+                                            caps->n_guest_params + caps->n_share_params + 1,
+                                        sizeof *params);
     size_t n = 0;
     for (size_t i = 0; i < write->n_settings; i++)
         params[n++] = write->settings[i];
     for (size_t i = 0; guest && i < caps->n_guest_params; i++)
         params[n++] = caps->guest_params[i];
+    for (size_t i = 0; write->share.hop && i < caps->n_share_params; i++)
+        params[n++] = caps->share_params[i];
     for (size_t i = 0; i < caps->n_insert_params; i++)
         params[n++] = caps->insert_params[i];
     if (write->client_database)
@@ -1291,7 +1381,10 @@ static void link_work(struct op *op)
     struct coord_write *write = (struct coord_write *)op;
     for (size_t i = 0; i < n_filled(write) && op->work_code == 0; i++) {
         struct filled filled = filled_at(write, i);
-        op->work_code = link_table(write, &filled, &op->work_error);
+        const char *view = i ? filled.entry->view : write->share.view;
+        op->work_code = filled.table->route ? forward_list(write->forward, i, filled.scratch, view,
+                                                           &filled.entry->rows, &op->work_error)
+                                            : link_table(write, &filled, &op->work_error);
     }
     if (op->work_code == 0)
         op->work_code = check_rows(write, &op->work_error);
@@ -1301,8 +1394,12 @@ static void link_work(struct op *op)
 
 static void write_linked(struct op *op)
 {
-    ((struct coord_write *)op)->retire = op->work_code != 0; /* possibly tampered with */
-    op_worked(op);
+    struct coord_write *write = (struct coord_write *)op;
+    write->retire = op->work_code != 0; /* possibly tampered with */
+    if (op->work_code || write->forward)
+        op_worked(op);
+    else
+        op_goto(op, write_record);
 }
 
 static void write_link(struct op *op)
@@ -1311,7 +1408,7 @@ static void write_link(struct op *op)
     op_sent(op);
 }
 
-/* ---- record ---- */
+/* ---- forward, record ---- */
 
 static void unlink_work(struct op *op)
 {
@@ -1320,7 +1417,33 @@ static void unlink_work(struct op *op)
 
 static void unlinked(struct op *op)
 {
-    op_end(op, op->error.code);
+    if (!write_gave_up((struct coord_write *)op))
+        op_end(op, op->error.code);
+}
+
+static void forwarded(void *arg, struct error *error, bool spoiled, const json_t *shares)
+{
+    struct coord_write *write = arg;
+    struct op *op = &write->op;
+    write->retire = spoiled;
+    if (error->code) {
+        error_move(&op->error, error);
+        op_blocking(op, unlink_work, unlinked);
+    } else {
+        write->write.shares = mem_made(json_dumps(shares, JSON_COMPACT));
+        op_next(op);
+    }
+}
+
+static void write_forward(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    if (write->abort.code)
+        op_blocking(op, unlink_work, unlinked);
+    else if (forward_start(write->forward, forwarded, write))
+        op_sent(op);
+    else
+        op_next(op);
 }
 
 /* Worker thread. txn->home does not change while there are writes. */
@@ -1377,7 +1500,9 @@ static void add_pending(struct write_pending *pending, struct coord_write *write
 static int check_limits(struct coord_write *write)
 {
     struct txn *txn = write->op.txn;
-    struct write_pending pending = {.n_own = n_filled(write), .answered = write->batches};
+    struct write_pending pending = {.n_own = n_filled(write),
+                                    .answered = write->batches || write->share.batched,
+                                    .is_share = write->share.hop > 0};
     struct coord_write *other;
     add_pending(&pending, write);
     TAILQ_FOREACH (other, &txn->writes, link)
@@ -1401,6 +1526,7 @@ static void write_record(struct op *op)
     struct chxa_write *own = &write->write;
     hash_final(write->hash, own->body_hash);
     write->hash = NULL;
+    own->view = mem_strdup(write->share.view);
     const char *views = write->graph->stamp;
     if (!write->skip_views && !is_described(txn, own, true, views))
         own->target.views = mem_strdup(views);
@@ -1426,6 +1552,7 @@ static void write_record(struct op *op)
 
 static void give_scratch_back(struct coord_write *write)
 {
+    turn_leave(&write->turn);
     if (write->scratch == NULL)
         return;
     if (write->retire)
@@ -1438,18 +1565,39 @@ static void give_scratch_back(struct coord_write *write)
 static void log_failure(const struct coord_write *write, int code)
 {
     const struct op *op = &write->op;
-    if (write->batches && write->abort.code)
-        return; /* a rollback cancelled the batch: no client's write failed */
+    if ((write->batches || write->share.hop) && write->abort.code)
+        return; /* a batch or a share was cancelled: no client's write failed here */
     log_warn("write failed", "xid=%s write_id=%s step=%s code=%s error=\"%s\"", op->xid,
              write->write_id, op->kind->steps[op->at].name, chxa_error_name(code),
              error_message(&op->error));
     metrics_error(code);
 }
 
-static void reply_what(const struct coord_write *write, struct coord_reply *reply)
+/* A client's write counts once, at the node that got it. A share adds only its parts. */
+static void count_write(const struct coord_write *write)
+{
+    if (write->share.hop)
+        metrics_count(METRIC_write_part_bytes_total, write->write.bytes, NULL, NULL);
+    else
+        metrics_write(write->write.rows, write->write.bytes, write->write.body_bytes);
+}
+
+/* shown: room for reply->write, if the recorded entry lacks what its shares have staged. */
+static void reply_what(const struct coord_write *write, struct chxa_write *shown,
+                       struct coord_reply *reply)
 {
     const struct txn *txn = write->op.txn;
+    if (write->share.hop) {
+        reply->share =
+            write->replaying ? json_object() : share_answer(txn, write->target, write->write_id);
+        return;
+    }
     reply->write = find_write(txn, write->write_id);
+    if (reply->write && reply->write->shares) {
+        *shown = *reply->write;
+        forward_add_totals(shown);
+        reply->write = shown;
+    }
     const struct batch_known *known = reply->write ? NULL : batch_find(txn, write->write_id);
     if (known) {
         reply->batched = known->write_id;
@@ -1462,6 +1610,7 @@ static void write_finished(struct op *op, int code)
     struct coord_write *write = (struct coord_write *)op;
     struct txn *txn = op->txn;
     struct coord_reply reply = {.code = code, .error = &op->error, .replay = write->replaying};
+    struct chxa_write shown;
     give_scratch_back(write);
     if (txn) {
         TAILQ_REMOVE(&txn->writes, write, link);
@@ -1477,15 +1626,16 @@ static void write_finished(struct op *op, int code)
         log_failure(write, code);
     } else {
         if (!write->replaying && !write->batched) {
-            metrics_write(write->write.rows, write->write.bytes, write->write.body_bytes);
+            count_write(write);
             txn_add_write(txn, &write->write);
             for (size_t i = 1; i < n_filled(write); i++)
                 if (write->views[i - 1].n_parts)
                     txn_add_write(txn, &write->views[i - 1]);
         }
-        reply_what(write, &reply);
+        reply_what(write, &shown, &reply);
     }
     write->done(write->arg, &reply);
+    json_decref(reply.share);
     if (txn && txn->op && txn->writes_in_flight == 0)
         op_wake(txn->op); /* it is draining the writes */
     if (txn)
@@ -1498,6 +1648,8 @@ static void write_release(struct op *op)
     struct coord_write *write = (struct coord_write *)op;
     ch_params_free(write->settings, write->n_settings);
     free(write->profile);
+    forward_free(write->forward);
+    mem_free_text(write->share.view);
     drop_kept(write);
     for (size_t i = 1; i < n_filled(write); i++)
         chxa_write_clear(&write->views[i - 1]);

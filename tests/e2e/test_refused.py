@@ -37,7 +37,6 @@ def test_missing_table(engine, refused):
 @pytest.mark.parametrize(
     "made, words",
     [
-        ("TABLE {} ({columns}) ENGINE = Distributed('test', '{database}', 'base')", ("Distributed", "other")),
         (
             "TABLE {} ({columns}) ENGINE = Buffer('{database}', 'base', 1, 1, 1, 1, 1, 1, 1)",
             ("Buffer", "behind the buffer"),
