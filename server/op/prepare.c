@@ -267,7 +267,8 @@ static void prepare_checked(void *arg, int code, struct error *error, struct ch_
         code = txn_check_schema(op->txn, target, table, &op->error);
         code = code ? code : check_disks(prepare, table, &op->error);
         code = code ? code : ch_table_check_writable(table, &op->error);
-    } else if (code == CHXA_E_TARGET_NOT_FOUND) {
+    } else if (code == CHXA_E_TARGET_NOT_FOUND ||
+               (code == CHXA_E_TARGET_UNSUPPORTED && target->n_roots == 0)) { /* another route */
         error_set(&op->error, code = CHXA_E_SCHEMA_CHANGED, "%s", error_message(error));
     } else {
         error_move(&op->error, error);
