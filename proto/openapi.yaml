@@ -684,7 +684,7 @@ components:
         owner:
           type: string
           description: Name of the node that has the staged rows.
-        owner_url: {type: string, format: uri}
+        owner_url: {type: [string, "null"], format: uri}
         created_ms: {$ref: "#/components/schemas/UnixMs"}
         changed_ms: {$ref: "#/components/schemas/UnixMs"}
         prepared_ms:
@@ -1018,7 +1018,7 @@ components:
         state: {$ref: "#/components/schemas/State"}
         owner: {type: string}
         owner_url:
-          type: string
+          type: [string, "null"]
           format: uri
           description: The owner's present address.
         error: {$ref: "#/components/schemas/ErrorDetail"}
@@ -1173,7 +1173,7 @@ components:
           description: Present with the next three if the error is about a transaction that exists.
         state: {$ref: "#/components/schemas/State"}
         owner: {type: string}
-        owner_url: {type: string, format: uri}
+        owner_url: {type: [string, "null"], format: uri}
         history_starts_ms: {$ref: "#/components/schemas/HistoryStarts"}
         sink:
           allOf: [{$ref: "#/components/schemas/Sink"}]

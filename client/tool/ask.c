@@ -189,6 +189,8 @@ int ask(struct tool *tool, const char *base_url, const char *method, const char 
 {
     char *sent = body ? chxa_json_dump(body, JSON_COMPACT) : NULL, *answer = NULL;
     size_t bytes = 0;
+    if (base_url && *base_url == '\0') /* a node with `forward` shows no owner_url */
+        base_url = NULL;
     waiting_begin();
     int code = chxa_request(tool->client, base_url, method, path, sent, &answer, &bytes, ret_error);
     waiting_end();

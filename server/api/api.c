@@ -7,6 +7,7 @@
 #include "api/api_private.h"
 #include "api/caller.h"
 #include "api/old_names.h"
+#include "api/relay.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/metrics.h"
@@ -182,6 +183,17 @@ static void read_body(struct api_call *call)
         call->route->handler(call);
 }
 
+/* Any node can abandon a transaction, or forget a finished one. */
+static void find_node(struct api_call *call)
+{
+    const struct api_route *route = call->route;
+    if (strstr(route->pattern, "/v1/transactions/{xid}") && route->handler != api_abandon &&
+        route->handler != api_forget)
+        relay_or(call, call->xid, read_body, NULL);
+    else
+        read_body(call);
+}
+
 /* ---- routing ---- */
 
 static void answer_no_route(struct api_call *call, const char *path, const char *method,
@@ -214,7 +226,7 @@ static void dispatch(struct api_call *call)
     else if (!read_params(call))
         return;
     else
-        api_check_access(call, route->access, read_body);
+        api_check_access(call, route->access, find_node);
 }
 
 /* /v1/…, /v2/… are reserved for current and future versions of this API. */

@@ -7,6 +7,7 @@
 #include "api/caller.h"
 #include "api/old_names.h"
 #include "api/page.h"
+#include "api/relay.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -68,6 +69,8 @@ static void answer_json_with(struct api_call *call, int status, const struct htt
         api_answer_code(call, CHXA_E_INVALID_RECORD);
         return;
     }
+    if (call->api->config->forward)
+        relay_hide_urls(value);
     old_names_add(value);
     char *text = chxa_json_dump(value, JSON_COMPACT);
     json_decref(value);
@@ -257,6 +260,10 @@ void api_answer_reply(struct api_call *call, const struct coord_reply *reply, bo
         return;
     if (reply->code == CHXA_E_TXN_NOT_FOUND) {
         answer_not_found(call, reply->error);
+        return;
+    }
+    if (reply->code == CHXA_E_NOT_OWNER && call->api->config->forward) {
+        relay_answer_missed(call, call->xid, reply->record);
         return;
     }
     if (reply->code == CHXA_E_NOT_OWNER && reply->record) {

@@ -15,6 +15,7 @@
  *     └──Committed before, by the same query id──> compare ──> answered again, or refused
  */
 #include "api/caller.h"
+#include "api/relay.h"
 #include "api/write_request.h"
 #include "base/clock.h"
 #include "base/hash.h"
@@ -38,6 +39,8 @@
 #define SNIFF_BYTES ((size_t)16 * 1024)
 /* Applies to a proxied request and to its answer. */
 #define HEADERS_MAX 256u
+/* The id of an implicit transaction, from its query id. */
+#define IMPLICIT_XID "insert:%s"
 
 enum proxy_state { PROXY_SNIFFING, PROXY_WRITING, PROXY_FORWARDING };
 
@@ -387,6 +390,10 @@ static void answer_reply_error(struct proxy *proxy, const struct coord_reply *re
 {
     const struct chxa_record *record = reply->record;
     struct error error = {0};
+    if (reply->code == CHXA_E_NOT_OWNER && proxy->api->config->forward) {
+        relay_answer_missed(proxy->call, proxy->xid, record);
+        return;
+    }
     if (reply->code == CHXA_E_NOT_OWNER && record && record->owner_url)
         error_set(&error, reply->code, "transaction %s is owned by node %s: write at %s",
                   proxy->xid, record->owner, record->owner_url);
@@ -536,7 +543,8 @@ static const struct names header_names = {
     "header",
     strncasecmp,
     "X-Chxa-",
-    "X-Chxa-Transaction X-Chxa-Transaction-Required X-Chxa-Write-Id X-Chxa-Views X-Chxa-Epoch",
+    "X-Chxa-Transaction X-Chxa-Transaction-Required X-Chxa-Write-Id X-Chxa-Views X-Chxa-Epoch "
+    "X-Chxa-Node " RELAY_MARK,
     "Content-Encoding Content-Type X-ClickHouse-Database X-ClickHouse-Query-Id",
 };
 
@@ -665,7 +673,8 @@ static void stage(struct proxy *proxy, const struct insert_head *head, size_t le
         return;
     }
     char *made = *proxy->write_id ? NULL : coord_op_id(proxy->api->coord);
-    int bytes = snprintf(proxy->xid, sizeof proxy->xid, "insert:%s", made ? made : proxy->write_id);
+    int bytes =
+        snprintf(proxy->xid, sizeof proxy->xid, IMPLICIT_XID, made ? made : proxy->write_id);
     free(made);
     if (bytes >= (int)sizeof proxy->xid)
         api_answer_error(proxy->call, CHXA_E_INVALID_REQUEST, "the query id is too long");
@@ -833,18 +842,13 @@ static bool is_staged(const struct proxy *proxy)
     return *proxy->xid || proxy->implicit || proxy->needs_txn;
 }
 
-/* Called with the result of the login check, or directly if ClickHouse will do the check. */
-static void let_in(void *arg, int code, struct error *refusal)
+static void serve_here(struct api_call *call)
 {
-    struct proxy *proxy = arg;
+    struct proxy *proxy = call->proxy;
     struct http_request *request = proxy->request;
     const struct http_head *head = http_request_head(request);
     const char *query = http_request_param(request, "query");
     struct error error = {0};
-    if (code) {
-        api_refuse(proxy->call, refusal);
-        return;
-    }
     if (!is_staged(proxy)) {
         forward(proxy);
         return;
@@ -876,6 +880,28 @@ static void let_in(void *arg, int code, struct error *refusal)
         decide(proxy, true);
     } else if (proxy->body_at == 0 || !decide(proxy, false)) {
         read_body(proxy);
+    }
+}
+
+static void served_elsewhere(struct api_call *call)
+{
+    proxy_free(call->proxy);
+}
+
+/* Called with the result of the login check, or directly if ClickHouse will do the check. */
+static void let_in(void *arg, int code, struct error *refusal)
+{
+    struct proxy *proxy = arg;
+    if (code) {
+        api_refuse(proxy->call, refusal);
+    } else if (*proxy->xid) {
+        relay_or(proxy->call, proxy->xid, serve_here, served_elsewhere);
+    } else if (proxy->implicit && *proxy->write_id) { /* an earlier try may have begun it */
+        char *xid = mem_printf(IMPLICIT_XID, proxy->write_id);
+        relay_or(proxy->call, xid, serve_here, served_elsewhere);
+        free(xid);
+    } else {
+        serve_here(proxy->call);
     }
 }
 

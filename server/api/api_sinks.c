@@ -2,7 +2,7 @@
  *
  * /v1/sinks: list, get (last commit and open transactions), forget, and recover in one request.
  */
-#include "api/api_private.h"
+#include "api/relay.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
@@ -245,7 +245,10 @@ static void sink_recovered(void *arg, const struct coord_sink_reply *reply)
     }
     json_object_set_new(answer, "complete", json_boolean(reply->complete));
     json_object_set_new(answer, "transactions", txns);
-    api_answer_with_history(call, pending ? 202 : 200, answer);
+    if (relay_is_allowed(call))
+        relay_recover(call, answer);
+    else
+        api_answer_with_history(call, pending ? 202 : 200, answer);
 }
 
 /* The ids point into the JSON value. `seen` maps each id of both lists to its list's name. */

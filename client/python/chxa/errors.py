@@ -267,6 +267,12 @@ class MemberUnavailable(Error):
     code, retryable, outcome_known = "MEMBER_UNAVAILABLE", True, True
 
 
+class OwnerUnavailable(Error):
+    """The node that owns the transaction does not answer."""
+
+    code, retryable, outcome_known = "OWNER_UNAVAILABLE", True, False
+
+
 class Unreachable(Error):
     """No node that could serve this can be reached."""
 

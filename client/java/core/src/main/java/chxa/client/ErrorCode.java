@@ -54,6 +54,7 @@ public enum ErrorCode {
     UNAUTHENTICATED(XAException.XAER_RMFAIL, false, true),
     ACCESS_DENIED(XAException.XAER_RMFAIL, false, true),
     MEMBER_UNAVAILABLE(XAException.XAER_RMFAIL, true, true),
+    OWNER_UNAVAILABLE(XAException.XAER_RMFAIL, true, false),
 
     /** No node that could serve this can be reached. */
     UNREACHABLE(XAException.XAER_RMFAIL, true, true),

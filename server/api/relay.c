@@ -1,0 +1,251 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See relay.h. Both directions are streamed, with back-pressure.
+ */
+#include "api/relay.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "base/metrics.h"
+#include "op/peers.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+/* Any node can answer a GET, only with less detail. So it does not wait long for the owner. */
+#define LOOK_TIMEOUT_MS 2000u
+/* Other requests take as long as they need, unless the owner loses its lock. */
+#define WATCH_MS 1000u
+
+struct relay {
+    struct api_call *call;
+    api_handler *here, *leave;
+    char *xid, *owner;
+    struct ch_request *sent;
+    uv_timer_t watch;
+    bool reading; /* the client's body has not ended */
+    int status;   /* of the owner's answer; 0: none yet */
+    int aborted;  /* why the client's body failed, or 0 */
+};
+
+static void relay_free(uv_handle_t *watch)
+{
+    struct relay *relay = watch->data;
+    free(relay->xid);
+    free(relay->owner);
+    free(relay);
+}
+
+static bool only_looks(const struct api_call *call)
+{
+    const char *method = http_request_head(call->request)->method;
+    return strcmp(method, "GET") == 0 || strcmp(method, "HEAD") == 0;
+}
+
+bool relay_is_allowed(const struct api_call *call)
+{
+    return call->api->config->forward && http_request_header(call->request, RELAY_MARK) == NULL &&
+           http_request_header(call->request, PEERS_ADDRESSEE) == NULL;
+}
+
+int relay_start(const struct api_call *call, const char *node, int64_t body_bytes,
+                uint64_t timeout_ms, const struct ch_proxy_handler *handler, ch_answer_cb *done,
+                void *arg, struct ch_request **ret_request, struct error *error)
+{
+    const struct http_head *head = http_request_head(call->request);
+    struct ch_client *client;
+    int code = peers_client(coord_peers(call->api->coord), node, &client, error);
+    if (code)
+        return code;
+    struct ch_param *headers = mem_array(head->n_headers + 2, sizeof *headers);
+    size_t n = 0;
+    headers[n++] = (struct ch_param){RELAY_MARK, call->api->config->node};
+    headers[n++] = (struct ch_param){PEERS_ADDRESSEE, node};
+    /* Connection may name headers to drop, and ours must arrive. */
+    for (size_t i = 0; i < head->n_headers; i++)
+        if (strcasecmp(head->headers[i].name, "Connection") != 0)
+            headers[n++] = (struct ch_param){head->headers[i].name, head->headers[i].value};
+    const struct ch_proxy_request request = {.method = head->method,
+                                             .target = head->target,
+                                             .headers = headers,
+                                             .n_headers = n,
+                                             .body_bytes = body_bytes,
+                                             .timeout_ms = timeout_ms};
+    *ret_request = ch_proxy(client, &request, handler, done, arg);
+    free(headers);
+    return 0;
+}
+
+static void answer_unavailable(struct api_call *call, const char *xid, const char *owner)
+{
+    api_answer_error(call, CHXA_E_OWNER_UNAVAILABLE,
+                     "transaction %s is owned by node %s, which does not answer", xid, owner);
+}
+
+void relay_answer_missed(struct api_call *call, const char *xid, const struct chxa_record *record)
+{
+    answer_unavailable(call, xid, record && record->owner ? record->owner : "(unknown)");
+}
+
+void relay_hide_urls(json_t *answer)
+{
+    static const char *const lists[] = {"transactions", "open"};
+    if (json_object_get(answer, "owner_url"))
+        json_object_set_new(answer, "owner_url", json_null());
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        const json_t *list = json_object_get(answer, lists[i]);
+        for (size_t j = 0; j < json_array_size(list); j++)
+            if (json_object_get(json_array_get(list, j), "owner_url"))
+                json_object_set_new(json_array_get(list, j), "owner_url", json_null());
+    }
+}
+
+/* ---- from the client ---- */
+
+static void body_data(struct http_request *request, void *arg, const char *data, size_t len)
+{
+    struct relay *relay = arg;
+    if (!ch_upload_write(relay->sent, data, len))
+        http_request_pause(request);
+}
+
+static void body_end(struct http_request *request, void *arg)
+{
+    struct relay *relay = arg;
+    (void)request;
+    relay->reading = false;
+    ch_upload_end(relay->sent);
+}
+
+/* The owner must see a broken body, never a short one. */
+static void body_abort(struct http_request *request, void *arg, int code)
+{
+    struct relay *relay = arg;
+    (void)request;
+    relay->reading = false;
+    relay->aborted = code;
+    ch_request_cancel(relay->sent);
+}
+
+static void body_drained(void *arg)
+{
+    struct relay *relay = arg;
+    if (relay->reading)
+        http_request_resume(relay->call->request);
+}
+
+static void client_gone(struct http_request *request, void *arg)
+{
+    struct relay *relay = arg;
+    (void)request;
+    ch_request_cancel(relay->sent);
+}
+
+/* ---- from the owner ---- */
+
+static void answer_drained(struct http_request *request, void *arg)
+{
+    struct relay *relay = arg;
+    (void)request;
+    ch_proxy_resume(relay->sent);
+}
+
+static void answer_head(void *arg, int status, const struct ch_param *from, size_t n,
+                        int64_t body_bytes)
+{
+    struct relay *relay = arg;
+    struct http_field *headers = mem_array(n + 1, sizeof *headers);
+    for (size_t i = 0; i < n; i++)
+        headers[i] = (struct http_field){from[i].name, from[i].value};
+    relay->status = status;
+    http_request_read_on(relay->call->request);
+    http_reply_start(relay->call->request, status, headers, n, body_bytes, answer_drained, relay);
+    free(headers);
+}
+
+static bool answer_data(void *arg, const void *data, size_t len)
+{
+    struct relay *relay = arg;
+    return http_reply_data(relay->call->request, data, len);
+}
+
+static void answer_end(void *arg, const struct ch_answer *end)
+{
+    struct relay *relay = arg;
+    struct api_call *call = relay->call;
+    http_request_on_gone(call->request, NULL, NULL);
+    uv_close((uv_handle_t *)&relay->watch, relay_free);
+    if (relay->status) {
+        metrics_http(call->route->pattern, relay->status, clock_monotonic_us() - call->started_us);
+        http_reply_end(call->request, end->code == 0);
+        if (relay->leave)
+            relay->leave(call);
+        api_call_free(call);
+    } else if (relay->aborted) {
+        api_answer_code(call, relay->aborted);
+    } else if (only_looks(call) && http_request_body_bytes(call->request) == 0) {
+        relay->here(call);
+    } else if (end->code == CHXA_E_BUSY) {
+        api_answer_error(call, end->code, "too many requests wait for node %s", relay->owner);
+    } else {
+        answer_unavailable(call, relay->xid, relay->owner);
+    }
+}
+
+static void watch_owner(uv_timer_t *watch)
+{
+    struct relay *relay = watch->data;
+    if (!peers_is_live(coord_peers(relay->call->api->coord), relay->owner))
+        ch_request_cancel(relay->sent);
+}
+
+/* ---- whose it is ---- */
+
+/* Returns false if the owner is not running. */
+static bool send_to(struct relay *relay, const char *owner)
+{
+    static const struct ch_proxy_handler answer = {answer_head, answer_data, body_drained};
+    static const struct http_body_handler body = {body_data, body_end, body_abort};
+    struct api_call *call = relay->call;
+    struct error error = {0};
+    int64_t body_bytes = http_request_body_bytes(call->request);
+    uint64_t timeout_ms = only_looks(call) && call->route->access != PROXIED ? LOOK_TIMEOUT_MS : 0;
+    if (relay_start(call, owner, body_bytes, timeout_ms, &answer, answer_end, relay, &relay->sent,
+                    &error)) {
+        error_clear(&error);
+        return false;
+    }
+    relay->owner = mem_strdup(owner);
+    relay->reading = body_bytes != 0;
+    uv_timer_start(&relay->watch, watch_owner, WATCH_MS, WATCH_MS);
+    http_request_on_gone(call->request, client_gone, relay);
+    if (relay->reading)
+        http_request_read(call->request, &body, 0, relay); /* the owner applies its limit */
+    return true;
+}
+
+static void record_read(void *arg, const struct coord_reply *reply)
+{
+    struct relay *relay = arg;
+    const struct chxa_record *record = reply->record;
+    bool is_foreign = reply->code == 0 && chxa_state_kind(record->state) != CHXA_KIND_FINAL &&
+                      strcmp(record->owner, relay->call->api->config->node) != 0;
+    if (is_foreign && send_to(relay, record->owner))
+        return;
+    uv_close((uv_handle_t *)&relay->watch, relay_free);
+    relay->here(relay->call);
+}
+
+void relay_or(struct api_call *call, const char *xid, api_handler *here, api_handler *leave)
+{
+    if (!relay_is_allowed(call) || coord_not_ready(call->api->coord) || !chxa_xid_valid(xid)) {
+        here(call);
+        return;
+    }
+    struct relay *relay = mem_alloc(sizeof *relay);
+    *relay = (struct relay){.call = call, .here = here, .leave = leave, .xid = mem_strdup(xid)};
+    uv_timer_init(ch_client_loop(call->api->clickhouse), &relay->watch);
+    relay->watch.data = relay;
+    coord_get(call->api->coord, xid, record_read, relay);
+}
