@@ -21,6 +21,7 @@ security:
 tags:
   - name: transactions
   - name: sinks
+  - name: branches
   - name: cluster
   - name: health
 
@@ -309,6 +310,101 @@ paths:
         "200":
           description: It has ended, and its owner is fenced. `replay` is true if it was abandoned before.
           content: {application/json: {schema: {$ref: "#/components/schemas/Outcome"}}}
+        default: {$ref: "#/components/responses/Failed"}
+
+  /v1/branches/{xid}:
+    parameters:
+      - {$ref: "#/components/parameters/Xid"}
+    put:
+      tags: [branches]
+      operationId: beginBranch
+      summary: A node begins the branch `branch.<token>.<this node>` of a transaction; operators only
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [parent, parent_owner]
+              properties:
+                parent: {$ref: "#/components/schemas/Id"}
+                parent_owner: {type: string, description: The node that owns the root.}
+                user: {type: string, description: "The root's user, if it has one."}
+                timeout_ms: {$ref: "#/components/schemas/Count"}
+                quorum: {type: integer, minimum: 0, maximum: 1000}
+                checkpointed: {type: boolean, description: "The root's record expires early, and so does this one."}
+      responses:
+        "200":
+          description: It was begun before.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Outcome"}}}
+        "201":
+          description: It is begun.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Outcome"}}}
+        default: {$ref: "#/components/responses/Failed"}
+
+  /v1/branches/{xid}/prepare:
+    parameters:
+      - {$ref: "#/components/parameters/Xid"}
+      - {$ref: "#/components/parameters/WaitMs"}
+    post:
+      tags: [branches]
+      operationId: prepareBranch
+      summary: A node prepares a branch with the shares that count; operators only
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [keep]
+              properties:
+                keep:
+                  type: string
+                  description: >-
+                    Write ids, with spaces between them. All other writes are dropped. If one of these is missing, the
+                    answer is PARTS_LOST.
+      responses:
+        "200":
+          description: It is Prepared, with exactly these shares.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Outcome"}}}
+        "202": {$ref: "#/components/responses/Pending"}
+        default: {$ref: "#/components/responses/Failed"}
+
+  /v1/branches/{xid}/check:
+    parameters:
+      - {$ref: "#/components/parameters/Xid"}
+      - {$ref: "#/components/parameters/WaitMs"}
+    post:
+      tags: [branches]
+      operationId: checkBranch
+      summary: A node asks whether a prepared branch could be committed now; operators only
+      parameters:
+        - name: quorum
+          in: query
+          description: Also check that its tables have this many replicas.
+          schema: {type: integer, minimum: 0, maximum: 1000}
+      responses:
+        "200":
+          description: It could. Nothing has changed.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Outcome"}}}
+        "202": {$ref: "#/components/responses/Pending"}
+        default: {$ref: "#/components/responses/Failed"}
+
+  /v1/branches/{xid}/look:
+    parameters:
+      - {$ref: "#/components/parameters/Xid"}
+      - {$ref: "#/components/parameters/WaitMs"}
+    post:
+      tags: [branches]
+      operationId: lookAtRoot
+      summary: A node makes a branch read its root's record, and commit or roll back if that says so; operators only
+      responses:
+        "200":
+          description: It has finished, or its root is undecided. `state` says which.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Outcome"}}}
+        "202": {$ref: "#/components/responses/Pending"}
         default: {$ref: "#/components/responses/Failed"}
 
   /v1/sinks:
@@ -784,7 +880,7 @@ components:
             Until the prepare only the owner knows them, and lists show none.
           items:
             type: object
-            required: [xid, node, shards, rows, bytes]
+            required: [xid, node, shards, rows, bytes, parts]
             properties:
               xid:
                 allOf: [{$ref: "#/components/schemas/Id"}]
@@ -795,12 +891,13 @@ components:
                 items: {type: integer, minimum: 1}
               rows: {$ref: "#/components/schemas/Count"}
               bytes: {$ref: "#/components/schemas/Count"}
+              parts: {$ref: "#/components/schemas/Count"}
         rows:
           allOf: [{$ref: "#/components/schemas/Count"}]
           description: Rows that were written, without those that materialized views made of them.
         bytes:
           allOf: [{$ref: "#/components/schemas/Count"}]
-          description: Size of all parts, those of materialized views included.
+          description: Size of all parts, those of materialized views and of branches included.
         parts: {$ref: "#/components/schemas/Count"}
         tables:
           type: array
@@ -1107,6 +1204,7 @@ components:
           enum:
             - missing_part
             - blocked
+            - missing_node
             - detached_part
             - unnamed_part
             - unexplained_part

@@ -12,7 +12,10 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/record_branch.h"
 #include "ch/ch_ask.h"
+#include "op/peers.h"
+#include "proto/member.h"
 #include "proto/text.h"
 #include "sql/sql.h"
 #include "staging/part_explain.h"
@@ -356,6 +359,41 @@ static void compare_blocked(struct fsck *fsck, const struct chxa_record *record)
                           chxa_dashes(record->xid), record->xid));
     for (size_t i = 0; decided && i < record->n_writes; i++)
         compare_write(fsck, record, &record->writes[i]);
+}
+
+/* ---- other nodes; on the loop ---- */
+
+static void compare_root(struct fsck *fsck, const struct chxa_record *record)
+{
+    json_t *branches = chxa_branches_elsewhere(record);
+    for (size_t i = 0; i < json_array_size(branches); i++) {
+        const char *node = member_text(json_array_get(branches, i), "node");
+        const char *xid = member_text(json_array_get(branches, i), "xid");
+        if (!peers_is_live(fsck->op.coord->peers, node))
+            tell_about(
+                fsck, record, "missing_node",
+                "a node that holds rows of this transaction is not running, and the commit "
+                "cannot finish without it",
+                NULL, NULL, mem_printf("waits for node %s, which has its branch %s", node, xid),
+                mem_printf("start node %s. If it is gone for good, abandon the branch", node));
+    }
+    json_decref(branches);
+}
+
+static void compare_nodes(struct fsck *fsck)
+{
+    for (size_t i = 0; i < fsck->n_records; i++) {
+        const struct chxa_record *record = &fsck->records[i];
+        const char *owner = record->parent_owner;
+        if (record->state == CHXA_PREPARED || record->state == CHXA_COMMITTING)
+            compare_root(fsck, record);
+        if (record->state == CHXA_PREPARED && owner && !peers_is_live(fsck->op.coord->peers, owner))
+            tell_about(
+                fsck, record, "missing_node",
+                "this is a branch, and the node that decides how it ends is not running", NULL,
+                NULL, mem_printf("waits for node %s, which has its root %s", owner, record->parent),
+                mem_printf("start node %s. If it is gone for good, abandon the root", owner));
+    }
 }
 
 /* ---- detached/ ---- */
@@ -713,6 +751,7 @@ static void look_work(struct op *op)
 
 static void fsck_look(struct op *op)
 {
+    compare_nodes((struct fsck *)op);
     op_blocking(op, look_work, op_worked);
 }
 
