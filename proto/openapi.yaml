@@ -173,6 +173,20 @@ paths:
             The writer's epoch. If its sink has a newer one, the answer is FENCED, even if the transaction was rolled back
             in the meantime. If the transaction was begun by another epoch or sink, it is WRONG_STATE.
           schema: {type: integer, format: int64, minimum: 0}
+        - name: share_hop
+          in: query
+          description: >-
+            Between nodes: the write is a share, the rows of a Distributed table for one shard. They have passed so many
+            Distributed tables.
+          schema: {type: integer, minimum: 1, maximum: 5}
+        - name: share_view
+          in: query
+          description: The materialized view that made a share's rows.
+          schema: {type: string}
+        - name: share_batched
+          in: query
+          description: The share comes from a batch, so `parts_per_partition_max` does not refuse it.
+          schema: {type: integer, enum: [1]}
         - name: settings
           in: query
           description: >-
@@ -202,6 +216,7 @@ paths:
                 oneOf:
                   - {$ref: "#/components/schemas/WriteOutcome"}
                   - {$ref: "#/components/schemas/BatchedOutcome"}
+                  - {$ref: "#/components/schemas/ShareOutcome"}
         default: {$ref: "#/components/responses/Failed"}
 
   /v1/transactions/{xid}/prepare:
@@ -780,7 +795,7 @@ components:
         owner:
           type: string
           description: Name of the node that has the staged rows.
-        owner_url: {type: [string, "null"], format: uri}
+        owner_url: {type: string, nullable: true, format: uri}
         created_ms: {$ref: "#/components/schemas/UnixMs"}
         changed_ms: {$ref: "#/components/schemas/UnixMs"}
         prepared_ms:
@@ -966,6 +981,32 @@ components:
           enum: [true]
         body_bytes: {$ref: "#/components/schemas/Count"}
         replay: {type: boolean}
+    ShareOutcome:
+      type: object
+      description: Between nodes. What a member has staged of a share, for the table and its views.
+      required: [bytes, parts, shares, room, replicated, distributed]
+      properties:
+        bytes: {$ref: "#/components/schemas/Count"}
+        parts: {$ref: "#/components/schemas/Count"}
+        shares:
+          type: array
+          description: The shares that these rows have caused in turn.
+          items:
+            type: object
+            required: [node, id, cluster, shard, rows, bytes, parts]
+            properties:
+              node: {type: string}
+              id: {$ref: "#/components/schemas/Id"}
+              cluster: {type: string}
+              shard: {type: integer, minimum: 1}
+              rows: {$ref: "#/components/schemas/Count"}
+              bytes: {$ref: "#/components/schemas/Count"}
+              parts: {$ref: "#/components/schemas/Count"}
+        room:
+          allOf: [{$ref: "#/components/schemas/Count"}]
+          description: How many more parts the member's limits allow.
+        replicated: {type: boolean}
+        distributed: {type: boolean}
     WriteOutcome:
       type: object
       required: [xid, write_id, seq, database, table, rows, bytes, body_bytes, time_ms, parts, replay]
@@ -1115,7 +1156,7 @@ components:
         state: {$ref: "#/components/schemas/State"}
         owner: {type: string}
         owner_url:
-          type: [string, "null"]
+          type: string, nullable: true
           format: uri
           description: The owner's present address.
         error: {$ref: "#/components/schemas/ErrorDetail"}
@@ -1271,7 +1312,7 @@ components:
           description: Present with the next three if the error is about a transaction that exists.
         state: {$ref: "#/components/schemas/State"}
         owner: {type: string}
-        owner_url: {type: [string, "null"], format: uri}
+        owner_url: {type: string, nullable: true, format: uri}
         history_starts_ms: {$ref: "#/components/schemas/HistoryStarts"}
         sink:
           allOf: [{$ref: "#/components/schemas/Sink"}]
