@@ -1156,7 +1156,8 @@ components:
         state: {$ref: "#/components/schemas/State"}
         owner: {type: string}
         owner_url:
-          type: string, nullable: true
+          type: string
+          nullable: true
           format: uri
           description: The owner's present address.
         error: {$ref: "#/components/schemas/ErrorDetail"}
