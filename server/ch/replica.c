@@ -133,7 +133,8 @@ static void replica_known(void *arg, const struct ch_answer *answer)
     if (code)
         error_move(&error, answer->error);
     else if (!replica_read(line, replica))
-        code = error_set(&error, CHXA_E_BLOCKED, "%s.%s is not a replicated table any more",
+        code = error_set(&error, CHXA_E_BLOCKED,
+                         "%s.%s is not a replicated table any more; or " TABLE_UNLISTED_ADVICE,
                          replica->database, replica->table);
     if (code) {
         replica_free(replica);

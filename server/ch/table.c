@@ -362,6 +362,7 @@ static int read_engine(struct loading *loading, const json_t *texts)
     table->replicated = strncmp(engine, "Replicated", strlen("Replicated")) == 0;
     const char *version = member_at(texts, TABLE_VERSION);
     table->metadata_version = read_version(loading, version);
+    table->is_stopped = strcmp(member_at(texts, TABLE_REPLICA), "2") == 0;
     table->old_syntax = table_engine_is_old_syntax(plain);
     table->engine_full =
         table_engine_with_settings(plain, loading->caps->scratch_settings, SETTINGS_DROPPED);

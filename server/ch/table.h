@@ -34,7 +34,9 @@ struct ch_caps {
     bool has_query_cache;         /* use_query_cache */
     bool has_disk_setting;        /* a table may name a `disk` in place of a storage policy */
     bool has_dependencies;        /* system.tables.loading_dependencies_database */
-    bool checks_references;       /* a table that a view names cannot be dropped */
+    bool limits_size;             /* the server's configuration sets a limit of table_size.h */
+    bool asks_grants;       /* the account may not insert everywhere, and CHECK GRANT tells where */
+    bool checks_references; /* a table that a view names cannot be dropped */
     /* ATTACH PART into a replicated table may deduplicate equal parts (since 23.8). Also true for
      * some earlier versions. */
     bool may_drop_repeats;
@@ -82,6 +84,7 @@ struct ch_table {
     char *column_list; /* with indexes, projections and constraints, as in its CREATE; or NULL */
     bool replicated;
     bool unlisted;   /* replicated, but its database loads lazily, and system.replicas lacks it */
+    bool is_stopped; /* a replica that is read-only at the moment; false if unknown */
     bool old_syntax; /* MergeTree(date, key, granularity): part names carry dates */
     /* The ALTER count of a replicated table. ClickHouse 26.2 and later applies the missing ALTERs
      * to a part with a lower number. So each part gets the table's number right before its ATTACH
@@ -98,7 +101,7 @@ struct ch_table {
     bool tiered;       /* it has other disks, too: see table_disks.h */
     char *hot_disk;    /* the name of its first volume's plain disk with the most room; or NULL */
     char *server_path; /* ClickHouse's own folder; NULL: unknown */
-    char **columns; /* the default column list of an INSERT, in order */
+    char **columns;    /* the default column list of an INSERT, in order */
     size_t n_columns;
     struct cluster_route *route; /* of a Distributed table; else NULL */
     char *structure;  /* of a Distributed table: its columns and constraints, for a CREATE */

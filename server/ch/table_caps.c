@@ -156,6 +156,8 @@ static char *caps_sql(void)
     put_names(&sql, scratch_settings, COUNT(scratch_settings));
     buf_puts(&sql, "'disk') UNION ALL SELECT 'on', name FROM system.settings"
                    " WHERE name = 'check_referential_table_dependencies' AND value = '1'"
+                   " UNION ALL SELECT 'on', 'size' FROM system.merge_tree_settings"
+                   " WHERE match(name, '^max_table_size_') AND value != '0'"
                    " UNION ALL SELECT 'create', name FROM system.settings"
                    " WHERE match(name, '" CREATE_PATTERN "')"
                    " UNION ALL SELECT 'setting', name FROM system.settings WHERE name IN (");
@@ -239,6 +241,7 @@ static void caps_read(const char *body, struct ch_caps *caps)
     caps->has_query_cache = has_line(body, "setting", "use_query_cache");
     caps->has_disk_setting = has_line(body, "merge_tree", "disk");
     caps->checks_references = has_line(body, "on", "check_referential_table_dependencies");
+    caps->limits_size = has_line(body, "on", "size");
     caps->has_dependencies = has_line(body, "column tables", "loading_dependencies_database");
     caps->scratch_settings = settings_known(body);
     static const char create[] = "\ncreate\t";
@@ -293,6 +296,16 @@ static void try_settings(void *arg, int code, struct error *error)
                        probe->timeout_ms, try_settings, probe);
 }
 
+/* An older server does not know the statement. */
+static void grant_answered(void *arg, const struct ch_answer *answer)
+{
+    struct caps_probe *probe = arg;
+    probe->caps.asks_grants = answer->code == 0 && strcmp(answer->body, "0\n") == 0;
+    if (answer->code == CHXA_E_CLICKHOUSE_REJECTED)
+        error_clear(answer->error);
+    try_settings(probe, answer->error->code, answer->error);
+}
+
 static void disks_answered(void *arg, const struct ch_answer *answer)
 {
     struct caps_probe *probe = arg;
@@ -307,7 +320,12 @@ static void disks_answered(void *arg, const struct ch_answer *answer)
     free(text);
     if (code == 0 && caps->n_roots == 0)
         code = error_set(answer->error, CHXA_E_TARGET_UNSUPPORTED, "ClickHouse has no local disk");
-    try_settings(probe, code, answer->error);
+    struct ch_statement statement = {.sql = "CHECK GRANT INSERT ON *.*",
+                                     .timeout_ms = probe->timeout_ms};
+    if (code == 0 && caps->has_uuid)
+        ch_query(probe->client, &statement, grant_answered, probe);
+    else
+        try_settings(probe, code, answer->error);
 }
 
 static void caps_answered(void *arg, const struct ch_answer *answer)

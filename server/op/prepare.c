@@ -25,6 +25,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "ch/table_room.h"
+#include "ch/table_size.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -50,11 +51,12 @@ static op_step_run prepare_drain, prepare_keep, prepare_branches, prepare_check,
     prepare_sync, prepare_record;
 
 static const struct op_step prepare_steps[] = {
-    {"drain", prepare_drain},   /* refuse new writes, end batches, wait (bounded) for the rest */
-    {"keep", prepare_keep},     /* (drop the shares that do not count; a root asks its branches) */
-    {"check", prepare_check},   /* per target: check that schema and views fit the staged rows */
-    {"limits", prepare_limits}, /* per target: wait or refuse while it has too many parts */
-    {"sync", prepare_sync},     /* per target: find and fsync every staged part; back to check */
+    {"drain", prepare_drain}, /* refuse new writes, end batches, wait (bounded) for the rest */
+    {"keep", prepare_keep},   /* (drop the shares that do not count; a root asks its branches) */
+    {"check", prepare_check}, /* per target: check that schema and views fit the staged rows */
+    {"limits",
+     prepare_limits},       /* per target: wait or refuse if it is full, or has too many parts */
+    {"sync", prepare_sync}, /* per target: find and fsync every staged part; back to check */
     {"branches", prepare_branches}, /* (a root: wait until its branches are prepared) */
     {"record", prepare_record},     /* record Prepared (a one-phase commit decides next instead) */
 };
@@ -63,6 +65,9 @@ OP_KIND(prepare);
 
 /* A fallback: the last write to end wakes the operation. */
 #define DRAIN_POLL_MS 50u
+/* A replica is read-only for a moment when ClickHouse starts, or renews its session. */
+#define STOPPED_POLL_MS 200u
+#define STOPPED_TRIES   25u
 #define RETRY_MAX_MS  10000u
 
 /* Fails with op->error, or retries if a client already got 202. */
@@ -258,6 +263,19 @@ static int check_disks(const struct prepare *prepare, const struct ch_table *tab
     return 0;
 }
 
+/* A read-only replica may never take the rows, so promise nothing. A one-phase commit waits for the
+ * replica by itself, before its decision. */
+static void wait_for_replica(struct op *op, const struct ch_table *table)
+{
+    if (op->tries < STOPPED_TRIES && !op->coord->stopping)
+        op_retry(op, NULL, STOPPED_POLL_MS);
+    else
+        prepare_failed(op, error_set(&op->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                                     "%s.%s is read-only, so it could not take the rows: try "
+                                     "again. If that lasts, see system.replicas",
+                                     table->database, table->table));
+}
+
 static void prepare_checked(void *arg, int code, struct error *error, struct ch_table *table)
 {
     struct prepare *prepare = arg;
@@ -275,6 +293,10 @@ static void prepare_checked(void *arg, int code, struct error *error, struct ch_
     }
     if (code) {
         prepare_failed(op, code);
+        return;
+    }
+    if (table->is_stopped && prepare->n_parts && !prepare->one_phase && !prepare->again) {
+        wait_for_replica(op, table);
         return;
     }
     prepare->table_paths = table_paths_by_root(table, target);
@@ -320,17 +342,59 @@ static void room_known(void *arg, int code, struct error *error, uint64_t delay_
     op_retry(op, prepare_sync, delay_ms);
 }
 
-/* The last chance for back-pressure: once the rows are promised, they must be attached. */
+static void check_room(struct prepare *prepare)
+{
+    struct op *op = &prepare->op;
+    struct coord *coord = op->coord;
+    if (coord->rooms == NULL)
+        coord->rooms = table_rooms_new();
+    if (table_room_check(coord->rooms, coord->client, &coord->caps, &prepare->table,
+                         prepare->n_parts, coord->config->clickhouse_timeout_ms, room_known, op))
+        op_next(op);
+}
+
+static void size_known(void *arg, int code, struct error *error)
+{
+    struct prepare *prepare = arg;
+    if (code == 0) {
+        check_room(prepare);
+        return;
+    }
+    error_move(&prepare->op.error, error);
+    prepare_failed(&prepare->op, code);
+}
+
+/* Adds the target's parts that this node has promised, or may be about to. That includes ours. Of
+ * two prepares that overlap, at least the later one sees the other. */
+static void add_promised(const struct prepare *prepare, struct table_size *size)
+{
+    const struct txn *txn;
+    TAILQ_FOREACH (txn, &prepare->op.coord->txns, link) {
+        const struct chxa_record *record = &txn->record;
+        bool promised = record->state == CHXA_PREPARED || record->state == CHXA_COMMITTING ||
+                        (record->state == CHXA_INITIALIZED && txn->op);
+        for (size_t i = 0; promised && txn_is_ours(txn) && i < record->n_writes; i++)
+            if (target_equal(&record->writes[i].target, prepare->targets[prepare->at]))
+                table_size_add(size, record->xid, &record->writes[i], txn == prepare->op.txn);
+    }
+}
+
+/* The last chance to refuse or to slow down: once the rows are promised, they must be attached. */
 static void prepare_limits(struct op *op)
 {
     struct prepare *prepare = (struct prepare *)op;
     struct coord *coord = op->coord;
-    if (coord->rooms == NULL)
-        coord->rooms = table_rooms_new();
-    if (prepare->n_parts == 0 || prepare->again ||
-        table_room_check(coord->rooms, coord->client, &coord->caps, &prepare->table,
-                         prepare->n_parts, coord->config->clickhouse_timeout_ms, room_known, op))
+    if (prepare->n_parts == 0 || prepare->again) {
         op_next(op);
+        return;
+    }
+    struct table_size *size = table_size_new(&coord->caps, &prepare->table);
+    if (size == NULL) {
+        check_room(prepare);
+        return;
+    }
+    add_promised(prepare, size);
+    table_size_check(size, coord->client, coord->config->clickhouse_timeout_ms, size_known, op);
 }
 
 /* Deletes the parts after a failed fsync. The next prepare, even after a restart, must find them

@@ -33,6 +33,7 @@ struct statement {
     char *fallback;          /* the same as an ATTACH, or NULL */
     const char *database;    /* where short names are looked up: the original's; or NULL */
     const struct view *view; /* the view that it copies, or NULL */
+    const struct ch_table *granted; /* the table that it checks our grant for, or NULL */
 };
 
 struct making {
@@ -251,6 +252,20 @@ static void add_views(struct making *making)
             add_sharding_view(making, i);
         else
             add_view(making, view, &making->copies[view->target]);
+    }
+}
+
+/* The copies need no grant to insert into the originals, but the commit does. */
+static void add_grant_checks(struct making *making)
+{
+    const struct view_graph *graph = making->params.graph;
+    for (size_t i = 0; making->params.caps->asks_grants && i < graph->n_tables; i++) {
+        const struct ch_table *table = &graph->tables[i];
+        struct buf sql = {0};
+        if (table->n_disks == 0)
+            continue;
+        sql_put(&sql, "CHECK GRANT INSERT ON %t", table->database, table->table);
+        add_statement(making, &sql, NULL)->granted = table;
     }
 }
 
@@ -530,6 +545,22 @@ static bool falls_back(struct making *making)
     return true;
 }
 
+/* Ends the making, and returns true, if the answer says that the account lacks the grant. */
+static bool lacks_grant(struct making *making, const struct ch_answer *answer)
+{
+    const struct ch_table *table = making->statements[making->at].granted;
+    if (table == NULL || answer->code || strcmp(answer->body, "0\n") != 0)
+        return false;
+    struct buf name = {0};
+    sql_table(&name, table->database, table->table);
+    error_set(answer->error, CHXA_E_CLICKHOUSE_REJECTED,
+              "chxad's ClickHouse account could not commit these rows: GRANT INSERT ON %s to it",
+              buf_str(&name));
+    buf_clear(&name);
+    making_end(making, answer->error->code, answer->error, NULL);
+    return true;
+}
+
 static void answered(void *arg, const struct ch_answer *answer)
 {
     struct making *making = arg;
@@ -538,6 +569,8 @@ static void answered(void *arg, const struct ch_answer *answer)
     bool rejected = answer->code == CHXA_E_CLICKHOUSE_REJECTED;
     bool no_database = answer->ch_code == CH_UNKNOWN_DATABASE;
     *params->running = NULL;
+    if (lacks_grant(making, answer))
+        return;
     /* Nothing was created, so skip the DROP. An account that may not CREATE may not DROP either,
      * and the entry would stay in the pool forever. */
     if (making->n_sent == 1 &&
@@ -603,7 +636,7 @@ void mirror_make(const struct mirror_params *params, struct scratch *ret_copies,
     size_t n_databases = mirror_databases(graph);
     struct making *making = mem_alloc(sizeof *making);
     *making = (struct making){.params = *params, .copies = ret_copies, .done = done, .arg = arg};
-    making->statements = mem_array(n_databases + 2 * graph->n_tables + 3 * graph->n_views,
+    making->statements = mem_array(n_databases + 3 * graph->n_tables + 3 * graph->n_views,
                                    sizeof *making->statements);
     for (size_t i = 0; i < n_databases; i++) {
         struct buf sql = {0};
@@ -615,6 +648,7 @@ void mirror_make(const struct mirror_params *params, struct scratch *ret_copies,
     for (size_t i = 0; i < graph->n_tables; i++)
         add_table(making, i);
     add_views(making);
+    add_grant_checks(making);
     making->at = graph->n_views == 0; /* skip CREATE DATABASE for the scratch database */
     run_statement(making);
 }

@@ -53,6 +53,7 @@ struct mirror_params {
  *   SCHEMA_CHANGED      they were altered incompatibly
  *   TARGET_HAS_VIEWS    ClickHouse refuses to copy a view; the message has its name and why
  *   TARGET_UNSUPPORTED  ClickHouse refuses to copy a table that has no views
+ *   CLICKHOUSE_REJECTED the account may not make a copy, or not insert into an original
  * Other errors as in ch_http.h. After CLICKHOUSE_UNKNOWN and CANCELLED a statement may still run.
  * After any error, some of the databases may exist.
  */

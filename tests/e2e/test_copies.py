@@ -1,26 +1,33 @@
 # SPDX-License-Identifier: Apache-2.0
 """A table that takes INSERTs can be copied, whatever its history: each schema gets what a direct INSERT gives it."""
+
 import uuid
 
 import pytest
+
 from fixtures import sqlite as store_name  # noqa: F401
 from rest import Client, until
 
 pytestmark = [pytest.mark.parametrize("engine_name", ["26.7"]), pytest.mark.versions]
 
 C, M = "(k UInt32, s String)", "ENGINE = MergeTree ORDER BY k"
-T, O = f"CREATE TABLE t {C} {M}", f"CREATE TABLE o {C} {M}"
+T, OTHER = f"CREATE TABLE t {C} {M}", f"CREATE TABLE o {C} {M}"
 ROWS = b"1,a\n2,b\n3,c\n"
 DICTIONARY = [
     f"CREATE TABLE ds (k UInt64, n String) {M}",
     "INSERT INTO ds VALUES (1, 'one'), (3, 'three')",
-    "CREATE DICTIONARY di (k UInt64, n String) PRIMARY KEY k SOURCE(CLICKHOUSE(TABLE ds DB '{db}')) LAYOUT(FLAT()) LIFETIME(0)",
+    "CREATE DICTIONARY di (k UInt64, n String) PRIMARY KEY k SOURCE(CLICKHOUSE(TABLE ds DB '{db}'))"
+    " LAYOUT(FLAT()) LIFETIME(0)",
 ]
 JOIN = ["CREATE TABLE j (k UInt32, n String) ENGINE = Join(ANY, LEFT, k)", "INSERT INTO j VALUES (2, 'two')"]
 SET = ["CREATE TABLE st (k UInt32) ENGINE = Set", "INSERT INTO st VALUES (2)"]
 SECRET = "hex(encrypt('aes-128-ecb', s, 'sixteen-byte-key'))"
 # What a version does not know is left out.
-LENIENT = ("allow_materialized_view_with_bad_select", "allow_experimental_alias_table_engine", "allow_suspicious_ttl_expressions")
+LENIENT = (
+    "allow_materialized_view_with_bad_select",
+    "allow_experimental_alias_table_engine",
+    "allow_suspicious_ttl_expressions",
+)
 
 
 def view(select, name="v", to="o"):
@@ -34,33 +41,45 @@ def attached(definition):
 
 SCHEMAS = {
     "dimension outside the key": [
-        attached("(k UInt32, s String, v SimpleAggregateFunction(sum, UInt64)) ENGINE = AggregatingMergeTree ORDER BY k")
+        attached(
+            "(k UInt32, s String, v SimpleAggregateFunction(sum, UInt64)) ENGINE = AggregatingMergeTree ORDER BY k"
+        )
     ],
     "float in the partition key": [attached(f"{C} {M} PARTITION BY k / 2")],
     "old table behind a view": [
         attached(f"(k UInt32, s String, INDEX i (s, s) TYPE set(1) GRANULARITY 1) {M} PARTITION BY k / 2"),
-        O,
+        OTHER,
         view("SELECT k, s FROM t"),
     ],
-    "star and a new column": [T, O, view("SELECT * FROM t"), "ALTER TABLE t ADD COLUMN x UInt8 DEFAULT 7"],
-    "view with a spare column": [T, O, view("SELECT k, s, k + 1 FROM t")],
-    "target lost a column": [T, O, view("SELECT k, s FROM t"), "ALTER TABLE o DROP COLUMN s"],
-    "short dictionary in a view": [*DICTIONARY, T, O, view("SELECT k, dictGet('di', 'n', toUInt64(k)) AS s FROM t")],
-    "short Join in a view": [*JOIN, T, O, view("SELECT k, joinGet('j', 'n', k) AS s FROM t")],
-    "bare Join in a view": [*JOIN, T, O, view("SELECT k, joinGet(j, 'n', k) AS s FROM t")],
-    "short Join in a default": [*JOIN, f"CREATE TABLE t (k UInt32, s String, n String DEFAULT joinGet('j', 'n', k)) {M}"],
+    "star and a new column": [T, OTHER, view("SELECT * FROM t"), "ALTER TABLE t ADD COLUMN x UInt8 DEFAULT 7"],
+    "view with a spare column": [T, OTHER, view("SELECT k, s, k + 1 FROM t")],
+    "target lost a column": [T, OTHER, view("SELECT k, s FROM t"), "ALTER TABLE o DROP COLUMN s"],
+    "short dictionary in a view": [
+        *DICTIONARY,
+        T,
+        OTHER,
+        view("SELECT k, dictGet('di', 'n', toUInt64(k)) AS s FROM t"),
+    ],
+    "short Join in a view": [*JOIN, T, OTHER, view("SELECT k, joinGet('j', 'n', k) AS s FROM t")],
+    "bare Join in a view": [*JOIN, T, OTHER, view("SELECT k, joinGet(j, 'n', k) AS s FROM t")],
+    "short Join in a default": [
+        *JOIN,
+        f"CREATE TABLE t (k UInt32, s String, n String DEFAULT joinGet('j', 'n', k)) {M}",
+    ],
     "secret in a default": [f"CREATE TABLE t (k UInt32, s String, e String DEFAULT {SECRET}) {M}"],
-    "secret in the key": [f"CREATE TABLE t {C} ENGINE = ReplacingMergeTree ORDER BY (k, {SECRET}) COMMENT 'ENGINE = x'"],
-    "secret in a view": [T, O, view(f"SELECT k, {SECRET} AS s FROM (SELECT k, concat(s, '!') AS s FROM t)")],
+    "secret in the key": [
+        f"CREATE TABLE t {C} ENGINE = ReplacingMergeTree ORDER BY (k, {SECRET}) COMMENT 'ENGINE = x'"
+    ],
+    "secret in a view": [T, OTHER, view(f"SELECT k, {SECRET} AS s FROM (SELECT k, concat(s, '!') AS s FROM t)")],
     "secret in an old table": [attached(f"(k UInt32, s String, e String DEFAULT {SECRET}) {M} PARTITION BY k / 2")],
 }
-HMAC = [T, O, view("SELECT k, hex(HMAC('sha256', t.s, 'key')) AS s FROM t")]
+HMAC = [T, OTHER, view("SELECT k, hex(HMAC('sha256', t.s, 'key')) AS s FROM t")]
 WIDE = f"CREATE TABLE o (k UInt32, s String, d UInt32 DEFAULT k + 1, m UInt32 MATERIALIZED k * 2) {M}"
 LOG = f"CREATE TABLE log {C} {M}"
 ALIASES = {
     "alias": [WIDE, "CREATE TABLE t ENGINE = Alias({db}, o)"],
-    "alias by a short name": [O, "CREATE TABLE t ENGINE = Alias(o)"],
-    "chain of aliases": [O, "CREATE TABLE t ENGINE = Alias('{db}.a')", "CREATE TABLE a ENGINE = Alias(o)"],
+    "alias by a short name": [OTHER, "CREATE TABLE t ENGINE = Alias(o)"],
+    "chain of aliases": [OTHER, "CREATE TABLE t ENGINE = Alias('{db}.a')", "CREATE TABLE a ENGINE = Alias(o)"],
     "views on both": [
         WIDE,
         LOG,
@@ -77,13 +96,17 @@ ALIASES = {
         view("SELECT k, toString(d) AS s FROM o", "vo", "log"),
     ],
 }
-PACKED = "SETTINGS min_bytes_for_full_part_storage = 1000000, min_rows_for_full_part_storage = 10, min_level_for_full_part_storage = 1"
+PACKED = "SETTINGS " + ", ".join(f"min_{each}_for_full_part_storage = 1000000" for each in ("bytes", "rows", "level"))
 CASES = [
     *(pytest.param(schema, id=name) for name, schema in SCHEMAS.items()),
     *(pytest.param(schema, id=name, marks=pytest.mark.versions(since="26.3")) for name, schema in ALIASES.items()),
     pytest.param(HMAC, id="key of HMAC", marks=pytest.mark.versions(since="26.3")),
     pytest.param([f"{T} {PACKED}"], id="packed parts", marks=pytest.mark.versions(since="26.9")),
-    pytest.param([T, f"{O} {PACKED}", view("SELECT * FROM t")], id="packed behind a view", marks=pytest.mark.versions(since="26.9")),
+    pytest.param(
+        [T, f"{OTHER} {PACKED}", view("SELECT * FROM t")],
+        id="packed behind a view",
+        marks=pytest.mark.versions(since="26.9"),
+    ),
 ]
 
 
@@ -96,11 +119,14 @@ def run(engine, *statements):
 
 def take_rows(engine):
     """Returns the rows of the tables that a case fills, and empties them."""
-    names = f"SELECT name FROM system.tables WHERE database = '{engine.database}' AND name IN ('t', 'o', 'log') AND engine != 'Alias'"
+    names = f"SELECT name FROM system.tables WHERE database = '{engine.database}' AND engine != 'Alias'"
+    names += " AND name IN ('t', 'o', 'log')"
     found = {}
     for name in engine.value(names).split():
         select = f"SELECT * FROM {engine.table(name)}"
-        found[name] = sorted(engine.rows(select, settings={"asterisk_include_materialized_columns": 1, "database": engine.database}))
+        found[name] = sorted(
+            engine.rows(select, settings={"asterisk_include_materialized_columns": 1, "database": engine.database})
+        )
         engine.query(f"TRUNCATE TABLE {engine.table(name)}")
     return found
 
@@ -141,7 +167,7 @@ def test_a_short_name_follows_the_insert(engine, client, xid):
     other = f"{engine.database}_views"
     engine.query(f"CREATE DATABASE {other}")
     try:
-        run(engine, *JOIN, T, O, view("SELECT k, joinGet('j', 'n', k) AS s FROM t", f"{other}.v", "{db}.o"))
+        run(engine, *JOIN, T, OTHER, view("SELECT k, joinGet('j', 'n', k) AS s FROM t", f"{other}.v", "{db}.o"))
         assert_as_direct(client, engine, xid)
     finally:
         engine.query(f"DROP DATABASE {other} SYNC")
@@ -212,7 +238,7 @@ def test_an_open_transaction_blocks_ddl_for_a_moment_only(engine, client, xid):
 
 
 def test_the_documented_grants_cover_dictionaries(engine, start_node, home, xid):
-    run(engine, *BOUND["default"][0], O, view("SELECT k, dictGet('di', 'n', toUInt64(k)) AS s FROM t"))
+    run(engine, *BOUND["default"][0], OTHER, view("SELECT k, dictGet('di', 'n', toUInt64(k)) AS s FROM t"))
     (home / "password").write_text("secret")
     node = start_node(engine, "sqlite", clickhouse_user="chxa", clickhouse_password_file=home / "password")
     assert_as_direct(Client(node.url, headers={"X-ClickHouse-User": "default"}), engine, xid)

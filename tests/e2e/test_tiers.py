@@ -3,10 +3,13 @@
 
 The cold disk is ClickHouse's local object storage. With CHXA_TEST_S3=1 (the tier `s3`) it is a real S3 server.
 """
+
 import os
 import re
 
 import pytest
+
+import s3
 import servers
 from rest import Client, until
 from tables import Engine
@@ -29,7 +32,10 @@ POLICIES = {
 
 
 class Tiered(servers.ClickHouse26):
-    cold = "<type>object_storage</type><object_storage_type>local</object_storage_type><metadata_type>local</metadata_type><path>{}/blobs/</path>"
+    cold = (
+        "<type>object_storage</type><object_storage_type>local</object_storage_type>"
+        "<metadata_type>local</metadata_type><path>{}/blobs/</path>"
+    )
 
     def choose_ports(self):
         self.settings = f"<custom_local_disks_base_directory>{self.folder}/own/</custom_local_disks_base_directory>"
@@ -44,7 +50,7 @@ class Tiered(servers.ClickHouse26):
         config.write_text(re.sub("<policies>.*</policies>", f"<policies>{policies_xml()}</policies>", text, flags=re.S))
 
     def environment(self):
-        return {**super().environment(), "AWS_EC2_METADATA_DISABLED": "true"}
+        return s3.without_cloud(super().environment())
 
 
 def policies_xml():
@@ -63,8 +69,6 @@ def server(folder, lab):
     started = []
     try:
         if os.environ.get("CHXA_TEST_S3"):
-            import s3
-
             started.append(s3.Seaweed(folder / "s3").start())
             server.cold = started[0].disk
         started.append(server.start())
@@ -89,7 +93,9 @@ def node(engine, start_node):
 
 
 def make(engine, name, policy="tiered", ttl=MOVES, kind="MergeTree"):
-    return engine.make(name, COLUMNS, f"ENGINE = {kind.format(name)} {BY_MONTH} {ttl} SETTINGS storage_policy = '{policy}'")
+    return engine.make(
+        name, COLUMNS, f"ENGINE = {kind.format(name)} {BY_MONTH} {ttl} SETTINGS storage_policy = '{policy}'"
+    )
 
 
 def insert(table):
@@ -98,7 +104,8 @@ def insert(table):
 
 def placed(engine, name):
     """Each row, and whether it is in object storage."""
-    cold = f"SELECT name FROM system.parts WHERE database = 'tiers' AND table = '{name}' AND active AND disk_name IN ('cold', 'cached')"
+    cold = f"SELECT name FROM system.parts WHERE database = 'tiers' AND table = '{name}' AND active"
+    cold += " AND disk_name IN ('cold', 'cached')"
     return engine.rows(f"SELECT *, _part IN ({cold}) FROM {engine.table(name)} ORDER BY k")
 
 
@@ -119,15 +126,28 @@ def slow(*values):
     [
         ("tiered", MOVES, "MergeTree"),
         slow("tiered", MOVES, "ReplicatedMergeTree('/tiers/{}', 'r')"),
-        slow("wide", "TTL d + INTERVAL 1 YEAR TO DISK 'cached', d + INTERVAL 40 YEAR DELETE WHERE k = 0", "ReplacingMergeTree"),
-        slow("three", "TTL d + INTERVAL 1 DAY TO VOLUME 'warm', d + INTERVAL 1 YEAR TO VOLUME IF EXISTS 'cold'", "MergeTree"),
+        slow(
+            "wide",
+            "TTL d + INTERVAL 1 YEAR TO DISK 'cached', d + INTERVAL 40 YEAR DELETE WHERE k = 0",
+            "ReplacingMergeTree",
+        ),
+        slow(
+            "three",
+            "TTL d + INTERVAL 1 DAY TO VOLUME 'warm', d + INTERVAL 1 YEAR TO VOLUME IF EXISTS 'cold'",
+            "MergeTree",
+        ),
     ],
 )
 def test_old_rows_move(engine, node, client, xid, policy, ttl, kind):
     table, direct = (make(engine, name, policy, ttl, kind) for name in ("t", "direct"))
     engine.query(insert(direct), OLD + NEW)
     client.prepared(xid, insert(table), OLD + NEW)
-    assert engine.value("SELECT count() FROM system.parts WHERE database = 'chxa' AND disk_name NOT IN ('first', 'second')") == "0"
+    assert (
+        engine.value(
+            "SELECT count() FROM system.parts WHERE database = 'chxa' AND disk_name NOT IN ('first', 'second')"
+        )
+        == "0"
+    )
     assert engine.count(table) == 0
     client.commit(xid).ok()
     assert_as_direct(engine, node, "t")
@@ -169,7 +189,11 @@ def test_rows_are_converted(engine, client, xid):
 
 def test_disks_that_are_refused(engine, client, xid):
     client.begin(xid).ok(201)
-    for policy, why in (("remote", "not local"), ("cold_first", "first volume is not local"), ("encrypted", "encrypted")):
+    for policy, why in (
+        ("remote", "not local"),
+        ("cold_first", "first volume is not local"),
+        ("encrypted", "encrypted"),
+    ):
         table = make(engine, policy, policy, "")
         assert why in client.write(xid, insert(table), NEW).fails("TARGET_UNSUPPORTED").error["message"]
         assert engine.count(table) == 0
@@ -185,4 +209,6 @@ def test_a_disk_of_its_own(engine, node, client, xid):
     client = Client(node.start().url)
     for each in (xid, f"{xid}.prepared"):
         client.commit(each).ok()
-    assert engine.query(f"SELECT k, toString(d) FROM {table} ORDER BY k FORMAT TSV") == (OLD + NEW).decode().replace(",", "\t")
+    assert engine.query(f"SELECT k, toString(d) FROM {table} ORDER BY k FORMAT TSV") == (OLD + NEW).decode().replace(
+        ",", "\t"
+    )
