@@ -126,12 +126,12 @@ class ClickHouses:
 class Shards:
     """What one test has. servers, engines, nodes and clients are parallel lists; `client` is the first."""
 
-    def __init__(self, clickhouses, home, store):
+    def __init__(self, clickhouses, home, store, database=None):
         self.clickhouses = clickhouses
         self.servers = clickhouses.servers
         self.home = home
         self.store = store
-        self.database = f"db_shards{next(_numbers)}"
+        self.database = database or f"db_shards{next(_numbers)}"
         self.engines = [Engine(server, self.database) for server in self.servers]
         self.is_old = self.engines[0].is_old
         self.nodes, self.clients, self.client = [], [], None
