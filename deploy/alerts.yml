@@ -23,6 +23,16 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations: {summary: "{{ $value }} commits are blocked: chxa list --blocked"}
+      - alert: ChxaWaitsForShard
+        expr: chxa_roots_waiting > 0
+        for: 1m
+        labels: {severity: page}
+        annotations: {summary: "{{ $value }} transactions of {{ $labels.instance }} wait for node {{ $labels.node }}: chxa nodes"}
+      - alert: ChxaShardUnavailable
+        expr: rate(chxa_errors_total{code="MEMBER_UNAVAILABLE"}[5m]) > 0
+        for: 10m
+        labels: {severity: page}
+        annotations: {summary: "{{ $labels.instance }} keeps refusing requests, because it cannot reach a shard: chxa nodes"}
       - alert: ChxaCommitHangs
         expr: chxa_transaction_oldest_seconds{state="Committing"} > 300
         labels: {severity: page}

@@ -61,6 +61,13 @@ bool advice_line_alarms(const json_t *line)
     return is_down(line) || member_true(line, "blocked");
 }
 
+bool advice_is_share(const json_t *root, const json_t *write)
+{
+    static const char prefix[] = "share.";
+    return json_is_array(json_object_get(root, "branches")) && *member_text(write, "view") &&
+           strncmp(member_text(write, "write_id"), prefix, sizeof prefix - 1) == 0;
+}
+
 void advice_lines_add_live(json_t *root, const json_t *live)
 {
     const json_t *lines = json_object_get(root, "branches");

@@ -23,6 +23,9 @@ char *advice_line_state(const json_t *line);
 /* True if the line's branch is unfinished, and is blocked or on a node that is down. */
 bool advice_line_alarms(const json_t *line);
 
+/* True if this entry of a root's `writes` is its own node's share. The lines stand for those. */
+bool advice_is_share(const json_t *root, const json_t *write);
+
 /* For advice.c. Adds node_live to each line: true, false, or null if `live` is. */
 void advice_lines_add_live(json_t *root, const json_t *live);
 /* Returns a line whose node is down, and without which the root cannot commit; or NULL. */

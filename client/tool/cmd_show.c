@@ -83,6 +83,8 @@ static void put_writes(const struct tool *tool, const json_t *record)
     const json_t *write;
     table_init(&table, write_columns, sizeof write_columns / sizeof write_columns[0]);
     json_array_foreach (json_object_get(record, "writes"), i, write) {
+        if (advice_is_share(record, write))
+            continue;
         struct table_row *row = table_add(&table);
         const char *by = member_text(write, "view"); /* a view fed by the write above */
         row->cells[0] =

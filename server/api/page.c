@@ -757,6 +757,8 @@ static void put_writes(struct buf *out, const json_t *record)
                      COUNT(json_array_size(writes) - i));
             break;
         }
+        if (advice_is_share(record, write))
+            continue;
         html_put(out, *view ? "<tr><td>by view %s</td>" : "<tr><td>%s</td>",
                  *view ? view : member_text(write, "write_id"));
         html_put(out, "<td>%s.%s</td><td>%s</td><td>%s</td><td>%s</td></tr>\n",

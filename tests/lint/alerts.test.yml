@@ -138,3 +138,21 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, instance: n1, store: zookeeper}
             exp_annotations: {summary: "n1 counts over 200 000 records in ZooKeeper's memory; lower retention_ms"}
+  - interval: 1m
+    input_series:
+      - {series: 'chxa_roots_waiting{instance="n1", node="n2"}', values: "0 3 3 0x20"}
+      - {series: 'chxa_roots_waiting{instance="n1", node="n3"}', values: "0 1 0 0x20"}
+      - {series: 'chxa_errors_total{instance="n1", code="MEMBER_UNAVAILABLE"}', values: "0+10x20"}
+      - {series: 'chxa_errors_total{instance="n2", code="MEMBER_UNAVAILABLE"}', values: "0 10x20"}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: ChxaWaitsForShard}
+      - eval_time: 2m
+        alertname: ChxaWaitsForShard
+        exp_alerts:
+          - exp_labels: {severity: page, instance: n1, node: n2}
+            exp_annotations: {summary: "3 transactions of n1 wait for node n2: chxa nodes"}
+      - eval_time: 12m
+        alertname: ChxaShardUnavailable
+        exp_alerts:
+          - exp_labels: {severity: page, instance: n1, code: MEMBER_UNAVAILABLE}
+            exp_annotations: {summary: "n1 keeps refusing requests, because it cannot reach a shard: chxa nodes"}
