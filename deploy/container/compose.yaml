@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Two ClickHouse servers, each with its chxad, and the ZooKeeper that the two nodes share.
+# The cluster two_shards (cluster.xml): two ClickHouse servers, each with its chxad, and the nodes' ZooKeeper.
 #   export CLICKHOUSE_PASSWORD=…    # of the user chxa, which this file makes in ClickHouse
 #   (umask 022; echo "$CLICKHOUSE_PASSWORD" > deploy/container/password)
 #   podman compose -f deploy/container/compose.yaml up --build
@@ -8,6 +8,7 @@ x-clickhouse: &clickhouse
   image: docker.io/clickhouse/clickhouse-server:26.7
   restart: always
   ulimits: {nofile: 262144}
+  configs: [{source: cluster, target: /etc/clickhouse-server/config.d/cluster.xml}]
   environment:
     CLICKHOUSE_USER: chxa
     CLICKHOUSE_PASSWORD: ${CLICKHOUSE_PASSWORD:?}
@@ -36,7 +37,8 @@ services:
     network_mode: service:clickhouse1
     volumes: [clickhouse1:/var/lib/clickhouse]
     command: [--node, n1, --listen, "0.0.0.0:8124", --advertise, "http://clickhouse1:8124", --store, "zookeeper:zookeeper:2181/chxa",
-              --clickhouse_user, chxa, --clickhouse_password_file, /run/secrets/password]
+              --clickhouse_user, chxa, --clickhouse_password_file, /run/secrets/password, --forward, "true",
+              --clickhouse_addresses, "clickhouse1:9000"]
     depends_on: [clickhouse1, zookeeper]
 
   clickhouse2:
@@ -48,8 +50,12 @@ services:
     network_mode: service:clickhouse2
     volumes: [clickhouse2:/var/lib/clickhouse]
     command: [--node, n2, --listen, "0.0.0.0:8124", --advertise, "http://clickhouse2:8124", --store, "zookeeper:zookeeper:2181/chxa",
-              --clickhouse_user, chxa, --clickhouse_password_file, /run/secrets/password]
+              --clickhouse_user, chxa, --clickhouse_password_file, /run/secrets/password, --forward, "true",
+              --clickhouse_addresses, "clickhouse2:9000"]
     depends_on: [clickhouse2, zookeeper]
+
+configs:
+  cluster: {file: ./cluster.xml}
 
 secrets:
   password: {file: ./password}

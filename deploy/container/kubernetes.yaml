@@ -1,6 +1,23 @@
 # SPDX-License-Identifier: Apache-2.0
 # ClickHouse with chxad as a sidecar: one pod for each node, each with a volume of its own. Set the image, and the address of
-# your ZooKeeper.
+# your ZooKeeper. The two pods are the cluster two_shards; for more, raise `replicas` and add them to the ConfigMap.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: clickhouse
+data:
+  # ClickHouse needs the secret to read from the other shard; chxad does not use it.
+  cluster.xml: |
+    <clickhouse>
+      <remote_servers>
+        <two_shards>
+          <secret from_env="CLICKHOUSE_PASSWORD"/>
+          <shard><replica><host>clickhouse-0.clickhouse</host><port>9000</port></replica></shard>
+          <shard><replica><host>clickhouse-1.clickhouse</host><port>9000</port></replica></shard>
+        </two_shards>
+      </remote_servers>
+    </clickhouse>
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -10,6 +27,7 @@ spec:
   selector: {app: clickhouse}
   ports:
     - {name: clickhouse, port: 8123}
+    - {name: native, port: 9000}
     - {name: chxad, port: 8124}
 ---
 apiVersion: apps/v1
@@ -19,6 +37,7 @@ metadata:
 spec:
   serviceName: clickhouse
   replicas: 2
+  podManagementPolicy: Parallel
   selector:
     matchLabels: {app: clickhouse}
   template:
@@ -32,13 +51,15 @@ spec:
       containers:
         - name: clickhouse
           image: docker.io/clickhouse/clickhouse-server:26.7
-          ports: [{containerPort: 8123}]
+          ports: [{containerPort: 8123}, {containerPort: 9000}]
           # kubectl create secret generic clickhouse --from-literal=password=…
           env:
             - {name: CLICKHOUSE_USER, value: chxa}
             - name: CLICKHOUSE_PASSWORD
               valueFrom: {secretKeyRef: {name: clickhouse, key: password}}
-          volumeMounts: [{name: data, mountPath: /var/lib/clickhouse}]
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/clickhouse}
+            - {name: cluster, mountPath: /etc/clickhouse-server/config.d/cluster.xml, subPath: cluster.xml}
         - name: chxad
           image: chxa
           args:
@@ -46,8 +67,10 @@ spec:
             - --listen=0.0.0.0:8124
             - --advertise=http://$(POD).clickhouse:8124
             - --store=zookeeper:zookeeper:2181/chxa
+            - --clickhouse_addresses=$(POD).clickhouse:9000 # the name may not resolve yet when ClickHouse starts
             - --clickhouse_user=chxa
             - --clickhouse_password_file=/etc/chxa/secret/password
+            - --forward=true # the name clickhouse leads to any pod, which relays to the owner
             - --metrics_open=true # Prometheus finds the pod by its annotations, and has no ClickHouse user
           env:
             - name: POD
@@ -61,6 +84,8 @@ spec:
             - {name: data, mountPath: /var/lib/clickhouse}
             - {name: password, mountPath: /etc/chxa/secret, readOnly: true}
       volumes:
+        - name: cluster
+          configMap: {name: clickhouse}
         - name: password
           secret: {secretName: clickhouse, defaultMode: 0440}
   volumeClaimTemplates:
