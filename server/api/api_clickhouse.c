@@ -22,6 +22,7 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "http/reply.h"
+#include "op/peers.h"
 #include "sql/insert_head.h"
 #include "sql/sql.h"
 
@@ -543,8 +544,8 @@ static const struct names header_names = {
     "header",
     strncasecmp,
     "X-Chxa-",
-    "X-Chxa-Transaction X-Chxa-Transaction-Required X-Chxa-Write-Id X-Chxa-Views X-Chxa-Epoch "
-    "X-Chxa-Node " RELAY_MARK,
+    "X-Chxa-Transaction X-Chxa-Transaction-Required X-Chxa-Write-Id X-Chxa-Views X-Chxa-Epoch"
+    " " PEERS_ADDRESSEE " " RELAY_MARK,
     "Content-Encoding Content-Type X-ClickHouse-Database X-ClickHouse-Query-Id",
 };
 

@@ -5,6 +5,7 @@ import itertools
 import socket
 
 import pytest
+
 import servers
 from clickhouse_http import ask
 from proxies import Relay
@@ -16,8 +17,8 @@ COLUMNS = "day Date, key UInt32"
 DEFINITION = "ENGINE = MergeTree PARTITION BY day ORDER BY key"
 ROWS = b"2024-01-01\t1\n2024-01-02\t2\n"
 INSERT = "INSERT INTO relayed.t FORMAT TabSeparated"
-ANNA = """<anna><password>aw</password><networks><ip>127.0.0.1</ip></networks><profile>default</profile><quota>default</quota>
-    <allow_databases><database>{}</database></allow_databases></anna>"""
+USER = """<{name}><password>aw</password><networks><ip>127.0.0.1</ip></networks><profile>default</profile>
+    <quota>default</quota><allow_databases><database>{database}</database></allow_databases></{name}>"""
 
 
 class Balancer(Relay):
@@ -36,7 +37,7 @@ def engines(folder):
     made = []
     for number, allowed in enumerate(("other", "relayed")):
         server = servers.ClickHouse18(folder / f"relayed-{number}")
-        server.users = ANNA.format(allowed)
+        server.users = USER.format(name="anna", database=allowed) + USER.format(name="bert", database="relayed")
         made.append(Engine(server.start(), "relayed"))
         made[-1].create()
     yield made
@@ -51,7 +52,7 @@ def nodes(engines, start_node):
         engine.server.query("DROP TABLE IF EXISTS relayed.t")
         engine.make("t", COLUMNS, DEFINITION)
     options = {"forward": "true", "implicit_transactions": "true", "session_timeout_ms": 3000}
-    started = [start_node(engine, "zookeeper", name, **options) for engine, name in zip(engines, ("n1", "n2"), strict=True)]
+    started = [start_node(engine, "zookeeper", f"n{number}", **options) for number, engine in enumerate(engines, 1)]
     until(lambda: Client(started[0].url).request("GET", "/v1/nodes")["nodes"][-1]["node"] == "n2")
     return started
 
@@ -85,7 +86,8 @@ def test_a_cut_body_writes_nothing(engines, nodes, xid):
     owner, other = (Client(node.url) for node in nodes)
     owner.begin(xid).ok(201)
     with other.raw() as connection:
-        head = f"POST {Client.path(xid, 'writes', query=INSERT)} HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n"
+        target = Client.path(xid, "writes", query=INSERT)
+        head = f"POST {target} HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n"
         connection.sendall(head.encode() + b"%x\r\n%s\r\n" % (len(ROWS), ROWS))
         connection.shutdown(socket.SHUT_WR)
         read_response(connection).fails("BODY_TRUNCATED")
@@ -98,7 +100,7 @@ def test_the_owner_checks_the_caller(engines, nodes, xid):
     owner, other = (Client(node.url, headers=login) for node in nodes)
     owner.begin(xid).ok(201)
     other.write(xid, INSERT, ROWS).fails("ACCESS_DENIED")
-    Client(nodes[0].url).prepared(xid + "b", INSERT, ROWS)
+    Client(nodes[0].url, headers={**login, "X-ClickHouse-User": "bert"}).prepared(xid + "b", INSERT, ROWS)
     other.commit(xid + "b").fails("ACCESS_DENIED")
     Client(nodes[1].url, headers={**login, "X-ClickHouse-Key": "wrong"}).commit(xid).fails("UNAUTHENTICATED")
     assert counts(engines) == [0, 0]
@@ -118,7 +120,8 @@ def test_one_recover_ends_a_sink_on_all_nodes(engines, nodes):
     first.written("s:3", INSERT, ROWS, sink="s", epoch=1)
     answer = second.recover("s", 2, ["s:1", "s:2"]).ok()
     assert answer["complete"] is True and answer["checkpoint"]["xid"] == "s:2"
-    assert {line["xid"]: line["state"] for line in answer["transactions"]} == {"s:1": "Committed", "s:2": "Committed", "s:3": "Aborted"}
+    states = {line["xid"]: line["state"] for line in answer["transactions"]}
+    assert states == {"s:1": "Committed", "s:2": "Committed", "s:3": "Aborted"}
     assert counts(engines) == [2, 2]
 
 
