@@ -177,6 +177,7 @@ def test_odd_answer_headers(engine, only_26, node):
     ask(node.url, body=b"SELECT 1").ok()
 
 
+@pytest.mark.slow
 def test_an_answer_that_breaks_off_is_seen_by_an_old_client(engine, only_26, node):
     """HTTP/1.0 has no chunks: a clean end of the connection would be the end of the answer."""
     query = "SELECT throwIf(number = 3000000), number FROM numbers(4000000) SETTINGS max_block_size = 1000, max_threads = 1, http_write_exception_in_output_format = 0"

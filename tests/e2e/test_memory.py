@@ -69,6 +69,7 @@ def test_four_times_the_limit(engine, node, xid):
     assert write_volume(engine, node, xid, 4 * LIMIT) < LIMIT
 
 
+@pytest.mark.slow
 @pytest.mark.memory
 def test_many_writes_at_once(engine, node, xid):
     """Sixty-four fast clients and one slow ClickHouse: back-pressure, not memory."""

@@ -134,6 +134,7 @@ def test_what_is_in_doubt(engine, client, page, browser, node):
     engine.query(f"RENAME TABLE {engine.table('orders_old')} TO {orders}")
 
 
+@pytest.mark.slow
 @once
 def test_a_long_list_comes_in_pages(client, page, browser):
     ids = [f"txn-{number:03}" for number in range(600)]

@@ -121,6 +121,7 @@ def test_many_jobs_are_few_questions(tool, client):
     assert int(asked[1]) == 101
 
 
+@pytest.mark.slow
 @once
 def test_a_long_list_comes_in_pages(tool, client):
     wanted = [f"page:{number:04}" for number in range(1050)]

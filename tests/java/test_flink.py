@@ -164,6 +164,7 @@ def test_missing_table(jobs):
     assert f"INSERT INTO `{jobs.engine.database}`.`t` (`n`, `s`) FORMAT RowBinary: TARGET_NOT_FOUND" in output, output[-5000:]
 
 
+@pytest.mark.slow
 def test_chxad_is_killed(jobs):
     """In the middle of a write, and between a complete checkpoint and its commits."""
     job = jobs.start(rows=100_000, pause="row 40000,before commit 9")

@@ -124,6 +124,7 @@ def test_address_of_clickhouse(engine, sql):
     assert status == 1 and "it must be chxad's, not ClickHouse's" in output, output[-3000:]
 
 
+@pytest.mark.slow
 def test_options(engine, node, sql):
     """The other format, with a setting and compression; at least once; and a value that the column cannot hold."""
     engine.make("t", "u UInt8, at DateTime64(3), a Array(String) DEFAULT ['none']", "ENGINE = MergeTree ORDER BY u")

@@ -23,8 +23,9 @@ def streams(classes, flink):
     return call
 
 
+@pytest.mark.slow
 @pytest.mark.big
-@pytest.mark.parametrize("version", [pytest.param(OLDEST, marks=pytest.mark.slow), NEWEST])
+@pytest.mark.parametrize("version", [OLDEST, NEWEST])
 def test_one_node(streams, engine, node, version):
     streams([node], [engine], "encoderAndChangedType", "encoderAndHarmlessChanges", "encoderWithMistakes", "mapper",
             "badRows", "lines", "manyBatches", "batchInterval", "whatCannotPass", version=version)
@@ -50,6 +51,7 @@ def pair(start_pair):
         engine.drop()
 
 
+@pytest.mark.slow
 def test_dead_clickhouse(streams, pair):
     """The job goes on at the other node, without a restart."""
     engines, nodes = pair

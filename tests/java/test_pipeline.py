@@ -165,6 +165,7 @@ def test_job(pipeline):
     pipeline.check()
 
 
+@pytest.mark.slow
 def test_view(pipeline):
     """The job ends between the complete checkpoint and its commit. Then chxad ends between the events and their aggregate."""
     pipeline.gateway.start()
