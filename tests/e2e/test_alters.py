@@ -138,7 +138,9 @@ class Place:
         return sorted(text.splitlines())
 
 
-@pytest.fixture(scope="module", params=PLACES, ids="-".join)
+# The ordinary run has a plain table on one engine, and a replicated one on the other.
+@pytest.fixture(scope="module", ids="-".join,
+                params=[place if place in PLACES[::3] else pytest.param(place, marks=pytest.mark.slow) for place in PLACES])
 def place(request, lab, folder):
     version, kind = request.param
     engine = Engine(lab.clickhouse(version), f"alters_{kind}")
