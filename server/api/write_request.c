@@ -5,9 +5,11 @@
 #include "api/write_request.h"
 
 #include "api/caller.h"
+#include "base/mem.h"
 #include "base/metrics.h"
 #include "sql/insert_head.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -38,6 +40,7 @@ void write_request_close(struct write_request *in)
 {
     body_decoder_free(in->decoder);
     buf_clear(&in->rows);
+    free(in->settings);
     if (in->call)
         budget_give(in->call->api->budget, in->held);
 }
@@ -136,8 +139,9 @@ static void feed(struct write_request *in)
         http_request_resume(in->call->request);
     } else {
         in->reading = true;
-        http_request_read(in->call->request, &whole_body, in->call->api->config->body_bytes_max,
-                          in);
+        /* The client's body has met the limit; its shares may be larger. */
+        uint64_t bytes_max = in->params.share.hop ? 0 : in->call->api->config->body_bytes_max;
+        http_request_read(in->call->request, &whole_body, bytes_max, in);
     }
 }
 
@@ -234,10 +238,13 @@ static int read_settings(struct write_request *in, const char *own, struct error
     const struct http_head *head = http_request_head(in->call->request);
     bool has_parameters = strchr(in->params.query, '{') != NULL;
     size_t n = 0;
+    in->settings = mem_realloc(in->settings, (head->n_params + 1) * sizeof *in->settings);
     for (size_t i = 0; i < head->n_params; i++) {
         const char *name = head->params[i].name;
         if (chxa_has_word(http_parameters, name, strncmp) || chxa_has_word(own, name, strncmp) ||
-            chxa_has_word(CALLER_PARAMS, name, strncasecmp) || insert_setting_refused(name) ||
+            chxa_has_word(CALLER_PARAMS, name, strncasecmp) ||
+            (insert_setting_refused(name) &&
+             !(insert_setting_selects(name) && *head->params[i].value)) ||
             (insert_setting_reads(name) && !in->call->caller->is_node))
             continue; /* restricted settings are dropped: the node controls a staged INSERT */
         if (strncmp(name, "param_", 6) == 0 && !has_parameters)
@@ -273,7 +280,6 @@ int write_request_name(struct write_request *in, const char *xid, const char *qu
         .write_id = write_id,
         .database = database,
         .skip_views = skip_views,
-        .profile = http_request_param(in->call->request, "profile"),
         .caller = in->call->caller,
         .body_bytes = in->clear && body_bytes > 0 ? (uint64_t)body_bytes : 0,
         .flow = flow,

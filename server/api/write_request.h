@@ -16,7 +16,7 @@
 #include "base/buf.h"
 #include "format/body_decode.h"
 
-#define WRITE_SETTINGS_MAX 100u
+#define WRITE_SETTINGS_MAX 1000u
 
 /* The caller owns it, and starts with it zeroed. */
 struct write_request {
@@ -33,7 +33,7 @@ struct write_request {
 
     struct coord_write_params params;
     struct coord_writer writer; /* params may point to it */
-    struct ch_param settings[WRITE_SETTINGS_MAX];
+    struct ch_param *settings;
     struct coord_write *write;
     bool wanted; /* the coordinator is ready for rows */
     bool ended;  /* the write has ended or failed: feed no more rows */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See insert_quorum.h. The order of the queries: the node's settings, the caller's settings, those
- * of a named profile, then the replicas of each table, if there is a quorum.
+ * See insert_quorum.h. We ask for the settings, then for the replicas of each table, if there is a
+ * quorum.
  */
 #include "ch/insert_quorum.h"
 
@@ -12,18 +12,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* getSetting reads no table, so no limit in the caller's profile can stop it. 18.16 has neither the
+/* getSetting reads no table, so no limit in a profile can stop it. 18.16 has neither the
  * function nor parallel quorums. Its users have no choice, so we accept what they ask for. */
 #define SETTINGS_SQL                                                                               \
     "SELECT toString(getSetting('insert_quorum')), toUInt8(getSetting('insert_quorum_parallel'))"
 #define OLD_SETTINGS_SQL "SELECT value, 1 FROM system.settings WHERE name = 'insert_quorum'"
-/* A named profile comes after the client's overrides, and must not cut the answer either. */
-#define UNCUT     " SETTINGS limit = 0, offset = 0"
-#define OLD_UNCUT " SETTINGS max_rows_to_read = 0, max_bytes_to_read = 0"
-#define UNCACHED  ", use_query_cache = 0"
-#define AS_TSV    " FORMAT TSV"
-
-#define CH_NO_SUCH_PROFILE 180
+#define AS_TSV           " FORMAT TSV"
 
 struct asking {
     struct ch_client *client;
@@ -32,8 +26,6 @@ struct asking {
     uint64_t timeout_ms;
     insert_quorum_cb *done;
     void *arg;
-    bool as_caller;  /* the caller's profile was asked for */
-    bool as_named;   /* the named profile was asked for */
     uint64_t number; /* the largest quorum so far */
     bool majority;   /* insert_quorum = 'auto' */
     size_t at;       /* the table whose replicas are being counted */
@@ -123,64 +115,36 @@ static int read_settings(struct asking *asking, const char *line, struct error *
     return 0;
 }
 
-static void ask_settings(struct asking *asking);
-
 static void settings_told(void *arg, const struct ch_answer *answer)
 {
     struct asking *asking = arg;
-    const struct access_caller *caller = asking->insert.caller;
     struct error *error = answer->error;
     if (answer->code == 0)
         read_settings(asking, answer->body, error);
-    else if (asking->as_named && answer->ch_code == CH_NO_SUCH_PROFILE)
-        error_clear(error); /* it asks for no quorum */
     else if (answer->code != CHXA_E_CLICKHOUSE_REJECTED || ch_refusal_passes(answer->ch_code) ||
              ch_is_overloaded(answer->ch_code, error_message(error)))
         error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE, "cannot ask for insert_quorum: %s",
                   error_message(error));
-    if (error->code) {
+    if (error->code)
         asking_end(asking, error);
-    } else if (caller && !caller->is_node && !asking->as_caller) {
-        asking->as_caller = true;
-        ask_settings(asking);
-    } else if (asking->insert.profile && !asking->as_named) {
-        asking->as_named = true;
-        ask_settings(asking);
-    } else {
+    else
         count_next(asking);
-    }
-}
-
-static const char *settings_sql(const struct asking *asking)
-{
-    if (asking->as_named && asking->caps->has_query_cache)
-        return SETTINGS_SQL UNCUT UNCACHED AS_TSV;
-    if (asking->caps->has_parallel_quorum)
-        return asking->as_named ? SETTINGS_SQL UNCUT AS_TSV : SETTINGS_SQL AS_TSV;
-    return asking->as_named ? OLD_SETTINGS_SQL OLD_UNCUT AS_TSV : OLD_SETTINGS_SQL AS_TSV;
 }
 
 static void ask_settings(struct asking *asking)
 {
     const struct insert_quorum *insert = &asking->insert;
-    struct ch_param params[4], account[ACCESS_ACCOUNT_HEADERS];
+    struct ch_param params[2];
     struct ch_statement statement = {
-        .sql = settings_sql(asking),
+        .sql = asking->caps->has_parallel_quorum ? SETTINGS_SQL AS_TSV : OLD_SETTINGS_SQL AS_TSV,
         .params = params,
-        .account = account,
         .timeout_ms = asking->timeout_ms,
     };
-    if (asking->as_named)
-        params[statement.n_params++] = (struct ch_param){"profile", insert->profile};
     if (insert->quorum)
         params[statement.n_params++] = (struct ch_param){"insert_quorum", insert->quorum};
     if (insert->parallel)
         params[statement.n_params++] =
             (struct ch_param){"insert_quorum_parallel", insert->parallel};
-    if (asking->caps->has_query_cache)
-        params[statement.n_params++] = (struct ch_param){"use_query_cache", "0"};
-    if (asking->as_caller)
-        statement.n_account = access_account(insert->caller, account);
     ch_query(asking->client, &statement, settings_told, asking);
 }
 

@@ -4,25 +4,22 @@
  *
  * The INSERT itself goes to a scratch table, which is not replicated, so ClickHouse ignores
  * insert_quorum there. We ask ClickHouse for the value that the INSERT would have had, and the
- * commit waits for it. The profiles of the caller and of the node's account count, and one that the
- * INSERT names: the largest quorum holds. As in ClickHouse, insert_quorum means nothing to a table
- * that is not replicated.
+ * commit waits for it. The profile of the node's account counts, unless the INSERT or its caller's
+ * profile has a value. As in ClickHouse, insert_quorum means nothing to a table that is not
+ * replicated.
  *
  * Threads: the loop's. The callback comes on a later turn, exactly once.
  */
 #ifndef CHXA_CH_INSERT_QUORUM_H
 #define CHXA_CH_INSERT_QUORUM_H
 
-#include "ch/access.h"
 #include "ch/table.h"
 
 /* All of it must live until the callback. */
 struct insert_quorum {
     const struct ch_table *tables; /* that the INSERT fills; at least one is replicated */
     size_t n_tables;
-    uint64_t at_least;                  /* the transaction's own quorum */
-    const struct access_caller *caller; /* NULL: the node */
-    const char *profile;                /* that the INSERT names, or NULL */
+    uint64_t at_least; /* the transaction's own quorum */
     const char *quorum,
         *parallel; /* the INSERT's insert_quorum and insert_quorum_parallel, or NULL */
 };

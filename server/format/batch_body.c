@@ -4,56 +4,117 @@
  */
 #include "format/batch_body.h"
 
+#include "base/buf.h"
+#include "format/batch_binary.h"
+
+#include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 enum shape {
-    SHAPE_TABS,  /* one row per line; a backslash escapes a newline */
-    SHAPE_CSV,   /* one row per line, except inside quotes */
-    SHAPE_JSON,  /* objects, with white space or commas between them */
-    SHAPE_BYTES, /* rows are self-delimiting */
+    SHAPE_TABS,     /* one row per line; a backslash escapes a newline */
+    SHAPE_PAIRS,    /* the same, with a name before each value */
+    SHAPE_CSV,      /* one row per line, except inside quotes */
+    SHAPE_OBJECTS,  /* JSON objects, with white space or commas between them */
+    SHAPE_ARRAYS,   /* the same with JSON arrays */
+    SHAPE_BYTES,    /* RowBinary */
+    SHAPE_DEFAULTS, /* RowBinaryWithDefaults */
+    SHAPE_BLOCKS,   /* Native */
 };
 
 static const struct {
-    const char *format;
+    const char *name;
     enum shape shape;
+    bool may_have_names; /* it also exists with the suffixes below */
 } formats[] = {
-    {"TabSeparated", SHAPE_TABS}, {"TSV", SHAPE_TABS},         {"TSKV", SHAPE_TABS},
-    {"CSV", SHAPE_CSV},           {"JSONEachRow", SHAPE_JSON}, {"RowBinary", SHAPE_BYTES},
+    {"TabSeparated", SHAPE_TABS, true},
+    {"TSV", SHAPE_TABS, true},
+    {"TSKV", SHAPE_PAIRS, false},
+    {"CSV", SHAPE_CSV, true},
+    {"JSONEachRow", SHAPE_OBJECTS, false},
+    {"JSONLines", SHAPE_OBJECTS, false},
+    {"NDJSON", SHAPE_OBJECTS, false},
+    {"JSONStringsEachRow", SHAPE_OBJECTS, false},
+    {"JSONCompactEachRow", SHAPE_ARRAYS, true},
+    {"JSONCompactStringsEachRow", SHAPE_ARRAYS, true},
+    {"RowBinary", SHAPE_BYTES, true},
+    {"RowBinaryWithDefaults", SHAPE_DEFAULTS, false},
+    {"Native", SHAPE_BLOCKS, false},
 };
 
-/* NULL: no such format. */
-static const enum shape *find_shape(const char *format)
+/* By the number of rows in the header. */
+static const char *const suffixes[] = {"", "WithNames", "WithNamesAndTypes"};
+
+struct format {
+    enum shape shape;
+    size_t header_rows;
+};
+
+static bool find_format(const char *name, struct format *ret_format)
 {
-    for (size_t i = 0; i < sizeof formats / sizeof *formats; i++)
-        if (strcmp(format, formats[i].format) == 0)
-            return &formats[i].shape;
-    return NULL;
+    for (size_t i = 0; i < sizeof formats / sizeof *formats; i++) {
+        size_t len = strlen(formats[i].name);
+        size_t n = formats[i].may_have_names ? sizeof suffixes / sizeof *suffixes : 1;
+        for (size_t rows = 0; rows < n && strncmp(name, formats[i].name, len) == 0; rows++)
+            if (strcmp(name + len, suffixes[rows]) == 0) {
+                *ret_format = (struct format){formats[i].shape, rows};
+                return true;
+            }
+    }
+    return false;
 }
 
 bool batch_format_joins(const char *format)
 {
-    return find_shape(format) != NULL;
+    return find_format(format, &(struct format){0});
 }
 
-/* Substrings of settings that act on a whole INSERT, act on its first or last lines, or change
- * where a CSV field ends. */
-static const char *const settings_apart[] = {
-    "allow_errors", "skip_first_lines", "skip_trailing", "detect_header", "_csv_",
-    "_tsv_crlf",    "max_execution",    "max_rows",      "max_bytes",
-};
-
-bool batch_setting_joins(const char *name)
+bool batch_format_needs_types(const char *name)
 {
-    for (size_t i = 0; i < sizeof settings_apart / sizeof *settings_apart; i++)
-        if (strcasestr(name, settings_apart[i]))
-            return false;
+    struct format format;
+    return find_format(name, &format) &&
+           (format.shape == SHAPE_BYTES || format.shape == SHAPE_DEFAULTS);
+}
+
+/* ---- settings ---- */
+
+/* True for a setting of CSV that may change where a field or a row ends. */
+static bool changes_csv(const char *name, const char *value)
+{
+    if (strcmp(name, "format_csv_delimiter") == 0)
+        return strcmp(value, ",") != 0;
+    /* We check bodies for both values of the last two. */
+    return strstr(name, "_csv_") && strncmp(name, "output_", strlen("output_")) != 0 &&
+           !strstr(name, "null_representation") && !strstr(name, "_as_default") &&
+           !strstr(name, "detect_header") && !strstr(name, "allow_single_quotes");
+}
+
+bool batch_setting_joins(const char *format_name, const char *name, const char *value)
+{
+    struct format format;
+    bool is_off = strcmp(value, "0") == 0 || strcasecmp(value, "false") == 0;
+    if (strstr(name, "allow_errors")) /* they count in the whole INSERT */
+        return is_off;
+    if (!find_format(format_name, &format))
+        return true;
+    switch (format.shape) {
+    case SHAPE_TABS:
+    case SHAPE_PAIRS:
+        return is_off || !(strstr(name, "_tsv_skip_") || strstr(name, "input_format_tsv_crlf"));
+    case SHAPE_CSV:
+        return !changes_csv(name, value);
+    case SHAPE_BYTES:
+    case SHAPE_DEFAULTS:
+    case SHAPE_BLOCKS:
+        return is_off ? !strstr(name, "_use_header") : !strstr(name, "decode_types_in_binary");
+    case SHAPE_OBJECTS:
+    case SHAPE_ARRAYS:
+        break;
+    }
     return true;
 }
 
-bool batch_statement_joins(const char *query)
-{
-    return !strcasestr(query, "SETTINGS") || batch_setting_joins(query);
-}
+/* ---- text ---- */
 
 static bool is_space(char c)
 {
@@ -126,43 +187,130 @@ static bool fields_join(const char *data, size_t len)
            (!has_single || quotes_closed(data, len, '\''));
 }
 
-/* ---- JSONEachRow ---- */
+/* ---- JSON ---- */
 
-/* Only whole objects: an array, or a semicolon after an object, ends the input. */
-static bool objects_join(const char *data, size_t len)
+/* Returns the end of the object or array that begins at `at`, or 0 if it has none. */
+static size_t json_end(const char *data, size_t len, size_t at)
 {
-    size_t depth = 0, begin = 0;
+    size_t depth = 0;
     bool in_string = false;
-    while (len > 0 && is_space(data[len - 1]))
-        len--;
-    while (begin < len && is_space(data[begin]))
-        begin++;
-    if (data[begin] != '{' || data[len - 1] != '}')
-        return false;
-    for (size_t i = begin; i < len; i++) {
-        char c = data[i];
+    for (; at < len; at++) {
+        char c = data[at];
         if (in_string) {
             if (c == '\\')
-                i++;
+                at++;
             else if (c == '"')
                 in_string = false;
-        } else if (depth == 0) {
-            if (c == '{')
-                depth++;
-            else if (c != ',' && !is_space(c))
-                return false;
         } else if (c == '"') {
             in_string = true;
         } else if (c == '{' || c == '[') {
             depth++;
-        } else if (c == '}' || c == ']') {
-            depth--;
+        } else if ((c == '}' || c == ']') && --depth == 0) {
+            return at + 1;
         }
     }
-    return depth == 0 && !in_string;
+    return 0;
 }
 
-/* ---- byte order marks and headers, which newer servers detect ---- */
+static size_t behind_spaces(const char *data, size_t len, size_t at)
+{
+    while (at < len && is_space(data[at]))
+        at++;
+    return at;
+}
+
+/* Only whole rows that begin with `open`: an array around objects, or a semicolon after a row, ends
+ * the input. */
+static bool json_joins(const char *data, size_t len, char open)
+{
+    size_t at = behind_spaces(data, len, 0);
+    while (at < len && data[at] == open) {
+        at = json_end(data, len, at);
+        if (at == 0 || data[at - 1] != (open == '{' ? '}' : ']'))
+            return false;
+        at = behind_spaces(data, len, at);
+        if (at == len)
+            return true;
+        if (data[at] == ',')
+            at = behind_spaces(data, len, at + 1);
+    }
+    return false;
+}
+
+/* ---- headers that newer servers detect in CSV and TSV ---- */
+
+/* Reads a TSV field, and returns its end. Of the escapes, only \xHH can give a letter. */
+static size_t read_tsv_field(const char *data, size_t len, size_t at, struct buf *field)
+{
+    for (; at < len && data[at] != '\t' && data[at] != '\n'; at++) {
+        char c = data[at];
+        if (c == '\\' && at + 3 < len && data[at + 1] == 'x' && data[at + 2] != '\n') {
+            c = (char)strtol((const char[]){data[at + 2], data[at + 3], '\0'}, NULL, 16);
+            at += 3;
+        } else if (c == '\\' && at + 1 < len) {
+            c = data[++at];
+            c = c == 't' ? '\t' : c == 'n' ? '\n' : c;
+        }
+        buf_append(field, &c, 1);
+    }
+    return at;
+}
+
+/* Reads a CSV field that '"' or `other` may quote, and returns its end. */
+static size_t read_csv_field(const char *data, size_t len, size_t at, char other, struct buf *field)
+{
+    while (at < len && (data[at] == ' ' || data[at] == '\t'))
+        at++;
+    char open = at < len && (data[at] == '"' || data[at] == other) ? data[at++] : '\0';
+    for (; at < len && (open || (data[at] != ',' && data[at] != '\n')); at++) {
+        if (open && data[at] == open && (at + 1 == len || data[at + 1] != open)) {
+            open = '\0';
+            continue;
+        }
+        at += open && data[at] == open;
+        buf_append(field, data + at, 1);
+    }
+    return at;
+}
+
+/* Errs towards "yes": case and white space at the end do not count. */
+static bool names_column(const struct buf *field, const char *name)
+{
+    size_t len = strlen(name);
+    return len <= field->len && strncasecmp(buf_str(field), name, len) == 0 &&
+           is_blank(field->data + len, field->len - len);
+}
+
+static bool has_column(const struct batch_body *body, const struct buf *field)
+{
+    size_t n = body->n_columns;
+    while (n > 0 && !names_column(field, body->columns[n - 1].name))
+        n--;
+    return n > 0;
+}
+
+/* At the start of an INSERT, a server takes a row for a header if it has only names of columns, or
+ * the names of all columns and more. For the latter, we only look for the first column.
+ * quote: NUL for TSV, else as for read_csv_field. */
+static bool may_have_header(const struct batch_body *body, char quote)
+{
+    bool only_columns = true, has_first = false;
+    if (body->n_columns == 0)
+        return true;
+    size_t n = 0, at = 0;
+    do {
+        struct buf field = {0};
+        at = quote ? read_csv_field(body->data, body->len, at, quote, &field)
+                   : read_tsv_field(body->data, body->len, at, &field);
+        only_columns = only_columns && has_column(body, &field);
+        has_first = has_first || names_column(&field, body->columns[0].name);
+        buf_clear(&field);
+        n++;
+    } while (at < body->len && body->data[at++] != '\n');
+    return only_columns || (has_first && n > body->n_columns);
+}
+
+/* ---- bodies ---- */
 
 static const char mark[] = "\xEF\xBB\xBF"; /* skipped only at the start of an INSERT */
 
@@ -171,55 +319,66 @@ static bool has_mark(const char *data, size_t len)
     return len >= sizeof mark - 1 && memcmp(data, mark, sizeof mark - 1) == 0;
 }
 
-static bool is_trimmed(char c, bool quoted)
+static bool rows_join(enum shape shape, const char *data, size_t len)
 {
-    return c == ' ' || c == '\r' || (quoted && (c == '\t' || c == '"' || c == '\''));
-}
-
-bool batch_body_has_header(const char *format, const char *data, size_t len,
-                           batch_is_column *is_column, void *arg)
-{
-    const enum shape *shape = find_shape(format);
-    bool csv = shape && *shape == SHAPE_CSV;
-    if (shape == NULL || (*shape != SHAPE_TABS && !csv) || strcmp(format, "TSKV") == 0)
-        return false;
-    size_t end = first_line(data, len), begin = 0;
-    while (begin <= end) {
-        size_t field = begin;
-        while (field < end && data[field] != (csv ? ',' : '\t'))
-            field++;
-        size_t from = begin, to = field;
-        while (from < to && is_trimmed(data[from], csv))
-            from++;
-        while (to > from && is_trimmed(data[to - 1], csv))
-            to--;
-        if (from == to || !is_column(arg, data + from, to - from))
-            return false;
-        begin = field + 1;
-    }
-    return true;
-}
-
-bool batch_body_joins(const char *format, const char *data, size_t len)
-{
-    const enum shape *shape = find_shape(format);
-    if (shape == NULL || len == 0)
-        return false;
-    if (*shape == SHAPE_BYTES)
-        return true;
     if (is_blank(data, len) || has_mark(data, len))
         return false;
+    if (shape == SHAPE_OBJECTS || shape == SHAPE_ARRAYS)
+        return json_joins(data, len, shape == SHAPE_OBJECTS ? '{' : '[');
     /* A row without its newline may be truncated. ClickHouse notices only at an INSERT's end. */
-    bool ended = data[len - 1] == '\n';
-    switch (*shape) {
-    case SHAPE_TABS:
-        return ended && tabs_join(data, len);
-    case SHAPE_CSV:
-        return ended && fields_join(data, len);
-    case SHAPE_JSON:
-        return objects_join(data, len);
-    case SHAPE_BYTES:
-        break;
+    if (data[len - 1] != '\n')
+        return false;
+    /* In CSV, LF CR is one line end. */
+    return shape == SHAPE_CSV ? *data != '\r' && fields_join(data, len) : tabs_join(data, len);
+}
+
+/* Returns the length of one row of a header, or 0 if we cannot be sure of it. */
+static size_t header_row(enum shape shape, const char *data, size_t len)
+{
+    size_t end = first_line(data, len) + 1;
+    if (shape == SHAPE_ARRAYS)
+        end = json_end(data, len, 0);
+    else if (end > 2 && memchr(data, '\r', end - 2))
+        return 0;
+    return end > 0 && end <= len && rows_join(shape, data, end) ? end : 0;
+}
+
+static bool text_joins(const struct batch_body *body, struct format format,
+                       size_t *ret_header_bytes)
+{
+    size_t at = 0;
+    for (size_t i = 0; i < format.header_rows; i++) {
+        size_t len = header_row(format.shape, body->data + at, body->len - at);
+        if (len == 0)
+            return false;
+        at += len;
     }
-    return false;
+    *ret_header_bytes = at;
+    if (!rows_join(format.shape, body->data + at, body->len - at))
+        return false;
+    if (format.header_rows == 0 && format.shape == SHAPE_CSV)
+        return !may_have_header(body, '"') && !may_have_header(body, '\'');
+    return format.header_rows > 0 || format.shape != SHAPE_TABS || !may_have_header(body, '\0');
+}
+
+bool batch_body_joins(const struct batch_body *body, struct batch_header *ret_header)
+{
+    static const enum row_binary kinds[] = {ROW_BINARY_PLAIN, ROW_BINARY_NAMES,
+                                            ROW_BINARY_NAMES_AND_TYPES};
+    struct format format;
+    bool joins;
+    *ret_header = (struct batch_header){0};
+    if (body->len == 0 || !find_format(body->format, &format))
+        return false;
+    if (format.shape == SHAPE_BLOCKS)
+        return native_joins(body, ret_header->key);
+    if (format.shape == SHAPE_BYTES)
+        joins = row_binary_joins(body, kinds[format.header_rows], &ret_header->bytes);
+    else if (format.shape == SHAPE_DEFAULTS)
+        joins = row_binary_joins(body, ROW_BINARY_DEFAULTS, &ret_header->bytes);
+    else
+        joins = text_joins(body, format, &ret_header->bytes);
+    if (joins && ret_header->bytes)
+        hash_of(body->data, ret_header->bytes, ret_header->key);
+    return joins;
 }

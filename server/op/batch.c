@@ -8,8 +8,10 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
+#include "base/record_branch.h"
 
 #include <assert.h>
+#include <jansson.h>
 #include <search.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,8 +25,10 @@ struct batch {
     bool skip_views;
     struct ch_param *settings;
     size_t n_settings;
-    struct chxa_target target;
-    struct coord_write *insert; /* NULL: waiting for the table's previous batch */
+    struct view_graph *graph; /* a counted reference */
+    struct batch_header header;
+    uint64_t partitions_max;
+    struct coord_write *insert; /* NULL: waiting for an earlier batch */
     bool wants;                 /* the INSERT takes bytes now */
     bool ending;                /* closed to new writes; the INSERT ends when the queue is empty */
     bool ended;                 /* the INSERT's body is complete */
@@ -77,7 +81,7 @@ void batch_remember(struct txn *txn, const struct batch_known *known)
     *copy = *known;
     copy->write_id = mem_strdup(known->write_id);
     mem_made(tsearch(copy, &txn->known, by_write_id));
-    txn->n_known++;
+    txn->n_known += !chxa_is_share(&txn->record, known->write_id);
 }
 
 static void known_free(void *item)
@@ -106,7 +110,7 @@ static void batch_free(struct batch *batch)
     ch_params_free(batch->settings, batch->n_settings);
     free(batch->query);
     free(batch->client_database);
-    chxa_target_clear(&batch->target);
+    view_graph_release(batch->graph);
     free(batch);
 }
 
@@ -116,8 +120,8 @@ static void feed(struct batch *batch)
     struct batch_item *item;
     while (batch->wants && !batch->ended && (item = TAILQ_FIRST(&batch->queue)) != NULL) {
         TAILQ_REMOVE(&batch->queue, item, link);
-        batch->n_taken++;
-        coord_write_data(batch->insert, item->data, item->len);
+        size_t skipped = batch->n_taken++ ? item->header.bytes : 0;
+        coord_write_data(batch->insert, item->data + skipped, item->len - skipped);
         metrics_count(METRIC_batched_writes_total, 1, NULL, NULL);
         item->taken(item, 0, NULL);
     }
@@ -140,17 +144,26 @@ static void insert_done(void *arg, const struct coord_reply *reply);
 /* If the transaction is rollback-only, the INSERT fails with that error. */
 static void start_insert(struct batch *batch)
 {
+    struct ch_param *settings = mem_array(batch->n_settings + 1, sizeof *settings);
+    size_t n = 0;
+    for (size_t i = 0; i < batch->n_settings; i++)
+        if (!batch->partitions_max ||
+            strcmp(batch->settings[i].name, BATCH_PARTITIONS_SETTING) != 0)
+            settings[n++] = batch->settings[i];
+    if (batch->partitions_max)
+        settings[n++] = (struct ch_param){BATCH_PARTITIONS_SETTING, "0"};
     struct coord_write_params params = {
         .xid = txn_xid(batch->txn),
         .query = batch->query,
         .database = batch->client_database,
         .skip_views = batch->skip_views,
-        .settings = batch->settings,
-        .n_settings = batch->n_settings,
+        .settings = settings,
+        .n_settings = n,
         .flow = insert_flow,
         .batches = true,
     };
     batch->insert = coord_write_start(batch->txn->coord, &params, insert_done, batch);
+    free(settings);
 }
 
 static void fail_queue(struct batch *batch, int code, const struct error *error)
@@ -171,8 +184,8 @@ static void insert_failed(struct batch *batch, const struct coord_reply *reply)
     if (batch->n_taken && txn->lost == NULL) {
         txn->lost = mem_printf("the INSERT of a batch into %s.%s failed after its %zu writes were "
                                "answered: roll back and write the rows again. %s",
-                               batch->target.database, batch->target.table, batch->n_taken,
-                               error_message(reply->error));
+                               batch->graph->tables[0].database, batch->graph->tables[0].table,
+                               batch->n_taken, error_message(reply->error));
         if (txn->op == NULL || prepare_runs(txn)) /* a rollback cancels it on purpose */
             log_warn("the INSERT of batched writes failed", "xid=%s writes=%zu code=%s",
                      txn_xid(txn), batch->n_taken, chxa_error_name(reply->code));
@@ -186,30 +199,62 @@ static void insert_failed(struct batch *batch, const struct coord_reply *reply)
     }
 }
 
-/* The table's first batch, or its last. */
-static struct batch *find(const struct txn *txn, const struct chxa_target *target, bool last)
+static size_t count_partitions(const struct chxa_write *entry)
 {
-    struct batch *batch, *found = NULL;
-    TAILQ_FOREACH (batch, &txn->batches, link)
-        if (target_equal(&batch->target, target) && (last || found == NULL))
-            found = batch;
-    return found;
+    json_t *ids = json_object();
+    for (size_t i = 0; i < entry->n_parts; i++)
+        json_object_set_new(ids, entry->parts[i].partition_id, json_true());
+    size_t n = json_object_size(ids);
+    json_decref(ids);
+    return n;
+}
+
+/* The INSERT ran without max_partitions_per_insert_block. Fails it if it has so many partitions
+ * that one of its writes must have exceeded the limit. Its entries are the record's last ones. */
+static void check_partitions(struct batch *batch, const char *write_id)
+{
+    const struct chxa_record *record = &batch->txn->record;
+    for (size_t i = record->n_writes; i > 0; i--) {
+        const struct chxa_write *entry = &record->writes[i - 1];
+        struct error error = {0};
+        if (strcmp(entry->write_id, write_id) != 0)
+            return;
+        size_t n = entry->n_parts > batch->partitions_max ? count_partitions(entry) : 0;
+        if (n == 0 || (n - 1) / batch->n_taken < batch->partitions_max)
+            continue;
+        error_set(&error, CHXA_E_CLICKHOUSE_REJECTED,
+                  "Too many partitions for single INSERT block (more than %llu) in %s.%s: raise "
+                  "%s, or split the write",
+                  (unsigned long long)batch->partitions_max, entry->target.database,
+                  entry->target.table, BATCH_PARTITIONS_SETTING);
+        insert_failed(batch, &(struct coord_reply){.code = error.code, .error = &error});
+        error_clear(&error);
+    }
+}
+
+/* Starts the INSERT of a waiting batch, unless it must follow an earlier one. */
+static void start_if_first(struct batch *batch)
+{
+    const struct batch *earlier = TAILQ_FIRST(&batch->txn->batches);
+    while (earlier != batch && !batch_rules_meet(earlier->graph, batch->graph))
+        earlier = TAILQ_NEXT(earlier, link);
+    if (earlier == batch)
+        start_insert(batch);
 }
 
 static void insert_done(void *arg, const struct coord_reply *reply)
 {
-    struct batch *batch = arg;
+    struct batch *batch = arg, *next;
     struct txn *txn = batch->txn;
     if (reply->code)
         insert_failed(batch, reply);
+    else if (batch->partitions_max && batch->n_taken && reply->write)
+        check_partitions(batch, reply->write->write_id);
     assert(TAILQ_EMPTY(&batch->queue));
-    struct chxa_target target = batch->target;
-    batch->target = (struct chxa_target){0};
     batch_free(batch);
-    struct batch *next = find(txn, &target, false);
-    chxa_target_clear(&target);
-    if (next)
-        start_insert(next);
+    TAILQ_FOREACH (next, &txn->batches, link)
+        if (next->insert == NULL)
+            start_if_first(next);
 }
 
 /* ---- choosing a batch ---- */
@@ -226,9 +271,11 @@ static bool same_text(const char *a, const char *b)
     return strcmp(a ? a : "", b ? b : "") == 0;
 }
 
-static bool suits(const struct batch *batch, const struct coord_write_params *params)
+static bool suits(const struct batch *batch, const struct coord_write_params *params,
+                  const struct batch_item *item)
 {
-    if (batch->ending || batch->skip_views != params->skip_views ||
+    if (batch->ending || strcmp(batch->header.key, item->header.key) != 0 ||
+        batch->partitions_max != item->partitions_max || batch->skip_views != params->skip_views ||
         batch->n_settings != params->n_settings || strcmp(batch->query, params->query) != 0 ||
         !same_text(batch->client_database, params->database))
         return false;
@@ -262,7 +309,7 @@ static size_t batches_max(const struct config *config)
 }
 
 static struct batch *batch_new(struct txn *txn, const struct coord_write_params *params,
-                               const struct chxa_target *target)
+                               const struct batch_item *item)
 {
     struct coord *coord = txn->coord;
     struct batch *batch = mem_alloc(sizeof *batch);
@@ -273,8 +320,9 @@ static struct batch *batch_new(struct txn *txn, const struct coord_write_params 
     batch->skip_views = params->skip_views;
     batch->settings = ch_params_copy(params->settings, params->n_settings);
     batch->n_settings = params->n_settings;
-    batch->target.database = mem_strdup(target->database);
-    batch->target.table = mem_strdup(target->table);
+    batch->graph = view_graph_hold(item->graph);
+    batch->header = item->header;
+    batch->partitions_max = item->partitions_max;
     batch->opened_ms = clock_monotonic_ms();
     TAILQ_INIT(&batch->queue);
     if (coord->n_batches >= batches_max(coord->config) && !TAILQ_EMPTY(&coord->batches))
@@ -285,17 +333,17 @@ static struct batch *batch_new(struct txn *txn, const struct coord_write_params 
     return batch;
 }
 
-void batch_put(struct txn *txn, const struct coord_write_params *params,
-               const struct chxa_target *target, struct batch_item *item)
+void batch_put(struct txn *txn, const struct coord_write_params *params, struct batch_item *item)
 {
-    struct batch *batch = find(txn, target, true);
-    if (batch == NULL || !suits(batch, params)) {
-        bool waits = batch != NULL;
-        if (waits)
-            end_batch(batch);
-        batch = batch_new(txn, params, target);
-        if (!waits)
-            start_insert(batch);
+    /* A batch is open only until a later write meets it. So joining one overtakes no write. */
+    struct batch *batch;
+    TAILQ_FOREACH (batch, &txn->batches, link)
+        if (suits(batch, params, item))
+            break;
+    if (batch == NULL) {
+        batch_end_before(txn, item->graph, &(uint64_t){0});
+        batch = batch_new(txn, params, item);
+        start_if_first(batch);
     }
     TAILQ_INSERT_TAIL(&batch->queue, item, link);
     struct coord *coord = batch->txn->coord;
@@ -315,14 +363,14 @@ void batch_end(struct txn *txn)
         end_batch(batch);
 }
 
-bool batch_end_before(struct txn *txn, const struct chxa_target *target, uint64_t *behind)
+bool batch_end_before(struct txn *txn, const struct view_graph *graph, uint64_t *behind)
 {
     if (*behind == 0)
         *behind = txn->last_batch;
     struct batch *batch;
     bool any = false;
     TAILQ_FOREACH (batch, &txn->batches, link)
-        if (batch->number <= *behind && target_equal(&batch->target, target)) {
+        if (batch->number <= *behind && batch_rules_meet(batch->graph, graph)) {
             end_batch(batch);
             any = true;
         }

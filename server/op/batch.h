@@ -16,7 +16,8 @@
  * Invariants
  *   - While a batch exists, its INSERT or one of its queued writes is in flight. That keeps the
  *     transaction in memory.
- *   - A transaction's batches for one table run one at a time, so the rows keep their order.
+ *   - Batches whose rows meet in a table, also behind views, run one at a time. So the rows keep
+ *     their order.
  *   - A batch only takes complete bodies. A client that disconnects cannot damage other writes.
  *
  * Threads: the loop's.
@@ -24,6 +25,7 @@
 #ifndef CHXA_OP_BATCH_H
 #define CHXA_OP_BATCH_H
 
+#include "op/batch_rules.h"
 #include "op/txn.h"
 
 /* A whole body that waits for an INSERT. */
@@ -31,6 +33,9 @@ struct batch_item {
     TAILQ_ENTRY(batch_item) link;
     const char *data; /* the caller's; valid until `taken` */
     size_t len;
+    struct view_graph *graph; /* the tables that it fills */
+    struct batch_header header;
+    uint64_t partitions_max; /* from batch_rules_allow */
     /* Code 0: an INSERT has the body. May be called before batch_put returns. */
     void (*taken)(struct batch_item *item, int code, const struct error *error);
 };
@@ -39,17 +44,16 @@ struct batch_item {
  * recovery has read the journal. */
 int batch_check(const struct txn *txn, struct error *error);
 
-/* Queues a body for the target, whose roots are not used. Writes share an INSERT if their params
- * have the same query, database, settings and skip_views. */
-void batch_put(struct txn *txn, const struct coord_write_params *params,
-               const struct chxa_target *target, struct batch_item *item);
+/* Queues a body. Writes share an INSERT if they have the same header, and their params the same
+ * query, database, settings and skip_views. */
+void batch_put(struct txn *txn, const struct coord_write_params *params, struct batch_item *item);
 /* Ends all of the transaction's batches. */
 void batch_end(struct txn *txn);
 /*
- * Ends the table's current batches, for a write that must follow them. Call it with *behind = 0,
+ * Ends the current batches that a write with this graph must follow. Call it with *behind = 0,
  * and repeat until it returns false. It ignores batches opened later, so the write cannot starve.
  */
-bool batch_end_before(struct txn *txn, const struct chxa_target *target, uint64_t *behind);
+bool batch_end_before(struct txn *txn, const struct view_graph *graph, uint64_t *behind);
 
 /* An acknowledged write of an Initialized transaction, batched or recorded, indexed to detect
  * retries quickly. Hashes as in struct chxa_write. batch_find returns NULL for a new write_id. */

@@ -40,6 +40,11 @@ void op_worked(struct op *op)
     op_next_or_end(op, op->work_code, &op->work_error);
 }
 
+struct caller_profiles *coord_profiles(struct coord *coord)
+{
+    return coord->profiles;
+}
+
 struct store *coord_store(struct coord *coord)
 {
     return coord->store;
@@ -208,6 +213,7 @@ struct coord *coord_new(uv_loop_t *loop, const struct config *config, const char
     coord->memory = memory;
     coord->client = client;
     coord->tables = table_cache_new(client);
+    coord->profiles = caller_profiles_new(client, config, &coord->caps);
     TAILQ_INIT(&coord->txns);
     TAILQ_INIT(&coord->pumps);
     uv_timer_init(loop, &coord->pump_timer);

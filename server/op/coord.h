@@ -17,6 +17,7 @@
 
 #include "base/error.h"
 #include "ch/access.h"
+#include "ch/caller_profile.h"
 #include "core/txn_state.h"
 #include "scratch/scratch.h"
 #include "store/store.h"
@@ -136,6 +137,7 @@ void coord_tell_reason(struct coord *coord, struct chxa_record *record);
 void coord_forget(struct coord *coord, struct access_caller *caller, const char *xid,
                   coord_cb *done, void *arg);
 struct store *coord_store(struct coord *coord);
+struct caller_profiles *coord_profiles(struct coord *coord);
 /* A new operation id, "<node>-<epoch>-<process>-<n>", for the caller to free. */
 char *coord_op_id(struct coord *coord);
 
@@ -253,7 +255,6 @@ struct coord_write_params {
     uint64_t body_bytes;             /* as declared by the client; 0: unknown */
     const struct ch_param *settings; /* the client's settings */
     size_t n_settings;
-    const char *profile;          /* that the client named, or NULL; only its quorum counts */
     struct access_caller *caller; /* referenced until the write ends */
     bool batches;                 /* set by batch.c only: this is the INSERT of a batch */
     struct coord_share share;

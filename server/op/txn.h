@@ -154,6 +154,7 @@ struct coord {
     struct peers *peers;
     struct scratch_pool *pool;
     struct table_cache *tables;
+    struct caller_profiles *profiles;
     struct table_rooms *rooms;   /* made by the first prepare */
     struct turn_line *turns;     /* made by the first write that has shares, see turn.h */
     struct share_grants *grants; /* likewise, see share_access.h */

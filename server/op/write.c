@@ -19,7 +19,7 @@
  * journal's line names them all. A crash before that line leaves shares that the prepare drops.
  *
  * With `batch`, a small body is buffered and joined with others (batch.h). A body that is too large
- * or cannot be joined waits for the table's batches, then runs as its own INSERT.
+ * or cannot be joined waits for the batches that it meets, then runs as its own INSERT.
  *
  * The body is streamed: coord_write_data passes it to the upload, and `flow` pauses the client
  * while the upload's buffer is full. We must detect a truncated body ourselves, because ClickHouse
@@ -32,6 +32,7 @@
 #include "op/txn.h"
 #include "op/write_forward.h"
 #include "op/write_limits.h"
+#include "op/write_settings.h"
 
 #include "base/budget.h"
 #include "base/buf.h"
@@ -42,8 +43,6 @@
 #include "base/metrics.h"
 #include "ch/ch_ask.h"
 #include "ch/insert_quorum.h"
-#include "format/batch_body.h"
-#include "format/batch_values.h"
 #include "scratch/mirror.h"
 #include "scratch/outbox.h"
 #include "sql/insert_head.h"
@@ -66,19 +65,19 @@ struct coord_write {
     uint64_t epoch;
     uint64_t body_bytes_told; /* declared by the client; 0: unknown */
     bool skip_views;
-    struct ch_param *settings;
+    struct ch_param *settings; /* after "profile", also those of the caller's profile */
     size_t n_settings;
-    char *profile;
     struct insert_head head;
     struct access_caller *caller; /* a counted reference; NULL: the node itself */
     struct coord_share share;     /* its view is owned */
     /* progress */
     bool batches;     /* it is the INSERT of a batch */
+    bool may_batch;   /* its statement, settings and tables allow batching */
     bool collects;    /* its body is kept in `kept`, to be batched */
     bool batched;     /* a batch has taken the body */
     struct buf kept;  /* body bytes buffered until their destination is known */
     size_t kept_held; /* bytes charged to the memory budget */
-    uint64_t behind;  /* it waits for its table's batches up to this one; 0: not yet known */
+    uint64_t behind;  /* it waits for earlier batches up to this one; 0: not yet known */
     struct batch_item item;
     struct error abort; /* code: the body will not come, or the transaction is being rolled back */
     struct txn_target *target;
@@ -105,8 +104,8 @@ struct coord_write {
 };
 
 static op_step_run write_fence, write_admit, write_compare, write_access, write_target, write_views,
-    write_quorum, write_shards, write_batch, write_journal, write_announce, write_turn,
-    write_scratch, write_insert, write_link, write_forward, write_record;
+    write_profile, write_quorum, write_shards, write_batch, write_journal, write_announce,
+    write_turn, write_scratch, write_insert, write_link, write_forward, write_record;
 
 static const struct op_step write_steps[] = {
     {"fence", write_fence},       /* (with an epoch: check that it is still the sink's newest) */
@@ -115,6 +114,7 @@ static const struct op_step write_steps[] = {
     {"access", write_access},     /* check that the caller may insert into the table */
     {"target", write_target},     /* load the table's definition, once per transaction */
     {"views", write_views},       /* (load its materialized views and their targets) */
+    {"profile", write_profile},   /* (add the settings of the caller's profile) */
     {"quorum", write_quorum},     /* (replicated: find the quorum, check that it can be reached) */
     {"shards", write_shards},     /* (outbox: check the settings; for a batch, the members) */
     {"batch", write_batch},       /* (with `batch`: join a small write with others) */
@@ -156,7 +156,6 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->share.view = mem_strdup(params->share.view);
     write->settings = ch_params_copy(params->settings, params->n_settings);
     write->n_settings = params->n_settings;
-    write->profile = mem_strdup(params->profile);
     write->hash = hash_new_fingerprint(NULL);
     write->op.xid = mem_strdup(params->xid);
     op_start(&write->op, &write_kind, coord, NULL, write->names_epoch ? NULL : write_admit);
@@ -689,7 +688,7 @@ static void use_target(struct coord_write *write, struct txn_target *target)
         op_next(op);
     } else {
         write->graph = view_graph_hold(target->alone);
-        op_goto(op, write_quorum);
+        op_goto(op, write_profile);
     }
 }
 
@@ -800,6 +799,68 @@ static void write_views(struct op *op)
                         coord->config->clickhouse_timeout_ms, graph_loaded, write);
 }
 
+/* ---- profile ---- */
+
+/* True for a client's write in a transaction with `batch`. */
+static bool follows_batches(const struct coord_write *write)
+{
+    return write->op.txn->record.batch && !write->batches && write->share.hop == 0;
+}
+
+static struct write_insert insert_of(const struct coord_write *write)
+{
+    return (struct write_insert){write->query,    &write->head,      write->graph,
+                                 write->settings, write->n_settings, write->share.hop > 0};
+}
+
+/* profile: NULL if nothing needs it. */
+static void use_profile(struct coord_write *write, const struct caller_profile *profile)
+{
+    struct op *op = &write->op;
+    const struct config *config = op->coord->config;
+    const char *user = write->share.hop ? op->txn->record.user
+                       : write->caller  ? write->caller->user
+                                        : NULL;
+    if (profile)
+        write_settings_merge(profile, &write->settings, &write->n_settings);
+    const struct write_insert insert = insert_of(write);
+    write->may_batch = profile && follows_batches(write) &&
+                       write->body_bytes_told <= config->batch_body_bytes_max &&
+                       batch_rules_allow(&insert, profile, config, &write->item.partitions_max);
+    if (user && strcmp(user, config->clickhouse_user) == 0)
+        user = NULL;
+    if (write_settings_check(&insert, profile, user, &op->error))
+        op_end(op, op->error.code);
+    else
+        op_next(op);
+}
+
+static void profile_told(void *arg, int code, struct error *error,
+                         const struct caller_profile *profile)
+{
+    struct coord_write *write = arg;
+    if (write_gave_up(write))
+        return;
+    if (code)
+        op_next_or_end(&write->op, code, error);
+    else
+        use_profile(write, profile);
+}
+
+static void write_profile(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    const struct write_insert insert = insert_of(write);
+    const struct caller_profile *profile;
+    struct caller_profile_key key;
+    if (write->batches) /* its writes have brought their settings along */
+        op_next(op);
+    else if (!write_settings_key(&insert, write->caller, &key) && !follows_batches(write))
+        use_profile(write, NULL);
+    else if ((profile = caller_profile_get(op->coord->profiles, &key, profile_told, write)))
+        use_profile(write, profile);
+}
+
 /* ---- quorum ---- */
 
 static void quorum_checked(struct coord_write *write)
@@ -807,39 +868,26 @@ static void quorum_checked(struct coord_write *write)
     op_goto(&write->op, outbox_in(write->graph) ? write_shards : write_batch);
 }
 
-/* The statement's value wins over the URL's, and a later parameter over an earlier one. */
-static const char *setting_of(const struct coord_write *write, const char *name, const char *stated)
-{
-    for (size_t i = write->n_settings; i > 0 && stated == NULL; i--)
-        if (strcmp(write->settings[i - 1].name, name) == 0)
-            stated = write->settings[i - 1].value;
-    return stated;
-}
-
 static struct insert_quorum quorum_asked(const struct coord_write *write)
 {
+    const struct write_insert insert = insert_of(write);
     return (struct insert_quorum){
         .tables = write->graph->tables,
         .n_tables = write->graph->n_tables,
         .at_least = write->op.txn->record.quorum,
-        .caller = write->caller,
-        .profile = write->profile && *write->profile ? write->profile : NULL,
-        .quorum = setting_of(write, "insert_quorum", write->head.quorum),
-        .parallel = setting_of(write, "insert_quorum_parallel", write->head.quorum_parallel),
+        .quorum = write_setting(&insert, NULL, "insert_quorum"),
+        .parallel = write_setting(&insert, NULL, "insert_quorum_parallel"),
     };
 }
 
 /* Writes with the same key have the same quorums. */
 static char *quorum_key(const struct insert_quorum *asked)
 {
-    const struct access_caller *caller = asked->caller;
-    return mem_printf("%zu\n%s\n%s\n%s\n%s", asked->n_tables, asked->quorum ? asked->quorum : "\n",
-                      asked->parallel ? asked->parallel : "\n",
-                      asked->profile ? asked->profile : "\n",
-                      caller && !caller->is_node ? caller->user : "");
+    return mem_printf("%zu\n%s\n%s", asked->n_tables, asked->quorum ? asked->quorum : "\n",
+                      asked->parallel ? asked->parallel : "\n");
 }
 
-/* The target keeps the quorums, because the INSERT of a batch has no caller to ask for. */
+/* The target keeps the quorums, so that the INSERT of a batch need not ask again. */
 static void quorum_known(void *arg, int code, struct error *error, const uint64_t *quorums)
 {
     struct coord_write *write = arg;
@@ -893,8 +941,6 @@ static void write_quorum(struct op *op)
 
 /* ---- shards ---- */
 
-static bool may_batch(const struct coord_write *write);
-
 static void shards_asked(void *arg, bool ready)
 {
     struct coord_write *write = arg;
@@ -918,7 +964,7 @@ static void write_shards(struct op *op)
     write->forward = forward_new(&origin, &write->head, write->graph, write->target);
     if (forward_check(write->forward, &op->error))
         op_end(op, op->error.code);
-    else if (!may_batch(write) || forward_is_ready(write->forward, &ready, shards_asked, write))
+    else if (!write->may_batch || forward_is_ready(write->forward, &ready, shards_asked, write))
         shards_asked(write, ready);
 }
 
@@ -946,89 +992,11 @@ static void batch_taken(struct batch_item *item, int code, const struct error *e
     op_end(op, 0);
 }
 
-static bool settings_join(const struct coord_write *write)
-{
-    for (size_t i = 0; i < write->n_settings; i++)
-        if (!batch_setting_joins(write->settings[i].name))
-            return false;
-    return batch_statement_joins(write->query);
-}
-
-/* True if ClickHouse finds no rows in the text. A newline would start a row. */
-static bool blank(const char *text)
-{
-    return text[strspn(text, " \t")] == '\0';
-}
-
-static bool is_values(const struct insert_head *head)
-{
-    return head->source == INSERT_VALUES ||
-           (head->source == INSERT_FORMAT && strcmp(head->format, "Values") == 0);
-}
-
-/* True for a client's write in a transaction with `batch`. */
-static bool follows_batches(const struct coord_write *write)
-{
-    return write->op.txn->record.batch && !write->batches && write->share.hop == 0;
-}
-
-/* True if the statement allows batching. body_joins checks the body later. */
-static bool may_batch(const struct coord_write *write)
-{
-    const struct insert_head *head = &write->head;
-    return follows_batches(write) && !write->unready &&
-           (is_values(head) ||
-            (head->source == INSERT_FORMAT && batch_format_joins(head->format))) &&
-           write->body_bytes_told <= write->op.coord->config->batch_body_bytes_max &&
-           blank(write->query + head->data_begin) && settings_join(write);
-}
-
-static bool is_column(void *arg, const char *name, size_t len)
-{
-    const struct coord_write *write = arg;
-    return table_schema_may_name(write->graph->tables[0].schema, name, len);
-}
-
-/* Checks each value against its column's type. */
-static bool rows_join(const struct coord_write *write)
-{
-    const struct insert_head *head = &write->head;
-    const struct ch_table *table = &write->graph->tables[0];
-    char **named;
-    size_t n;
-    if (!insert_head_columns(write->query, strlen(write->query), head, &named, &n))
-        return false;
-    char *const *columns = named ? named : table->columns;
-    n = named ? n : table->n_columns;
-    struct values_type *types = mem_array(n, sizeof *types);
-    for (size_t i = 0; i < n; i++) {
-        size_t len = 0;
-        const char *type = table_schema_type(table->schema, columns[i], &len);
-        if (type)
-            types[i] = values_type_of(type, len);
-    }
-    bool joins = values_join(types, n, write->kept.data, write->kept.len);
-    free(types);
-    if (named)
-        mem_free_texts(named, n);
-    return joins;
-}
-
-static bool body_joins(struct coord_write *write)
-{
-    const char *format = write->head.format;
-    const struct buf *kept = &write->kept;
-    if (is_values(&write->head))
-        return rows_join(write);
-    return batch_body_joins(format, kept->data, kept->len) &&
-           !batch_body_has_header(format, kept->data, kept->len, is_column, write);
-}
-
-/* Continues as a separate INSERT, after the table's batches have ended. */
+/* Continues as a separate INSERT, after the batches that it meets have ended. */
 static void batch_not(struct coord_write *write)
 {
     struct op *op = &write->op;
-    if (follows_batches(write) && batch_end_before(op->txn, &write->write.target, &write->behind))
+    if (follows_batches(write) && batch_end_before(op->txn, write->graph, &write->behind))
         op_retry(op, NULL, BATCH_POLL_MS);
     else
         op_next(op);
@@ -1040,7 +1008,7 @@ static void write_batch(struct op *op)
     if (write_gave_up(write))
         return;
     if (op->tries == 1) {
-        write->collects = may_batch(write);
+        write->collects = write->may_batch && !write->unready;
         if (write->collects) {
             write->flow(write->arg, true);
             return;
@@ -1048,7 +1016,9 @@ static void write_batch(struct op *op)
     }
     bool whole = write->collects && write->body_ended;
     write->collects = false;
-    if (whole && !write_limits_are_near(op->txn, write->target) && body_joins(write)) {
+    const struct write_insert insert = insert_of(write);
+    if (whole && !write_limits_are_near(op->txn, write->target) &&
+        batch_rules_join(&insert, &write->kept, &write->item.header)) {
         struct coord_write_params params = {
             .query = write->query,
             .database = write->client_database,
@@ -1056,9 +1026,11 @@ static void write_batch(struct op *op)
             .settings = write->settings,
             .n_settings = write->n_settings,
         };
-        write->item = (struct batch_item){
-            .data = write->kept.data, .len = write->kept.len, .taken = batch_taken};
-        batch_put(op->txn, &params, &write->write.target, &write->item);
+        write->item.data = write->kept.data;
+        write->item.len = write->kept.len;
+        write->item.graph = write->graph;
+        write->item.taken = batch_taken;
+        batch_put(op->txn, &params, &write->item);
     } else {
         batch_not(write);
     }
@@ -1647,7 +1619,6 @@ static void write_release(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     ch_params_free(write->settings, write->n_settings);
-    free(write->profile);
     forward_free(write->forward);
     mem_free_text(write->share.view);
     drop_kept(write);

@@ -76,7 +76,10 @@ struct forward *forward_new(const struct share_origin *origin, const struct inse
     forward->target = target;
     for (size_t i = 0; i < origin->n_settings; i++)
         add_setting(forward, origin->settings[i].name, origin->settings[i].value);
-    (void)head;
+    for (size_t i = 0; i < head->n_settings; i++) {
+        const char *name = head->settings[i].name;
+        add_setting(forward, name, insert_head_setting(head, name));
+    }
     forward->origin.settings = forward->settings;
     return forward;
 }

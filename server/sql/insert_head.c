@@ -64,6 +64,11 @@ bool insert_setting_refused(const char *name)
     return false;
 }
 
+bool insert_setting_selects(const char *name)
+{
+    return strcmp(name, "profile") == 0 || strcmp(name, "compatibility") == 0;
+}
+
 bool insert_setting_reads(const char *name)
 {
     /* Rows in VALUES may contain subqueries, and a format schema may come from a query. */
@@ -251,88 +256,119 @@ static bool at_query(const struct parse *parse)
            copy.token.kind != TOKEN_END && copy.token.kind != TOKEN_ERROR;
 }
 
-/* Returns the value of the setting whose name is the current token, as far as one token has it. */
-static char *setting_value(const struct parse *parse)
+/* Returns the text of a string literal, in which a doubled quote is one quote. */
+static char *unquoted(const char *text, size_t len)
 {
-    struct parse copy = *parse;
-    advance(&copy);
-    if (!at_char(&copy, '='))
-        return mem_strdup("1");
-    do
-        advance(&copy);
-    while (at_char(&copy, '+'));
-    const char *text = copy.lexer.text + copy.token.begin;
-    size_t len = copy.token.end - copy.token.begin;
-    bool quoted = copy.token.kind == TOKEN_STRING && *text == '\'';
-    return quoted ? mem_strndup(text + 1, len - 2) : mem_strndup(text, len);
-}
-
-/* The INSERT's own SETTINGS win over those of its query. */
-static void note_setting(struct parse *parse, const char *name, bool of_query)
-{
-    struct insert_head *head = parse->head;
-    char **value = strcmp(name, "insert_quorum") == 0            ? &head->quorum
-                   : strcmp(name, "insert_quorum_parallel") == 0 ? &head->quorum_parallel
-                                                                 : NULL;
-    head->reads |= insert_setting_reads(name);
-    if (value && !(of_query && *value)) {
-        free(*value);
-        *value = setting_value(parse);
+    struct buf out = {0};
+    for (size_t i = 1; i + 1 < len; i++) {
+        size_t n = text[i] == '\\' ? 2 : 1;
+        buf_append(&out, text + i, n);
+        i += n - 1 + (text[i] == '\'');
     }
+    char *value = buf_take(&out);
+    sql_tsv_unescape(value);
+    return value;
 }
 
-/* The current token is the name of a setting. */
-static int check_setting(struct parse *parse, bool of_query)
+/* Parses "= value". Newer servers read a bare name as `= 1`. */
+static int parse_setting_value(struct parse *parse, struct insert_setting *setting)
 {
-    char *name = NULL;
-    int code = parse_name(parse, "the name of a setting", false, &name);
-    if (code == 0 && insert_setting_refused(name))
-        code = error_set(
-            parse->error, CHXA_E_SETTING_REFUSED,
-            "the setting %s cannot be changed inside a transaction (at byte %zu of the statement)",
-            name, parse->token.begin + 1);
-    if (code == 0)
-        note_setting(parse, name, of_query);
-    free(name);
-    return code;
-}
-
-/* Parses "= value" of a setting before the source. Newer servers read a bare name as `= 1`. */
-static int parse_setting_value(struct parse *parse)
-{
-    if (!at_char(parse, '='))
+    if (!at_char(parse, '=')) {
+        setting->value = mem_strdup("1");
         return 0;
+    }
     do
         advance(parse);
-    while (at_char(parse, '-') || at_char(parse, '+') || at_char(parse, '.'));
-    if (at_char(parse, '[') || at_char(parse, '(') || at_char(parse, '{'))
-        return skip_brackets(parse, &(size_t){0});
-    if (parse->token.kind == TOKEN_END || parse->token.kind == TOKEN_ERROR ||
-        parse->token.kind == TOKEN_CHAR)
+    while (at_char(parse, '+'));
+    size_t begin = parse->token.begin;
+    const char *text = parse->lexer.text + begin;
+    while (at_char(parse, '-') || at_char(parse, '+') || at_char(parse, '.'))
+        advance(parse);
+    bool quoted = parse->token.kind == TOKEN_STRING && *text == '\'';
+    if (at_char(parse, '[') || at_char(parse, '(') || at_char(parse, '{')) {
+        if (skip_brackets(parse, &setting->end))
+            return parse->error->code;
+    } else if (parse->token.kind == TOKEN_END || parse->token.kind == TOKEN_ERROR ||
+               parse->token.kind == TOKEN_CHAR) {
         return syntax_error(parse, "the value of a setting");
-    advance(parse);
+    } else {
+        setting->end = parse->token.end;
+        advance(parse);
+    }
+    size_t len = setting->end - begin;
+    setting->value = quoted ? unquoted(text, len) : mem_strndup(text, len);
     return 0;
+}
+
+/* Where a SETTINGS clause stands. */
+enum clause {
+    CLAUSE_INSERT,
+    CLAUSE_QUERY,
+    CLAUSE_SUBQUERY,
+    CLAUSE_UNSURE, /* in a query, and its first name has no value: these may be columns */
+};
+
+/* A setting of insert_setting_refused is left out of the statement, unless the result would
+ * surprise the client. The current token follows the setting. */
+static int check_left_out(struct parse *parse, const struct insert_setting *setting,
+                          enum clause clause)
+{
+    const char *advice = NULL;
+    if (strcmp(setting->name, "insert_deduplication_token") == 0 && *setting->value)
+        advice = "chxad does not deduplicate rows. Leave it out, and give the write an id";
+    else if (clause == CLAUSE_UNSURE)
+        advice = "give the first setting of this clause a value";
+    else if (clause == CLAUSE_SUBQUERY && insert_setting_selects(setting->name))
+        advice = "set it for the whole INSERT";
+    if (advice)
+        return error_set(parse->error, CHXA_E_SETTING_REFUSED,
+                         "the setting %s cannot be applied inside a transaction (at byte %zu of "
+                         "the statement): %s",
+                         setting->name, setting->begin + 1, advice);
+    bool ends = parse->token.kind == TOKEN_END || parse->token.kind == TOKEN_WORD ||
+                at_char(parse, ',') || at_char(parse, ';') ||
+                at_char(parse, clause == CLAUSE_INSERT ? '(' : ')');
+    return ends ? 0 : syntax_error(parse, "the end of a setting");
+}
+
+/* Parses name [= value]. The current token is the word SETTINGS or a comma. */
+static int parse_setting(struct parse *parse, enum clause clause)
+{
+    struct insert_head *head = parse->head;
+    struct insert_setting found = {.of_query = clause != CLAUSE_INSERT,
+                                   .is_first = !at_char(parse, ','),
+                                   .lead = parse->token.begin};
+    advance(parse);
+    int code = parse_name(parse, "the name of a setting", false, &found.name);
+    if (code)
+        return code;
+    found.begin = parse->token.begin;
+    found.end = parse->token.end;
+    head->settings = mem_grow(head->settings, head->n_settings, sizeof found);
+    struct insert_setting *setting = &head->settings[head->n_settings++];
+    *setting = found;
+    head->reads |= insert_setting_reads(setting->name);
+    advance(parse);
+    while (at_char(parse, '.')) {
+        /* A custom setting: a.b. */
+        advance(parse);
+        setting->end = parse->token.end;
+        advance(parse);
+    }
+    code = parse_setting_value(parse, setting);
+    if (code == 0 && insert_setting_refused(setting->name))
+        code = check_left_out(parse, setting, clause);
+    return code;
 }
 
 /* SETTINGS name [= value], … before the source. */
 static int parse_settings(struct parse *parse)
 {
-    do {
-        advance(parse);
-        int code = check_setting(parse, false);
-        if (code)
-            return code;
-        advance(parse);
-        while (at_char(parse, '.')) {
-            /* A custom setting: a.b. */
-            advance(parse);
-            advance(parse);
-        }
-        code = parse_setting_value(parse);
-        if (code)
-            return code;
-    } while (at_char(parse, ','));
-    return 0;
+    int code;
+    do
+        code = parse_setting(parse, CLAUSE_INSERT);
+    while (code == 0 && at_char(parse, ','));
+    return code;
 }
 
 /* Only whitespace and comments may follow a `;`. */
@@ -399,6 +435,7 @@ static int parse_values(struct parse *parse)
 struct query_scan {
     size_t depth;          /* bracket depth */
     size_t settings_depth; /* depth of the current SETTINGS clause; SIZE_MAX: none */
+    enum clause clause;    /* the kind of that clause */
     bool has_input;        /* input(…) was seen: the rows come in the body */
 };
 
@@ -414,13 +451,24 @@ static bool setting_follows(const struct parse *parse)
 {
     struct parse copy = *parse;
     advance(&copy);
-    /* The lexer reads a name in typographic quotes as a string; check_setting refuses it. */
+    /* The lexer reads a name in typographic quotes as a string; parse_setting refuses it. */
     if (copy.token.kind != TOKEN_WORD && copy.token.kind != TOKEN_QUOTED &&
         copy.token.kind != TOKEN_STRING)
         return false;
     advance(&copy);
     return at_char(&copy, '=') || at_char(&copy, ',') || at_char(&copy, ')') ||
            at_char(&copy, ';') || copy.token.kind == TOKEN_END || ends_settings(&copy);
+}
+
+/* The current token is the word SETTINGS. */
+static enum clause clause_of_query(const struct parse *parse, size_t depth)
+{
+    struct parse copy = *parse;
+    advance(&copy);
+    advance(&copy);
+    if (!at_char(&copy, '='))
+        return CLAUSE_UNSURE;
+    return depth ? CLAUSE_SUBQUERY : CLAUSE_QUERY;
 }
 
 /* Takes one token of a query; looks for settings at any depth. */
@@ -442,6 +490,7 @@ static int scan_query_token(struct parse *parse, struct query_scan *scan)
         name_next = scan->depth == scan->settings_depth && setting_follows(parse);
     } else if (at_word(parse, "SETTINGS") && setting_follows(parse)) {
         scan->settings_depth = scan->depth;
+        scan->clause = clause_of_query(parse, scan->depth);
         name_next = true;
     } else if (at_word(parse, "INPUT")) {
         struct token next = insert_lexer_peek(&parse->lexer);
@@ -449,8 +498,10 @@ static int scan_query_token(struct parse *parse, struct query_scan *scan)
     } else if (ends_settings(parse)) {
         scan->settings_depth = SIZE_MAX;
     }
+    if (name_next)
+        return parse_setting(parse, scan->clause);
     advance(parse);
-    return name_next ? check_setting(parse, true) : 0;
+    return 0;
 }
 
 /* True at PARALLEL WITH and a second statement, which newer servers run alongside the first. Does
@@ -637,9 +688,23 @@ void insert_head_clear(struct insert_head *head)
     free(head->database);
     free(head->table);
     free(head->format);
-    free(head->quorum);
-    free(head->quorum_parallel);
+    for (size_t i = 0; i < head->n_settings; i++) {
+        free(head->settings[i].name);
+        free(head->settings[i].value);
+    }
+    free(head->settings);
     *head = (struct insert_head){0};
+}
+
+const char *insert_head_setting(const struct insert_head *head, const char *name)
+{
+    const char *value = NULL;
+    for (size_t i = 0; i < head->n_settings; i++) {
+        const struct insert_setting *setting = &head->settings[i];
+        if (strcmp(setting->name, name) == 0 && !(setting->of_query && value))
+            value = setting->value;
+    }
+    return value;
 }
 
 bool insert_head_columns(const char *text, size_t len, const struct insert_head *head,
@@ -652,7 +717,7 @@ bool insert_head_columns(const char *text, size_t len, const struct insert_head 
     bool good = true;
     *ret_columns = NULL;
     *ret_n = 0;
-    if (!token_is_char(&lexer, &token, '('))
+    if (!token_is_char(&lexer, &token, '(') || token.begin == head->source_begin)
         return true;
     do {
         token = insert_lexer_next(&lexer);
@@ -687,13 +752,40 @@ size_t insert_head_rows(const char *text, size_t len, const struct insert_head *
     return at;
 }
 
+/* Appends text[from, to) without the refused settings. A clause that loses all of its settings
+ * also loses the word SETTINGS. */
+static void append_without_refused(const char *text, size_t from, size_t to,
+                                   const struct insert_head *head, struct buf *out)
+{
+    bool needs_word = false;
+    for (size_t i = 0; i < head->n_settings; i++) {
+        const struct insert_setting *setting = &head->settings[i];
+        if (setting->lead < from || setting->end > to)
+            continue;
+        if (insert_setting_refused(setting->name)) {
+            buf_append(out, text + from, setting->lead - from);
+            buf_puts(out, " ");
+            from = setting->end;
+            needs_word = needs_word || setting->is_first;
+            continue;
+        }
+        if (needs_word && !setting->is_first) {
+            buf_append(out, text + from, setting->lead - from);
+            buf_puts(out, "SETTINGS ");
+            from = setting->begin;
+        }
+        needs_word = false;
+    }
+    buf_append(out, text + from, to - from);
+}
+
 void insert_head_rewrite(const char *text, size_t len, const struct insert_head *head,
                          const char *database, const char *table, struct buf *out)
 {
     size_t end = head->end < len ? head->end : len;
     assert(head->target_end <= end);
-    buf_append(out, text, head->target_begin);
+    append_without_refused(text, 0, head->target_begin, head, out);
     /* `INSERT INTO"t"` has no space before the name; our backtick does not need one either. */
     sql_table(out, database, table);
-    buf_append(out, text + head->target_end, end - head->target_end);
+    append_without_refused(text, head->target_end, end, head, out);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Parses the head of an INSERT with a real lexer, so that the target can be rewritten while every
- * other byte stays. Accepts arbitrary bytes and never reads past len. Pure; any thread.
+ * other byte stays but those of settings that the node overrides. Accepts arbitrary bytes and never reads past len. Pure; any thread.
  *
  * Accepted: [WITH …] INSERT INTO [TABLE] [db.]table [(columns, * EXCEPT …)] [SETTINGS …] followed
  * by FORMAT X, VALUES, or SELECT/WITH … (in brackets or not); any line breaks, comments (two
@@ -29,6 +29,15 @@ enum insert_source {
     INSERT_SELECT, /* SELECT or WITH: no body */
 };
 
+/* An entry of a SETTINGS clause. */
+struct insert_setting {
+    char *name, *value; /* unquoted, as in a URL */
+    bool of_query;      /* in a clause of the SELECT, not of the INSERT */
+    bool is_first;      /* of its clause */
+    /* Offsets of the word SETTINGS or the comma before it, of its name, and of its end. */
+    size_t lead, begin, end;
+};
+
 struct insert_head {
     char *database;      /* unquoted; NULL: not given */
     char *table;         /* unquoted */
@@ -36,7 +45,8 @@ struct insert_head {
     size_t target_end;
     size_t source_begin; /* offset of FORMAT, VALUES or the query, after columns and SETTINGS */
     bool reads; /* may read other data: it has a query, or a setting of insert_setting_reads */
-    char *quorum, *quorum_parallel; /* values of insert_quorum… in SETTINGS, unquoted; or NULL */
+    struct insert_setting *settings; /* of all SETTINGS clauses, in order */
+    size_t n_settings;
     enum insert_source source;
     char *format; /* for INSERT_FORMAT, as written; else NULL */
     /* Offset right after FORMAT X or VALUES, before any whitespace; len for INSERT_SELECT. */
@@ -52,7 +62,7 @@ typedef const char *insert_parameter(void *arg, const char *name);
 /*
  * Parses text[0..len). Errors: CHXA_E_INVALID_QUERY (not an INSERT, syntax, trailing statement
  * after `;`), CHXA_E_TARGET_UNSUPPORTED (INSERT INTO FUNCTION …), CHXA_E_SETTING_REFUSED (a
- * SETTINGS clause with one of insert_setting_refused); the message gives the position. After
+ * setting that can neither be applied nor left out); the message gives the position. After
  * success, call insert_head_clear.
  */
 int insert_head_parse(const char *text, size_t len, struct insert_head *ret_head,
@@ -73,13 +83,17 @@ enum insert_kind {
 enum insert_kind insert_head_kind(const char *text, size_t len, bool whole);
 void insert_head_clear(struct insert_head *head);
 
+/* Returns the value that the statement gives a setting, or NULL. The INSERT's own clause wins over
+ * those of its query. */
+const char *insert_head_setting(const struct insert_head *head, const char *name);
+
 /* Returns the names in the column list, in order; none if there is no list. Free them with
  * mem_free_texts. False, with no names, if the list has expressions (* EXCEPT, COLUMNS). */
 bool insert_head_columns(const char *text, size_t len, const struct insert_head *head,
                          char ***ret_columns, size_t *ret_n);
 
-/* Appends the statement up to head->end or len, with the target replaced by `database`.`table`.
- * Pass head->data_begin as len to get only the head. */
+/* Appends the statement up to head->end or len, with the target replaced by `database`.`table`,
+ * and without the settings of insert_setting_refused. Pass head->data_begin as len to get only the head. */
 void insert_head_rewrite(const char *text, size_t len, const struct insert_head *head,
                          const char *database, const char *table, struct buf *out);
 
@@ -89,8 +103,12 @@ void insert_head_rewrite(const char *text, size_t len, const struct insert_head 
  * a text, send [0, data_begin) in the URL and [rows, len) as the body. */
 size_t insert_head_rows(const char *text, size_t len, const struct insert_head *head);
 
-/* True for settings that a client may not set on a staged INSERT, in SETTINGS or in the URL. */
+/* True for settings that must not reach a staged INSERT. They are left out of a client's URL, of
+ * its SETTINGS and of its profile. */
 bool insert_setting_refused(const char *name);
+/* True for `profile` and `compatibility`. They are refused, but the settings that they stand for
+ * apply: see ch/caller_profile.h. */
+bool insert_setting_selects(const char *name);
 /* True for settings that let an INSERT read tables or files with the rights of its user. */
 bool insert_setting_reads(const char *name);
 

@@ -262,7 +262,7 @@ def test_rows_are_those_of_the_bodies_alone(engine, client, xid, kind):
         together = rows_of(engine, target)
         batched, refused = batched + (n or 0), refused + (n is None)
         assert n is None or once == together, (number, once - together, together - once, bodies)
-    assert (batched == 0) is (kind == "Native") and refused * 4 <= groups, (batched, refused, groups)
+    assert batched and refused * 4 <= groups, (batched, refused, groups)
 
 
 # A type: literals of it, and what is not quite one.

@@ -193,7 +193,7 @@ def test_errors_are_clickhouses(engine, node, client, table, xid):
     refused(60, 422, rows(0, 1), query=f"INSERT INTO {engine.table('none')} FORMAT TSV")
     refused(62, 400, b"", query=f"INSERT INTO {table}")
     refused(62, 400, b"", query=f"INSERT INTO {table} SELECT 1, '2'; DROP TABLE {table}")
-    refused(452, 400, rows(0, 1), query=f"INSERT INTO {table} SETTINGS async_insert = 1 FORMAT TSV")
+    refused(452, 400, rows(0, 1), query=f"INSERT INTO {table} SETTINGS insert_deduplication_token = 'x' FORMAT TSV")
     refused(48, 422, rows(0, 1), query="INSERT INTO FUNCTION null('n UInt64') FORMAT TSV")
     refused(649, 404, rows(0, 1), query=f"INSERT INTO {table} FORMAT TSV", chxa_txn="nobody")
     refused(36, 400, rows(0, 1), query=f"INSERT INTO {table} FORMAT TSV", chxa_txn="no/body")

@@ -133,11 +133,10 @@ def test_syntax_error(writes):
     )
 
 
-def test_settings_that_break_atomicity(writes):
-    for setting in ("async_insert = 1", "wait_for_async_insert=0", "timeout_overflow_mode = 'break'", "insert_deduplication_token = 'x'"):
-        statement = f"INSERT INTO {writes.table} SETTINGS {setting} FORMAT TabSeparated"
-        answer = writes.client.write(writes.xid, statement, b"10\n").fails("SETTING_REFUSED")
-        assert (answer["xid"], answer["state"], answer["owner"]) == (writes.xid, "Initialized", "n1")
+def test_a_token_for_deduplication(writes):
+    statement = f"INSERT INTO {writes.table} SETTINGS insert_deduplication_token = 'x' FORMAT TabSeparated"
+    answer = writes.client.write(writes.xid, statement, b"10\n").fails("SETTING_REFUSED")
+    assert (answer["xid"], answer["state"], answer["owner"]) == (writes.xid, "Initialized", "n1")
 
 
 def head(writes, *headers, method="POST"):

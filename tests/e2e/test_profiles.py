@@ -1,69 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Profiles and databases that a plain INSERT accepts. Each user of these servers has a profile of the same name."""
+"""Profiles and databases that a plain INSERT accepts."""
 import re
 
 import pytest
 
 import servers
+from profiled import NEWER, engine  # noqa: F401
 from replicas import COLUMNS, INSERT, ROW, Pair
 from rest import Client, until
-from tables import Engine
-
-
-def fixed(name):
-    return f"<constraints><{name}><readonly/></{name}></constraints>"
-
-
-def settings(**values):
-    return "".join(f"<{name}>{value}</{name}>" for name, value in values.items())
-
-
-BOTH = {
-    "quorate": settings(insert_quorum=2),
-    "empty": settings(empty_result_for_aggregation_by_empty_set=1),
-    "extreme": settings(extremes=1),
-    "short": settings(max_result_rows=1, result_overflow_mode="break", max_rows_to_read=10),
-    "hasty": settings(max_execution_time=1, timeout_overflow_mode="break"),
-}
-NEWER = {
-    "cached": settings(use_query_cache=1, insert_quorum=0),
-    "paged": settings(limit=1, offset=1),
-    "verbose": settings(show_table_uuid_in_table_create_query_if_not_nil=1),
-    "careful": fixed("max_table_size_to_drop"),
-    "stable": fixed("allow_suspicious_codecs"),
-    "asynchronous": settings(async_insert=1) + fixed("async_insert"),
-    "sequential": settings(insert_quorum=2, insert_quorum_parallel=0),
-}
-
-
-@pytest.fixture(scope="module")
-def profiled(lab, folder):
-    started = {}
-
-    def start(name):
-        if name not in started:
-            kind, profiles = (servers.ClickHouse18, BOTH) if name == "18.16" else (servers.ClickHouse26, BOTH | NEWER)
-            server = kind(folder / f"profiled-{name}", lab.zookeeper)
-            server.profiles = "".join(f"<{user}>{text}</{user}>" for user, text in profiles.items())
-            server.users = "".join(
-                f"<{user}><password/><networks><ip>127.0.0.1</ip></networks><profile>{user}</profile>"
-                f"<quota>default</quota></{user}>"
-                for user in profiles
-            )
-            started[name] = server.start()
-        return started[name]
-
-    yield start
-    for server in started.values():
-        server.kill()
-
-
-@pytest.fixture
-def engine(profiled, engine_name, home):
-    engine = Engine(profiled(engine_name), home.name.replace("home-", "db"))
-    engine.clean_staged()
-    engine.create()
-    return engine
 
 
 @pytest.mark.parametrize("user", ["empty", "extreme", "short", "cached", "paged", "careful", "stable", "verbose"])
@@ -115,7 +59,7 @@ def test_a_profile_in_the_url(engine, start_node, xid):
     client.write(xid, INSERT.format(pair.here), ROW, profile="quorate").ok()
     pair.holds_up(client, xid, rows=2)
     client.begin(f"{xid}:others").ok(201)
-    for profile in ["default", "unknown", "short", "extreme"] + ([] if engine.is_old else ["paged", "cached"]):
+    for profile in ["default", "short", "extreme"] + ([] if engine.is_old else ["paged", "cached"]):
         client.write(f"{xid}:others", INSERT.format(pair.here), ROW, profile=profile).ok()
 
 

@@ -214,7 +214,7 @@ def test_a_row_that_a_view_cannot_take(engine, client, xid):
     assert "strict" in answer.error["message"]
     if not engine.is_old:
         ignoring = f"INSERT INTO {source} SETTINGS materialized_views_ignore_errors = 1 FORMAT TSV"
-        client.write(xid, ignoring, b"12\n13\n").fails("SETTING_REFUSED")
+        client.write(xid, ignoring, b"12\n13\n").fails("CLICKHOUSE_REJECTED")
     client.write(xid, insert, b"3\n", "third").ok()
     client.commit(xid).ok()
     assert engine.query(f"SELECT k FROM {source} ORDER BY k") == "1\n2\n3\n"

@@ -8,7 +8,16 @@
 #include "format/batch_values.h"
 #include "fuzz/target.h"
 
-static const char *const formats[] = {"TSV", "TSKV", "CSV", "JSONEachRow", "RowBinary", "Values"};
+static const char *const formats[] = {"TSV",
+                                      "TSKV",
+                                      "CSV",
+                                      "JSONEachRow",
+                                      "RowBinary",
+                                      "Values",
+                                      "CSVWithNames",
+                                      "TSVWithNamesAndTypes",
+                                      "JSONCompactEachRow",
+                                      "JSONCompactEachRowWithNames"};
 
 /* The columns of the rows of VALUES. */
 static const char *const types[] = {"Nullable(Int16)", "Decimal(9, 2)", "Float64", "String",
@@ -16,14 +25,17 @@ static const char *const types[] = {"Nullable(Int16)", "Decimal(9, 2)", "Float64
 #define N_TYPES (sizeof types / sizeof *types)
 
 /* Two bodies in one: where a text or a number is open at the end, the next one would go on with it. */
-static bool joins(const char *format, const char *data, size_t len)
+static bool joins(const char *format, const char *data, size_t len, struct batch_header *ret_header)
 {
-    struct values_type columns[N_TYPES];
-    if (strcmp(format, "Values") != 0)
-        return batch_body_joins(format, data, len);
-    for (size_t i = 0; i < N_TYPES; i++)
-        columns[i] = values_type_of(types[i], strlen(types[i]));
-    return values_join(columns, N_TYPES, data, len);
+    struct values_type values[N_TYPES];
+    struct batch_column columns[N_TYPES];
+    for (size_t i = 0; i < N_TYPES; i++) {
+        values[i] = values_type_of(types[i], strlen(types[i]));
+        columns[i] = (struct batch_column){&"abcde"[i], types[i], strlen(types[i])};
+    }
+    if (strcmp(format, "Values") == 0)
+        return values_join(values, N_TYPES, data, len);
+    return batch_body_joins(&(struct batch_body){format, columns, N_TYPES, data, len}, ret_header);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -35,11 +47,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     size_t len = strlen(first);
     char *second = fuzz_text(data + 1 + len, size - 1 - len);
     size_t second_len = size - 1 - len;
-    if (joins(format, first, len) && joins(format, second, second_len)) {
+    struct batch_header header = {0}, later = {0};
+    if (joins(format, first, len, &header) && joins(format, second, second_len, &later)) {
         struct buf both = {0};
         buf_append(&both, first, len);
-        buf_append(&both, second, second_len);
-        assert(joins(format, both.data, both.len));
+        buf_append(&both, second + later.bytes, second_len - later.bytes);
+        assert(joins(format, both.data, both.len, &later) && strcmp(later.key, header.key) == 0);
         buf_clear(&both);
     }
     free(first);

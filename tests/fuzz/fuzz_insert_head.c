@@ -21,6 +21,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             abort();
         assert(strcmp(again.database, "d`b") == 0 && strcmp(again.table, "s_1") == 0);
         assert(again.source == head.source);
+        for (size_t i = 0; i < again.n_settings; i++)
+            assert(!insert_setting_refused(again.settings[i].name));
         assert((again.format != NULL) == (head.format != NULL));
         assert(!head.format || strcmp(again.format, head.format) == 0);
         assert(out.len - again.data_begin == head.end - head.data_begin ||

@@ -5,6 +5,7 @@
 #include "format/batch_body.h"
 #include "lib/suite.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static const struct {
@@ -70,33 +71,36 @@ static const struct {
     {"JSONEachRow", "{\"a\":\"\\}", false},
     {"JSONEachRow", "{\"a\":{\"b\":1}", false},
     {"JSONEachRow", "{\"a\":1}}", false},
-    {"RowBinary", "\x01", true},
-    {"Native", "\x01", false}, /* an empty block ends the reading */
+    {"JSONEachRow", "{\"a\":1},", false},
+    {"JSONCompactEachRow", "[1, [2]]\n[\"]\"],[3]", true},
+    {"JSONCompactEachRow", "[1]\n[2", false},
+    {"JSONCompactEachRow", "[1];[2]", false},
     {"Values", "(1)", false},  /* a `;` in one would hide the next */
-    {"CSVWithNames", "a\n1\n", false},
-    {"TSVWithNames", "a\n1\n", false},
+    {"CSV", "\r1,a\n", false}, /* LF CR is one line end */
+    {"TSKVWithNames", "a\na=1\n", false},
     {"Parquet", "PAR1", false},
     {"tsv", "1\n", false}, /* names are as ClickHouse has them */
 };
 
+static const struct batch_column columns[] = {{.name = "a"}, {.name = "b c"}};
+
+static bool joins(const char *format, const char *data, size_t len, struct batch_header *ret_header)
+{
+    return batch_body_joins(&(struct batch_body){format, columns, 2, data, len}, ret_header);
+}
+
 START_TEST(bodies_join)
 {
-    bool joins = batch_body_joins(bodies[_i].format, bodies[_i].body, strlen(bodies[_i].body));
-    ck_assert_msg(joins == bodies[_i].joins, "%s: %s", bodies[_i].format, bodies[_i].body);
-    if (joins)
-        ck_assert(batch_format_joins(bodies[_i].format));
+    struct batch_header header;
+    bool is = joins(bodies[_i].format, bodies[_i].body, strlen(bodies[_i].body), &header);
+    ck_assert_msg(is == bodies[_i].joins, "%s: %s", bodies[_i].format, bodies[_i].body);
+    if (is)
+        ck_assert(batch_format_joins(bodies[_i].format) && header.bytes == 0);
 }
 
 START_TEST(a_nul_is_a_byte_like_others)
 {
-    ck_assert(batch_body_joins("TSV", "a\0b\n", 4));
-    ck_assert(batch_body_joins("RowBinary", "\0", 1));
-}
-
-static bool is_a_or_b(void *arg, const char *name, size_t len)
-{
-    (void)arg;
-    return len == 1 && (*name == 'a' || *name == 'b');
+    ck_assert(joins("TSV", "a\0b\n", 4, &(struct batch_header){0}));
 }
 
 START_TEST(a_header_is_known)
@@ -105,34 +109,83 @@ START_TEST(a_header_is_known)
         const char *format, *body;
         bool is;
     } lines[] = {
-        {"CSV", "a,b\n1,2\n", true},  {"CSV", "\"b\" , 'a'\r\n1,2\n", true},
-        {"CSV", "a;b\n", false},      {"CSV", "a", true},
-        {"CSV", "a,c\n", false},      {"CSV", "a,\n", false},
-        {"CSV", "1,2\na,b\n", false}, {"TSV", "a\tb\n1\t2\n", true},
-        {"TabSeparated", "b", true},  {"TSV", "a,b\n", false},
-        {"TSKV", "a\tb\n", false},    {"JSONEachRow", "a", false},
-        {"RowBinary", "a", false},
+        {"CSV", "a,b c\n1,2\n", true},
+        {"CSV", "\"b c\" , 'A'\r\n1,2\n", true},
+        {"CSV", ",a,b c\n0,1,2\n", true}, /* as pandas writes it */
+        {"CSV", "\"x\ny,\"\"\",b c,a\n", true},
+        {"CSV", "'x,a,b c,y'\n", true},
+        {"CSV", "a;b\n", false},
+        {"CSV", "a\n", true},
+        {"CSV", "a,c\n", false},
+        {"CSV", "a,\n", false},
+        {"CSV", "1,2,3\n", false},
+        {"CSV", "1,2\na,b c\n", false},
+        {"TSV", "a\tb c\n1\t2\n", true},
+        {"TSV", "\t\\x61\tb c\n", true},
+        {"TSV", "\\N\t\\N\n", false},
+        {"TabSeparated", "b c\n", true},
+        {"TSV", "a,b c\n", false},
+        {"TSKV", "a\tb c\n", false},
     };
+    struct batch_header header;
     for (size_t i = 0; i < sizeof lines / sizeof *lines; i++)
-        ck_assert_msg(batch_body_has_header(lines[i].format, lines[i].body, strlen(lines[i].body),
-                                            is_a_or_b, NULL) == lines[i].is,
+        ck_assert_msg(joins(lines[i].format, lines[i].body, strlen(lines[i].body), &header) !=
+                          lines[i].is,
                       "%s: %s", lines[i].format, lines[i].body);
+}
+
+static const struct {
+    const char *format, *header, *rows;
+    bool joins;
+} named[] = {
+    {"CSVWithNames", "a,b\n", "1,2\n", true},
+    {"CSVWithNames", "\"a\",\"b\"\r\n", "a,b c\r\n", true},
+    {"CSVWithNames", "a,b\n", "1,2", false},
+    {"CSVWithNames", "a,b\n", "", false},
+    {"CSVWithNames", "a,b\r1,2\n", "1,2\n", false},
+    {"CSVWithNames", "a,\"b\n\"\n", "1,2\n", false},
+    {"CSVWithNamesAndTypes", "a\nString\n", "1\n", true},
+    {"CSVWithNamesAndTypes", "a\nString\n", "", false},
+    {"TSVWithNames", "a\tb\n", "1\t2\n", true},
+    {"TSVWithNames", "a\\\nb\n", "1\n", false},
+    {"TSVWithNames", "a\n", "1\r\n", false},
+    {"TabSeparatedWithNamesAndTypes", "a\nString\n", "1\n", true},
+    {"JSONCompactEachRowWithNames", "[\"a\"]", "[1]\n[2]\n", true},
+    {"JSONCompactEachRowWithNamesAndTypes", "[\"a\"]\n[\"Int8\"]", "\n[1]\n", true},
+    {"JSONCompactEachRowWithNamesAndTypes", "[\"a\"]\n[\"Int8\"]", "\n", false},
+};
+
+START_TEST(a_named_header_is_measured)
+{
+    char body[100], key[HASH_HEX_BYTES + 1];
+    struct batch_header header;
+    size_t len = (size_t)snprintf(body, sizeof body, "%s%s", named[_i].header, named[_i].rows);
+    ck_assert_msg(joins(named[_i].format, body, len, &header) == named[_i].joins, "%s", body);
+    if (named[_i].joins) {
+        ck_assert_uint_eq(header.bytes, strlen(named[_i].header));
+        hash_of(body, header.bytes, key);
+        ck_assert_str_eq(header.key, key);
+    }
 }
 
 START_TEST(settings_of_the_whole_insert_part)
 {
-    ck_assert(!batch_setting_joins("input_format_allow_errors_num"));
-    ck_assert(!batch_setting_joins("format_csv_delimiter"));
-    ck_assert(!batch_setting_joins("input_format_tsv_skip_first_lines"));
-    ck_assert(batch_setting_joins("input_format_null_as_default"));
-    ck_assert(!batch_statement_joins(
-        "INSERT INTO t settings Input_Format_Allow_Errors_Num=1 FORMAT CSV"));
-    ck_assert(batch_statement_joins("INSERT INTO t_csv_ FORMAT CSV"));
-    ck_assert(batch_statement_joins("INSERT INTO t SETTINGS max_threads = 1 FORMAT CSV"));
+    ck_assert(!batch_setting_joins("Values", "input_format_allow_errors_num", "1"));
+    ck_assert(batch_setting_joins("CSV", "input_format_allow_errors_num", "0"));
+    ck_assert(!batch_setting_joins("CSVWithNames", "format_csv_delimiter", ";"));
+    ck_assert(!batch_setting_joins("CSV", "format_csv_allow_double_quotes", "0"));
+    ck_assert(batch_setting_joins("TSV", "format_csv_delimiter", ";"));
+    ck_assert(!batch_setting_joins("TSV", "input_format_tsv_skip_first_lines", "1"));
+    ck_assert(
+        !batch_setting_joins("RowBinaryWithNames", "input_format_with_names_use_header", "0"));
+    ck_assert(
+        !batch_setting_joins("Native", "input_format_native_decode_types_in_binary_format", "1"));
+    ck_assert(batch_setting_joins("CSV", "input_format_null_as_default", "0"));
 }
 
 int main(void)
 {
     return suite_main(0, NULL, NULL, {bodies_join, ROWS(bodies)}, {a_header_is_known, 1},
+                      {a_named_header_is_measured, ROWS(named)},
                       {settings_of_the_whole_insert_part, 1}, {a_nul_is_a_byte_like_others, 1});
 }

@@ -169,33 +169,16 @@ static const struct refused refused[] = {
     {"INSERT INTO t SETTINGS a = [1 VALUES", CHXA_E_INVALID_QUERY, "a closing bracket"},
     {"INSERT INTO t SETTINGS {p:Identifier} = 1 VALUES", CHXA_E_INVALID_QUERY,
      "found a query parameter"},
-    {"INSERT INTO t SETTINGS async_insert = 1 VALUES", CHXA_E_SETTING_REFUSED, "async_insert"},
-    {"INSERT INTO t SELECT 1 SETTINGS max_execution_time = 1, timeout_overflow_mode = 'break'",
-     CHXA_E_SETTING_REFUSED, "timeout_overflow_mode"},
-    {"INSERT INTO t SETTINGS async_insert VALUES", CHXA_E_SETTING_REFUSED, "async_insert"},
     {"INSERT INTO t FORMAT TSV settings a=1", CHXA_E_SETTING_REFUSED, "before FORMAT"},
-    {"INSERT INTO t SETTINGS a=1, `async_insert`=1 FORMAT TSV", CHXA_E_SETTING_REFUSED,
-     "async_insert"},
     {"INSERT INTO t SETTINGS a=[1,2], \"insert_deduplication_token\"='x' SELECT 1",
      CHXA_E_SETTING_REFUSED, "insert_deduplication_token"},
-    {"INSERT INTO t SELECT 1 SETTINGS a = 1, async_insert = 1", CHXA_E_SETTING_REFUSED,
-     "async_insert"},
     {"INSERT INTO t SELECT 1 SETTINGS async_insert", CHXA_E_SETTING_REFUSED, "async_insert"},
     {"INSERT INTO t SELECT 1 SETTINGS a, async_insert", CHXA_E_SETTING_REFUSED, "async_insert"},
-    {"INSERT INTO t (SELECT 1 settings/**/async_insert/**/=1)", CHXA_E_SETTING_REFUSED,
-     "async_insert"},
-    {"INSERT INTO t SELECT * FROM (SELECT 1 SETTINGS max_insert_block_size=1)",
-     CHXA_E_SETTING_REFUSED, "max_insert_block_size"},
-    {"INSERT INTO t SELECT 1 SETTINGS a=[1,2], b={'x':1}, async_insert=1", CHXA_E_SETTING_REFUSED,
-     "async_insert"},
-    {"INSERT INTO t SELECT 1 SETTINGS a=1, async_insert FORMAT TSV", CHXA_E_SETTING_REFUSED,
-     "async_insert"},
-    {"INSERT INTO t SELECT * FROM input('a Int8') SETTINGS async_insert=1 FORMAT TSV",
-     CHXA_E_SETTING_REFUSED, "async_insert"},
+    {"INSERT INTO t SELECT settings a, dialect = 'x' FROM s", CHXA_E_SETTING_REFUSED, "dialect"},
+    {"INSERT INTO t SELECT 1 SETTINGS async_insert = 1 + 1", CHXA_E_INVALID_QUERY, "the end of a"},
     {"INSERT INTO t SELECT 1 SETTINGS `async\\_insert`=1", CHXA_E_INVALID_QUERY, "escape"},
     {"WITH x AS (SELECT 1 SETTINGS profile='p') INSERT INTO t SELECT 1", CHXA_E_SETTING_REFUSED,
      "profile"},
-    {"INSERT INTO t SELECT 1 SETTINGS dialect = 'kusto'", CHXA_E_SETTING_REFUSED, "dialect"},
     {"INSERT INTO t SELECT 1 SETTINGS “async_insert” = 1", CHXA_E_INVALID_QUERY,
      "the name of a setting"},
     /* A second statement, which 26.7 runs beside the first. */
@@ -592,13 +575,68 @@ START_TEST(tells_what_reads)
     insert_head_clear(&head);
 }
 
+/* ---- settings that the node overrides ---- */
+
+static const struct {
+    const char *text, *staged;
+} overridden[] = {
+    {"SETTINGS async_insert = 0 FORMAT CSV", "  FORMAT CSV"},
+    {"SETTINGS async_insert VALUES (1)", "  VALUES (1)"},
+    {"SETTINGS async_insert=1, wait_for_async_insert=1 FORMAT CSV", "   FORMAT CSV"},
+    {"SETTINGS a=1, `async_insert`=1 FORMAT TSV", "SETTINGS a=1  FORMAT TSV"},
+    {"SETTINGS profile='p',dialect='x',a=-1,b FORMAT TSV", "  SETTINGS a=-1,b FORMAT TSV"},
+    {"SETTINGS a=1,profile='p',b=2 FORMAT TSV", "SETTINGS a=1 ,b=2 FORMAT TSV"},
+    {"SETTINGS insert_deduplication_token='' VALUES", "  VALUES"},
+    {"SETTINGS async_insert=0 SELECT 1 SETTINGS a=1", "  SELECT 1 SETTINGS a=1"},
+    {"SELECT 1 SETTINGS a=1, timeout_overflow_mode = 'break'", "SELECT 1 SETTINGS a=1 "},
+    {"(SELECT 1 settings/**/async_insert/**/=1)", "(SELECT 1  )"},
+    {"SELECT * FROM (SELECT 1 SETTINGS max_insert_block_size=1)", "SELECT * FROM (SELECT 1  )"},
+    {"SELECT 1 SETTINGS a=[1,2], b={'x':1}, async_insert=1",
+     "SELECT 1 SETTINGS a=[1,2], b={'x':1} "},
+    {"SELECT 1 SETTINGS a=1, async_insert FORMAT TSV", "SELECT 1 SETTINGS a=1  FORMAT TSV"},
+    {"SELECT * FROM input('a Int8') SETTINGS async_insert=1 FORMAT TSV",
+     "SELECT * FROM input('a Int8')   FORMAT TSV"},
+};
+
+START_TEST(leaves_out_what_the_node_overrides)
+{
+    char *text = mem_printf("INSERT INTO t %s", overridden[_i].text);
+    char *staged = mem_printf("INSERT INTO `d`.`s` %s", overridden[_i].staged);
+    struct insert_head head = {0};
+    struct error error = {0};
+    struct buf out = {0};
+    ck_assert_msg(insert_head_parse(text, strlen(text), &head, &error) == 0, "%s", text);
+    insert_head_rewrite(text, strlen(text), &head, "d", "s", &out);
+    ck_assert_str_eq(buf_str(&out), staged);
+    buf_clear(&out);
+    insert_head_clear(&head);
+    free(staged);
+    free(text);
+}
+
+START_TEST(tells_the_values_of_settings)
+{
+    static const char text[] = "INSERT INTO t SETTINGS a = 'it''s \\'\\\\', b = -1.5, c, d = +2, "
+                               "e = {'x': 1}, d = 3 SELECT 1 SETTINGS d = 4, f = 5";
+    static const char *const values[][2] = {{"a", "it's '\\"}, {"b", "-1.5"},     {"c", "1"},
+                                            {"d", "3"},        {"e", "{'x': 1}"}, {"f", "5"},
+                                            {"g", NULL}};
+    struct insert_head head = {0};
+    struct error error = {0};
+    ck_assert_int_eq(insert_head_parse(text, strlen(text), &head, &error), 0);
+    for (size_t i = 0; i < sizeof values / sizeof *values; i++)
+        ck_assert_pstr_eq(insert_head_setting(&head, values[i][0]), values[i][1]);
+    insert_head_clear(&head);
+}
+
 int main(void)
 {
-    return suite_main(30, NULL, NULL, {accepts, N_ACCEPTED}, {refuses, N_REFUSED},
-                      {survives_every_cut, 1}, {survives_odd_bytes, 1},
-                      {lone_semicolon_behind_the_format_is_dropped, 1}, {columns_of_the_list, 1},
-                      {rows_in_the_text, 1}, {many_dollars_are_bounded, 1},
-                      {deep_brackets_are_no_recursion, 1}, {settings_list, 1},
-                      {parameters_in_the_target, ROWS(parameters)}, {tells_an_insert, ROWS(kinds)},
-                      {tells_an_insert_from_any_prefix, 1}, {tells_what_reads, ROWS(sources)});
+    return suite_main(
+        30, NULL, NULL, {accepts, N_ACCEPTED}, {refuses, N_REFUSED}, {survives_every_cut, 1},
+        {survives_odd_bytes, 1}, {lone_semicolon_behind_the_format_is_dropped, 1},
+        {columns_of_the_list, 1}, {rows_in_the_text, 1}, {many_dollars_are_bounded, 1},
+        {deep_brackets_are_no_recursion, 1}, {settings_list, 1},
+        {parameters_in_the_target, ROWS(parameters)}, {tells_an_insert, ROWS(kinds)},
+        {tells_an_insert_from_any_prefix, 1}, {tells_what_reads, ROWS(sources)},
+        {leaves_out_what_the_node_overrides, ROWS(overridden)}, {tells_the_values_of_settings, 1});
 }

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Compares two accounts' system.settings, and decides which of the caller's values a staged INSERT
+ * gets. Pure; any thread. Internal to caller_profile.c.
+ */
+#ifndef CHXA_CH_PROFILE_COMPARE_H
+#define CHXA_CH_PROFILE_COMPARE_H
+
+#include "ch/caller_profile.h"
+
+/* Returns the query for an account's settings, for the caller to free. The answer is a single
+ * value, so that no limit on result rows can cut it. is_old: 18.16, which has no constraints.
+ * lifts: also switch off the settings that could still cut or refuse it. */
+char *profile_sql(bool is_old, bool lifts);
+
+/* True if the answer has a whole list of settings. */
+bool profile_is_whole(const struct buf *answer);
+
+/* Takes two whole answers. `user` is for the messages. 0, SETTING_REFUSED or ACCESS_DENIED. Clear
+ * the profile in any case. */
+int profile_compare(const struct buf *of_caller, const struct buf *of_node, const char *user,
+                    struct caller_profile *ret_profile, struct error *error);
+void profile_clear(struct caller_profile *profile);
+
+#endif

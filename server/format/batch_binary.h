@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * batch_body_joins for RowBinary and Native. Nothing in these formats marks the end of a row, so the
+ * next body would complete a truncated one. We therefore walk over every value, and join only a
+ * body that ends where a row or a block ends. Pure; any thread. Internal to batch_body.c.
+ */
+#ifndef CHXA_FORMAT_BATCH_BINARY_H
+#define CHXA_FORMAT_BATCH_BINARY_H
+
+#include "format/batch_body.h"
+
+/* What RowBinary has besides the values. */
+enum row_binary {
+    ROW_BINARY_PLAIN,
+    ROW_BINARY_NAMES,
+    ROW_BINARY_NAMES_AND_TYPES,
+    ROW_BINARY_DEFAULTS, /* a byte before each value says whether it is left out */
+};
+
+/* True if the body has one or more whole rows. *ret_header_bytes: where they begin. */
+bool row_binary_joins(const struct batch_body *body, enum row_binary kind,
+                      size_t *ret_header_bytes);
+
+/* True if the body has one or more whole blocks, all with the same columns and with rows. (An
+ * empty block ends the input.) ret_key: a hash of the columns' names and types. */
+bool native_joins(const struct batch_body *body, char ret_key[HASH_HEX_BYTES + 1]);
+
+#endif

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See view_rows.h.
+ */
+#include "sql/view_rows.h"
+
+#include "base/mem.h"
+#include "proto/text.h"
+#include "sql/insert_lexer.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+/* ClickHouse prints keywords in capitals. An ANY, RIGHT or FULL join looks at all left rows. */
+static const char keywords[] = "HAVING LIMIT OFFSET DISTINCT OVER UNION INTERSECT EXCEPT ORDER ANY "
+                               "RIGHT FULL PASTE ROLLUP CUBE GROUPING TOTALS";
+
+/* How the names of aggregate functions begin. A view may use them without GROUP BY. */
+static const char *const aggregates[] = {
+    "count",   "sum",       "avg",        "min",       "max",       "any",
+    "arg",     "uniq",      "quantile",   "median",    "group",     "topK",
+    "approx_", "stddev",    "var",        "corr",      "covar",     "skew",
+    "kurt",    "entropy",   "histogram",  "window",    "retention", "sequence",
+    "delta",   "first_val", "last_value", "array_agg", NULL,
+};
+
+static bool ends_with(const char *name, const char *suffix)
+{
+    size_t len = strlen(name), n = strlen(suffix);
+    return len > n && strcmp(name + len - n, suffix) == 0;
+}
+
+static enum view_rows rows_of_function(const char *name)
+{
+    if (chxa_has_word("count countIf sum sumIf sumMap", name, strncasecmp) ||
+        ends_with(name, "State") || ends_with(name, "StateIf"))
+        return VIEW_ROWS_SUMS;
+    if (chxa_has_word("min max any anyLast minIf maxIf", name, strncasecmp))
+        return VIEW_ROWS_PICKS;
+    for (const char *const *prefix = aggregates; *prefix; prefix++)
+        if (strncasecmp(name, *prefix, strlen(*prefix)) == 0)
+            return VIEW_ROWS_DEPENDS;
+    return VIEW_ROWS_EACH;
+}
+
+static enum view_rows rows_of_word(const char *word, bool is_called)
+{
+    if (chxa_has_word(keywords, word, strncmp))
+        return VIEW_ROWS_DEPENDS;
+    if (strcmp(word, "GROUP") == 0)
+        return VIEW_ROWS_SUMS;
+    return is_called ? rows_of_function(word) : VIEW_ROWS_EACH;
+}
+
+enum view_rows view_rows_of(const char *select)
+{
+    struct insert_lexer lexer = {.text = select, .len = strlen(select)};
+    enum view_rows most = view_rows_sees_block(select) ? VIEW_ROWS_DEPENDS : VIEW_ROWS_EACH;
+    while (most != VIEW_ROWS_DEPENDS) {
+        struct token token = insert_lexer_next(&lexer);
+        if (token.kind == TOKEN_END || token.kind == TOKEN_ERROR)
+            return token.kind == TOKEN_END ? most : VIEW_ROWS_DEPENDS;
+        if (token.kind != TOKEN_WORD)
+            continue;
+        char *word = mem_strndup(select + token.begin, token.end - token.begin);
+        enum view_rows rows = rows_of_word(word, select[token.end] == '(');
+        most = rows > most ? rows : most;
+        free(word);
+    }
+    return most;
+}
+
+bool view_rows_sees_block(const char *text)
+{
+    static const char *const calls[] = {
+        "rowNumberIn",       "blockNumber(",       "blockSize(",          "neighbor(",
+        "runningDifference", "runningAccumulate(", "runningConcurrency(", NULL};
+    for (const char *const *call = calls; *call; call++)
+        if (strstr(text, *call))
+            return true;
+    return false;
+}

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tells whether a materialized view's result depends on how rows are split into INSERTs. It looks
+ * at the words of the SELECT as ClickHouse prints it, and errs towards "it does". Pure; any thread.
+ */
+#ifndef CHXA_SQL_VIEW_ROWS_H
+#define CHXA_SQL_VIEW_ROWS_H
+
+#include <stdbool.h>
+
+/* What a view makes of a block of rows, from the least to the most dependent on the block. */
+enum view_rows {
+    VIEW_ROWS_EACH,    /* each row gives rows of its own */
+    VIEW_ROWS_SUMS,    /* groups with counts, sums and states, which can be added up */
+    VIEW_ROWS_PICKS,   /* groups, also with minimums, maximums or any of their values */
+    VIEW_ROWS_DEPENDS, /* anything else: LIMIT, HAVING, averages, window functions … */
+};
+enum view_rows view_rows_of(const char *select);
+
+/* True if the text calls a function that sees other rows of its block, such as neighbor. */
+bool view_rows_sees_block(const char *text);
+
+#endif

@@ -1,0 +1,242 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`batch` changes speed and nothing else: the same writes batched, unbatched and straight into ClickHouse."""
+import gzip
+import json
+import os
+import random
+import struct
+
+import pytest
+
+import servers
+from fixtures import sqlite as store_name  # noqa: F401
+
+COLUMNS = "k UInt32, s String"
+PLAIN = "ENGINE = MergeTree ORDER BY k"
+LAST_WINS = "ENGINE = ReplacingMergeTree ORDER BY k"
+ROUNDS = int(os.environ.get("CHXA_BATCH_ROUNDS", "1"))
+
+
+@pytest.fixture
+def node(engine, start_node):
+    """Only what a test does ends a batch."""
+    return start_node(engine, "sqlite", batch_idle_ms=20000, batch_age_ms=60000)
+
+
+def view(engine, name, target, select):
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table(name)} TO {target} AS {select}")
+
+
+def inserts(client, xid):
+    """How many INSERTs the writes have become."""
+    client.prepare(xid).ok()
+    return sum(not write.get("view") for write in client.get(xid).ok()["writes"])
+
+
+# ---- bodies ----
+
+
+def counted(text):
+    return bytes([len(text)]) + text.encode()
+
+
+TYPES = {"k": "UInt32", "s": "String"}
+BINARY = {"k": struct.Struct("<I").pack, "s": counted}
+
+
+def body_of(kind, names, rows):
+    """rows: dictionaries. names: the columns, in the body's order."""
+    head = [names, [TYPES[name] for name in names]][: kind.count("Names") + kind.count("Types")]
+    values = [[row[name] for name in names] for row in rows]
+    if kind == "Native":
+        columns = (counted(n) + counted(TYPES[n]) + b"".join(BINARY[n](row[n]) for row in rows) for n in names)
+        return bytes([len(names), len(rows)]) + b"".join(columns)
+    if kind.startswith("RowBinary"):
+        header = bytes([len(names)] if head else []) + b"".join(counted(text) for line in head for text in line)
+        return header + b"".join(BINARY[name](row[name]) for row in rows for name in names)
+    if kind == "JSONEachRow":
+        return "".join(json.dumps(row) for row in rows).encode()
+    if kind.startswith("JSONCompact"):
+        return "".join(json.dumps(line) + "\n" for line in head + values).encode()
+    separator = "," if kind.startswith("CSV") else "\t"
+    return "".join(separator.join(map(str, line)) + "\n" for line in head + values).encode()
+
+
+BOTH = ["TSV", "CSV", "JSONEachRow", "RowBinary", "Native", "CSVWithNames", "TSVWithNamesAndTypes"]
+NEWER = ["RowBinaryWithNames", "RowBinaryWithNamesAndTypes", "JSONCompactEachRowWithNamesAndTypes"]
+
+
+def random_write(chance, engine, number, kind):
+    rows = [{"k": chance.randrange(4), "s": f"w{number}r{n}"} for n in range(chance.randrange(1, 4))]
+    named = kind == "Native" or ("Names" in kind and not engine.is_old)
+    body = body_of(kind, ["s", "k"] if named and chance.randrange(4) == 0 else ["k", "s"], rows)
+    if chance.randrange(6) == 0:
+        return body[: -chance.randrange(1, 4)]
+    if kind == "CSV" and not engine.is_old and chance.randrange(4) == 0:  # as pandas writes it
+        return body_of("CSVWithNames", ["s", "k"], rows).replace(b"s,k\n", b",s,k\n").replace(b"\nw", b"\n0,w")
+    return body
+
+
+# ---- random sequences ----
+
+
+def make_tables(engine):
+    """The tables to write into, and the queries that show what they and their views' tables have."""
+    x, y, twice, counts, first = (engine.make(name, COLUMNS, PLAIN) for name in ("x", "y", "twice", "counts", "first"))
+    last = engine.make("last", COLUMNS, LAST_WINS)
+    sums = engine.make("sums", "k UInt32, n UInt64", "ENGINE = SummingMergeTree ORDER BY k")
+    groups = engine.make("groups", "k UInt32, n UInt64", PLAIN)
+    view(engine, "vx", last, f"SELECT k, s FROM {x}")
+    view(engine, "vy", last, f"SELECT k, s FROM {y}")
+    view(engine, "vsums", sums, f"SELECT k, count() AS n FROM {y} GROUP BY k")
+    view(engine, "veven", last, f"SELECT k, s FROM {twice} WHERE length(s) % 2 = 0 AND s LIKE '%r0'")
+    view(engine, "vodd", last, f"SELECT k, s FROM {twice} WHERE length(s) % 2 = 1 AND s LIKE '%r0'")
+    view(engine, "vgroups", groups, f"SELECT toUInt32(0) AS k, count() AS n FROM {counts}")
+    view(engine, "vfirst", x, f"SELECT k, s FROM {first} LIMIT 1")
+    shown = {table: table for table in (x, y, twice, counts, first, groups)} | {t: f"{t} FINAL" for t in (last, sums)}
+    return [x, x, x, y, y, y, last, last, twice, counts, first], shown
+
+
+def taken(engine, shown):
+    found = {table: sorted(engine.rows(f"SELECT * FROM {source}")) for table, source in shown.items()}
+    for table in shown:
+        engine.query(f"TRUNCATE TABLE {table}")
+    return found
+
+
+def directly(engine, writes):
+    """Which writes ClickHouse accepts."""
+    accepted = []
+    for statement, body in writes:
+        try:
+            engine.server.query(statement, body, settings={} if engine.is_old else {"async_insert": 0})
+            accepted.append(True)
+        except servers.ClickHouseError:
+            accepted.append(False)
+    return accepted
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(n, marks=pytest.mark.slow) for n in range(1, 4 * ROUNDS))])
+def test_random_sequences(engine, client, xid, seed):
+    chance = random.Random(f"{engine.name} {seed}")
+    tables, shown = make_tables(engine)
+    writes, kind, table = [], None, None
+    for number in range(30):
+        if kind is None or chance.randrange(4) == 0:
+            kind = chance.choice(BOTH if engine.is_old else BOTH + NEWER)
+        if table is None or chance.randrange(2) == 0:
+            table = chance.choice(tables)
+        writes.append((f"INSERT INTO {table} FORMAT {kind}", random_write(chance, engine, number, kind)))
+    accepted, expected = directly(engine, writes), taken(engine, shown)
+    for batch in (False, True):
+        name = f"{xid}:{batch}"
+        client.begin(name, batch=batch).ok(201)
+        answers = [client.write(name, statement, body) for statement, body in writes]
+        assert [answer.status == 200 for answer in answers] == accepted, (writes, answers)
+        assert any("batched" in answer.json for answer in answers) == batch
+        client.commit(name).ok()
+        assert taken(engine, shown) == expected, (batch, writes)
+
+
+# ---- order, views, headers ----
+
+
+def test_writes_that_meet_behind_views(engine, client, xid):
+    x, y = (engine.make(name, COLUMNS, PLAIN) for name in "xy")
+    last = engine.make("t", COLUMNS, LAST_WINS)
+    view(engine, "vx", last, f"SELECT * FROM {x}")
+    view(engine, "vy", last, f"SELECT * FROM {y}")
+    client.begin(xid, batch=True).ok(201)
+    for table, body in ((x, b"1,first\n2,first\n"), (y, b"1,second\n2,second\n"), (x, b"1,third\n")):
+        assert client.write(xid, f"INSERT INTO {table} FORMAT CSV", body).ok()["batched"]
+    client.commit(xid).ok()
+    assert engine.rows(f"SELECT * FROM {last} FINAL ORDER BY k") == [["1", "third"], ["2", "second"]]
+
+
+def test_writes_whose_order_does_not_matter_stay_in_their_batches(engine, client, xid):
+    x, y, both = (engine.make(name, COLUMNS, PLAIN) for name in ("x", "y", "both"))
+    sums = engine.make("sums", "k UInt32, n UInt64", "ENGINE = SummingMergeTree ORDER BY k")
+    view(engine, "vx", both, f"SELECT * FROM {x}")
+    view(engine, "vy", both, f"SELECT * FROM {y}")
+    view(engine, "vsums", sums, f"SELECT k, count() AS n FROM {y} GROUP BY k")
+    client.begin(xid, batch=True).ok(201)
+    for table in [x, y] * 3:
+        client.write(xid, f"INSERT INTO {table} FORMAT CSV", b"1,a\n").ok()
+    assert inserts(client, xid) == 2
+    client.commit(xid).ok()
+    assert (engine.count(both), engine.value(f"SELECT sum(n) FROM {sums}")) == (6, "3")
+
+
+@pytest.mark.versions
+def test_headers_that_clickhouse_detects(only_26, engine, client, xid):
+    people = engine.make("people", "name String, city String", "ENGINE = MergeTree ORDER BY name")
+    client.begin(xid, batch=True).ok(201)
+    for kind, separator in (("CSV", b","), ("TSV", b"\t")):
+        for body in (b",name,city\n0,Ann,Oslo\n", b",name,city\n0,Bo,Rome\n", b"Cy,Riga\n"):
+            client.write(xid, f"INSERT INTO {people} FORMAT {kind}", body.replace(b",", separator)).ok()
+    client.commit(xid).ok()
+    expected = [["Ann", "Oslo"], ["Bo", "Rome"], ["Cy", "Riga"]] * 2
+    assert sorted(engine.rows(f"SELECT * FROM {people}")) == sorted(expected)
+
+
+@pytest.mark.versions
+def test_equal_headers_share_an_insert(only_26, engine, client, xid):
+    table = engine.make("t", COLUMNS, PLAIN)
+    kinds = [kind for kind in BOTH + NEWER if kind == "Native" or "Names" in kind]
+    client.begin(xid, batch=True).ok(201)
+    for kind in kinds:
+        for k, names in enumerate((["k", "s"], ["k", "s"], ["s", "k"], ["s", "k"])):
+            body, headers = body_of(kind, names, [{"k": k, "s": kind}]), {}
+            if k % 2:
+                body, headers = gzip.compress(body), {"Content-Encoding": "gzip"}
+            assert client.write(xid, f"INSERT INTO {table} FORMAT {kind}", body, headers=headers).ok()["batched"]
+    assert inserts(client, xid) == 2 * len(kinds)
+    client.commit(xid).ok()
+    assert sorted(engine.rows(f"SELECT * FROM {table}")) == sorted([str(k), kind] for k in range(4) for kind in kinds)
+
+
+# ---- binary formats ----
+
+# Types, and values of them for each `number`.
+OLD_VALUES = {
+    "UInt64": "number",
+    "String": "substring('abc', 1, number % 4)",
+    "FixedString(3)": "'abc'",
+    "Nullable(Int16)": "if(number % 2, NULL, 5)",
+    "Array(Array(Nullable(String)))": "arrayMap(x -> ['a', NULL], range(number % 3))",
+    "Tuple(Date, Float32)": "(toDate(number), 1.5)",
+    "DateTime('UTC')": "number",
+    "Enum8('a)' = 1, 'b,(' = 2)": "'a)'",
+    "Decimal(20, 2)": "number",
+    "UUID": "'00000000-0000-0000-0000-000000000001'",
+}
+NEW_VALUES = {
+    "LowCardinality(String)": "toString(number % 2)",
+    "LowCardinality(Nullable(String))": "if(number % 2, NULL, 'a')",
+    "Array(LowCardinality(String))": "[]",
+    "Map(LowCardinality(String), Array(LowCardinality(String)))": "map('a', ['b'], 'c', [])",
+    "Tuple(a Bool, `b c` Tuple(IPv4, IPv6))": "(true, ('1.2.3.4', '::1'))",
+    "DateTime64(3, 'Asia/Tokyo')": "number",
+    "Tuple(Date32, Int256, Decimal(9, 1), Decimal(18, 1), Decimal(76, 1))": "(1, 2, 3, 4, 5)",
+    "SimpleAggregateFunction(max, UInt8)": "1",
+    "MultiPolygon": "[[[(1, 2), (3, 4)]]]",
+}
+
+
+@pytest.mark.versions
+def test_a_cut_body_is_not_completed_by_the_next(engine, client, xid):
+    values = OLD_VALUES if engine.is_old else OLD_VALUES | NEW_VALUES
+    columns = ", ".join(f"c{n} {kind}" for n, kind in enumerate(values))
+    source, table = (engine.make(name, columns, "ENGINE = MergeTree ORDER BY c0") for name in ("source", "t"))
+    engine.query(f"INSERT INTO {source} SELECT {', '.join(values.values())} FROM numbers(6)")
+    kinds = ["Native", "RowBinary"] + ([] if engine.is_old else ["RowBinaryWithNamesAndTypes"])
+    client.begin(xid, batch=True).ok(201)
+    for kind in kinds:
+        statement = f"INSERT INTO {table} FORMAT {kind}"
+        selects = (f"SELECT * FROM {source} WHERE c0 {half} FORMAT {kind}" for half in ("< 3", ">= 3"))
+        first, second = (engine.query(select, raw=True) for select in selects)
+        assert client.write(xid, statement, first).ok()["batched"]
+        client.write(xid, statement, first[:-1]).fails("CLICKHOUSE_REJECTED")
+        assert client.write(xid, statement, second).ok()["batched"]
+    client.commit(xid).ok()
+    assert sorted(engine.rows(f"SELECT * FROM {table}")) == sorted(engine.rows(f"SELECT * FROM {source}") * len(kinds))

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Fuzz target of ClickHouse's list of an account's settings, and of the words of a view. The two
+ * halves of the input are the caller's list and the node's. No setting that the node overrides may
+ * come out.
+ */
+#include "ch/profile_compare.h"
+#include "fuzz/target.h"
+#include "sql/insert_head.h"
+#include "sql/view_rows.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct buf caller = {0}, node = {0};
+    struct caller_profile profile = {0};
+    struct error error = {0};
+    buf_append(&caller, data, size / 2);
+    buf_append(&node, data + size / 2, size - size / 2);
+    if (profile_is_whole(&caller) && profile_is_whole(&node))
+        profile_compare(&caller, &node, "ann", &profile, &error);
+    assert(profile.n_differences <= profile.n_settings);
+    for (size_t i = 0; i < profile.n_differences; i++)
+        assert(!insert_setting_refused(profile.differences[i].name));
+    assert(!view_rows_sees_block(buf_str(&caller)) ||
+           view_rows_of(buf_str(&caller)) == VIEW_ROWS_DEPENDS);
+    profile_clear(&profile);
+    error_clear(&error);
+    buf_clear(&caller);
+    buf_clear(&node);
+    return 0;
+}
