@@ -68,7 +68,7 @@ OP_KIND(prepare);
 /* A replica is read-only for a moment when ClickHouse starts, or renews its session. */
 #define STOPPED_POLL_MS 200u
 #define STOPPED_TRIES   25u
-#define RETRY_MAX_MS  10000u
+#define RETRY_MAX_MS    10000u
 
 /* Fails with op->error, or retries if a client already got 202. */
 static void prepare_failed(struct op *op, int code)

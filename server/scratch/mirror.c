@@ -30,9 +30,9 @@
 
 struct statement {
     char *sql;
-    char *fallback;          /* the same as an ATTACH, or NULL */
-    const char *database;    /* where short names are looked up: the original's; or NULL */
-    const struct view *view; /* the view that it copies, or NULL */
+    char *fallback;                 /* the same as an ATTACH, or NULL */
+    const char *database;           /* where short names are looked up: the original's; or NULL */
+    const struct view *view;        /* the view that it copies, or NULL */
     const struct ch_table *granted; /* the table that it checks our grant for, or NULL */
 };
 

@@ -42,7 +42,7 @@ class Tiered(servers.ClickHouse26):
         super().choose_ports()
         disks = (
             f"<cold>{self.cold.format(self.folder)}</cold>"
-            "<cached><type>cache</type><disk>cold</disk><path>cached/</path><max_size>10Mi</max_size></cached>"
+            "<cached><type>cache</type><disk>cold</disk><path>cached/</path><max_size>1Gi</max_size></cached>"
             "<secret><type>encrypted</type><disk>first</disk><key>sixteen-byte-key</key></secret>"
         )
         config = self.folder / "config.xml"
@@ -111,6 +111,7 @@ def placed(engine, name):
 
 def assert_as_direct(engine, node, name):
     """Also after the copies are gone, which must share no blob with the table."""
+    engine.query(f"SYSTEM START MOVES {engine.table(name)}")  # ends the pause of an idle table's mover
     until(lambda: placed(engine, name) == placed(engine, "direct"), "the old rows move", seconds=60, pause=0.2)
     assert node.stop() == 0
     assert [row[-1] for row in placed(engine, name)] == ["1", "1", "0"]
@@ -128,12 +129,12 @@ def slow(*values):
         slow("tiered", MOVES, "ReplicatedMergeTree('/tiers/{}', 'r')"),
         slow(
             "wide",
-            "TTL d + INTERVAL 1 YEAR TO DISK 'cached', d + INTERVAL 40 YEAR DELETE WHERE k = 0",
+            "TTL d + INTERVAL 1 YEAR TO VOLUME 'cold', d + INTERVAL 40 YEAR DELETE WHERE k = 0",
             "ReplacingMergeTree",
         ),
         slow(
             "three",
-            "TTL d + INTERVAL 1 DAY TO VOLUME 'warm', d + INTERVAL 1 YEAR TO VOLUME IF EXISTS 'cold'",
+            "TTL d + INTERVAL 1 DAY TO DISK 'first', d + INTERVAL 1 YEAR TO VOLUME IF EXISTS 'cold'",
             "MergeTree",
         ),
     ],
