@@ -331,7 +331,9 @@ static void allowed(void *arg, int code, struct error *error)
         api_refuse(call, error);
         return;
     }
-    if (call->operates)
+    bool between_nodes = call->operates && call->caller->is_node &&
+                         strncmp(call->route->pattern, "/v1/branches/", 13) == 0;
+    if (call->operates && !between_nodes)
         log_info("request of an operator", "user=\"%s\" address=%s method=%s path=\"%s\"",
                  call->caller->user ? call->caller->user : "", call->caller->address,
                  http_request_head(call->request)->method, http_request_head(call->request)->path);

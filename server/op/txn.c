@@ -127,13 +127,20 @@ void txn_set_state(struct txn *txn, enum chxa_state state)
     assert(txn_edge_exists(txn->record.state, state));
     const struct access_caller *by = txn->ender;
     struct chxa_totals sum = chxa_record_totals(&txn->record);
-    log_info("transaction",
-             txn->record.reason
-                 ? "xid=%s from=%s to=%s writes=%zu rows=%llu user=\"%s\" address=%s reason=\"%s\""
-                 : "xid=%s from=%s to=%s writes=%zu rows=%llu user=\"%s\" address=%s%s",
-             txn_xid(txn), chxa_state_name(txn->record.state), chxa_state_name(state), sum.inserts,
-             (unsigned long long)sum.rows, by && by->user ? by->user : "", by ? by->address : "",
-             txn->record.reason ? txn->record.reason : "");
+    if (txn->record.parent) /* with its root, so that one search finds the whole transaction */
+        log_info("transaction", "xid=%s root=%s from=%s to=%s writes=%zu rows=%llu reason=\"%s\"",
+                 txn_xid(txn), txn->record.parent, chxa_state_name(txn->record.state),
+                 chxa_state_name(state), sum.inserts, (unsigned long long)sum.rows,
+                 txn->record.reason ? txn->record.reason : "");
+    else
+        log_info(
+            "transaction",
+            txn->record.reason
+                ? "xid=%s from=%s to=%s writes=%zu rows=%llu user=\"%s\" address=%s reason=\"%s\""
+                : "xid=%s from=%s to=%s writes=%zu rows=%llu user=\"%s\" address=%s%s",
+            txn_xid(txn), chxa_state_name(txn->record.state), chxa_state_name(state), sum.inserts,
+            (unsigned long long)sum.rows, by && by->user ? by->user : "", by ? by->address : "",
+            txn->record.reason ? txn->record.reason : "");
     txn->record.state = state;
     metrics_transition(state);
 }
