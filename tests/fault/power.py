@@ -58,6 +58,12 @@ class Disk:
         (self.folder / "copy").rename(self.image)
         self.mount()
 
+    def age_boot(self):
+        """Makes chxad's files look as if they were written before a reboot."""
+        area = self.path / "chxa"
+        for file in (area / "owner", *area.glob("t-*/journal")):
+            file.write_bytes(file.read_bytes().replace(BOOT_ID, EARLIER_BOOT_ID))
+
     def remove(self):
         run("umount", "--lazy", self.path)
         shutil.rmtree(self.folder)
@@ -92,9 +98,7 @@ class Machine:
         self.life.server.kill()
         self.life.dead()
         self.disk.cut(names_first)
-        area = self.disk.path / "chxa"
-        for file in (area / "owner", *area.glob("t-*/journal")):
-            file.write_bytes(file.read_bytes().replace(BOOT_ID, EARLIER_BOOT_ID))
+        self.disk.age_boot()
         self.clickhouse.spawn()
         self.clickhouse.wait_up()
         self.life.start()

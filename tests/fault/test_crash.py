@@ -7,6 +7,7 @@ again for each fault; chxad dies there and is started again, or does not get its
 client does what any client does: it sends the same request again. At the end every committed row must be there once,
 every rolled-back row nowhere, nothing staged, nothing detached, nothing unfinished; and one more restart changes nothing.
 
+test_crash_shards.py has the stories of two nodes.
 The whole matrix is marked big; CHXA_FAULT_ONLY takes a part of it, CHXA_FAULT_CELLS notes what ran. The ordinary run has one fault for each step of one pair (test_sample).
 """
 import collections
@@ -38,6 +39,8 @@ WITHOUT_EFFECT = {
     "write.admit", "write.compare", "write.access", "write.batch", "prepare.drain", "prepare.limits",
     "rollback.drain", "recover.sweep", "recover.upgrade", "recover.resume", "sink_recover.end", "convert.hold", "convert.clean", "convert.forget",
     "convert.begin", "convert.write", "convert.prepare", "convert.undo", "quorum_request.read", "quorum_request.commit",
+    "write.profile", "write.shards", "write.turn", "write.forward", "share.choose", "share.grant", "share.turn", "look.branch", "look.obey",
+    "prepare.branches", "commit.gather",
 }
 # Effects that are not announced (op_sent): a question, or work on a thread that can be killed at its end only.
 WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
@@ -47,12 +50,18 @@ WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
     "commit.discard", "restore.judge", "abandon.read", "fsck.load", "fsck.tables", "fsck.look", "fsck.judge",
     "fsck.revisit", "fsck.recheck", "convert.target", "convert.look", "convert.path",
     "write.quorum", "commit.quorum", "quorum_request.check", "quorum_request.wait",
+    "look.root", "restore.root", "quorum_request.branches", "share.branch", "write.root",
 }
 # They ask ClickHouse about a table only while it is new, or was changed (ch/table_cache.h): not each time.
 ASK_ONCE = {"write.target", "prepare.check", "prepare.limits", "commit.check"}
 # Retention runs beside all, and begins anew after each start: in test_retention.c.
 # The migrations have their faults in tests/upgrade.
 ELSEWHERE = ("retention.", "upgrade_node.", "upgrade_store.")
+# Only a transaction over several shards has these.
+ON_SHARDS = (
+    "write.shards", "write.root", "write.turn", "write.forward", "share.", "prepare.keep", "prepare.branches", "commit.ask", "commit.gather",
+    "look.", "restore.root", "quorum_request.branches",
+)
 
 _numbers = itertools.count(1)
 
@@ -82,6 +91,7 @@ class World:
         self.make_store = make_store
         self.second = second
         self.life = None
+        self.stories, self.only, self.dies = STORIES, ONLY, DIES
         self.make_tables()
         self.new_life()
 
@@ -627,7 +637,7 @@ def visited_by(world, story, key):
     if (story, key) not in _visited:
         told = []
         for _ in range(2):
-            STORIES[story](world, "")
+            world.stories[story](world, "")
             told.append(world.life.visits())
             circles = {name: n for name, n in told[-1].items() if n > VISITS_MAX}
             assert not circles, f"a step that waits for something runs in circles: {circles}"
@@ -635,7 +645,7 @@ def visited_by(world, story, key):
         # is made in the first round only.
         visits = told[0] & told[1]
         visits.update({name: n for name, n in told[0].items() if name.startswith("write.scratch:") and name not in visits})
-        heads = ONLY.get(story, "")
+        heads = world.only.get(story, "")
         visits = collections.Counter(
             {name: n for name, n in visits.items() if name.startswith(heads) and not name.startswith(ELSEWHERE)}
         )
@@ -649,13 +659,13 @@ def tell(world, story, fault):
     life, deaths = world.life, world.life.deaths
     life.twice = ":delay=" in fault
     life.refused = ":sent:error" in fault
-    STORIES[story](world, fault)
+    world.stories[story](world, fault)
     life.twice = life.refused = False
     fired = life.fired()
     at_most = fault.split(":")[0] in ASK_ONCE and re.search(":(error|lost):", fault)
     assert fired or at_most or not fault.endswith(":1"), f"{fault} was not visited"
     world.check()
-    if life.deaths > deaths + (story in DIES):
+    if life.deaths > deaths + (story in world.dies):
         life.restart()
         world.check()
     return fired
@@ -698,16 +708,20 @@ PAIRS = [("18.16", "zookeeper"), ("26.7", "sqlite")]
 ALL_PAIRS = [(engine, store) for engine in ("18.16", "26.7") for store in ("sqlite", "zookeeper")]
 
 
+def assert_visited(visits, steps):
+    for step in sorted(steps):
+        assert visits[f"{step}:before"], f"{step} is in no story"
+        has_effect = any(visits[f"{step}:{effect}"] for effect in EFFECTS)
+        assert has_effect or step in WITHOUT_EFFECT, f"{step} started no effect; if it has none, add it to WITHOUT_EFFECT"
+        assert visits[f"{step}:sent"] or step in WITHOUT_SENT, f"{step} does not call op_sent; if it only reads, add it to WITHOUT_SENT"
+
+
 @pytest.mark.parametrize("engine_name,store_name", PAIRS)
 def test_every_step_of_the_tables_is_visited(world, engine_name, store_name):
     visits = collections.Counter()
     for story in STORIES:
         visits += visited_by(world, story, (engine_name, store_name))
-    for step in sorted(step for step in steps_in_code() if not step.startswith(ELSEWHERE)):
-        assert visits[f"{step}:before"], f"{step} is in no story"
-        has_effect = any(visits[f"{step}:{effect}"] for effect in EFFECTS)
-        assert has_effect or step in WITHOUT_EFFECT, f"{step} started no effect; if it has none, add it to WITHOUT_EFFECT"
-        assert visits[f"{step}:sent"] or step in WITHOUT_SENT, f"{step} does not call op_sent; if it only reads, add it to WITHOUT_SENT"
+    assert_visited(visits, (step for step in steps_in_code() if not step.startswith(ELSEWHERE + ON_SHARDS)))
     world.life.stop()
 
 
@@ -732,17 +746,21 @@ SAMPLE = {  # heads of the names of steps
 }
 
 
+def sample_of(visits, heads):
+    """Each step once, and each kind at every fourth of them."""
+    faults = {}
+    for kind in KINDS:
+        for fault in faults_of(visits, kind):
+            faults.setdefault(fault.split(":")[0], []).append(fault)
+    steps = sorted(step for step in faults if step.startswith(heads))
+    return [faults[step][len(faults[step]) * (number % 4) // 4] for number, step in enumerate(steps)]
+
+
 @pytest.mark.parametrize("engine_name,store_name,second", [("26.7", "sqlite", "MergeTree")])
 @pytest.mark.parametrize("story", STORIES)
 def test_sample(world, engine_name, store_name, second, story):
-    """Each step once, and each kind at every fourth of them. With plain tables only, which take a tenth of the time."""
-    visits = visited_by(world, story, (engine_name, store_name, second))
-    faults = {}
-    for number, kind in enumerate(KINDS):
-        for fault in faults_of(visits, kind):
-            faults.setdefault(fault.split(":")[0], []).append(fault)
-    steps = sorted(step for step in faults if step.startswith(SAMPLE[story]))
-    tell_all(world, story, [faults[step][len(faults[step]) * (number % 4) // 4] for number, step in enumerate(steps)])
+    """With plain tables only, which take a tenth of the time."""
+    tell_all(world, story, sample_of(visited_by(world, story, (engine_name, store_name, second)), SAMPLE[story]))
 
 
 @pytest.mark.big
