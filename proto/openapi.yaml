@@ -508,6 +508,55 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/Target"}}}
         default: {$ref: "#/components/responses/Failed"}
 
+  /v1/doctor:
+    get:
+      tags: [cluster]
+      operationId: checkNode
+      summary: Check this node, and list the tables that the caller sees; changes nothing
+      description: Also answers while the node is not ready.
+      parameters:
+        - {name: database, in: query, description: List only this database., schema: {type: string}}
+        - {name: table, in: query, description: List only this table of it., schema: {type: string}}
+      responses:
+        "200":
+          description: The checks, whatever they have found.
+          content: {application/json: {schema: {$ref: "#/components/schemas/NodeChecks"}}}
+        default: {$ref: "#/components/responses/Failed"}
+
+  /v1/doctor/table:
+    post:
+      tags: [cluster]
+      operationId: checkTable
+      summary: Check whether the caller can write into a table
+      description: Writes no rows in a transaction of its own, which it then rolls back and forgets.
+      parameters:
+        - {name: database, in: query, required: true, schema: {type: string}}
+        - {name: table, in: query, required: true, schema: {type: string}}
+        - name: hop
+          in: query
+          description: For nodes only. The number of Distributed tables that lead to this one.
+          schema: {type: integer, minimum: 0, maximum: 5, default: 0}
+      responses:
+        "200":
+          description: The check, whatever it has found.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Check"}}}
+        default: {$ref: "#/components/responses/Failed"}
+
+  /v1/doctor/self-test:
+    post:
+      tags: [cluster]
+      operationId: selfTest
+      summary: Commit and roll back in a throwaway table
+      description: The table is created and dropped as the caller. A second self-test at the same time is answered with BUSY.
+      parameters:
+        - {name: database, in: query, description: "Default: that of the node's account.", schema: {type: string}}
+        - {name: replicated, in: query, schema: {type: integer, enum: [0, 1], default: 0}}
+      responses:
+        "200":
+          description: The test, whatever it has found.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Check"}}}
+        default: {$ref: "#/components/responses/Failed"}
+
   /v1/fsck:
     get:
       tags: [cluster]
@@ -1161,6 +1210,40 @@ components:
           format: uri
           description: The owner's present address.
         error: {$ref: "#/components/schemas/ErrorDetail"}
+    Check:
+      type: object
+      required: [name, status, message, grants]
+      properties:
+        name: {type: string, description: What was checked.}
+        status: {type: string, enum: [ok, skipped, warning, failed]}
+        message: {type: string, description: For people.}
+        grants: {type: array, items: {type: string}, description: GRANT statements that are missing.}
+        code: {type: string, description: "The error that a client would get, if there is one."}
+        engine: {type: string, description: Of a table.}
+        replicated: {type: boolean, description: Of a table.}
+        shards:
+          type: array
+          description: Of a table whose rows go through a Distributed table, one check for each shard.
+          items: {type: object, required: [name, status, message, grants], additionalProperties: true}
+
+    NodeChecks:
+      type: object
+      required: [node, user, ready, checks, tables]
+      properties:
+        node: {type: string}
+        user: {type: string, description: The caller's name in ClickHouse.}
+        ready: {type: boolean, description: Tables can be checked.}
+        checks: {type: array, items: {$ref: "#/components/schemas/Check"}}
+        tables:
+          type: array
+          items:
+            type: object
+            required: [database, table, engine]
+            properties:
+              database: {type: string}
+              table: {type: string}
+              engine: {type: string}
+
     Target:
       type: object
       required: [clickhouse, columns, settings, limits]

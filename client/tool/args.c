@@ -23,6 +23,7 @@ enum kind { KIND_FLAG, KIND_TEXT, KIND_LIST, KIND_DURATION, KIND_NUMBER };
 #define C_RESOLVE BIT(resolve)
 #define C_FSCK    (BIT(fsck) | BIT(restore) | BIT(clear))
 #define C_SINKS   BIT(sinks)
+#define C_DOCTOR  BIT(doctor)
 #define C_LOAD    BIT(load)
 #define C_CHANGE                                                                                   \
     (C_COMMIT | BIT(rollback) | C_RECOVER | BIT(forget) | C_RESOLVE | BIT(abandon) |               \

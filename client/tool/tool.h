@@ -26,7 +26,7 @@ enum tool_exit {
     TOOL_NOT_FOUND = 4,    /* no such transaction */
     TOOL_REFUSED = 5,      /* the transaction's state, or its sink's epoch, does not allow it */
     TOOL_UNREACHABLE = 6,  /* no node could serve this now; nothing was done */
-    TOOL_FINDINGS = 7,     /* fsck found something */
+    TOOL_FINDINGS = 7,     /* fsck or doctor found something */
     TOOL_DECLINED = 8,     /* neither confirmed nor forced with --force */
     TOOL_INTERRUPTED = 130 /* Ctrl-C; a load was rolled back */
 };

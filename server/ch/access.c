@@ -17,6 +17,7 @@
 #include "base/mem.h"
 #include "base/record.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_denial.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
@@ -233,9 +234,11 @@ static struct yes *find_yes(struct access *access, const struct question *questi
 static void ask_next(struct access *access);
 
 /* The message also says how to allow the INSERT. */
-static int refuse_insert(const struct question *question, const char *user, int ch_code,
-                         struct error *error)
+static int refuse_insert(const struct question *question, const char *user,
+                         const struct ch_answer *answer, struct error *error)
 {
+    int ch_code = answer->ch_code;
+    char *rights = NULL, *object = NULL;
     struct buf text = {0};
     buf_printf(&text, "user %s may not insert into %s.%s. ", user, question->database,
                question->table);
@@ -244,11 +247,16 @@ static int refuse_insert(const struct question *question, const char *user, int 
     else if (ch_code == CH_DATABASE_ACCESS_DENIED)
         buf_printf(&text, "To allow it, add %s to the user's allow_databases in users.xml",
                    question->database);
+    else if (ch_denial_read(error_message(answer->error), user, &rights, &object) &&
+             strcmp(rights, "INSERT") != 0) /* for a view or a default */
+        sql_put(&text, "To allow it: GRANT %s ON %s TO %i", rights, object, user);
     else
         sql_put(&text, "To allow it: GRANT INSERT ON %t TO %i", question->database, question->table,
                 user);
     error_set(error, CHXA_E_ACCESS_DENIED, "%s", buf_str(&text));
     buf_clear(&text);
+    free(rights);
+    free(object);
     return error->code;
 }
 
@@ -265,7 +273,7 @@ static int read_refusal(const struct question *question, const char *user,
     case CH_DATABASE_ACCESS_DENIED:
     case CH_ACCESS_DENIED:
         if (question->table)
-            return refuse_insert(question, user, answer->ch_code, error);
+            return refuse_insert(question, user, answer, error);
         break;
     case CH_UNKNOWN_TABLE:
     case CH_UNKNOWN_DATABASE:

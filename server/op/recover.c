@@ -20,6 +20,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "ch/ch_version.h"
 #include "proto/text.h"
 #include "scratch/mirror.h"
 #include "scratch/view_probe.h"
@@ -167,6 +168,9 @@ static void caps_known(void *arg, int code, struct error *error, struct ch_caps 
     coord->caps.n_roots = 0;
     coord->seen_ms = clock_monotonic_ms();
     log_info("ClickHouse found", "version=%s", coord->caps.version);
+    if (ch_version_rank(coord->caps.version) == CH_VERSION_NEWER)
+        log_warn("this ClickHouse is newer than the tested ones: run chxa doctor --self-test",
+                 "version=%s tested=\"" CH_VERSIONS_TESTED "\"", coord->caps.version);
     op_next(op);
 }
 

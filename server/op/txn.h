@@ -193,6 +193,7 @@ struct coord {
     bool recover_again;        /* rerun recovery when it ends: its inputs have changed */
     struct op *fsck;           /* running, or NULL */
     struct op *restore;        /* running, or NULL */
+    bool self_testing;         /* the doctor's self-test is running */
     struct op *retention;      /* running, or NULL */
     uint64_t retention_due_ms; /* monotonic: start of the next round */
     char *not_ready;

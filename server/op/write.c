@@ -64,7 +64,7 @@ struct coord_write {
     char *sink;       /* or NULL: the transaction's */
     uint64_t epoch;
     uint64_t body_bytes_told; /* declared by the client; 0: unknown */
-    bool skip_views;
+    bool skip_views, is_trial;
     struct ch_param *settings; /* after "profile", also those of the caller's profile */
     size_t n_settings;
     struct insert_head head;
@@ -154,6 +154,7 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->batches = params->batches;
     write->share = params->share;
     write->share.view = mem_strdup(params->share.view);
+    write->is_trial = params->is_trial;
     write->settings = ch_params_copy(params->settings, params->n_settings);
     write->n_settings = params->n_settings;
     write->hash = hash_new_fingerprint(NULL);
@@ -1527,7 +1528,7 @@ static void give_scratch_back(struct coord_write *write)
     turn_leave(&write->turn);
     if (write->scratch == NULL)
         return;
-    if (write->retire)
+    if (write->retire || write->is_trial)
         scratch_retire(write->op.coord->pool, write->scratch, write->query_id);
     else
         scratch_release(write->op.coord->pool, write->scratch);
@@ -1539,6 +1540,8 @@ static void log_failure(const struct coord_write *write, int code)
     const struct op *op = &write->op;
     if ((write->batches || write->share.hop) && write->abort.code)
         return; /* a batch or a share was cancelled: no client's write failed here */
+    if (write->is_trial)
+        return;
     log_warn("write failed", "xid=%s write_id=%s step=%s code=%s error=\"%s\"", op->xid,
              write->write_id, op->kind->steps[op->at].name, chxa_error_name(code),
              error_message(&op->error));

@@ -217,6 +217,8 @@ def test_whom_clickhouse_does_not_let_in(clients, node, xid, headers, parameters
         ("GET", f"/v1/transactions/{xid}"),
         ("GET", "/v1/nodes"),
         ("GET", "/v1/fsck"),
+        ("GET", "/v1/doctor"),
+        ("POST", "/v1/doctor/self-test"),
         ("GET", "/v1/sinks/s"),
         ("GET", "/metrics"),
         ("PUT", f"/v1/transactions/{xid}x"),

@@ -70,10 +70,18 @@ def users(version, text):
     return re.sub(r" ON \w+\*\.\*", " ON *.*", text) if numbers(version) < (24, 10) else text
 
 
-def skip_unless_possible(version, statement):
+def replicates(version):
     """Only a whole server has replicated tables, and 26.7 through its launcher."""
-    lacks_replicas = version in VERSIONS and VERSIONS[version].mode != "server"
-    if lacks_replicas and re.match(r"\s*(CREATE|ATTACH) .*ENGINE ?= ?Replicated", statement, re.S):
+    return version not in VERSIONS or VERSIONS[version].mode == "server"
+
+
+def skip_unless_users(version):
+    if version in VERSIONS and VERSIONS[version].mode == "front":
+        raise unittest.SkipTest(f"chDB's package of {version} has only one user")
+
+
+def skip_unless_possible(version, statement):
+    if not replicates(version) and re.match(r"\s*(CREATE|ATTACH) .*ENGINE ?= ?Replicated", statement, re.S):
         raise unittest.SkipTest(f"chDB's package of {version} cannot replicate")
 
 

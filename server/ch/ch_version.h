@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The versions of ClickHouse that chxa is tested with. Pure; any thread.
+ */
+#ifndef CHXA_CH_CH_VERSION_H
+#define CHXA_CH_CH_VERSION_H
+
+/* Oldest first. tests/e2e/test_doctor.py compares this with the versions that the tests run. */
+#define CH_VERSIONS_TESTED "18.16, 24.8, 25.8, 26.3, 26.7, 26.11"
+
+enum ch_version_rank { CH_VERSION_OLDER, CH_VERSION_TESTED, CH_VERSION_BETWEEN, CH_VERSION_NEWER };
+
+/* Both take versions like "25.8.2.1", of which only the first two numbers count. */
+int ch_version_compare(const char *left, const char *right);
+enum ch_version_rank ch_version_rank(const char *version);
+
+#endif

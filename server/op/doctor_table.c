@@ -1,0 +1,336 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The doctor's check of one table (doctor.h). It calls what a write and a prepare call, so that the
+ * two cannot disagree.
+ *
+ * Engines and views are checked before any INSERT is tried: even one without rows could make a URL
+ * or S3 table send a request.
+ */
+#include "op/doctor_private.h"
+
+#include "base/mem.h"
+#include "ch/replica.h"
+#include "ch/table_room.h"
+#include "proto/member.h"
+#include "sql/sql.h"
+#include "sql/table_engine.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define CH_ACCESS_DENIED 497
+/* Each level multiplies the requests, and Distributed tables may form a circle. */
+#define HOPS_MAX    2u
+#define ALIASES_MAX 16u
+
+struct exam {
+    struct doctor_request request;
+    struct coord *coord;
+    size_t at;
+    json_t *finding;
+    char *database, *table; /* the request's, or those behind an Alias */
+    unsigned n_aliases;
+    struct view_graph *graph;
+    size_t filled; /* the graph's table that a step for each table is at */
+    char *xid;
+};
+
+typedef void exam_step(struct exam *exam);
+static exam_step check_seen, check_table, check_views, check_write, check_grant, check_replica,
+    check_room, check_shards;
+
+static const struct {
+    exam_step *run;
+    bool for_each; /* table of the graph that stores rows here */
+} steps[] = {
+    {check_seen, false},   /* the caller may know that the table exists */
+    {check_table, false},  /* its engine and disks */
+    {check_views, false},  /* its views and their targets */
+    {check_grant, true},   /* the node's account may attach parts */
+    {check_write, false},  /* all else that a write checks, down to the INSERT into a copy */
+    {check_replica, true}, /* a commit would not wait for ZooKeeper */
+    {check_room, true},    /* a prepare would not be refused */
+    {check_shards, false},
+};
+#define N_STEPS (sizeof steps / sizeof steps[0])
+
+static void exam_end(struct exam *exam)
+{
+    if (exam->coord->halted)
+        finding_set(exam->finding, DOCTOR_FAILED, "the node is stopping");
+    exam->request.done(exam->request.arg, exam->finding);
+    view_graph_release(exam->graph);
+    free(exam->database);
+    free(exam->table);
+    free(exam->xid);
+    free(exam);
+}
+
+/* Runs the step at `at`. The first failure ends the exam, except that all missing grants for it are
+ * collected: those of the node's account, and then the caller's. */
+static void exam_run(struct exam *exam)
+{
+    while (exam->at < N_STEPS && steps[exam->at].for_each && exam->graph) {
+        while (exam->filled < exam->graph->n_tables &&
+               exam->graph->tables[exam->filled].n_disks == 0)
+            exam->filled++;
+        if (exam->filled < exam->graph->n_tables)
+            break;
+        exam->filled = 0;
+        exam->at++;
+    }
+    exam_step *run = exam->at < N_STEPS && !exam->coord->halted ? steps[exam->at].run : NULL;
+    bool finds_grants = exam->graph && (run == check_grant || run == check_write);
+    if (run && (finds_grants || finding_status(exam->finding) != DOCTOR_FAILED))
+        run(exam);
+    else
+        exam_end(exam);
+}
+
+/* Ends a step. error: NULL, or why it has failed. */
+static void exam_next(struct exam *exam, const struct error *error)
+{
+    if (error)
+        finding_fail(exam->finding, exam->coord, error);
+    if (steps[exam->at].for_each)
+        exam->filled++;
+    else
+        exam->at++;
+    exam_run(exam);
+}
+
+void doctor_table(const struct doctor_request *request)
+{
+    struct exam *exam = mem_alloc(sizeof *exam);
+    char *name = mem_printf("%s.%s", request->database, request->table);
+    exam->request = *request;
+    exam->coord = request->coord;
+    exam->database = mem_strdup(request->database);
+    exam->table = mem_strdup(request->table);
+    exam->finding = finding_new(name);
+    free(name);
+    exam_run(exam);
+}
+
+static void grant_database(struct exam *exam, const char *database)
+{
+    finding_grant(exam->finding, "GRANT SELECT, INSERT, dictGet ON %i.* TO %i", database,
+                  exam->coord->config->clickhouse_user);
+}
+
+/* ---- the table and its views ---- */
+
+static void seen(void *arg, json_t *tables, const struct error *error)
+{
+    struct exam *exam = arg;
+    const struct doctor_request *request = &exam->request;
+    struct error missing = {0};
+    if (json_array_size(tables))
+        json_object_set(exam->finding, "engine",
+                        json_object_get(json_array_get(tables, 0), "engine"));
+    else if (error == NULL)
+        error_set(&missing, CHXA_E_TARGET_NOT_FOUND,
+                  "table %s.%s does not exist, or user %s has no grant on it", request->database,
+                  request->table, doctor_user(request));
+    if (missing.code && request->hop) /* its name is no typing mistake */
+        finding_grant(exam->finding, "GRANT INSERT ON %t TO %i", request->database, request->table,
+                      doctor_user(request));
+    exam_next(exam, missing.code ? &missing : error);
+    error_clear(&missing);
+    json_decref(tables);
+}
+
+static void check_seen(struct exam *exam)
+{
+    doctor_list_tables(&exam->request, seen, exam);
+}
+
+static void table_loaded(void *arg, int code, struct error *error, struct ch_table *table)
+{
+    struct exam *exam = arg;
+    char *database, *name;
+    if (code == 0 && table->n_views == 0 && exam->n_aliases++ < ALIASES_MAX &&
+        table_engine_alias(table->engine_plain, table->database, &database, &name)) {
+        free(exam->database);
+        free(exam->table);
+        exam->database = database;
+        exam->table = name;
+        exam_run(exam);
+        return;
+    }
+    if (code == 0) {
+        json_object_set_new(exam->finding, "replicated", json_boolean(table->replicated));
+        exam->graph = view_graph_alone(table);
+        finding_set(exam->finding, DOCTOR_OK, "writable");
+    } else if (code == CHXA_E_TARGET_NOT_FOUND && !exam->request.caller->is_node) {
+        error_set(error, code, "chxad's account %s has no grant on %s.%s",
+                  exam->coord->config->clickhouse_user, exam->database, exam->table);
+        grant_database(exam, exam->database);
+    }
+    exam_next(exam, code ? error : NULL);
+}
+
+static void check_table(struct exam *exam)
+{
+    struct coord *coord = exam->coord;
+    table_cache_load(coord->tables, &coord->caps, TABLE_ANEW, exam->database, exam->table, NULL,
+                     coord->config->clickhouse_timeout_ms, table_loaded, exam);
+}
+
+static void views_loaded(void *arg, int code, struct error *error, struct view_graph *graph)
+{
+    struct exam *exam = arg;
+    view_graph_release(exam->graph);
+    exam->graph = code ? NULL : view_graph_hold(graph);
+    if (code == 0)
+        finding_set(exam->finding, DOCTOR_OK, "writable, with %zu materialized view%s",
+                    graph->n_views, graph->n_views == 1 ? "" : "s");
+    exam_next(exam, code ? error : NULL);
+}
+
+static void check_views(struct exam *exam)
+{
+    struct coord *coord = exam->coord;
+    const struct ch_table *table = &exam->graph->tables[0];
+    if (table->n_views)
+        view_graph_load(coord->client, coord->tables, &coord->caps, table, NULL,
+                        coord->config->clickhouse_timeout_ms, views_loaded, exam);
+    else
+        exam_next(exam, NULL);
+}
+
+/* ---- the write ---- */
+
+static void grant_tried(void *arg, const struct ch_answer *answer)
+{
+    struct exam *exam = arg;
+    const struct ch_table *table = &exam->graph->tables[exam->filled];
+    struct error error = {0};
+    /* Other refusals are of an INSERT, and say nothing about an ATTACH. */
+    if (answer->ch_code == CH_ACCESS_DENIED &&
+        strstr(error_message(answer->error), "grant INSERT")) {
+        error_set(&error, CHXA_E_ACCESS_DENIED, "chxad's account %s may not insert into %s.%s",
+                  exam->coord->config->clickhouse_user, table->database, table->table);
+        grant_database(exam, table->database);
+    }
+    exam_next(exam, error.code ? &error : NULL);
+    error_clear(&error);
+}
+
+static void check_grant(struct exam *exam)
+{
+    struct coord *coord = exam->coord;
+    const struct ch_table *table = &exam->graph->tables[exam->filled];
+    struct buf sql = {0};
+    sql_put(&sql, "INSERT INTO %t FORMAT TSV", table->database, table->table);
+    const struct ch_statement statement = {
+        .sql = buf_str(&sql),
+        .params = coord->caps.insert_params,
+        .n_params = coord->caps.n_insert_params,
+        .timeout_ms = coord->config->clickhouse_timeout_ms,
+    };
+    ch_query(coord->client, &statement, grant_tried, exam);
+    buf_clear(&sql);
+}
+
+static void removed(void *arg, const struct error *error)
+{
+    struct exam *exam = arg;
+    exam_next(exam, finding_status(exam->finding) == DOCTOR_FAILED ? NULL : error);
+}
+
+static void written(void *arg, const struct error *error)
+{
+    struct exam *exam = arg;
+    if (error)
+        finding_fail(exam->finding, exam->coord, error);
+    if (exam->coord->halted)
+        exam_end(exam);
+    else
+        doctor_remove(&exam->request, exam->xid, removed, exam);
+}
+
+static void check_write(struct exam *exam)
+{
+    char *id = coord_op_id(exam->coord);
+    exam->xid = mem_printf("chxa-doctor:%s", id);
+    free(id);
+    doctor_write(&exam->request, exam->xid, "", written, exam);
+}
+
+/* ---- prepare and commit ---- */
+
+static void replica_loaded(void *arg, int code, struct error *error, struct replica *replica)
+{
+    if (code == 0 && replica->readonly)
+        code = error_set(error, CHXA_E_BLOCKED,
+                         "%s.%s is read-only, so a commit would wait: see system.replicas, and "
+                         "ClickHouse's connection to ZooKeeper",
+                         replica->database, replica->table);
+    replica_free(replica);
+    exam_next(arg, code ? error : NULL);
+}
+
+static void check_replica(struct exam *exam)
+{
+    struct coord *coord = exam->coord;
+    const struct ch_table *table = &exam->graph->tables[exam->filled];
+    if (table->replicated)
+        replica_load(coord->client, &coord->caps, table->database, table->table,
+                     coord->config->clickhouse_timeout_ms, replica_loaded, exam);
+    else
+        exam_next(exam, NULL);
+}
+
+static void room_known(void *arg, int code, struct error *error, uint64_t delay_ms)
+{
+    struct exam *exam = arg;
+    const struct ch_table *table = &exam->graph->tables[exam->filled];
+    if (code == 0 && delay_ms)
+        finding_set(exam->finding, DOCTOR_WARNING,
+                    "writable, but slowed down: merges are behind in %s.%s", table->database,
+                    table->table);
+    exam_next(exam, code ? error : NULL);
+}
+
+static void check_room(struct exam *exam)
+{
+    struct coord *coord = exam->coord;
+    if (coord->rooms == NULL)
+        coord->rooms = table_rooms_new();
+    if (table_room_check(coord->rooms, coord->client, &coord->caps,
+                         &exam->graph->tables[exam->filled], 1,
+                         coord->config->clickhouse_timeout_ms, room_known, exam))
+        exam_next(exam, NULL);
+}
+
+/* ---- shards ---- */
+
+static void shards_checked(void *arg)
+{
+    struct exam *exam = arg;
+    const json_t *shards = json_object_get(exam->finding, "shards"), *shard;
+    size_t i, n_failed = 0, n_warned = 0;
+    json_array_foreach (shards, i, shard) {
+        n_failed += finding_status(shard) == DOCTOR_FAILED;
+        n_warned += finding_status(shard) == DOCTOR_WARNING;
+    }
+    if (n_failed)
+        finding_set(exam->finding, DOCTOR_FAILED, "not writable on %zu of %zu shards", n_failed,
+                    json_array_size(shards));
+    else if (n_warned)
+        finding_set(exam->finding, DOCTOR_WARNING, "writable, but see its shards");
+    exam_next(exam, NULL);
+}
+
+static void check_shards(struct exam *exam)
+{
+    json_t *shards = json_array();
+    if (exam->request.hop < HOPS_MAX &&
+        doctor_shards(&exam->request, exam->graph, shards, shards_checked, exam)) {
+        json_object_set_new(exam->finding, "shards", shards);
+        return;
+    }
+    json_decref(shards);
+    exam_next(exam, NULL);
+}
