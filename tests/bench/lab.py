@@ -68,8 +68,12 @@ class Lab:
         node.wanted = wanted
         return node
 
+    def program(self, name, make):
+        """A client's program that stays for all rounds."""
+        return self._once(name, make)
+
     def cpu_seconds(self):
-        """What the servers have used so far."""
+        """What the servers and such programs have used so far."""
         ticks = 0
         for server in self.running.values():
             ticks += cpu_ticks(server)

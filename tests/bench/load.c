@@ -4,7 +4,7 @@
  * in transactions through libchxa or straight to ClickHouse. Prints one line of JSON. It does little besides, so that what
  * is measured is the servers. tests/bench/run drives it.
  *
- *   bench_load KIND --url URL [--query INSERT…] [--writers N] [--transactions N] [--batches N] [--rows N] …
+ *   bench_load KIND --url URL [--query INSERT…] [--writers N] [--transactions N] [--batches N] [--rows N] [--body FILE] …
  *
  *   direct      every batch is an INSERT of its own             chxad has no part in it
  *   statements  the lines of --file, one after the other, each timed
@@ -89,6 +89,20 @@ static struct batch make_batch(uint64_t rows)
     return batch;
 }
 
+static struct batch read_batch(const char *path)
+{
+    FILE *file = fopen(path, "re");
+    long bytes = file && fseek(file, 0, SEEK_END) == 0 ? ftell(file) : -1;
+    if (bytes <= 0)
+        die(path, "is empty or cannot be read");
+    struct batch batch = {must_alloc((size_t)bytes), (size_t)bytes};
+    rewind(file);
+    if (fread(batch.data, 1, batch.bytes, file) != batch.bytes)
+        die(path, "cannot be read");
+    fclose(file);
+    return batch;
+}
+
 /* Whole copies of a block that is made once: the generator is not what is measured. */
 static char body_block[BODY_ROW_BYTES * 1024];
 
@@ -155,7 +169,7 @@ static void print_samples(struct writer *writers, unsigned n_writers, enum step 
 
 static void run(const struct options *options)
 {
-    struct batch batch = make_batch(options->rows);
+    struct batch batch = options->body ? read_batch(options->body) : make_batch(options->rows);
     make_body();
     struct writer *writers = must_alloc(options->writers * sizeof *writers);
     pthread_t *threads = must_alloc(options->writers * sizeof *threads);
@@ -221,6 +235,9 @@ static void set_option(struct options *options, int letter, const char *value)
     case 'f':
         options->file = value;
         break;
+    case 'd':
+        options->body = value;
+        break;
     case 'N':
         options->name = value;
         break;
@@ -253,12 +270,19 @@ static void set_option(struct options *options, int letter, const char *value)
 int main(int argc, char **argv)
 {
     static const struct option known[] = {
-        {"url", 1, NULL, 'u'},          {"query", 1, NULL, 'q'},
-        {"file", 1, NULL, 'f'},         {"name", 1, NULL, 'N'},
-        {"writers", 1, NULL, 'w'},      {"transactions", 1, NULL, 't'},
-        {"batches", 1, NULL, 'b'},      {"rows", 1, NULL, 'r'},
-        {"bytes", 1, NULL, 'B'},        {"interval-ms", 1, NULL, 'i'},
-        {"replay-bytes", 1, NULL, 'R'}, {0},
+        {"url", 1, NULL, 'u'},
+        {"query", 1, NULL, 'q'},
+        {"file", 1, NULL, 'f'},
+        {"name", 1, NULL, 'N'},
+        {"writers", 1, NULL, 'w'},
+        {"transactions", 1, NULL, 't'},
+        {"batches", 1, NULL, 'b'},
+        {"rows", 1, NULL, 'r'},
+        {"bytes", 1, NULL, 'B'},
+        {"interval-ms", 1, NULL, 'i'},
+        {"replay-bytes", 1, NULL, 'R'},
+        {"body", 1, NULL, 'd'},
+        {0},
     };
     struct options options = {.name = "bench",
                               .query = "",

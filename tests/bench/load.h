@@ -17,6 +17,7 @@ struct options {
     const char *url;   /* of ClickHouse for the direct kinds, else of chxad */
     const char *query; /* head of the INSERT */
     const char *file;  /* the kind `statements`: one a line */
+    const char *body;  /* a file to send as the batch; NULL: `rows` rows of TSV */
     const char *name;  /* makes the ids of this run unlike those of others */
     unsigned writers;
     uint64_t transactions; /* of each writer */

@@ -38,6 +38,11 @@ def node_client():
     return install("node", ["npm", "install", "--no-audit", "--no-fund", "--silent"])
 
 
+def java_client():
+    """With clickhouse-java in target/dependency."""
+    return install("java", ["mvn", "-q", "-B", "compile", "dependency:copy-dependencies"])
+
+
 def python_client():
     """With clickhouse-connect, for venv/bin/python."""
     return install(

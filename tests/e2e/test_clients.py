@@ -8,7 +8,7 @@ import json
 import subprocess
 
 import pytest
-from clients import CLIENTS, install, node_client, python_client
+from clients import CLIENTS, java_client, node_client, python_client
 from fixtures import sqlite as store_name
 
 
@@ -58,7 +58,7 @@ def test_python(engine, node, only_26):
 
 @pytest.fixture
 def java():
-    return install("java", ["mvn", "-q", "-B", "compile", "dependency:copy-dependencies"])
+    return java_client()
 
 
 def test_java_client_v2(engine, node, java, only_26):
