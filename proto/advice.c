@@ -311,8 +311,10 @@ static void advise_lost_member(FILE *why, FILE *next, const json_t *record, cons
     const char *node = member_text(line, "node"), *xid = member_text(line, "xid");
     bool is_asked = *advice_obstacle(record) != '\0';
     char shards[ADVICE_SHARDS_BYTES];
-    fprintf(why, "node %s of shard %s is down%s%s", node, advice_shards(shards, line),
-            is_asked ? "; " : "", advice_obstacle(record));
+    if (is_asked)
+        fputs(advice_obstacle(record), why);
+    else
+        fprintf(why, "node %s of shard %s is down", node, advice_shards(shards, line));
     fprintf(next, "%sstart node %s again: %s. It has ",
             advice_is(record, "Prepared") ? "nothing of it is visible yet; " : "", node,
             is_asked ? "the commit then continues by itself" : "a commit needs it");

@@ -332,13 +332,22 @@ static int worse_first(const void *left, const void *right)
     return is_worse ? -is_worse : -(older > 0) + (older < 0);
 }
 
-/* A root stands for its branches. A branch is shown only where it can be given up for a lost node. */
+static bool has_record(const struct page *page, const char *xid)
+{
+    for (size_t i = 0; i < json_array_size(page->records); i++)
+        if (strcmp(member_text(json_array_get(page->records, i), "xid"), xid) == 0)
+            return true;
+    return false;
+}
+
+/* A root stands for its branches. A branch is listed only if it waits alone for its node. */
 static json_t *listed_records(const struct page *page)
 {
     json_t *listed = json_array(), *record;
     size_t i;
     json_array_foreach (page->records, i, record)
-        if (*member_text(record, "parent") == '\0' || owner_is_down(record))
+        if (*member_text(record, "parent") == '\0' ||
+            (owner_is_down(record) && !has_record(page, member_text(record, "parent"))))
             json_array_append(listed, record);
     return listed;
 }

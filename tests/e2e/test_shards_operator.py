@@ -39,13 +39,15 @@ def test_a_shard_that_is_down(shards, browser):  # noqa: F811
 
     member.stop()
     until(lambda: not lines(tool, "load-1")[1][4])
+    assert "node n2 of shard 2 is down" in tool("list").out
     shards.client.commit("load-1").fails("BLOCKED")
     shown = tool("show", "load-1").out
     assert re.search(r"^2 +n2 +Prepared, node down +2 ", shown, re.M), shown
-    assert "node n2 of shard 2 is down" in shown and "start node n2 again" in tool("list").out
+    assert "shard 2 (node n2)" in shown and "start node n2 again" in tool("list").out
     assert [node["in_doubt"] for node in tool.json("nodes")["nodes"]] == [1, 1]
     until(lambda: shards.client.metrics('roots_waiting{node="n2"}') == [1])
     browser.open(owner.url + "/ui/")
+    assert "1 transaction in doubt, 1 blocked" in browser.text()
     shoot(browser, "shard-down-list")
     browser.click("load-1")
     assert re.search(r"^1\tn1\tPrepared\t3\t.*\n2\tn2\tPrepared, node down\t2\t", browser.text(), re.M), browser.text()

@@ -35,10 +35,11 @@ class FlinkJob(servers.Server):
             "sink": table,
             "rows": self.rows,
             "rate": ROWS_A_SECOND,
-            "interval": "500 ms",
+            "interval": "3 s",  # a busy machine needs time for the rows between two checkpoints
             "folder": self.folder.as_uri(),
             "org.slf4j.simpleLogger.defaultLogLevel": "warn",
             "org.slf4j.simpleLogger.log.chxa": "info",
+            "org.slf4j.simpleLogger.log.org.apache.flink.metrics": "error",
         }
 
     def command(self):

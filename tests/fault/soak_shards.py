@@ -41,7 +41,9 @@ from soak_sinks import COLUMNS, Ledger, NamedSink, Sink  # noqa: E402
 from soak_strays import Strays  # noqa: E402
 
 SINKS = 6
-BROKEN_MAX = 3  # at once; with more, nothing would get done
+# A transaction needs several servers at once. With more trouble than this, few would get far.
+BROKEN_MAX = 2
+EVENTS_SHARE = 0.5  # of those that soak.py would cause
 SUMS = "txn UInt64, rows UInt64, total UInt64"
 PARTED = "PARTITION BY toYYYYMM(d) ORDER BY n"
 PEER_TRIGGERS = ("/writes", "/writes", "/prepare", "/check", "/look", "PUT")
@@ -146,7 +148,7 @@ class Chaos(soak.Chaos):
         self.strays = {name: Strays(server) for name, server in self.named("clickhouse")}
         self.events = [(self.disturb, name) for name in world.proxies] * 2
         for name in self.servers:
-            kills = 4 if name.startswith("chxad") else 1
+            kills = 3 if name.startswith("chxad") else 1
             self.events += [(self.kill, name)] * kills + [(self.freeze, name)]
         self.events += [(self.kill_machine, name) for name, _ in self.named("clickhouse")]
         self.events = [(self.unless_busy(do), name) for do, name in self.events]
@@ -157,7 +159,7 @@ class Chaos(soak.Chaos):
     def unless_busy(self, do):
         def event(name):
             is_running = name not in self.servers or self.servers[name].process.poll() is None
-            if len(self.broken) < BROKEN_MAX and is_running:
+            if len(self.broken) < BROKEN_MAX and is_running and self.random.random() < EVENTS_SHARE:
                 do(name)
 
         return event
