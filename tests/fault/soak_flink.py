@@ -4,7 +4,7 @@ import importlib.util
 
 import servers
 
-ROWS_A_SECOND = 500
+ROWS_A_SECOND = 1000
 
 
 def build():
@@ -35,7 +35,8 @@ class FlinkJob(servers.Server):
             "sink": table,
             "rows": self.rows,
             "rate": ROWS_A_SECOND,
-            "interval": "3 s",  # a busy machine needs time for the rows between two checkpoints
+            "interval": "1 s",
+            "pause": "1 s",  # or slow commits would leave no time for rows
             "folder": self.folder.as_uri(),
             "org.slf4j.simpleLogger.defaultLogLevel": "warn",
             "org.slf4j.simpleLogger.log.chxa": "info",

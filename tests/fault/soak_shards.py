@@ -319,7 +319,7 @@ class Check(soak.Check):
 
 def run_round(world, jvm, number, seconds, ledger):
     stop = threading.Event()
-    numbers = world.start_job(jvm, number, seconds / 2)
+    numbers = world.start_job(jvm, number, seconds / 3)
     chaos = Chaos(world, f"{ledger.seed}/{number}", ledger)
     sinks = []
     for place in range(SINKS):
@@ -373,6 +373,8 @@ def main():
     signal.signal(signal.SIGTERM, soak.ended_early)
     faulthandler.register(signal.SIGUSR1)  # where each thread is
     jvm = soak_flink.build()
+    if os.access("/dev/shm", os.W_OK):  # a killed process leaves the same there, and five servers share no disk
+        os.environ.setdefault("CHXA_TEST_TMP", "/dev/shm")
     folder = servers.Folder("chxa-soak-")
     print(f"soak on shards: {arguments.minutes} minutes, seed {arguments.seed}, in {folder.path}", flush=True)
     failed = False
