@@ -1033,7 +1033,7 @@ components:
     ShareOutcome:
       type: object
       description: Between nodes. What a member has staged of a share, for the table and its views.
-      required: [bytes, parts, shares, room, replicated, distributed]
+      required: [bytes, parts, shares, room, joins, replicated, distributed]
       properties:
         bytes: {$ref: "#/components/schemas/Count"}
         parts: {$ref: "#/components/schemas/Count"}
@@ -1054,6 +1054,9 @@ components:
         room:
           allOf: [{$ref: "#/components/schemas/Count"}]
           description: How many more parts the member's limits allow.
+        joins:
+          type: boolean
+          description: The table's views give the same result for a batch as for its writes.
         replicated: {type: boolean}
         distributed: {type: boolean}
     WriteOutcome:

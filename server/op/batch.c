@@ -127,6 +127,7 @@ static void feed(struct batch *batch)
     }
     if (batch->ending && batch->wants && !batch->ended && TAILQ_EMPTY(&batch->queue)) {
         batch->ended = true;
+        write_note_batch(batch->insert, batch->n_taken, batch->partitions_max);
         coord_write_end(batch->insert);
     }
 }

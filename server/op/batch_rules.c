@@ -95,7 +95,7 @@ static bool view_joins(const struct view_graph *graph, const struct view *view)
     return (rows == VIEW_ROWS_EACH || merges_groups(graph, view, rows)) && reads_source_once(view);
 }
 
-static bool graph_joins(const struct view_graph *graph)
+bool batch_rules_graph_joins(const struct view_graph *graph)
 {
     for (size_t i = 0; i < graph->n_tables; i++)
         if (view_rows_sees_block(graph->tables[i].schema))
@@ -182,7 +182,7 @@ bool batch_rules_allow(const struct write_insert *insert, const struct caller_pr
     return (is_values(head) ||
             (head->source == INSERT_FORMAT && batch_format_joins(head->format))) &&
            !head->reads && rest[strspn(rest, " \t")] == '\0' &&
-           settings_join(insert, profile, config) && graph_joins(insert->graph);
+           settings_join(insert, profile, config) && batch_rules_graph_joins(insert->graph);
 }
 
 /* ---- bodies ---- */

@@ -22,6 +22,9 @@
 bool batch_rules_allow(const struct write_insert *insert, const struct caller_profile *profile,
                        const struct config *config, uint64_t *ret_partitions_max);
 
+/* The part of that which concerns tables and views. */
+bool batch_rules_graph_joins(const struct view_graph *graph);
+
 /* True if this complete body of an allowed write can be joined. */
 bool batch_rules_join(const struct write_insert *insert, const struct buf *body,
                       struct batch_header *ret_header);

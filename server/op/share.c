@@ -20,6 +20,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* ClickHouse keeps so much of a result in memory until the SELECT ends, and the rest in a file. */
+#define RESULT_BUFFER_BYTES "16777216"
+
 /* One try at one member. */
 struct attempt {
     char *node, *write_id;
@@ -296,7 +299,10 @@ static void read_on(struct share *share)
     }
     struct buf sql = {0};
     outbox_put_select(rows->table, rows->outbox, rows->parts[attempt->at], &sql);
+    const struct ch_param buffer = {"buffer_size", RESULT_BUFFER_BYTES};
     const struct ch_statement statement = {.sql = buf_str(&sql),
+                                           .params = &buffer,
+                                           .n_params = 1,
                                            .timeout_ms = coord->config->clickhouse_timeout_ms};
     attempt->part_bytes = 0;
     attempt->download = ch_download(coord->client, &statement, rows_came, part_read, share);

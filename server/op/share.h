@@ -11,6 +11,7 @@
  *   bytes, parts  what it has staged, for the table and its views
  *   shares        the shares that these rows have caused in turn
  *   room          the parts that still fit into the fullest partition (write_limits.h)
+ *   joins         its views, and those of later hops, allow batches (batch_rules.h)
  *   replicated    the table is a Replicated one
  *   distributed   the table is a Distributed one
  *

@@ -34,7 +34,8 @@ int share_admit(const struct txn *txn, struct access_caller *caller, const char 
     return 0;
 }
 
-json_t *share_answer(const struct txn *txn, const struct txn_target *target, const char *write_id)
+json_t *share_answer(const struct txn *txn, const struct txn_target *target, const char *write_id,
+                     bool joins)
 {
     const struct ch_table *table = &target->alone->tables[0];
     const struct chxa_record *record = &txn->record;
@@ -50,8 +51,9 @@ json_t *share_answer(const struct txn *txn, const struct txn_target *target, con
         if (entry->shares)
             shares = mem_made(json_loads(entry->shares, 0, NULL));
     }
-    return mem_made(json_pack("{s:I,s:I,s:o,s:I,s:b,s:b}", "bytes", (json_int_t)bytes, "parts",
+    return mem_made(json_pack("{s:I,s:I,s:o,s:I,s:b,s:b,s:b}", "bytes", (json_int_t)bytes, "parts",
                               (json_int_t)parts, "shares", shares ? shares : json_array(), "room",
                               (json_int_t)write_limits_room(txn, target), "replicated",
-                              table->replicated, "distributed", table->route != NULL));
+                              table->replicated, "distributed", table->route != NULL, "joins",
+                              joins));
 }

@@ -158,6 +158,7 @@ struct coord {
     struct table_rooms *rooms;   /* made by the first prepare */
     struct turn_line *turns;     /* made by the first write that has shares, see turn.h */
     struct share_grants *grants; /* likewise, see share_access.h */
+    json_t *joining; /* likewise: the tables whose members allow batches (write_forward.c) */
     struct ch_caps caps;
     char **roots; /* the roots of all known disks */
     size_t n_roots;
@@ -364,6 +365,8 @@ void retention_start(struct coord *coord);
 void txn_add_write(struct txn *txn, struct chxa_write *write);
 /* Returns the target as this transaction first saw it in this process, or NULL. */
 struct txn_target *txn_find_target(struct txn *txn, const struct chxa_target *named);
+/* Call before the body of a batch's INSERT ends: see forward_note_batch. */
+void write_note_batch(struct coord_write *write, size_t n_writes, uint64_t partitions_max);
 /* coord_write_fail that also ends a write whose body is complete, if that write has shares. */
 void write_cancel(struct coord_write *write, int code, const char *message);
 /* Cancels every write of the transaction (a rollback does not wait for bodies). */

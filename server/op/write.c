@@ -259,6 +259,12 @@ void coord_write_fail(struct coord_write *write, int code, const char *message)
         go_on(write);
 }
 
+void write_note_batch(struct coord_write *write, size_t n_writes, uint64_t partitions_max)
+{
+    if (write->forward)
+        forward_note_batch(write->forward, n_writes, partitions_max);
+}
+
 void write_cancel(struct coord_write *write, int code, const char *message)
 {
     coord_write_fail(write, code, message);
@@ -1563,8 +1569,10 @@ static void reply_what(const struct coord_write *write, struct chxa_write *shown
 {
     const struct txn *txn = write->op.txn;
     if (write->share.hop) {
-        reply->share =
-            write->replaying ? json_object() : share_answer(txn, write->target, write->write_id);
+        reply->share = write->replaying ? json_object()
+                                        : share_answer(txn, write->target, write->write_id,
+                                                       batch_rules_graph_joins(write->graph) &&
+                                                           forward_joins(write->forward));
         return;
     }
     reply->write = find_write(txn, write->write_id);

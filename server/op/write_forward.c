@@ -4,7 +4,9 @@
  */
 #include "op/write_forward.h"
 
+#include "base/clock.h"
 #include "base/mem.h"
+#include "op/batch_rules.h"
 #include "op/peers.h"
 #include "op/share_access.h"
 #include "op/share_member.h"
@@ -14,6 +16,10 @@
 
 #include <stdlib.h>
 #include <string.h>
+
+/* How long, and for how many tables, the node remembers that their members allow batches. */
+#define JOINING_MS  60000u
+#define JOINING_MAX 10000u
 
 struct forward {
     struct share_origin origin; /* its settings are ours */
@@ -35,6 +41,8 @@ struct forward {
     json_t *staged;
     struct error error; /* the first */
     bool spoiled;
+    bool apart;      /* a member's views would treat joined writes differently */
+    size_t n_joined; /* the writes of its batch; 0: it is no batch */
 };
 
 /* ---- settings ---- */
@@ -116,6 +124,39 @@ int forward_check(const struct forward *forward, struct error *error)
 
 /* ---- before a batch takes the rows ---- */
 
+static char *joining_key(const struct forward *forward)
+{
+    const struct view_graph *graph = forward->graph;
+    return mem_printf("%d %s %s.%s", forward->origin.skip_views, graph->shape,
+                      graph->tables[0].database, graph->tables[0].table);
+}
+
+/* Only the members know their views, and they tell with each share. */
+static bool members_join(const struct forward *forward)
+{
+    char *key = joining_key(forward);
+    int64_t until_ms = member_number(forward->origin.txn->coord->joining, key);
+    free(key);
+    return (int64_t)clock_monotonic_ms() < until_ms;
+}
+
+/* A no is kept as a negative time. It outlasts the yes of writes that did not reach that member. */
+static void note_joining(const struct forward *forward)
+{
+    struct coord *coord = forward->origin.txn->coord;
+    int64_t now_ms = (int64_t)clock_monotonic_ms(), until_ms = now_ms + JOINING_MS;
+    char *key = joining_key(forward);
+    if (coord->joining == NULL)
+        coord->joining = mem_made(json_object());
+    if (json_object_size(coord->joining) >= JOINING_MAX)
+        json_object_clear(coord->joining);
+    if (forward->apart)
+        json_object_set_new(coord->joining, key, json_integer(-until_ms));
+    else if (-member_number(coord->joining, key) < now_ms)
+        json_object_set_new(coord->joining, key, json_integer(forward->error.code ? 0 : until_ms));
+    free(key);
+}
+
 static void member_told(void *arg, int code, struct error *error)
 {
     struct forward *forward = arg;
@@ -151,6 +192,7 @@ bool forward_is_ready(struct forward *forward, bool *ret_ready, forward_ready_cb
     struct access_caller *caller = forward->origin.caller;
     forward->on_ready = done;
     forward->arg = arg;
+    forward->unready = !members_join(forward);
     forward->target->has_guests |= share_access_applies(caller);
     for (size_t i = 0; i < graph->n_tables; i++) {
         const struct cluster_route *route = graph->tables[i].route;
@@ -161,6 +203,22 @@ bool forward_is_ready(struct forward *forward, bool *ret_ready, forward_ready_cb
     if (forward->n_asking == 0)
         *ret_ready = !forward->unready;
     return forward->n_asking == 0;
+}
+
+void forward_note_batch(struct forward *forward, size_t n_writes, uint64_t partitions_max)
+{
+    forward->n_joined = n_writes;
+    if (partitions_max == 0 || n_writes == 0 || partitions_max > UINT32_MAX)
+        return;
+    char *most = mem_printf("%llu", (unsigned long long)partitions_max * n_writes);
+    add_setting(forward, BATCH_PARTITIONS_SETTING, most);
+    forward->origin.settings = forward->settings;
+    free(most);
+}
+
+bool forward_joins(const struct forward *forward)
+{
+    return forward == NULL || !forward->apart;
 }
 
 /* ---- the rows ---- */
@@ -257,6 +315,18 @@ static int check_next_hop(const struct forward *forward, const struct share_resu
                      "the tables behind it: insert into it directly, or set shard_access = node");
 }
 
+static int check_joins(struct forward *forward, const struct share_result *result)
+{
+    bool apart = !member_true(result->answer, "joins");
+    forward->apart |= apart;
+    if (!apart || forward->n_joined < 2)
+        return 0;
+    return error_set(result->error, CHXA_E_SCHEMA_CHANGED,
+                     "node %s has a view or a default that treats a batch differently from its "
+                     "writes. The next writes are not batched",
+                     result->node);
+}
+
 /* As in a transaction's totals, only a client's rows count, and they count where they stay. */
 static void note_staged(struct forward *forward, const struct share_result *result)
 {
@@ -288,6 +358,8 @@ static void share_ended(void *arg, const struct share_result *ended)
     forward->spoiled |= result.spoiled;
     if (result.code == 0)
         result.code = check_next_hop(forward, &result);
+    if (result.code == 0)
+        result.code = check_joins(forward, &result);
     if (forward->error.code == 0 && result.code) {
         name_place(&forward->error, &result);
         forward_cancel(forward);
@@ -297,8 +369,10 @@ static void share_ended(void *arg, const struct share_result *ended)
             if (!peers_stands_at(peers, result.node, shard->replicas[i].address))
                 send_rows(forward, result.rows, &shard->replicas[i]);
     }
-    if (forward->n_running == 0)
-        forward->done(forward->arg, &forward->error, forward->spoiled, forward->staged);
+    if (forward->n_running)
+        return;
+    note_joining(forward);
+    forward->done(forward->arg, &forward->error, forward->spoiled, forward->staged);
 }
 
 bool forward_start(struct forward *forward, forward_cb *done, void *arg)

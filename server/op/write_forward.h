@@ -29,10 +29,17 @@ void forward_free(struct forward *forward);
 int forward_check(const struct forward *forward, struct error *error);
 
 /* For a write that would be answered before it is forwarded: finds out whether every shard has a
- * member that lets the caller insert. Returns true, with *ret_ready, if that is known at once.
- * Otherwise done is called. */
+ * member that lets the caller insert, and whether a recent write has shown that the members' views
+ * allow batches. Returns true, with *ret_ready, if that is known at once. Otherwise done is
+ * called. */
 typedef void forward_ready_cb(void *arg, bool ready);
 bool forward_is_ready(struct forward *forward, bool *ret_ready, forward_ready_cb *done, void *arg);
+
+/* The write is the INSERT of a batch, which has joined so many writes. Each may fill partitions_max
+ * partitions; 0: the INSERT's own setting holds. */
+void forward_note_batch(struct forward *forward, size_t n_writes, uint64_t partitions_max);
+/* False if a member has said that its views allow no batches. NULL is fine. */
+bool forward_joins(const struct forward *forward);
 
 /* Notes the parts that the INSERT has left in the outbox of the graph's table i, and counts their
  * rows. view: what wrote to that table, or NULL. Errors as of scratch_list. Worker thread. */
