@@ -466,6 +466,15 @@ static int refuse_missing(struct loading *loading)
                              : "");
 }
 
+static bool has_ephemeral(const json_t *rows)
+{
+    const json_t *cells;
+    for (size_t at = 0; (cells = next_of(rows, "column", &at)) != NULL;)
+        if (strcmp(member_at(cells, 2), "EPHEMERAL") == 0)
+            return true;
+    return false;
+}
+
 static int read_rows(struct loading *loading, const json_t *rows)
 {
     struct ch_table *table = &loading->table;
@@ -487,6 +496,8 @@ static int read_rows(struct loading *loading, const json_t *rows)
         return code;
     read_schema(loading, rows, texts);
     read_shape(table, texts);
+    /* An Alias does not hand on such columns. Its view (view_graph.h) does likewise, so count it. */
+    table->n_views += is_alias && has_ephemeral(rows);
     const char *create = member_at(texts, TABLE_CREATE_QUERY);
     loading->has_secret = table_file_is_needed(create) && !is_alias;
     table->column_list = keeps_rows ? table_engine_columns_of(create) : NULL;

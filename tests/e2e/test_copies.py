@@ -66,6 +66,13 @@ SCHEMAS = {
         *JOIN,
         f"CREATE TABLE t (k UInt32, s String, n String DEFAULT joinGet('j', 'n', k)) {M}",
     ],
+    "secret in a Null table": [
+        f"CREATE TABLE n (k UInt32, s String, e String DEFAULT {SECRET}) ENGINE = Null",
+        T,
+        OTHER,
+        view("SELECT * FROM t", "into_null", "n"),
+        view("SELECT k, e AS s FROM n"),
+    ],
     "secret in a default": [f"CREATE TABLE t (k UInt32, s String, e String DEFAULT {SECRET}) {M}"],
     "secret in the key": [
         f"CREATE TABLE t {C} ENGINE = ReplacingMergeTree ORDER BY (k, {SECRET}) COMMENT 'ENGINE = x'"
@@ -80,6 +87,10 @@ ALIASES = {
     "alias": [WIDE, "CREATE TABLE t ENGINE = Alias({db}, o)"],
     "alias by a short name": [OTHER, "CREATE TABLE t ENGINE = Alias(o)"],
     "chain of aliases": [OTHER, "CREATE TABLE t ENGINE = Alias('{db}.a')", "CREATE TABLE a ENGINE = Alias(o)"],
+    "alias and an ephemeral column": [
+        f"CREATE TABLE o (k UInt32, s String EPHEMERAL 'e', d String DEFAULT s, m String MATERIALIZED s) {M}",
+        "CREATE TABLE t ENGINE = Alias(o)",
+    ],
     "views on both": [
         WIDE,
         LOG,

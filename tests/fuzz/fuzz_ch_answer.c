@@ -49,8 +49,17 @@ static void read_engine(const char *engine_full)
         free(name);
         free(arguments);
     }
+    if (table_engine_alias(engine_full, "own", &name, &arguments)) {
+        free(name);
+        free(arguments);
+    }
+    free(table_engine_of(engine_full));
+    free(table_engine_columns_of(engine_full));
     char *plain = table_engine_plain(engine_full);
     if (plain) {
+        uint64_t number;
+        (void)table_engine_number(plain, "index_granularity", &number);
+        free(table_engine_on_disk(plain, "hot"));
         (void)table_engine_is_old_syntax(plain);
         free(table_engine_with_settings(plain, "index_granularity = 5", "storage_policy = 0"));
     }
