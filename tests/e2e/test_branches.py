@@ -3,6 +3,7 @@
 
 The kills at every step are in tests/fault/test_crash_shards.py.
 """
+
 import json
 
 import pytest
@@ -50,7 +51,9 @@ def stray(client, xid, table, token, name="stray"):
 
 
 def resolve(client, xid, action, **fields):
-    return client.request("POST", client.path(xid, "resolve"), json.dumps({"action": action, "reason": "a test", **fields}).encode())
+    return client.request(
+        "POST", client.path(xid, "resolve"), json.dumps({"action": action, "reason": "a test", **fields}).encode()
+    )
 
 
 def findings(client):
@@ -84,7 +87,10 @@ def test_a_root_and_its_branch(shards):
 
     root = owner.prepare("x").ok()
     assert (root["rows"], root["parts"], root["parent"]) == (5, 2, None)
-    assert [(b["xid"], b["node"], b["shards"], b["rows"]) for b in root["branches"]] == [("x", "n1", [1], 3), (branch, "n2", [2], 2)]
+    assert [(b["xid"], b["node"], b["shards"], b["rows"]) for b in root["branches"]] == [
+        ("x", "n1", [1], 3),
+        (branch, "n2", [2], 2),
+    ]
     assert sum(write["rows"] for write in owner.get("x").ok()["writes"] if write["view"] is None) == 5
     held = owner.get(branch).ok()
     assert (held["state"], held["parent"], held["branches"], held["rows"]) == ("Prepared", "x", None, 2)
@@ -111,7 +117,13 @@ def test_a_root_and_its_branch(shards):
     # A branch that nobody knows of.
     token = "f" * 32
     alone = f"branch.{token}.n2"
-    for xid, fields in ((f"branch.{token}.n1", {}), ("plain", {}), (alone, {"parent": "?"}), (alone, {"quorum": -1}), (alone, {"user": 1})):
+    for xid, fields in (
+        (f"branch.{token}.n1", {}),
+        ("plain", {}),
+        (alone, {"parent": "?"}),
+        (alone, {"quorum": -1}),
+        (alone, {"user": 1}),
+    ):
         to_branch(member, xid, **{"parent": "z", "parent_owner": "n1", **fields}).fails("INVALID_REQUEST")
     to_branch(member, alone, parent="z", parent_owner="n1").ok(201)
     share = stray(member, alone, shards.table("t_local"), token)
@@ -306,7 +318,11 @@ def test_the_quorum_holds_on_each_shard(shards):
     owner.commit("late").ok()
     until(lambda: "shard 2 (node n2): waiting for a quorum" in (commit("late", wait_ms=300).ok(202)["reason"] or ""))
     for xid in ("asked", "at-once", "begun", "waived"):
-        until(lambda xid=xid: "shard 2 (node n2): waiting for a quorum" in (commit(xid, wait_ms=300).ok(202)["reason"] or ""))
+        until(
+            lambda xid=xid: (
+                "shard 2 (node n2): waiting for a quorum" in (commit(xid, wait_ms=300).ok(202)["reason"] or "")
+            )
+        )
     assert "waived the quorum" in resolve(owner, "waived", "waive_quorum").ok()["reason"]
     shards.servers[1].query(f"SYSTEM START FETCHES {shards.table('twin')}")
     for xid in ("asked", "at-once", "begun", "late"):
@@ -317,7 +333,9 @@ def test_the_quorum_holds_on_each_shard(shards):
 @pytest.mark.slow
 def test_a_full_shard_holds_the_prepare_back(shards):
     owner = shards.client
-    table = shards.make("full", COLUMNS, order="ORDER BY k SETTINGS parts_to_delay_insert = 2, parts_to_throw_insert = 2")
+    table = shards.make(
+        "full", COLUMNS, order="ORDER BY k SETTINGS parts_to_delay_insert = 2, parts_to_throw_insert = 2"
+    )
     shards.servers[1].query(f"SYSTEM STOP MERGES {shards.table('full_local')}")
     for _ in range(2):
         shards.servers[1].query(f"INSERT INTO {shards.table('full_local')} VALUES (1, 'x')")

@@ -4,6 +4,7 @@ with them at the member. A node that dies is started again, and the client repea
 
 At the end each shard must have exactly its own rows and their aggregates, and no node anything staged or unfinished.
 """
+
 import collections
 import contextlib
 import itertools
@@ -28,7 +29,8 @@ _numbers = itertools.count(1)
 class Pair:
     """What test_crash.World is for one node. `life` is the node that gets the faults.
 
-    The Distributed table places rows by k % 2. A view on each shard writes into a second one, which places them the other way round.
+    The Distributed table places rows by k % 2. A view on each shard writes into a second one, which places
+    them the other way round.
     """
 
     dies = ()
@@ -44,7 +46,9 @@ class Pair:
     def new_life(self):
         run = next(_numbers)
         home, store = self.shards.home / f"chxad-{run}", f"{self.shards.store}-{run}"
-        self.lives = [Life(home, store, engine, node=f"n{place + 1}") for place, engine in enumerate(self.shards.engines)]
+        self.lives = [
+            Life(home, store, engine, node=f"n{place + 1}") for place, engine in enumerate(self.shards.engines)
+        ]
         self.owner, self.member = self.lives
         self.life = self.lives[ROLES.index(self.role)]
 
@@ -59,12 +63,15 @@ class Pair:
         self.name, self.sums = f"t{run}", f"sums{run}"
         self.table = self.shards.make(self.name, COLUMNS)
         self.shards.make(self.sums, "k UInt64", key="k + 1")
-        self.shards.query_all(f"CREATE MATERIALIZED VIEW {{db}}.view{run} TO {{db}}.{self.sums} AS SELECT k FROM {{db}}.{self.name}_local")
+        select = f"SELECT k FROM {{db}}.{self.name}_local"
+        self.shards.query_all(f"CREATE MATERIALIZED VIEW {{db}}.view{run} TO {{db}}.{self.sums} AS {select}")
         self.expected = []
 
     def log(self):
         tails = (life.server.log_tail(400).splitlines() for life in self.lives)
-        return "\n--\n".join("\n".join([line for line in lines if "level=info" not in line][-8:] + lines[-8:]) for lines in tails)
+        return "\n--\n".join(
+            "\n".join([line for line in lines if "level=info" not in line][-8:] + lines[-8:]) for lines in tails
+        )
 
     @contextlib.contextmanager
     def fault(self, fault):
@@ -82,7 +89,11 @@ class Pair:
         watcher.start()
         try:
             yield
-            until(lambda: self.call(lambda c: c.list(unfinished=1, branches=1)).ok()["transactions"] == [], self.log, seconds=30)
+            until(
+                lambda: self.call(lambda c: c.list(unfinished=1, branches=1)).ok()["transactions"] == [],
+                self.log,
+                seconds=30,
+            )
             until(lambda: not self.shards.staged(), self.log)
         finally:
             over.set()
@@ -103,7 +114,9 @@ class Pair:
         rows = "".join(f"{k},x\n" for k in keys).encode()
         self.call(lambda c: c.begin(xid, **fields)).ok((200, 201))
         for _ in range(2):
-            self.call(lambda c: c.write(xid, f"INSERT INTO {table or self.table} FORMAT CSV", rows, write_id="rows")).ok()
+            self.call(
+                lambda c: c.write(xid, f"INSERT INTO {table or self.table} FORMAT CSV", rows, write_id="rows")
+            ).ok()
         return keys
 
     def transaction(self, xid, *verbs, **fields):
@@ -123,8 +136,12 @@ class Pair:
     def check_rows(self):
         for place, engine in enumerate(self.shards.engines):
             for name, shift in ((self.name, 0), (self.sums, 1)):
-                got = [int(k) for k in engine.query(f"SELECT k FROM {engine.table(name + '_local')} ORDER BY k").split()]
-                assert got == sorted(k for k in self.expected if (k + shift) % 2 == place), f"{name} at shard {place + 1}: {got}\n{self.log()}"
+                got = [
+                    int(k) for k in engine.query(f"SELECT k FROM {engine.table(name + '_local')} ORDER BY k").split()
+                ]
+                assert got == sorted(k for k in self.expected if (k + shift) % 2 == place), (
+                    f"{name} at shard {place + 1}: {got}\n{self.log()}"
+                )
 
     def check(self):
         self.check_rows()
@@ -138,7 +155,11 @@ def story_commit(pair, fault):
     run = next(_numbers)
     with pair.fault(fault):
         pair.transaction(f"two-phase:{run}", "prepare", "commit")
-        pair.transaction(f"one-phase:{run}", "commit")
+        # After a write to a plain table, the token needs a change of its own.
+        xid, plain = f"one-phase:{run}", f"INSERT INTO {pair.shards.table(pair.sums + '_local')} FORMAT CSV"
+        pair.call(lambda c: c.begin(xid)).ok((200, 201))
+        pair.call(lambda c: c.write(xid, plain, write_id="no-rows")).ok()
+        pair.transaction(xid, "commit")
 
 
 def story_rollback(pair, fault):
@@ -192,7 +213,9 @@ def story_discard(pair, fault):
         assert answer.ok()["heuristic"] == "mixed" and shards.engines[0].count(local) == ROWS // 2, answer
         until(lambda: not any(shards.engines[1].roots()[0].glob(f"chxa/t-{branch}")), pair.log)
         shards.servers[1].query(f"RENAME TABLE {away} TO {local}")
-        restored = until(lambda: patiently(pair.member, lambda c: c.request("POST", f"/v1/lost?name=t-{branch}")), pair.log)
+        restored = until(
+            lambda: patiently(pair.member, lambda c: c.request("POST", f"/v1/lost?name=t-{branch}")), pair.log
+        )
         assert (restored["parent"], restored["rows"]) == (None, ROWS // 2), restored
         until(lambda: patiently(pair.member, lambda c: c.commit(restored["xid"])), pair.log)
         shutil.rmtree(shards.engines[1].roots()[0] / "chxa" / "lost")
@@ -214,7 +237,8 @@ def story_quorum(pair, fault):
     xid, name = f"late:{run}", f"q{run}"
     table = shards.make(name, COLUMNS, engine="ReplicatedMergeTree")
     path = f"/shards/{shards.home.name}/{shards.database}/{name}_local/{{shard}}"
-    shards.query_all(f"CREATE TABLE {{db}}.{name}_twin ({COLUMNS}) ENGINE = ReplicatedMergeTree('{path}', 'twin') ORDER BY k")
+    twin = f"ENGINE = ReplicatedMergeTree('{path}', 'twin') ORDER BY k"
+    shards.query_all(f"CREATE TABLE {{db}}.{name}_twin ({COLUMNS}) {twin}")
     pair.write(xid, table)
     pair.call(lambda c: c.commit(xid)).ok()
     with pair.fault(fault):
@@ -237,7 +261,14 @@ ONLY = {
     "shards-rollback": ("rollback.", "look."),
     "shards-strays": "prepare.keep",
     "shards-sink": ("sink_recover.", "commit.ask", "commit.decide", "commit.gather", "rollback.decide"),
-    "shards-discard": ("commit.decide", "commit.gather", "commit.resolve", "commit.discard", "commit.record", "restore."),
+    "shards-discard": (
+        "commit.decide",
+        "commit.gather",
+        "commit.resolve",
+        "commit.discard",
+        "commit.record",
+        "restore.",
+    ),
     "shards-quorum": "quorum_request.",
 }
 # The ordinary run: the steps that only shards have, and the decision.
@@ -265,7 +296,11 @@ def test_sample(pair, engine_name, role):
     """Every step of ON_SHARDS is visited at the owner or at the member, and gets a fault there."""
     visits = {story: visited_by(pair, story, (engine_name, role)) for story in SAMPLE[role]}
     at_member = ("look.", "restore.root")
-    steps = [step for step in steps_in_code() if step.startswith(ON_SHARDS) and step.startswith(at_member) == (role == "member")]
+    steps = [
+        step
+        for step in steps_in_code()
+        if step.startswith(ON_SHARDS) and step.startswith(at_member) == (role == "member")
+    ]
     assert_visited(sum(visits.values(), collections.Counter()), steps)
     for story, heads in SAMPLE[role].items():
         tell_all(pair, story, sample_of(visits[story], heads))

@@ -3,6 +3,7 @@
 
 What was prepared can be committed, and is then on both shards once. Anything else is on both or on neither.
 """
+
 import concurrent.futures
 import contextlib
 import http.client
@@ -63,11 +64,15 @@ class Story:
         self.answered = []
 
     def write(self, client):
-        answer = client.write(self.xid, f"INSERT INTO {self.table} FORMAT CSV", "".join(f"{k}\n" for k in range(ROWS)).encode())
+        answer = client.write(
+            self.xid, f"INSERT INTO {self.table} FORMAT CSV", "".join(f"{k}\n" for k in range(ROWS)).encode()
+        )
         if answer.status == 200:
             branch = client.get(self.xid).ok()["branches"][1]["xid"]
             statement = f"INSERT INTO {self.shards.table(self.xid + '_local')} FORMAT CSV"
-            self.machines.lives[1].client.write(branch, statement, b"99\n", write_id=f"share.{branch.split('.')[1]}.stray", share_hop=1)
+            self.machines.lives[1].client.write(
+                branch, statement, b"99\n", write_id=f"share.{branch.split('.')[1]}.stray", share_hop=1
+            )
         return answer
 
     def tell(self, last="commit"):
@@ -112,7 +117,10 @@ def machines(lab, home, engine_name, role):
 
 
 def cut_at(machines, place, names_first):
-    """place: a fault point, or the request whose answer has just come. A commit waits for a dead member, so it has a thread."""
+    """place: a fault point, or the request whose answer has just come.
+
+    A commit waits for a dead member, so the story has a thread.
+    """
     print(f"cut at {place}, {names_first=}")
     story = Story(machines)
     machines.life.arm("" if place in ANSWERS else place)
