@@ -370,10 +370,12 @@ static void read_silence(const struct exchange *exchange, const struct ch_answer
     } else if (from->code == CHXA_E_CANCELLED) {
         error_set(answer->error, from->code, "the request to node %s was cancelled", link->node);
     } else {
-        bool untrusted = strstr(from->reason, "certificate") != NULL;
+        /* A node that refuses our certificate may just close the connection. */
+        bool untrusted = strncmp(link->url, "https:", 6) == 0 && *from->reason &&
+                         strstr(from->reason, "Failed to connect") == NULL;
         error_set(answer->error, CHXA_E_MEMBER_UNAVAILABLE, "node %s at %s does not answer%s%s%s",
                   link->node, link->url, *from->reason ? ": " : " in time", from->reason,
-                  untrusted ? "; check peer_ca, tls_client_ca and that node's advertise" : "");
+                  untrusted ? "; if it runs, check peer_ca, tls_client_ca and its advertise" : "");
     }
 }
 
