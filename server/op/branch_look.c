@@ -177,13 +177,16 @@ static void look_obey(struct op *op)
     struct txn *txn = txn_find(op->coord, op->xid);
     bool is_known = txn && txn->loaded && txn->record.parent && txn_is_open(txn);
     enum verdict verdict = is_known ? judge(&txn->record, root) : VERDICT_WAIT;
-    if (verdict == VERDICT_WAIT) {
+    bool blocked = is_known && txn->record.blocked;
+    /* An operator's discard at the root is meant for all of the transaction. */
+    bool discards =
+        blocked && !txn->record.discarding && root->discarding && chxa_branches_list(root, op->xid);
+    /* A blocked commit keeps its own pace, unless somebody waits for it. */
+    if (verdict == VERDICT_WAIT || (blocked && !discards && look->wait_ms == 0)) {
         coord_get(op->coord, op->xid, answer, look);
         return;
     }
-    /* An operator's discard at the root is meant for all of the transaction. */
-    if (txn->record.blocked && !txn->record.discarding && root->discarding &&
-        chxa_branches_list(root, op->xid))
+    if (discards)
         coord_resolve(op->coord, NULL, op->xid, COORD_RESOLVE_DISCARD, root->given_reason,
                       look->wait_ms, obeyed, look);
     else

@@ -244,9 +244,10 @@ static void count_awaited(struct coord *coord)
         json_integer_set(count, 0);
     TAILQ_FOREACH (round, &coord->rounds, link)
         for (size_t i = 0; is_slow(round) && i < round->n_replies; i++) {
-            node = round->replies[i].node;
-            json_int_t n = member_number(coord->awaited, node) + is_awaited(&round->replies[i]);
-            json_object_set_new(coord->awaited, node, json_integer(n));
+            const struct branch_reply *reply = &round->replies[i];
+            bool waits = reply->running || reply->pending || reply->error.code || reply->blocked;
+            json_int_t n = member_number(coord->awaited, reply->node) + (waits && !reply->settled);
+            json_object_set_new(coord->awaited, reply->node, json_integer(n));
         }
     json_object_foreach (coord->awaited, node, count)
         metrics_set(METRIC_roots_waiting, (double)json_integer_value(count), node);

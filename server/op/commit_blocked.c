@@ -136,7 +136,7 @@ void commit_wait(struct commit *commit, op_step_run *step)
 {
     struct op *op = &commit->op;
     uint64_t now = clock_monotonic_ms();
-    uint64_t max_ms = op->txn->record.branches ? ROOT_MAX_MS : RETRY_MAX_MS;
+    uint64_t max_ms = commit->only_branches ? ROOT_MAX_MS : RETRY_MAX_MS;
     if (commit->blocks == 0 || now >= commit->next_ms)
         commit->next_ms =
             now + op_backoff_ms(++commit->blocks, op->coord->config->commit_retry_ms, max_ms);
@@ -385,6 +385,9 @@ static void blocked_told(struct commit *commit)
     txn->commit_waits = !decided;
     txn_pump(txn); /* serve requests that arrived meanwhile */
     bool now = decided ? txn->discard_asked : txn->give_way || txn->decide_anyway;
+    commit->only_branches = commit->round != NULL;
+    for (size_t i = 0; i < commit->n_tables; i++)
+        commit->only_branches = commit->only_branches && commit->tables[i].trouble.code == 0;
     commit_forget_troubles(commit);
     commit->explained = commit->asked = false; /* someone may move files before the retry */
     for (size_t i = 0; i < commit->n_tables; i++)

@@ -112,9 +112,12 @@ void commit_ask(struct op *op)
 
 static void send_look(struct commit *commit)
 {
-    const char *waiver = commit->op.txn->waiver;
+    const struct txn *txn = commit->op.txn;
+    const char *waiver = txn->waiver;
+    /* A look that waits makes a blocked branch retry at once. That is for a client to ask. */
+    bool only_polls = txn->record.blocked && TAILQ_EMPTY(&txn->waiters);
     struct branch_request request = {
-        .action = "look", .wait_ms = BRANCH_COMMIT_WAIT_MS, .reads = true};
+        .action = "look", .wait_ms = only_polls ? 0 : BRANCH_COMMIT_WAIT_MS, .reads = true};
     /* A branch that does not wait for a quorum refuses this, and looks by itself. */
     json_t *waive =
         waiver ? json_pack("{s:s,s:s}", "action", "waive_quorum", "reason", waiver) : NULL;

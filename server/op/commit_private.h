@@ -86,6 +86,7 @@ struct commit {
     bool asked;                                        /* "ask" has run in this attempt */
     bool tells;                                        /* the round is the one after the decision */
     bool gathered;                                     /* all have finished */
+    bool only_branches; /* none of its own tables blocked the last attempt */
 };
 
 /* Before the decision, the commit changes neither disks nor tables. */

@@ -6,8 +6,9 @@
  *   before "decide"  the transaction unchanged.
  *   after "decide"   Aborting. It resumes at "clear", which removes any remaining parts.
  *
- * A root tells its branches after the decision (branch.h). A prepared branch whose root is gone may
- * hold promised rows: its record lists them as discarded, and "clear" moves them to lost/.
+ * A root tells its branches after the decision (branch.h). A branch may hold promised rows if the
+ * store has lost its root or its prepare. Its record then lists them as discarded, and "clear" moves
+ * them to lost/.
  */
 #include "op/batch.h"
 #include "op/branch.h"
@@ -107,11 +108,13 @@ static void encode_work(struct op *op)
 static void amend_orphan(struct op *op, struct chxa_record *record)
 {
     const struct txn *txn = op->txn;
-    if (!txn->orphaned || (txn->record.state != CHXA_PREPARED && txn->noted == NULL))
+    bool promised = txn->record.state == CHXA_PREPARED ? txn->orphaned : txn->noted != NULL;
+    if (record->parent == NULL || !promised)
         return;
     record_discard_all(record, &txn->record);
-    log_error("hazard: the root of a prepared branch is gone: its rows move to lost/",
-              "xid=%s root=%s", op->xid, record->parent);
+    log_error(
+        "hazard: the store has lost the root or the prepare of a branch: its rows move to lost/",
+        "xid=%s root=%s", op->xid, record->parent);
 }
 
 static void encoded(struct op *op)

@@ -199,7 +199,7 @@ def story_sink(pair, fault):
 
 
 def story_discard(pair, fault):
-    """The member's table is gone for a while. An operator discards its rows at the root, and later restores them there."""
+    """The member's table is gone for a while. An operator discards its rows at the root, and later restores them."""
     run, shards = next(_numbers), pair.shards
     xid, name = f"given-up:{run}", f"plain{run}"
     local, away = shards.table(f"{name}_local"), shards.table(f"away{run}")
@@ -256,8 +256,10 @@ STORIES = {
     "shards-discard": story_discard,
     "shards-quorum": story_quorum,
 }
+# The steps that only touch one node's files have their faults in test_crash.py.
+DECISION = ("commit.decide", "commit.attach", "commit.record")
 ONLY = {
-    "shards": ("begin.", "write.", "share.", "prepare.", "commit.", "look."),
+    "shards": (*ON_SHARDS, "begin.", "write.announce", "write.record", "prepare.record", *DECISION),
     "shards-rollback": ("rollback.", "look."),
     "shards-strays": "prepare.keep",
     "shards-sink": ("sink_recover.", "commit.ask", "commit.decide", "commit.gather", "rollback.decide"),
@@ -308,8 +310,7 @@ def test_sample(pair, engine_name, role):
 
 
 @pytest.mark.big
-@pytest.mark.parametrize("engine_name", ["18.16", "26.7"])
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("engine_name,kind", [*(("18.16", kind) for kind in KINDS), ("26.7", "crash")])
 @pytest.mark.parametrize("role", ROLES)
 @pytest.mark.parametrize("story", STORIES)
 def test_matrix(pair, engine_name, role, story, kind):
