@@ -179,6 +179,10 @@ paths:
             Between nodes: the write is a share, the rows of a Distributed table for one shard. They have passed so many
             Distributed tables.
           schema: {type: integer, minimum: 1, maximum: 5}
+        - name: share_types
+          in: query
+          description: A fingerprint of a share's column types, for servers that would not notice other types.
+          schema: {type: integer}
         - name: share_view
           in: query
           description: The materialized view that made a share's rows.

@@ -101,6 +101,7 @@ static const struct setting guest_settings[] = {
 /* A Distributed table does not turn a NULL into the default of its shard's column. */
 static const struct setting share_settings[] = {
     {"input_format_null_as_default", "0"},
+    {"input_format_native_allow_types_conversion", "1"},
 };
 
 /* Scratch tables never hold data worth protecting. */
@@ -238,6 +239,7 @@ static void caps_read(const char *body, struct ch_caps *caps)
         has_line(body, "setting", "database_atomic_wait_for_drop_and_detach_synchronously");
     caps->has_parallel_quorum = has_line(body, "setting", "insert_quorum_parallel");
     caps->has_lazy_tables = has_line(body, "column databases", "engine_full");
+    caps->converts_native = has_line(body, "setting", "input_format_native_allow_types_conversion");
     caps->has_query_cache = has_line(body, "setting", "use_query_cache");
     caps->has_disk_setting = has_line(body, "merge_tree", "disk");
     caps->checks_references = has_line(body, "on", "check_referential_table_dependencies");

@@ -298,7 +298,7 @@ static void read_on(struct share *share)
         return;
     }
     struct buf sql = {0};
-    outbox_put_select(rows->table, rows->outbox, rows->parts[attempt->at], &sql);
+    outbox_put_select(rows->table, &coord->caps, rows->outbox, rows->parts[attempt->at], &sql);
     const struct ch_param buffer = {"buffer_size", RESULT_BUFFER_BYTES};
     const struct ch_statement statement = {.sql = buf_str(&sql),
                                            .params = &buffer,
@@ -374,13 +374,15 @@ static void written_there(void *arg, const struct peer_answer *answer)
 
 static void write_there(struct share *share, const struct coord_write_params *write)
 {
-    char hop[16];
+    char hop[16], types[24];
     snprintf(hop, sizeof hop, "%u", write->share.hop);
+    snprintf(types, sizeof types, "%llu", (unsigned long long)write->share.types);
     const struct ch_param own[] = {
         {"query", write->query},
         {"write_id", write->write_id},
         {"views", write->skip_views ? "skip" : NULL},
         {"share_hop", hop},
+        {"share_types", types},
         {"share_view", write->share.view},
         {"share_batched", write->share.batched ? "1" : NULL},
     };
@@ -437,6 +439,7 @@ static void share_send(struct op *op)
         .settings = origin->settings,
         .n_settings = origin->n_settings,
         .share = {.hop = origin->as_share.hop + 1,
+                  .types = outbox_types(share->rows->table),
                   .view = share->rows->view,
                   .batched = origin->as_share.batched},
         .flow = member_wants,

@@ -689,6 +689,11 @@ static void use_target(struct coord_write *write, struct txn_target *target)
                 table->database, table->table);
         return;
     }
+    if (outbox_check_types(table, &op->coord->caps, write->query, &write->head, write->share.types,
+                           &op->error)) {
+        op_end(op, op->error.code);
+        return;
+    }
     write->target = target;
     name_roots(&write->write.target, table);
     if (feeds) {

@@ -7,7 +7,9 @@
  */
 #include "scratch/outbox.h"
 
+#include "base/hash.h"
 #include "base/mem.h"
+#include "proto/member.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
 
@@ -94,18 +96,34 @@ const struct cluster_shard *outbox_shard(const struct ch_table *table, const cha
     return NULL;
 }
 
-/* As in a direct INSERT, each shard computes its own MATERIALIZED columns. */
-static void put_columns(const struct ch_table *table, struct buf *sql)
+/* Returns the column's type, or "". columns: as in a table's schema. */
+static const char *type_of(const json_t *columns, const char *name)
 {
-    for (size_t i = 0; i < table->n_columns; i++)
-        sql_put(sql, i ? ", %i" : "%i", table->columns[i]);
+    return member_at(json_object_get(columns, name), 0);
 }
 
-void outbox_put_select(const struct ch_table *table, const struct scratch *outbox, const char *part,
-                       struct buf *sql)
+/* Over HTTP, the format Native calls such a type just DateTime. */
+static bool loses_zone(const char *type)
 {
-    buf_puts(sql, "SELECT ");
-    put_columns(table, sql);
+    return strncmp(type, "DateTime(", strlen("DateTime(")) == 0;
+}
+
+/* As in a direct INSERT, each shard computes its own MATERIALIZED columns. A shard needs a time's
+ * zone to convert it to a Date or a String, so we wrap it in a type that changes only its name. */
+void outbox_put_select(const struct ch_table *table, const struct ch_caps *caps,
+                       const struct scratch *outbox, const char *part, struct buf *sql)
+{
+    bool has_zones = caps->converts_native && strstr(table->schema, "DateTime(");
+    json_t *schema = has_zones ? json_loads(table->schema, 0, NULL) : NULL;
+    for (size_t i = 0; i < table->n_columns; i++) {
+        const char *name = table->columns[i];
+        const char *type = type_of(json_object_get(schema, "columns"), name);
+        buf_puts(sql, i ? ", " : "SELECT ");
+        if (loses_zone(type))
+            sql_put(sql, "CAST(%i AS SimpleAggregateFunction(any, %s)) AS ", name, type);
+        sql_identifier(sql, name);
+    }
+    json_decref(schema);
     sql_put(sql, " FROM %t WHERE _part = %q SETTINGS max_threads = 1 FORMAT Native",
             outbox->database, outbox->name, part);
 }
@@ -113,8 +131,52 @@ void outbox_put_select(const struct ch_table *table, const struct scratch *outbo
 void outbox_put_insert(const struct ch_table *table, struct buf *sql)
 {
     sql_put(sql, "INSERT INTO %t (", table->route->database, table->route->table);
-    put_columns(table, sql);
+    for (size_t i = 0; i < table->n_columns; i++)
+        sql_put(sql, i ? ", %i" : "%i", table->columns[i]);
     buf_puts(sql, ") FORMAT Native");
+}
+
+/* ---- types ---- */
+
+/* Returns 0 if the table lacks one of the columns. */
+static uint64_t fingerprint(const struct ch_table *table, char *const *columns, size_t n)
+{
+    json_t *schema = json_loads(table->schema, 0, NULL);
+    struct hash *hash = hash_new();
+    char hex[HASH_HEX_BYTES + 1];
+    bool whole = true;
+    for (size_t i = 0; i < n; i++) {
+        const char *type = type_of(json_object_get(schema, "columns"), columns[i]);
+        whole = whole && *type;
+        hash_text(hash, loses_zone(type) ? "DateTime" : type);
+    }
+    json_decref(schema);
+    hash_final(hash, hex);
+    hex[12] = '\0'; /* 48 bits */
+    return whole ? 1 + strtoull(hex, NULL, 16) : 0;
+}
+
+uint64_t outbox_types(const struct ch_table *table)
+{
+    return fingerprint(table, table->columns, table->n_columns);
+}
+
+int outbox_check_types(const struct ch_table *table, const struct ch_caps *caps, const char *insert,
+                       const struct insert_head *head, uint64_t types, struct error *error)
+{
+    char **columns;
+    size_t n;
+    if (types == 0 || caps->converts_native ||
+        !insert_head_columns(insert, strlen(insert), head, &columns, &n))
+        return 0;
+    uint64_t own = fingerprint(table, columns, n);
+    mem_free_texts(columns, n);
+    if (own == types || own == 0) /* ClickHouse names a missing column itself */
+        return 0;
+    return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                     "%s.%s has other column types than the Distributed table, and this version of "
+                     "ClickHouse does not convert them: give both tables the same types",
+                     table->database, table->table);
 }
 
 /* ---- settings ---- */

@@ -14,6 +14,7 @@
 
 #include "scratch/scratch_table.h"
 #include "scratch/view_graph.h"
+#include "sql/insert_head.h"
 
 /* True if any table of the graph is Distributed. */
 bool outbox_in(const struct view_graph *graph);
@@ -22,11 +23,17 @@ bool outbox_in(const struct view_graph *graph);
 const struct cluster_shard *outbox_shard(const struct ch_table *table, const char *part);
 
 /* Appends the SELECT that gives one part's rows, in their order, in the format Native. */
-void outbox_put_select(const struct ch_table *table, const struct scratch *outbox, const char *part,
-                       struct buf *sql);
-/* Appends the INSERT that takes those rows on a shard. Run it with input_format_null_as_default=0
- * where the server has that setting. */
+void outbox_put_select(const struct ch_table *table, const struct ch_caps *caps,
+                       const struct scratch *outbox, const char *part, struct buf *sql);
+/* Appends the INSERT that takes those rows on a shard. Run it with caps->share_params. */
 void outbox_put_insert(const struct ch_table *table, struct buf *sql);
+
+/* Returns a fingerprint of the types in those rows, of at most 49 bits. 0: unknown. */
+uint64_t outbox_types(const struct ch_table *table);
+/* On the shard. insert: from outbox_put_insert. TARGET_UNSUPPORTED if the shard's table has other
+ * types, and this server does not convert them. 18.16 would take the bytes as they are, or crash. */
+int outbox_check_types(const struct ch_table *table, const struct ch_caps *caps, const char *insert,
+                       const struct insert_head *head, uint64_t types, struct error *error);
 
 /* SETTING_REFUSED if the graph has an outbox, and this setting of the INSERT would make ClickHouse
  * place rows in another way. */
