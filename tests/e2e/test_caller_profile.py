@@ -91,6 +91,29 @@ def test_time_zones(only_26, engine, node):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("account", ["default", "tokyo"])
+def test_time_zones_in_keys_and_views(only_26, engine, start_node, account):
+    node = start_node(engine, "sqlite", clickhouse_user=account)
+    columns = "k UInt8, t DateTime, fine DateTime64(3), day Date MATERIALIZED toDate(t)"
+    source = engine.make("t", columns, "ENGINE = MergeTree PARTITION BY toDate(t) ORDER BY (k, toHour(t))")
+    target = engine.make("o", "k UInt8, hour UInt8, text String", PLAIN)
+    select = f"SELECT k, toHour(t) AS hour, toString(fine) AS text FROM {source}"
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {target} AS {select}")
+    body = b"1,2030-01-01 03:00:00,2030-01-01 03:00:00.5\n"
+
+    def stored():
+        rows = engine.rows(f"SELECT *, day, _partition_id FROM {source}")
+        engine.query(f"TRUNCATE TABLE {source}")
+        return rows, taken(engine, target)
+
+    for user, views in itertools.product(("default", "tokyo"), ("apply", "skip")):
+        assert direct(engine, user, f"INSERT INTO {source} FORMAT CSV", [body]) is None
+        rows, behind = stored()
+        assert staged(client_of(node, user), f"INSERT INTO {source} FORMAT CSV", [body], False, views=views) is None
+        assert stored() == (rows, behind if views == "apply" else []), (user, views)
+
+
+@pytest.mark.slow
 def test_callers_do_not_share_a_batch(only_26, engine, node, xid):
     table = engine.make("t", "k UInt8, t DateTime", PLAIN)
     client_of(node, "tokyo").begin(xid, batch=True).ok(201)
