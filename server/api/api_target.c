@@ -2,14 +2,15 @@
  *
  * GET /v1/target: what a client must know to check its rows before it writes them.
  *
- * The node asks ClickHouse with its own account, because that account's settings and default
- * database apply to a write. The caller needs the right to run the INSERT.
+ * The node asks ClickHouse with its own account, whose default database applies to a write. Then it
+ * puts in the settings of the caller's profile. The caller needs the right to run the INSERT.
  */
 #include "api/api_private.h"
 
 #include "api/target_route.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "op/write_settings.h"
 #include "proto/member.h"
 #include "sql/insert_head.h"
 #include "sql/sql.h"
@@ -92,12 +93,20 @@ static void columns_came(void *arg, const struct ch_answer *answer)
     buf_clear(&message);
 }
 
-static void access_told(void *arg, int code, struct error *error)
+/* profile: NULL if it is the node's own. */
+static void profile_told(void *arg, int code, struct error *error,
+                         const struct caller_profile *profile)
 {
     struct inquiry *inquiry = arg;
     if (code) {
         inquiry_end(inquiry, code, error_message(error));
         return;
+    }
+    json_t *settings = json_object_get(inquiry->answer, "settings");
+    for (size_t i = 0; profile && i < profile->n_differences; i++) {
+        const struct ch_param *setting = &profile->differences[i];
+        if (json_object_get(settings, setting->name))
+            json_object_set_new(settings, setting->name, json_string(setting->value));
     }
     struct buf sql = {0};
     buf_puts(&sql, "SELECT name, type, default_kind, default_expression FROM system.columns"
@@ -106,6 +115,20 @@ static void access_told(void *arg, int code, struct error *error)
     buf_puts(&sql, " AND table = ");
     sql_string(&sql, inquiry->head.table);
     ask(inquiry, &sql, columns_came);
+}
+
+static void access_told(void *arg, int code, struct error *error)
+{
+    struct inquiry *inquiry = arg;
+    const struct api_call *call = inquiry->call;
+    const struct write_insert insert = {.head = &inquiry->head};
+    const struct caller_profile *profile;
+    struct caller_profile_key key;
+    if (code || !write_settings_key(&insert, call->caller, &key))
+        profile_told(inquiry, code, error, NULL);
+    else if ((profile = caller_profile_get(coord_profiles(call->api->coord), &key, profile_told,
+                                           inquiry)))
+        profile_told(inquiry, 0, NULL, profile);
 }
 
 static void settings_came(void *arg, const struct ch_answer *answer)

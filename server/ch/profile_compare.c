@@ -29,7 +29,8 @@ char *profile_sql(bool is_old, bool lifts)
         buf_puts(&sql,
                  " SETTINGS max_rows_to_read = 0, max_bytes_to_read = 0, max_result_bytes = 0");
     if (lifts && !is_old)
-        buf_puts(&sql, ", offset = 0, use_query_cache = 0, additional_result_filter = ''");
+        buf_puts(&sql, ", offset = 0, use_query_cache = 0, additional_result_filter = '', "
+                       "implicit_transaction = 0");
     buf_puts(&sql, " FORMAT TabSeparatedRaw");
     return buf_take(&sql);
 }

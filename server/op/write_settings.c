@@ -172,6 +172,29 @@ static int check_columns(const struct write_insert *insert, const struct caller_
     return code;
 }
 
+/* ClickHouse prints a table's constraints behind its columns. */
+static int check_constraints(const struct write_insert *insert, size_t at, const char *user,
+                             struct error *error)
+{
+    const struct ch_table *table = &insert->graph->tables[at];
+    const char *list = table->structure ? table->structure : table->column_list;
+    if (list == NULL || !may_ask_for_user(list))
+        return 0;
+    struct insert_lexer lexer = {.text = list, .len = strlen(list)};
+    struct token token;
+    do
+        token = insert_lexer_next(&lexer);
+    while (token.kind != TOKEN_END && token.kind != TOKEN_ERROR &&
+           !token_is_word(&lexer, &token, "CONSTRAINT"));
+    if (!asks_for_user(list + token.begin))
+        return 0;
+    return error_set(
+        error, at ? CHXA_E_TARGET_HAS_VIEWS : CHXA_E_TARGET_UNSUPPORTED,
+        "a constraint of %s.%s asks who the user is, and would see chxad's account and "
+        "not user %s: drop the constraint, or write %s",
+        table->database, table->table, user, at ? "with views=skip" : "as chxad's account");
+}
+
 /* ---- the check ---- */
 
 int write_settings_check(const struct write_insert *insert, const struct caller_profile *profile,
@@ -198,7 +221,8 @@ int write_settings_check(const struct write_insert *insert, const struct caller_
                              view->database, view->name, other_user);
     }
     for (size_t i = 0; other_user && i < graph->n_tables; i++)
-        if (check_columns(insert, profile, i, other_user, error))
+        if (check_columns(insert, profile, i, other_user, error) ||
+            check_constraints(insert, i, other_user, error))
             return error->code;
     return 0;
 }

@@ -2,7 +2,7 @@
  *
  * The settings of a write, which come from its statement, its URL and its caller's profile, in that
  * order of precedence. Also refuses a write whose rows would show that the node's account ran it.
- * Pure. Private to server/op.
+ * Pure.
  */
 #ifndef CHXA_OP_WRITE_SETTINGS_H
 #define CHXA_OP_WRITE_SETTINGS_H
@@ -36,8 +36,8 @@ void write_settings_merge(const struct caller_profile *profile, struct ch_param 
 /*
  * Checks that the node's account would store the same rows as the caller. Call it after the merge.
  * other_user: the caller's name, if it is not the node's; else NULL. Errors, with the way out:
- *   TARGET_UNSUPPORTED  a column's default asks who the user is
- *   TARGET_HAS_VIEWS    a view does, or a default in its table
+ *   TARGET_UNSUPPORTED  a default or a constraint asks who the user is
+ *   TARGET_HAS_VIEWS    a view does, or its table
  *   SETTING_REFUSED     a filter names a table that views read from
  */
 int write_settings_check(const struct write_insert *insert, const struct caller_profile *profile,

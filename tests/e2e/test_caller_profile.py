@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A transaction stores what its caller's own INSERT stores, whatever the profile of chxad's account."""
 import itertools
+import urllib.parse
 
 import pytest
 
@@ -8,6 +9,7 @@ import servers
 from clickhouse_http import ask
 from profiled import engine, settings  # noqa: F401
 from rest import Client, until
+from tool import Tool
 
 PLAIN = "ENGINE = MergeTree ORDER BY k"
 TOKYO = b"1,2030-01-01 09:00:00\n"
@@ -197,6 +199,16 @@ def test_constraints(only_26, engine, start_node):
     assert engine.count(table) == 0
 
 
+def test_the_loader_checks_rows_by_the_profile(engine, node, tmp_path):
+    table = engine.make("t", "k UInt8, s String", PLAIN)
+    target = "/v1/target?" + urllib.parse.urlencode({"query": f"INSERT INTO {table} FORMAT CSV"})
+    for user, delimiter in (("semicolon", ";"), ("default", ",")):
+        assert client_of(node, user).request("GET", target).ok()["settings"]["format_csv_delimiter"] == delimiter
+        (tmp_path / "rows.csv").write_text(f'1{delimiter}"a,;b"\n')
+        Tool(node.url)("load", "--user", user, "--table", f"{engine.database}.t", tmp_path / "rows.csv")
+        assert taken(engine, table) == [["1", "a,;b"]]
+
+
 def test_a_profile_is_cached(engine, node, xid):
     insert, client = f"INSERT INTO {engine.make('t', 'k UInt8', PLAIN)} FORMAT TSV", client_of(node, "nulls")
     client.written(xid, insert, b"1\n")
@@ -242,6 +254,9 @@ def test_the_current_user(only_26, engine, node):
     sent, bodies = f"INSERT INTO {table} FORMAT CSV", [b"1,me\n2,\n3,\\N\n"]
     rows = [["1", "me"], ["2", ""], ["3", ""]]
     same_as_direct(engine, node, "single", table, sent, bodies, rows, input_format_defaults_for_omitted_fields=0)
+
+    checked = engine.make("checked", "k UInt8, CONSTRAINT c CHECK currentUser() != 'single'", PLAIN)
+    assert "constraint" in refusal(checked)
 
     harmless = engine.make("harmless", "k UInt8, s String DEFAULT 'user()', who ALIAS currentUser()", PLAIN)
     insert = f"INSERT INTO {harmless} (k) FORMAT CSV"
