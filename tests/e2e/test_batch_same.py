@@ -226,6 +226,7 @@ NEW_VALUES = {
 @pytest.mark.versions
 def test_a_cut_body_is_not_completed_by_the_next(engine, client, xid):
     values = OLD_VALUES if engine.is_old else OLD_VALUES | NEW_VALUES
+    values = values | {"Array(String)": "['last']"}  # 24.8 itself accepts a block whose last number is cut
     columns = ", ".join(f"c{n} {kind}" for n, kind in enumerate(values))
     source, table = (engine.make(name, columns, "ENGINE = MergeTree ORDER BY c0") for name in ("source", "t"))
     engine.query(f"INSERT INTO {source} SELECT {', '.join(values.values())} FROM numbers(6)")

@@ -76,8 +76,8 @@ def node(engine, start_node):
     return start_node(engine, "sqlite")
 
 
-@pytest.mark.versions
 def test_time_zones(only_26, engine, node):
+    """Up to 25.8, ClickHouse itself parses times without session_timezone."""
     table = engine.make("t", "k UInt8, t DateTime, day Date DEFAULT toDate(t - 1)", PLAIN)
     insert = f"INSERT INTO {table} (k, t) FORMAT CSV"
     rows = [["1", "2030-01-01 00:00:00", "2030-01-01"]] * 2
@@ -93,6 +93,7 @@ def test_time_zones(only_26, engine, node):
 
 
 @pytest.mark.slow
+@pytest.mark.versions
 @pytest.mark.parametrize("account", ["default", "tokyo"])
 def test_time_zones_in_keys_and_views(only_26, engine, start_node, account):
     node = start_node(engine, "sqlite", clickhouse_user=account)

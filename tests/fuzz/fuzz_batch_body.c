@@ -45,8 +45,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const char *format = formats[data[0] % (sizeof formats / sizeof *formats)];
     char *first = fuzz_text(data + 1, size - 1);
     size_t len = strlen(first);
-    char *second = fuzz_text(data + 1 + len, size - 1 - len);
-    size_t second_len = size - 1 - len;
+    size_t second_len = size - 1 > len ? size - 2 - len : 0;
+    char *second = fuzz_text(data + size - second_len, second_len);
     struct batch_header header = {0}, later = {0};
     if (joins(format, first, len, &header) && joins(format, second, second_len, &later)) {
         struct buf both = {0};
