@@ -315,3 +315,27 @@ def test_sample(pair, engine_name, role):
 @pytest.mark.parametrize("story", STORIES)
 def test_matrix(pair, engine_name, role, story, kind):
     tell_all(pair, story, faults_of(visited_by(pair, story, (engine_name, role)), kind))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name,role", [("18.16", "member")])
+@pytest.mark.parametrize("verb", ["commit", "rollback"])
+def test_a_prepare_that_the_store_may_have_lost(pair, verb):
+    """A folder without a record tells the member that the store was set back. Its rows may have been promised."""
+    area = pair.engine.roots()[0] / "chxa"
+    keys = pair.write("x")
+    branch = pair.call(lambda c: c.get("x")).ok()["branches"][1]["xid"]
+    pair.member.arm("prepare.record:before")
+    pair.owner.client.prepare("x").fails("MEMBER_UNAVAILABLE")
+    pair.member.dead()
+    (area / "t-nobody").mkdir()
+    (area / "t-nobody" / "format").write_text("2\n")
+    pair.member.start()
+    assert pair.member.client.get(branch).ok()["state"] == "Initialized"  # only the root knows which shares count
+    pair.call(lambda c: getattr(c, verb)("x")).ok()
+    if verb == "commit":
+        pair.expected += keys
+    else:
+        until(lambda: pair.member.client.get(branch).ok()["state"] == "Aborted", pair.log)
+        assert pair.member.client.request("POST", f"/v1/lost?name=t-{branch}").ok()["rows"] >= ROWS // 2
+    pair.check_rows()
