@@ -89,6 +89,7 @@ void ch_table_clear(struct ch_table *table)
     free(table->engine_plain);
     free(table->engine_full);
     free(table->column_list);
+    mem_free_texts(table->cold_paths, table->n_cold);
     free(table->hot_disk);
     free(table->server_path);
     free(table->schema);
@@ -127,6 +128,9 @@ void ch_table_copy(const struct ch_table *from, struct ch_table *ret)
     for (size_t i = 0; i < from->n_disks; i++)
         copy.disks[i] = (struct ch_disk){mem_strdup(from->disks[i].table_path),
                                          mem_strdup(from->disks[i].root)};
+    copy.cold_paths = mem_array(from->n_cold, sizeof *copy.cold_paths);
+    for (size_t i = 0; i < from->n_cold; i++)
+        copy.cold_paths[i] = mem_strdup(from->cold_paths[i]);
     copy.columns = mem_array(from->n_columns, sizeof *copy.columns);
     for (size_t i = 0; i < from->n_columns; i++)
         copy.columns[i] = mem_strdup(from->columns[i]);
@@ -552,11 +556,28 @@ static const char *stamp_folder(const struct ch_table *table)
     return table->n_disks ? table->disks[0].table_path : "/";
 }
 
+/* On a worker: keeps the cold paths that are folders. */
+static void check_cold_paths(struct ch_table *table)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < table->n_cold; i++) {
+        struct stat status;
+        char *path = table->cold_paths[i];
+        if (*path == '/' && stat(path, &status) == 0)
+            table->cold_paths[n++] = path;
+        else
+            free(path);
+    }
+    table->hides_parts = n < table->n_cold;
+    table->n_cold = n;
+}
+
 /* On a worker: rename() between a table's directory and its disk's root must be possible. */
 static void check_disks(uv_work_t *work)
 {
     struct loading *loading = work->data;
     struct ch_table *table = &loading->table;
+    check_cold_paths(table);
     for (size_t i = 0; i < table->n_disks; i++) {
         const char *paths[] = {table->disks[i].table_path, table->disks[i].root};
         struct stat status[2];

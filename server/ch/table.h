@@ -100,6 +100,9 @@ struct ch_table {
     struct ch_disk *disks; /* the plain local ones */
     size_t n_disks;
     bool tiered;       /* it has other disks, too: see table_disks.h */
+    char **cold_paths; /* its folders on those disks; they only show the names of its parts */
+    size_t n_cold;
+    bool hides_parts;  /* one of those disks keeps no folders on this machine */
     char *hot_disk;    /* the name of its first volume's plain disk with the most room; or NULL */
     char *server_path; /* ClickHouse's own folder; NULL: unknown */
     char **columns;    /* the default column list of an INSERT, in order */

@@ -168,6 +168,8 @@ int table_disks_read(const struct ch_caps *caps, const struct table_disks_told *
         const char *path = member_at(told->paths, i), *why = disk_fault(disk, path);
         if (why) {
             fault = fault ? fault : why;
+            table->cold_paths = mem_grow(table->cold_paths, table->n_cold, sizeof(char *));
+            table->cold_paths[table->n_cold++] = ch_path_clean(path);
             continue;
         }
         table->disks[table->n_disks++] =

@@ -26,7 +26,7 @@ struct table_disks_told {
 /* Appends the rows 'disk' and 'volume' to a UNION of (kind, texts, database, table). */
 void table_disks_put_sql(const struct ch_caps *caps, struct buf *sql);
 
-/* Fills in the table's disks, tiered and hot_disk. TARGET_UNSUPPORTED: it has no plain disk. */
+/* Fills in the table's disks, hot and cold. TARGET_UNSUPPORTED: it has no plain disk. */
 int table_disks_read(const struct ch_caps *caps, const struct table_disks_told *told,
                      struct ch_table *table, struct error *error);
 

@@ -34,6 +34,7 @@
  *   discard         Committing with `discarding`. It finds the unattachable parts again.
  *   clear           Committed, with a staging folder. recover.c removes it or sets it aside.
  */
+#include "op/commit_moved.h"
 #include "op/commit_private.h"
 
 #include "base/log.h"
@@ -116,6 +117,7 @@ void commit_forget_tables(struct commit *commit)
         free(table->parts);
         replica_free(table->replica);
         part_list_clear(&table->listed);
+        free(table->hashes);
         error_clear(&table->trouble);
     }
     free(commit->tables);
@@ -570,9 +572,12 @@ static void send_work(struct op *op)
     const struct commit *commit = (const struct commit *)op;
     struct commit_table *table = commit_table(commit);
     uint64_t above = 0;
+    size_t n_paths;
+    char **paths = commit_all_paths(table, &n_paths);
     if (!table->now.replicated)
-        op->work_code = table_highest_block(table->paths, table->n_paths, table->now.old_syntax,
-                                            &above, &op->work_error);
+        op->work_code =
+            table_highest_block(paths, n_paths, table->now.old_syntax, &above, &op->work_error);
+    free(paths);
     for (size_t disk = 0; op->work_code == 0 && disk < table->target->n_roots; disk++) {
         size_t n;
         struct chxa_part *parts = commit_chunk_parts(commit, disk, PART_DONE, &n);

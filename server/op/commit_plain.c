@@ -14,8 +14,11 @@
  * Room is the weakest evidence, since other things take block numbers, too. It does not count if
  * the part was missing while ClickHouse would still have kept it as the source of a merge. And a
  * part is not sent again while any folder of the table has its files.
+ *
+ * A part may also have moved to another disk: see commit_moved.h. If some disk has no folders, we
+ * cannot tell whether there is room, and only the part itself is evidence.
  */
-#include "op/commit_private.h"
+#include "op/commit_moved.h"
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
@@ -64,21 +67,25 @@ static void room_work(struct op *op)
     struct commit_table *table = commit_table(commit);
     struct part_list list = {0}, mutations = {0};
     commit_look_work(op); /* a clone's age must be read after ClickHouse's uptime */
-    if (op->work_code == 0)
-        op->work_code = table_parts_read(table->paths, table->n_paths, table->now.old_syntax, &list,
-                                         &op->work_error);
+    size_t n_paths;
+    char **paths = commit_all_paths(table, &n_paths);
     if (op->work_code == 0)
         op->work_code =
-            table_mutations_read(table->paths, table->n_paths, &mutations, &op->work_error);
+            table_parts_read(paths, n_paths, table->now.old_syntax, &list, &op->work_error);
+    if (op->work_code == 0)
+        op->work_code = table_mutations_read(paths, n_paths, &mutations, &op->work_error);
     for (size_t i = 0; op->work_code == 0 && i < table->n_parts; i++) {
         struct commit_part *part = &table->parts[i];
         if (!commit_is_in_doubt(part))
             continue;
-        op->work_code = table_room_for(&list, &mutations, table->paths, &part->part,
+        op->work_code = table_room_for(&list, &mutations, paths, &part->part,
                                        part->place.note.above, &part->room, &op->work_error);
+        if (op->work_code == 0)
+            op->work_code = commit_moved_find(table, op->xid, table->hashes, part, &op->work_error);
         if (op->work_code == 0)
             op->work_code = trace_part(commit, part, &op->work_error);
     }
+    free(paths);
     part_list_clear(&mutations);
     part_list_clear(&list);
 }
@@ -108,8 +115,10 @@ static enum verdict judge(const struct commit *commit, const struct commit_part 
 {
     const struct staged_note *note = &part->place.note;
     bool any_room = part->room.blocks || part->room.copy;
-    if (part->place.active)
+    if (part->place.active || part->room.ours)
         return VERDICT_ATTACHED;
+    if (commit_table(commit)->now.hides_parts && note->sent)
+        return VERDICT_UNKNOWN;
     if (!note->sent) /* somebody has removed it from detached/, or attached it by hand */
         return any_room ? VERDICT_UNKNOWN : VERDICT_AGAIN;
     if (!note->plain) /* a journal of format 1 has neither the block number nor the time */
@@ -148,6 +157,7 @@ static void uptime_known(void *arg, const struct ch_answer *answer)
     commit->uptime_ms = strtoull(answer->body, &rest, 10) * 1000;
     uint64_t of_server = strtoull(rest, &rest, 10), of_table = strtoull(rest, &end, 10);
     commit->lifetime_ms = (end == rest ? of_server : of_table) * 1000;
+    mem_replace(&commit_table(commit)->hashes, end);
     op_blocking(&commit->op, room_work, room_known);
 }
 
@@ -165,13 +175,15 @@ void commit_confirm_plain(struct commit *commit)
         commit_trouble(commit, &op->error);
         return;
     }
-    struct buf sql = {0}; /* the last column is empty unless the table has a lifetime of its own */
+    struct buf sql = {0}; /* the third column is empty unless the table has a lifetime of its own */
     sql_put(&sql,
             "SELECT uptime(), (SELECT any(toUInt64OrZero(value)) FROM system.merge_tree_settings "
             "WHERE name = 'old_parts_lifetime'), (SELECT any(extract(engine_full, "
             "'old_parts_lifetime = [^0-9]?([0-9]+)')) FROM system.tables WHERE database = %q AND "
-            "name = %q) FORMAT TabSeparated",
+            "name = %q), ",
             table->target->database, table->target->table);
+    commit_moved_put_sql(table, &sql);
+    buf_puts(&sql, " FORMAT TabSeparated");
     ch_ask_tables(op->coord->client, buf_str(&sql), op->coord->config->clickhouse_timeout_ms,
                   uptime_known, commit);
     buf_clear(&sql);

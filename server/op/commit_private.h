@@ -41,6 +41,7 @@ struct commit_table {
     bool altered;                 /* the table was altered after that check */
     struct replica *replica;      /* NULL: not loaded yet */
     struct part_list listed;      /* a read-only replica's parts, while ZooKeeper is asked */
+    char *hashes;                 /* at "confirm", see commit_moved.h */
     struct replica_counts counts; /* ZooKeeper's list lengths before this attempt's ALTERs */
     bool unsure;                  /* one of our ALTERs may still be running: start at "quiet" */
     bool unsent;                  /* no part has left the staging area, whatever the disk says */

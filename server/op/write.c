@@ -1286,13 +1286,14 @@ static void unlink_parts(struct coord_write *write)
     error_clear(&ignored);
 }
 
-/* Returns a unique mark that keeps replication from deduplicating the part (part_mark.h), or NULL
- * if none is needed. */
+/* Returns a unique mark for the part (part_mark.h), or NULL if none is needed. */
 static char *mark_text(const struct coord_write *write, const struct filled *filled,
                        uint64_t number)
 {
     const struct coord *coord = write->op.coord;
-    if (!filled->table->replicated || !coord->caps.may_drop_repeats)
+    const struct ch_table *table = filled->table;
+    if (!(table->replicated || table->tiered || table->n_disks > 1) ||
+        !coord->caps.may_drop_repeats)
         return NULL;
     /* Include the process: nodes with separate stores may use the same xid and number. */
     return mem_printf("chxa %s %llu %s-%016llx\n", write->op.xid, (unsigned long long)number,

@@ -235,7 +235,10 @@ static int is_copy(const struct part_entry *entry, char *const *paths, const str
     char hex[HASH_HEX_BYTES + 1];
     int dir = dirs_open_below(paths[entry->disk], entry->name);
     int number = dir < 0 ? dir : dirs_file_hash(dir, CHECKSUMS_FILE, hex);
+    bool is_packed = dir >= 0 && number == -ENOENT; /* ours never is */
     dirs_close(&dir);
+    if (is_packed)
+        return 0;
     return number ? number : strcmp(hex, part->checksum) == 0;
 }
 

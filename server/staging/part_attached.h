@@ -43,6 +43,7 @@ struct part_room {
     uint64_t blocks;
     uint64_t mutations; /* how many of these numbers are known to be a mutation's */
     bool copy; /* another disk has an equal part: a storage policy moves a part by copying it */
+    bool ours; /* that copy has the part's mark; not set here, see op/commit_moved.h */
 };
 /* Lists the block numbers that mutations have taken, as their files and the names of mutated parts
  * show them. Only the blocks are set, and they are sorted. */

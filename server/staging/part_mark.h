@@ -6,6 +6,8 @@
  * attached part if it has seen the same content before. With a mark, equal rows of two writes are
  * both kept, while a part that is sent twice is still deduplicated.
  *
+ * Parts for a table with several disks get a mark, too, which identifies them after a move.
+ *
  * Files are replaced, never written in place, because they are hard links shared with ClickHouse.
  *
  * Threads: any worker; everything blocks. Without `durable`, changes are synced only with the part.
