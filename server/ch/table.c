@@ -59,6 +59,9 @@ struct loading {
     void *arg;
     uint64_t timeout_ms;
     bool views_only; /* everything else is cached */
+    /* A replicated table is queried several times per transaction, and one disk needs no policy. If
+     * it got more disks, this load finds them by their paths. */
+    bool skips_volumes;
     bool woken;      /* we have made ClickHouse load the table */
     bool has_secret; /* ClickHouse has hidden a piece of the definition */
     /* UUID of the table that rows were staged for, or else of the cached table. "": the table had
@@ -225,7 +228,7 @@ static char *load_sql(const struct ch_caps *caps, struct loading *const *loading
     buf_puts(&sql, ") UNION ALL SELECT 'column', [name, type, default_kind, default_expression],"
                    " database, table FROM system.columns WHERE ");
     put_which(&sql, loadings, n, "table");
-    table_disks_put_sql(caps, &sql);
+    table_disks_put_sql(caps, n > 1 || !loadings[0]->skips_volumes, &sql);
     if (caps->has_mutations) {
         buf_puts(&sql, " UNION ALL SELECT 'alter', [concat(command, ', ', mutation_id)],"
                        " database, table FROM system.mutations WHERE ");
@@ -1040,6 +1043,8 @@ static struct loading *loading_new(struct table_cache *cache, const struct ch_ca
     if (wanted->staged || known)
         loading->staged_uuid =
             table_schema_uuid(wanted->staged ? wanted->staged : known->table.schema);
+    loading->skips_volumes =
+        known && known->table.replicated && known->table.n_disks == 1 && !known->table.tiered;
     if (known && known->table.definition) {
         loading->definition = mem_strdup(known->table.definition);
         loading->table_path = mem_strdup(stamp_folder(&known->table));

@@ -166,10 +166,13 @@ def test_behind_a_view(engine, node, client, xid):
     assert_as_direct(engine, node, "t")
 
 
-@pytest.mark.parametrize("policy", ["tiered", "cold_first"])
-def test_a_volume_is_added(engine, client, xid, policy):
+@pytest.mark.parametrize(
+    ("policy", "kind"),
+    [("tiered", "MergeTree"), ("cold_first", "MergeTree"), slow("tiered", "ReplicatedMergeTree('/added/{}', 'r')")],
+)
+def test_a_volume_is_added(engine, client, xid, policy, kind):
     """A prepared transaction commits. An open one may have missed parts, had its copy got the volume, too."""
-    table = make(engine, "t", "hot", "")
+    table = make(engine, "t", "hot", "", kind)
     client.prepared(xid, insert(table), OLD + NEW)
     client.written(f"{xid}.open", insert(table), NEW)
     engine.query(f"ALTER TABLE {table} MODIFY SETTING storage_policy = '{policy}'")
