@@ -44,7 +44,10 @@ bool advice_finished(const json_t *record)
 /* Depends on the wording of the node's message. */
 bool advice_converts(const json_t *record)
 {
-    return member_true(record, "blocked") &&
+    /* A converted root has asked its branches already. Its reason names the one that could not. */
+    bool is_done = json_array_size(json_object_get(record, "branches")) &&
+                   *member_text(record, "converted_to");
+    return member_true(record, "blocked") && !is_done &&
            strstr(member_text(record, "reason"), "was altered after rows were staged");
 }
 

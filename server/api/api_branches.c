@@ -89,6 +89,11 @@ void api_branch_check(struct api_call *call)
         coord_check_branch(call->api->coord, call->xid, quorum, call->wait_ms, answered, call);
 }
 
+void api_branch_try(struct api_call *call)
+{
+    coord_try_branch(call->api->coord, call->xid, call->wait_ms, answered, call);
+}
+
 void api_branch_look(struct api_call *call)
 {
     coord_look(call->api->coord, call->xid, call->wait_ms, answered, call);

@@ -220,6 +220,12 @@ void coord_prepare_branch(struct coord *coord, const char *xid, const char *keep
     waiter->keep = shares_parse(keep);
 }
 
+void coord_try_branch(struct coord *coord, const char *xid, uint64_t wait_ms, coord_cb *done,
+                      void *arg)
+{
+    txn_request(coord, NULL, xid, TXN_PREPARE, NULL, NULL, wait_ms, done, arg)->role = WAITER_TRIES;
+}
+
 int branch_refuses(const struct waiter *waiter, struct error *error)
 {
     const struct chxa_record *record = &waiter->txn->record;
@@ -234,7 +240,8 @@ int branch_refuses(const struct waiter *waiter, struct error *error)
                          "%s is not possible: transaction %s is a branch, and ends as its root "
                          "does. Send the request to transaction %s",
                          txn_event_name(waiter->event), record->xid, record->parent);
-    if (waiter->role == WAITER_CHECKS && record->state == CHXA_INITIALIZED)
+    if ((waiter->role == WAITER_CHECKS || waiter->role == WAITER_TRIES) &&
+        record->state == CHXA_INITIALIZED)
         return error_set(error, CHXA_E_WRONG_STATE, "transaction %s is not prepared", record->xid);
     if (waiter->role == WAITER_KEEPS && record->state == CHXA_PREPARED)
         return shares_compare(record, waiter->keep, error);

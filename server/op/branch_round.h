@@ -22,6 +22,7 @@ struct branch_reply {
     char *name; /* for messages: "shard 2 (node n2)" */
     char *keep; /* sent as the field "keep"; owned; or NULL */
     bool settled;
+    bool unconverted; /* it was asked to convert its rows, and could not */
     /* The answer to the last request */
     bool running;       /* there is none yet */
     bool pending;       /* it was 202 */
@@ -37,12 +38,13 @@ struct branch_reply {
 struct branch_round {
     struct branch_reply *replies;
     size_t n_replies;
+    size_t n_running;
+    bool converts; /* the caller's note: the last request was to convert */
     /* private to branch_round.c */
     TAILQ_ENTRY(branch_round) link;
     struct coord *coord;
     const char *action;
     bool reads, freed;
-    size_t n_running;
     struct op *sleeper;
     uint64_t started_ms;
 };

@@ -6,7 +6,8 @@
  *           no answer, blocks the commit. It changes nothing.
  *   gather  After the decision the branches are told to look, and attach their parts while the root
  *           attaches its own. Then the root waits until each one is finished. If a node does not
- *           answer, the store shows its branch, which an operator may have abandoned.
+ *           answer, the store shows its branch, which an operator may have abandoned. A root
+ *           that was converted, or whose quorum was waived, passes that request on.
  *
  * After a crash in "gather", recovery finds Committing, and gathers again. The branches have
  * continued meanwhile.
@@ -110,25 +111,45 @@ void commit_ask(struct op *op)
 
 /* ---- gather ---- */
 
+/* A blocked branch of a converted root gets one try to convert its rows too. */
+static bool is_to_convert(const struct chxa_record *root, const struct branch_reply *reply)
+{
+    return root->converted_to && !root->discarding && reply->blocked && !reply->settled &&
+           !reply->unconverted;
+}
+
+/* The operator's request that the branches need, or NULL. A branch that has no use for it refuses,
+ * and looks at its root by itself. */
+static json_t *resolution(struct commit *commit)
+{
+    const struct txn *txn = commit->op.txn;
+    struct branch_round *round = commit->round;
+    round->converts = false;
+    for (size_t i = 0; i < round->n_replies; i++)
+        round->converts = round->converts || is_to_convert(&txn->record, &round->replies[i]);
+    if (round->converts)
+        return json_pack("{s:s,s:s*}", "action", "convert", "reason", txn->record.given_reason);
+    return txn->waiver ? json_pack("{s:s,s:s}", "action", "waive_quorum", "reason", txn->waiver)
+                       : NULL;
+}
+
 static void send_look(struct commit *commit)
 {
     const struct txn *txn = commit->op.txn;
-    const char *waiver = txn->waiver;
     /* A look that waits makes a blocked branch retry at once. That is for a client to ask. */
     bool only_polls = txn->record.blocked && TAILQ_EMPTY(&txn->waiters);
     struct branch_request request = {
         .action = "look", .wait_ms = only_polls ? 0 : BRANCH_COMMIT_WAIT_MS, .reads = true};
-    /* A branch that does not wait for a quorum refuses this, and looks by itself. */
-    json_t *waive =
-        waiver ? json_pack("{s:s,s:s}", "action", "waive_quorum", "reason", waiver) : NULL;
-    if (waive) {
+    json_t *body = resolution(commit);
+    if (body) {
         request.action = "resolve";
         request.ordinary = true;
-        request.body = waive;
+        request.wait_ms = BRANCH_COMMIT_WAIT_MS;
+        request.body = body;
     }
     branch_round_send(commit->round, &request);
     commit->sent = SENT_LOOK;
-    json_decref(waive);
+    json_decref(body);
 }
 
 void commit_tell_branches(struct commit *commit)
@@ -144,7 +165,9 @@ static bool judge_end(const struct commit *commit, struct branch_reply *reply)
 {
     reply->settled = chxa_state_kind(reply->state) == CHXA_KIND_FINAL ||
                      (reply->missing && commit->op.txn->record.discarding);
-    if (reply->settled)
+    reply->unconverted |= commit->round->converts && reply->error.code == CHXA_E_BLOCKED;
+    bool answers = reply->error.code == 0 || reply->error.code == CHXA_E_BLOCKED;
+    if (reply->settled || (answers && is_to_convert(&commit->op.txn->record, reply)))
         return false;
     if (reply->missing)
         error_set(&reply->error, CHXA_E_BLOCKED,

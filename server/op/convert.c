@@ -16,8 +16,10 @@
  *                    (commit_follow in commit_blocked.c).
  *
  * A dry run jumps from the last "drop" to "undo". It prepares and records nothing, so a crash is
- * the same as one before "record".
+ * the same as one before "record". A prepared branch makes one for its root (branch_convert.h). No
+ * commit runs on it then, so the dry run is its exclusive operation.
  */
+#include "op/branch_convert.h"
 #include "op/commit_private.h"
 #include "op/quorum.h"
 
@@ -52,17 +54,19 @@ struct convert {
     size_t n_numbers;
     struct error failure; /* if set: undo, then report it */
     bool tries;           /* dry run: always undo */
+    struct branch_trial trial;
 };
 
-static op_step_run convert_hold, convert_clean, convert_forget, convert_begin, convert_target,
-    convert_look, convert_create, convert_path, convert_fill, convert_attach, convert_count,
-    convert_write, convert_drop, convert_prepare, convert_record, convert_undo;
+static op_step_run convert_hold, convert_branches, convert_clean, convert_forget, convert_begin,
+    convert_target, convert_look, convert_create, convert_path, convert_fill, convert_attach,
+    convert_count, convert_write, convert_drop, convert_prepare, convert_record, convert_undo;
 
 static const struct op_step convert_steps[] = {
-    {"hold", convert_hold},       /* wait until the commit sleeps, with its parts staged */
-    {"clean", convert_clean},     /* roll back <xid>:converted from an earlier attempt */
-    {"forget", convert_forget},   /* remove its record */
-    {"begin", convert_begin},     /* begin <xid>:converted */
+    {"hold", convert_hold},         /* wait until the commit sleeps, with its parts staged */
+    {"branches", convert_branches}, /* (an undecided root: see that its branches can follow) */
+    {"clean", convert_clean},       /* roll back <xid>:converted from an earlier attempt */
+    {"forget", convert_forget},     /* remove its record */
+    {"begin", convert_begin},       /* begin <xid>:converted */
     {"target", convert_target},   /* find the next table that its parts do not fit, or "prepare" */
     {"look", convert_look},       /* find its staged parts */
     {"create", convert_create},   /* create a temporary table with the old schema */
@@ -87,6 +91,12 @@ void convert_start(struct txn *txn, const char *reason, bool tries)
     convert->tries = txn->convert_tries = tries;
     txn->convert = &convert->op;
     op_start(&convert->op, &convert_kind, txn->coord, txn, NULL);
+}
+
+void convert_start_trial(struct txn *txn)
+{
+    convert_start(txn, NULL, true);
+    txn->op = txn->convert;
 }
 
 /* Keeps the first failure, and starts to undo the conversion. */
@@ -146,10 +156,33 @@ static void convert_hold(struct op *op)
     else if (strlen(convert->other) > CHXA_XID_BYTES_MAX)
         convert_failed(convert, "the transaction id is too long: the converted rows need one that "
                                 "is longer by \"" CHXA_TAIL_CONVERTED "\"");
-    else if (commit_sleeps(txn))
+    else if (txn->op != op && !commit_sleeps(txn))
+        op_retry(op, NULL, HOLD_POLL_MS);
+    else if (txn->record.branches && txn->record.state == CHXA_PREPARED)
         op_next(op);
     else
-        op_retry(op, NULL, HOLD_POLL_MS);
+        op_goto(op, convert_clean);
+}
+
+static void convert_branches(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    struct error error = {0};
+    if (is_stopping(convert) || branch_trial_runs(&convert->trial, op, &error))
+        return;
+    if (error.code)
+        convert_failed(convert, "%s", error_message(&error));
+    else
+        op_next(op);
+    error_clear(&error);
+}
+
+/* True if a root goes on without parts of its own, so that its branches are converted. */
+static bool is_for_branches(const struct convert *convert)
+{
+    const struct chxa_record *record = &convert->op.txn->record;
+    return convert->trial.needed ||
+           (record->branches && record->state == CHXA_COMMITTING && !convert->tries);
 }
 
 /* ---- the other transaction ---- */
@@ -273,9 +306,7 @@ static void convert_target(struct op *op)
         table_cache_load(op->coord->tables, &op->coord->caps, TABLE_ANEW, target->database,
                          target->table, target->schema, op->coord->config->clickhouse_timeout_ms,
                          target_loaded, convert);
-    } else if (convert->n_numbers == 0 && (convert->tries || op->txn->record.branches == NULL)) {
-        /* A root goes on without parts of its own: only after its decision can its branches be
-         * converted. */
+    } else if (convert->n_numbers == 0 && !is_for_branches(convert)) {
         convert_failed(convert, "the staged rows fit their tables: there is nothing to convert");
     } else {
         op_goto(op, convert->tries ? convert_undo : convert_prepare);
@@ -669,6 +700,13 @@ static void convert_finished(struct op *op, int code)
     struct convert *convert = (struct convert *)op;
     struct txn *txn = op->txn;
     (void)code;
+    branch_round_free(convert->trial.round);
+    if (txn->op == op) {
+        txn->convert = NULL;
+        error_move(&op->error, &convert->failure);
+        txn_op_finished(txn, op, TXN_PREPARE, op->error.code);
+        return;
+    }
     if (convert->failure.code) {
         log_warn("cannot convert the staged rows", "xid=%s reason=\"%s\"", op->xid,
                  error_message(&convert->failure));

@@ -150,6 +150,9 @@ void coord_prepare_branch(struct coord *coord, const char *xid, const char *keep
 /* Checks that a prepared branch could be committed now, with this quorum. Changes nothing. */
 void coord_check_branch(struct coord *coord, const char *xid, uint64_t quorum, uint64_t wait_ms,
                         coord_cb *done, void *arg);
+/* Makes a dry run of the conversion of a prepared branch's rows. BLOCKED: it fails. */
+void coord_try_branch(struct coord *coord, const char *xid, uint64_t wait_ms, coord_cb *done,
+                      void *arg);
 /* Makes a branch read its root and obey it. Replies with the branch's record, in any state. */
 void coord_look(struct coord *coord, const char *xid, uint64_t wait_ms, coord_cb *done, void *arg);
 

@@ -190,6 +190,8 @@ static void start_operation(struct waiter *waiter)
         }
         if (waiter->role == WAITER_CHECKS)
             commit_start_check(txn);
+        else if (waiter->role == WAITER_TRIES)
+            convert_start_trial(txn);
         else
             prepare_start(txn, false);
         break;
@@ -450,6 +452,8 @@ static bool answer_waiter(struct waiter *waiter)
         waiter_answer_error(waiter, CHXA_E_INVALID_RECORD, "%s", txn->newer);
         return true;
     }
+    if (waiter->role == WAITER_TRIES && txn->op && txn->op == txn->convert)
+        waiter->started = true; /* its root asks again after a 202 */
     if (waiter->joined && txn->op)
         return true;
     if (txn->op && txn->commit_waits && txn->record.state == CHXA_PREPARED) {
@@ -476,7 +480,8 @@ static bool answer_waiter(struct waiter *waiter)
     if (waiter->event == TXN_BEGIN && cell.verdict == TXN_REPLAY && !waiter->started &&
         (refuse_other_writer(waiter) || refuse_other_quorum(waiter)))
         return true;
-    if (waiter->role == WAITER_CHECKS && cell.verdict == TXN_REPLAY && !waiter->started)
+    if ((waiter->role == WAITER_CHECKS || waiter->role == WAITER_TRIES) &&
+        cell.verdict == TXN_REPLAY && !waiter->started)
         cell.verdict = TXN_GO;
     switch (cell.verdict) {
     case TXN_GO:

@@ -32,6 +32,7 @@ enum waiter_role {
     WAITER_ORDINARY,
     WAITER_KEEPS,  /* TXN_PREPARE, with the shares that count */
     WAITER_CHECKS, /* TXN_PREPARE of a prepared branch: run the commit's first pass */
+    WAITER_TRIES,  /* the same: make a dry run of a conversion */
     WAITER_OBEYS   /* TXN_COMMIT or TXN_ROLLBACK, as the root's record says */
 };
 
@@ -334,6 +335,8 @@ void rollback_start(struct txn *txn, const char *reason);
 /* Converts the rows of a blocked commit, which waits meanwhile. A failure is reported to the
  * waiters. reason may be NULL. tries: a dry run. */
 void convert_start(struct txn *txn, const char *reason, bool tries);
+/* Makes such a dry run on a prepared branch, and ends like a prepare. */
+void convert_start_trial(struct txn *txn);
 /* Saves the record, with its new meta, beside the staged rows, in case the store is lost
  * (restore.c). writes: encoded, or NULL for the record's own. Worker thread. */
 int restore_note(const struct txn *txn, const char *writes, struct error *error);

@@ -147,7 +147,7 @@ def test_only_operators_may_speak_for_a_root(start_shards):
     user = Client(shards.nodes[1].url, headers={"X-ClickHouse-User": "ann", "X-ClickHouse-Key": "a"})
     user.get(branch).ok()
     to_branch(user, f"branch.{'f' * 32}.n2", parent="x", parent_owner="n1").fails("ACCESS_DENIED")
-    for verb in ("prepare", "check", "look"):
+    for verb in ("prepare", "check", "try", "look"):
         to_branch(user, branch, verb).fails("ACCESS_DENIED")
     shards.client.commit("x").ok()
 
@@ -186,16 +186,36 @@ def test_a_discard_at_the_root_reaches_the_branch(shards, rows, outcome, counts)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("rows,counts", [(BOTH, [3, 2]), (SECOND, [0, 2])])
-def test_rows_are_converted_shard_by_shard(shards, rows, counts):
-    owner, member = shards.clients
-    branch = branch_of(owner.prepared("x", shards.table("t"), rows))
-    shards.query_all("ALTER TABLE {db}.t_local MODIFY COLUMN s FixedString(3)")
+@pytest.mark.parametrize("altered", [(0, 1), (0,), (1,)])
+def test_a_conversion_at_the_root_reaches_the_branch(shards, altered):
+    owner = shards.client
+    owner.prepared("x", shards.table("t"), BOTH)
+    for place in altered:
+        shards.servers[place].query(f"ALTER TABLE {shards.table('t_local')} MODIFY COLUMN s FixedString(3)")
     owner.commit("x").fails("BLOCKED")
-    assert branch in resolve(owner, "x", "convert").fails("BLOCKED").error["message"]
-    resolve(member, branch, "convert").ok()
-    reaches(owner, "x", "Committed")
-    assert owner.get("x").ok()["heuristic"] is None and shards.counts("t_local") == counts
+    assert resolve(owner, "x", "convert", dry_run=True).ok()["state"] == "Prepared"
+    assert shards.counts("t_local") == [0, 0]
+    done = resolve(owner, "x", "convert").ok()
+    assert (done["state"], done["heuristic"]) == ("Committed", None) and shards.counts("t_local") == [3, 2]
+    assert owner.list(unfinished=1, branches=1).ok()["transactions"] == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "change", ["ALTER TABLE {} MODIFY COLUMN s UInt8", "RENAME TABLE {} TO {}"]
+)
+def test_a_conversion_that_a_branch_cannot_follow_decides_nothing(shards, change):
+    owner, local = shards.client, shards.table("t_local")
+    owner.prepared("x", shards.table("t"), BOTH)
+    shards.servers[0].query(f"ALTER TABLE {local} MODIFY COLUMN s FixedString(3)")
+    shards.servers[1].query(change.format(local, shards.table("away")))
+    owner.commit("x").fails("BLOCKED")
+    for dry_run in (True, False):
+        answer = resolve(owner, "x", "convert", dry_run=dry_run).fails("BLOCKED")
+        assert "cannot convert the staged rows: shard 2 (node n2)" in answer.error["message"]
+    owner.rollback("x").ok()
+    until(lambda: owner.list(unfinished=1, branches=1).ok()["transactions"] == [] and not shards.staged())
+    assert shards.engines[0].count(local) == 0
 
 
 def test_a_member_that_is_down(shards):

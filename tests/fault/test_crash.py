@@ -50,7 +50,7 @@ WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
     "commit.discard", "restore.judge", "abandon.read", "fsck.load", "fsck.tables", "fsck.look", "fsck.judge",
     "fsck.revisit", "fsck.recheck", "convert.target", "convert.look", "convert.path",
     "write.quorum", "commit.quorum", "quorum_request.check", "quorum_request.wait",
-    "look.root", "restore.root", "quorum_request.branches", "share.branch", "write.root",
+    "look.root", "convert.branches", "restore.root", "quorum_request.branches", "share.branch", "write.root",
 }
 # They ask ClickHouse about a table only while it is new, or was changed (ch/table_cache.h): not each time.
 ASK_ONCE = {"write.target", "prepare.check", "prepare.limits", "commit.check"}
@@ -60,7 +60,7 @@ ELSEWHERE = ("retention.", "upgrade_node.", "upgrade_store.")
 # Only a transaction over several shards has these.
 ON_SHARDS = (
     "write.shards", "write.root", "write.turn", "write.forward", "share.", "prepare.keep", "prepare.branches", "commit.ask", "commit.gather",
-    "look.", "restore.root", "quorum_request.branches",
+    "look.", "convert.branches", "restore.root", "quorum_request.branches",
 )
 
 _numbers = itertools.count(1)

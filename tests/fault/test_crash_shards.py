@@ -222,6 +222,23 @@ def story_discard(pair, fault):
     assert shards.counts(f"{name}_local") == [ROWS // 2] * 2
 
 
+def story_convert(pair, fault):
+    """The member's table was altered after the prepare. An operator has the root convert the rows."""
+    run, shards = next(_numbers), pair.shards
+    xid, name = f"altered:{run}", f"altered{run}"
+    pair.write(xid, shards.make(name, COLUMNS))
+    pair.call(lambda c: c.prepare(xid)).ok()
+    shards.servers[1].query(f"ALTER TABLE {shards.table(name + '_local')} MODIFY COLUMN s FixedString(3)")
+    with pair.owner.impatient():
+        pair.call(lambda c: c.commit(xid)).fails("BLOCKED")
+    with pair.fault(fault):
+        answer = pair.call(lambda c: c.request("POST", c.path(xid, "resolve"), b'{"action": "convert"}'))
+        assert answer.ok()["heuristic"] is None and shards.counts(f"{name}_local") == [ROWS // 2] * 2, answer
+        area = shards.engines[1].roots()[0] / "chxa"
+        until(lambda: not any(area.glob("t-*")), pair.log)
+        shutil.rmtree(area / "lost")
+
+
 def patiently(life, do):
     """The answer if it is 200. The watcher starts a dead member again."""
     try:
@@ -254,6 +271,7 @@ STORIES = {
     "shards-strays": story_strays,
     "shards-sink": story_sink,
     "shards-discard": story_discard,
+    "shards-convert": story_convert,
     "shards-quorum": story_quorum,
 }
 # The steps that only touch one node's files have their faults in test_crash.py.
@@ -271,11 +289,16 @@ ONLY = {
         "commit.record",
         "restore.",
     ),
+    "shards-convert": ("convert.branches", "convert.begin", "convert.record", "commit.gather"),
     "shards-quorum": "quorum_request.",
 }
 # The ordinary run: the steps that only shards have, and the decision.
 SAMPLE = {
-    "owner": {"shards": (*ON_SHARDS, "commit.decide"), "shards-quorum": "quorum_request.branches"},
+    "owner": {
+        "shards": (*ON_SHARDS, "commit.decide"),
+        "shards-convert": "convert.branches",
+        "shards-quorum": "quorum_request.branches",
+    },
     "member": {"shards": ("look.", "commit.decide"), "shards-discard": "restore.root"},
 }
 
