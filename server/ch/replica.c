@@ -71,14 +71,24 @@ static void where_table(const struct replica *replica, struct buf *sql)
     sql_put(sql, " database = %q AND table = %q", replica->database, replica->table);
 }
 
-/* Appends " FROM system.zookeeper WHERE path = '…'" for the table's ZooKeeper. */
+void replica_put_from(const char *zookeeper, const char *path, struct buf *sql)
+{
+    /* 25.8 refuses any further condition beside zookeeperName. The LIMIT keeps those outside. */
+    if (zookeeper)
+        sql_put(sql,
+                " FROM (SELECT name, value, czxid, mzxid, pzxid, cversion, numChildren"
+                " FROM system.zookeeper WHERE path = %q AND zookeeperName = %q"
+                " LIMIT 1000000000000) WHERE 1",
+                path, zookeeper);
+    else
+        sql_put(sql, " FROM system.zookeeper WHERE path = %q", path);
+}
+
 static void from_zookeeper(const struct replica *replica, const char *parent, const char *child,
                            struct buf *sql)
 {
     char *path = mem_printf("%s%s", parent, child);
-    sql_put(sql, " FROM system.zookeeper WHERE path = %q", path);
-    if (replica->zookeeper)
-        sql_put(sql, " AND zookeeperName = %q", replica->zookeeper);
+    replica_put_from(replica->zookeeper, path, sql);
     free(path);
 }
 

@@ -25,6 +25,10 @@ struct replica {
 };
 void replica_free(struct replica *replica);
 
+/* Appends the FROM and WHERE that list the children of a znode; " AND …" may follow. zookeeper: the
+ * name of an auxiliary one, or NULL. Pure. */
+void replica_put_from(const char *zookeeper, const char *path, struct buf *sql);
+
 /* BLOCKED if the table is no longer replicated. The caller frees the replica. */
 typedef void replica_cb(void *arg, int code, struct error *error, struct replica *replica);
 void replica_load(struct ch_client *client, const struct ch_caps *caps, const char *database,

@@ -7,6 +7,7 @@
 #include "ch/replica_quorum.h"
 
 #include "base/mem.h"
+#include "ch/replica.h"
 #include "proto/member.h"
 #include "sql/sql.h"
 #include "staging/part_files.h"
@@ -342,9 +343,7 @@ static void from_zookeeper(const struct replica_watch *watch, const char *replic
     const char *zookeeper = member_at(watch->place, PLACE_ZOOKEEPER);
     char *path = replica ? mem_printf("%s/replicas/%s/parts", table, replica)
                          : mem_printf("%s/replicas", table);
-    sql_put(sql, " FROM system.zookeeper WHERE path = %q", path);
-    if (strcmp(zookeeper, "default") != 0)
-        sql_put(sql, " AND zookeeperName = %q", zookeeper);
+    replica_put_from(strcmp(zookeeper, "default") != 0 ? zookeeper : NULL, path, sql);
     free(path);
 }
 

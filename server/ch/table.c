@@ -163,6 +163,12 @@ int ch_table_check_writable(const struct ch_table *table, struct error *error)
         return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
                          "rows for %s.%s cannot be committed: " TABLE_UNLISTED_ADVICE,
                          table->database, table->table);
+    if (table->is_hidden)
+        return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                         "rows for %s.%s cannot be committed safely: it uses an auxiliary "
+                         "ZooKeeper, which this ClickHouse does not show in system.zookeeper. "
+                         "Upgrade ClickHouse (25.8 does), or use the default ZooKeeper",
+                         table->database, table->table);
     if (table->tiered && table->hot_disk == NULL)
         return table_disks_refuse(table, "its local disks come later in its storage policy",
                                   "its first volume is not local, or is encrypted or a cache",
@@ -220,6 +226,11 @@ static char *load_sql(const struct ch_caps *caps, struct loading *const *loading
                 name);
     else
         buf_puts(&sql, caps->has_metadata_version ? "''" : "version()");
+    if (caps->has_metadata_version && n == 1 && caps->hides_zookeepers)
+        sql_put(&sql,
+                ", toString((SELECT count() FROM system.replicas WHERE database = %q AND table = %q"
+                " AND zookeeper_name != 'default'))",
+                database, name);
     sql_put(&sql,
             "]), ('paths', %s), ('views', [toString(length(dependencies_table))])]) AS row FROM "
             "system.tables WHERE ",
@@ -280,6 +291,7 @@ enum table_text { /* of the row 'table', in the order of load_sql */
                   TABLE_POLICY,
                   TABLE_VERSION,
                   TABLE_REPLICA,
+                  TABLE_HIDDEN,
 };
 
 static const struct {
@@ -370,6 +382,7 @@ static int read_engine(struct loading *loading, const json_t *texts)
     const char *version = member_at(texts, TABLE_VERSION);
     table->metadata_version = read_version(loading, version);
     table->is_stopped = strcmp(member_at(texts, TABLE_REPLICA), "2") == 0;
+    table->is_hidden = strcmp(member_at(texts, TABLE_HIDDEN), "1") == 0;
     table->old_syntax = table_engine_is_old_syntax(plain);
     table->engine_full =
         table_engine_with_settings(plain, loading->caps->scratch_settings, SETTINGS_DROPPED);

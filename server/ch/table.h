@@ -27,6 +27,7 @@ struct ch_caps {
     bool has_disk_cache;          /* system.disks.cache_path */
     bool has_mutations;           /* system.mutations */
     bool has_zookeeper_names;     /* tables may be on several ZooKeepers, and say which */
+    bool hides_zookeepers;        /* they may, but system.zookeeper shows only the default one */
     bool has_replicated_settings; /* system.replicated_merge_tree_settings */
     bool has_drop_sync;           /* database_atomic_wait_for_drop_and_detach_synchronously */
     bool has_parallel_quorum;     /* insert_quorum_parallel, and the function getSetting */
@@ -86,6 +87,7 @@ struct ch_table {
     bool replicated;
     bool unlisted;   /* replicated, but its database loads lazily, and system.replicas lacks it */
     bool is_stopped; /* a replica that is read-only at the moment; false if unknown */
+    bool is_hidden;  /* its ZooKeeper is one that system.zookeeper does not show */
     bool old_syntax; /* MergeTree(date, key, granularity): part names carry dates */
     /* The ALTER count of a replicated table. ClickHouse 26.2 and later applies the missing ALTERs
      * to a part with a lower number. So each part gets the table's number right before its ATTACH
@@ -128,7 +130,7 @@ bool ch_table_same_disks(const struct ch_table *a, const struct ch_table *b);
     "and ATTACH the table, which helps until ClickHouse restarts; or turn that setting off, and "  \
     "restart ClickHouse"
 
-/* TARGET_UNSUPPORTED if the table takes no new rows: it is unlisted, read-only by its settings, or
+/* TARGET_UNSUPPORTED if the table takes no new rows: it is unlisted, hidden, read-only by its settings, or
  * its first volume is not local. A load does not check this, because a commit must go on. */
 int ch_table_check_writable(const struct ch_table *table, struct error *error);
 

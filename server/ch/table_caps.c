@@ -234,6 +234,8 @@ static void caps_read(const char *body, struct ch_caps *caps)
     caps->has_mutations = has_line(body, "table", "mutations");
     caps->has_zookeeper_names = has_line(body, "column replicas", "zookeeper_name") &&
                                 has_line(body, "column zookeeper", "zookeeperName");
+    caps->hides_zookeepers =
+        has_line(body, "column replicas", "zookeeper_name") && !caps->has_zookeeper_names;
     caps->has_replicated_settings = has_line(body, "table", "replicated_merge_tree_settings");
     caps->has_drop_sync =
         has_line(body, "setting", "database_atomic_wait_for_drop_and_detach_synchronously");

@@ -254,6 +254,11 @@ def test_the_answer_to_an_attach_is_lost(engine, start_node, xid, path):
     engine.make("a", COLUMNS, DEFINITION.replace("MergeTree", kind))
     proxy = Proxy(engine.server.http_port, b"ATTACH PART", lambda: None, lose=True)
     client = Client(start_node(engine, "sqlite", clickhouse=proxy.url, commit_retry_ms=100).url)
+    if engine.server.version == "24.8" and path and path.startswith("second:"):  # chxad could not look there
+        client.begin(xid).ok(201)
+        client.write(xid, f"INSERT INTO {engine.table('a')} FORMAT CSV", b"").fails("TARGET_UNSUPPORTED")
+        proxy.close()
+        return
     prepared(client, engine, xid, ["a", "a"])
     client.commit(xid).ok()
     assert proxy.loses and counts(engine, ["a"]) == [4]
