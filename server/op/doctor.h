@@ -17,7 +17,7 @@ typedef void doctor_cb(void *arg, json_t *answer);
 
 struct doctor_request {
     struct coord *coord;
-    struct access_caller *caller; /* these three must live until the callback */
+    struct access_caller *caller; /* NULL: the node. These three must live until the callback */
     const char *database, *table; /* NULL: all */
     unsigned hop;                 /* the Distributed tables that lead to this table */
     doctor_cb *done;

@@ -6,6 +6,7 @@
 #include "op/doctor_private.h"
 
 #include "base/mem.h"
+#include "ch/caller_profile.h"
 #include "ch/ch_profile.h"
 #include "ch/ch_version.h"
 #include "proto/human.h"
@@ -30,15 +31,15 @@ struct visit {
 };
 
 typedef void visit_step(struct visit *visit);
-static visit_step check_node, check_clickhouse, check_grants, check_profile, check_store,
-    check_disks, list_tables;
+static visit_step check_node, check_clickhouse, check_grants, check_profile, check_caller,
+    check_store, check_disks, list_tables;
 
 static const struct {
     visit_step *run;
     bool asks_clickhouse;
 } steps[] = {
     {check_node, false},  {check_clickhouse, false}, {check_grants, true}, {check_profile, true},
-    {check_store, false}, {check_disks, false},      {list_tables, true},
+    {check_caller, true}, {check_store, false},      {check_disks, false}, {list_tables, true},
 };
 #define N_STEPS (sizeof steps / sizeof steps[0])
 
@@ -209,7 +210,7 @@ static void check_grants(struct visit *visit)
     ask_need(visit);
 }
 
-/* ---- the profile of the node's account ---- */
+/* ---- profiles ---- */
 
 static void profile_tried(void *arg, int code, struct error *error)
 {
@@ -235,6 +236,37 @@ static void check_profile(struct visit *visit)
     visit->settings = ch_params_copy(coord->caps.insert_params, visit->n_settings);
     ch_profile_try(coord->client, visit->settings, &visit->n_settings, visit->n_settings,
                    coord->config->clickhouse_timeout_ms, profile_tried, visit);
+}
+
+static void caller_known(void *arg, int code, struct error *error,
+                         const struct caller_profile *profile)
+{
+    struct visit *visit = arg;
+    struct buf names = {0};
+    for (size_t i = 0; code == 0 && i < profile->n_differences; i++)
+        buf_printf(&names, "%s%s", i ? ", " : ", which differs in ", profile->differences[i].name);
+    if (code)
+        finding_fail(visit->finding, visit->coord, error);
+    else
+        finding_set(visit->finding, DOCTOR_OK, "writes of %s get that user's profile%s",
+                    doctor_user(&visit->request), buf_str(&names));
+    buf_clear(&names);
+    visit_next(visit);
+}
+
+static void check_caller(struct visit *visit)
+{
+    struct coord *coord = visit->coord;
+    const struct caller_profile_key key = {.caller = visit->request.caller};
+    if (doctor_is_node(&visit->request) || coord->caps.version == NULL) {
+        visit_next(visit);
+        return;
+    }
+    add_finding(visit, "profile");
+    const struct caller_profile *known =
+        caller_profile_get(coord->profiles, &key, caller_known, visit);
+    if (known)
+        caller_known(visit, 0, NULL, known);
 }
 
 /* ---- store and disks ---- */

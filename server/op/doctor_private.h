@@ -32,6 +32,8 @@ void finding_grant_need(json_t *finding, const struct coord *coord, enum doctor_
 
 /* ---- statements and transactions (doctor_trial.c) ---- */
 
+/* True if the caller is the node's own account. */
+bool doctor_is_node(const struct doctor_request *request);
 /* The user whom ClickHouse sees in the caller's statements. */
 const char *doctor_user(const struct doctor_request *request);
 /* Runs a statement as the caller, or with NULL as the node. Clears sql. */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The doctor's check of a Distributed table's shards (doctor_private.h). The node beside each
- * replica checks its local table, as the caller. All are asked at once.
+ * replica checks its local table. All are asked at once, with the login that a write would check
+ * (share_access.h).
  */
 #include "op/doctor_private.h"
 
@@ -11,6 +12,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #define MEMBER_MS 20000u
 
@@ -32,6 +34,7 @@ struct shard {
     struct round *round;
     const struct cluster_route *route;
     const struct cluster_shard *shard;
+    bool of_view; /* a view writes to the Distributed table, so the caller needs no grant */
     json_t *finding;
     struct member *members; /* one for each replica */
     size_t n_open;
@@ -45,6 +48,9 @@ static enum doctor_status shard_status(const struct shard *shard, struct error *
     for (size_t i = 0; i < shard->shard->n_replicas; i++) {
         const json_t *finding = shard->members[i].finding;
         n_failed += finding_status(finding) == DOCTOR_FAILED;
+        /* A write checks the grants of every replica that is there. */
+        if (json_array_size(json_object_get(finding, "grants")))
+            return DOCTOR_FAILED;
         n_warned += finding_status(finding) == DOCTOR_WARNING;
         replicated |= member_true(finding, "replicated");
     }
@@ -89,6 +95,13 @@ static void shard_end(struct shard *shard)
 static void member_checked(void *arg, json_t *finding)
 {
     struct member *member = arg;
+    const struct doctor_request *request = member->shard->round->request;
+    if (strcmp(member_text(finding, "engine"), TABLE_DISTRIBUTED) == 0 && !member->shard->of_view &&
+        !doctor_is_node(request) &&
+        request->coord->config->shard_access != CONFIG_SHARD_ACCESS_NODE)
+        finding_set(finding, DOCTOR_FAILED,
+                    "it is a Distributed table itself, so chxad cannot check the user's grants "
+                    "behind it: insert into it directly, or set shard_access = node");
     member->finding = finding;
     if (--member->shard->n_open == 0)
         shard_end(member->shard);
@@ -113,6 +126,9 @@ static void ask_member(struct member *member, bool is_local)
     struct doctor_request request = *member->shard->round->request;
     struct coord *coord = request.coord;
     struct error error = {0};
+    if (member->shard->of_view || doctor_is_node(&request) ||
+        (!is_local && coord->config->shard_access == CONFIG_SHARD_ACCESS_NODE))
+        request.caller = NULL;
     char hop[16];
     snprintf(hop, sizeof hop, "%u", ++request.hop);
     if (is_local) {
@@ -133,7 +149,7 @@ static void ask_member(struct member *member, bool is_local)
             .path = "/v1/doctor/table",
             .params = params,
             .n_params = sizeof params / sizeof params[0],
-            .caller = request.caller->is_node ? NULL : request.caller,
+            .caller = request.caller,
             .timeout_ms = MEMBER_MS,
         };
         peers_ask(coord->peers, &asked, member_answered, member);
@@ -141,16 +157,19 @@ static void ask_member(struct member *member, bool is_local)
 }
 
 static json_t *ask_shard(struct round *round, const struct cluster_route *route,
-                         const struct cluster_shard *of)
+                         const struct cluster_shard *of, bool of_view)
 {
     struct shard *shard = mem_alloc(sizeof *shard);
     char *name = mem_printf("shard %u", of->number);
-    *shard = (struct shard){round,
-                            route,
-                            of,
-                            finding_new(name),
-                            mem_array(of->n_replicas, sizeof *shard->members),
-                            of->n_replicas};
+    *shard = (struct shard){
+        .round = round,
+        .route = route,
+        .shard = of,
+        .of_view = of_view,
+        .finding = finding_new(name),
+        .members = mem_array(of->n_replicas, sizeof *shard->members),
+        .n_open = of->n_replicas,
+    };
     free(name);
     round->n_open++;
     for (size_t i = 0; i < of->n_replicas; i++) {
@@ -169,7 +188,8 @@ bool doctor_shards(const struct doctor_request *request, const struct view_graph
     for (size_t i = 0; i < graph->n_tables; i++) {
         const struct cluster_route *route = graph->tables[i].route;
         for (size_t j = 0; route && j < route->n_shards; j++)
-            json_array_append_new(shards, ask_shard(round, route, &route->shards[j]));
+            if (route->shards[j].weight || route->n_shards == 1) /* or else it gets no rows */
+                json_array_append_new(shards, ask_shard(round, route, &route->shards[j], i > 0));
     }
     if (round->n_open)
         return true;

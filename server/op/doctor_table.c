@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "ch/replica.h"
 #include "ch/table_room.h"
+#include "ch/table_size.h"
 #include "proto/member.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
@@ -37,20 +38,22 @@ struct exam {
 
 typedef void exam_step(struct exam *exam);
 static exam_step check_seen, check_table, check_views, check_write, check_grant, check_replica,
-    check_room, check_shards;
+    check_size, check_room, check_shards;
 
 static const struct {
     exam_step *run;
-    bool for_each; /* table of the graph that stores rows here */
+    bool for_each;     /* table of the graph that stores rows here */
+    bool finds_grants; /* it also runs after a failure, so that one run shows all missing grants */
 } steps[] = {
-    {check_seen, false},   /* the caller may know that the table exists */
-    {check_table, false},  /* its engine and disks */
-    {check_views, false},  /* its views and their targets */
-    {check_grant, true},   /* the node's account may attach parts */
-    {check_write, false},  /* all else that a write checks, down to the INSERT into a copy */
-    {check_replica, true}, /* a commit would not wait for ZooKeeper */
-    {check_room, true},    /* a prepare would not be refused */
-    {check_shards, false},
+    {check_seen, false, false},   /* the caller may know that the table exists */
+    {check_table, false, false},  /* its engine and disks */
+    {check_views, false, false},  /* its views and their targets */
+    {check_grant, true, true},    /* the node's account may attach parts */
+    {check_write, false, true},   /* all else that a write checks, and the INSERT into a copy */
+    {check_replica, true, false}, /* the replica is not read-only */
+    {check_size, true, false},    /* the table is not over a size limit */
+    {check_room, true, false},    /* nor over a limit on parts */
+    {check_shards, false, true},  /* the same on each shard */
 };
 #define N_STEPS (sizeof steps / sizeof steps[0])
 
@@ -66,25 +69,27 @@ static void exam_end(struct exam *exam)
     free(exam);
 }
 
-/* Runs the step at `at`. The first failure ends the exam, except that all missing grants for it are
- * collected: those of the node's account, and then the caller's. */
+/* True if the step at `at` has anything to do. Moves `filled` to its next table. */
+static bool step_applies(struct exam *exam)
+{
+    const struct view_graph *graph = exam->graph;
+    if (finding_status(exam->finding) == DOCTOR_FAILED && !(graph && steps[exam->at].finds_grants))
+        return false;
+    if (!steps[exam->at].for_each || graph == NULL)
+        return true;
+    while (exam->filled < graph->n_tables && graph->tables[exam->filled].n_disks == 0)
+        exam->filled++;
+    return exam->filled < graph->n_tables;
+}
+
 static void exam_run(struct exam *exam)
 {
-    while (exam->at < N_STEPS && steps[exam->at].for_each && exam->graph) {
-        while (exam->filled < exam->graph->n_tables &&
-               exam->graph->tables[exam->filled].n_disks == 0)
-            exam->filled++;
-        if (exam->filled < exam->graph->n_tables)
-            break;
-        exam->filled = 0;
-        exam->at++;
-    }
-    exam_step *run = exam->at < N_STEPS && !exam->coord->halted ? steps[exam->at].run : NULL;
-    bool finds_grants = exam->graph && (run == check_grant || run == check_write);
-    if (run && (finds_grants || finding_status(exam->finding) != DOCTOR_FAILED))
-        run(exam);
-    else
-        exam_end(exam);
+    for (; exam->at < N_STEPS && !exam->coord->halted; exam->at++, exam->filled = 0)
+        if (step_applies(exam)) {
+            steps[exam->at].run(exam);
+            return;
+        }
+    exam_end(exam);
 }
 
 /* Ends a step. error: NULL, or why it has failed. */
@@ -162,7 +167,7 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
         json_object_set_new(exam->finding, "replicated", json_boolean(table->replicated));
         exam->graph = view_graph_alone(table);
         finding_set(exam->finding, DOCTOR_OK, "writable");
-    } else if (code == CHXA_E_TARGET_NOT_FOUND && !exam->request.caller->is_node) {
+    } else if (code == CHXA_E_TARGET_NOT_FOUND && !doctor_is_node(&exam->request)) {
         error_set(error, code, "chxad's account %s has no grant on %s.%s",
                   exam->coord->config->clickhouse_user, exam->database, exam->table);
         grant_database(exam, exam->database);
@@ -282,6 +287,22 @@ static void check_replica(struct exam *exam)
         exam_next(exam, NULL);
 }
 
+static void size_known(void *arg, int code, struct error *error)
+{
+    exam_next(arg, code ? error : NULL);
+}
+
+static void check_size(struct exam *exam)
+{
+    struct coord *coord = exam->coord;
+    struct table_size *size = table_size_new(&coord->caps, &exam->graph->tables[exam->filled]);
+    if (size)
+        table_size_check(size, coord->client, coord->config->clickhouse_timeout_ms, size_known,
+                         exam);
+    else
+        exam_next(exam, NULL);
+}
+
 static void room_known(void *arg, int code, struct error *error, uint64_t delay_ms)
 {
     struct exam *exam = arg;
@@ -315,7 +336,7 @@ static void shards_checked(void *arg)
         n_failed += finding_status(shard) == DOCTOR_FAILED;
         n_warned += finding_status(shard) == DOCTOR_WARNING;
     }
-    if (n_failed)
+    if (n_failed && finding_status(exam->finding) != DOCTOR_FAILED)
         finding_set(exam->finding, DOCTOR_FAILED, "not writable on %zu of %zu shards", n_failed,
                     json_array_size(shards));
     else if (n_warned)

@@ -21,10 +21,15 @@
 
 /* ---- statements ---- */
 
+bool doctor_is_node(const struct doctor_request *request)
+{
+    return request->caller == NULL || request->caller->is_node;
+}
+
 const char *doctor_user(const struct doctor_request *request)
 {
-    return request->caller->is_node ? request->coord->config->clickhouse_user
-                                    : request->caller->user;
+    return doctor_is_node(request) ? request->coord->config->clickhouse_user
+                                   : request->caller->user;
 }
 
 void doctor_ask(struct coord *coord, const struct access_caller *caller, struct buf *sql,

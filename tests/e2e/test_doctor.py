@@ -1,8 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """chxa doctor: its verdict on a table is what a write gets, its grants help, and it leaves nothing behind."""
+import contextlib
+import http.client
+import http.server
 import json
 import re
 import subprocess
+import threading
 
 import pytest
 
@@ -139,6 +143,95 @@ def test_the_tested_versions_are_those_that_the_tests_run():
     header = (servers.ROOT / "server" / "ch" / "ch_version.h").read_text()
     tested = ", ".join(sorted(["18.16", versions.USUAL, *versions.VERSIONS], key=versions.numbers))
     assert f'#define CH_VERSIONS_TESTED "{tested}"' in header
+    page = (servers.ROOT / "deploy" / "supported.md").read_text()
+    rows = re.findall(r"^\| ([\d., ]+) \| .* \| (?:`versions`|the ordinary run) \|$", page, re.M)
+    assert ", ".join(rows) == tested
+    assert f"newer than {tested.split()[-1]}." in page
+
+
+@pytest.mark.versions(since="26.9")
+def test_a_table_over_its_size_limit(engine, node):
+    table = engine.make("t", COLUMNS, f"{PLAIN} SETTINGS max_table_size_rows = 1")
+    engine.query(f"INSERT INTO {table} VALUES (1, 'a'), (2, 'b')")
+    [check] = examine(node, engine.database, exit=7)["tables"]
+    assert "max_table_size_rows is 1" in check["message"]
+
+
+@contextlib.contextmanager
+def renamed(clickhouse, version):
+    """A proxy that makes the version 99.…"""
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            connection = http.client.HTTPConnection("127.0.0.1", clickhouse.http_port)
+            connection.request("POST", self.path, self.rfile.read(int(self.headers.get("Content-Length", 0))))
+            answer = connection.getresponse()
+            body = answer.read().replace(version.encode(), b"99" + version[2:].encode())
+            self.send_response(answer.status)
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+        yield f"http://127.0.0.1:{server.server_port}"
+        server.shutdown()
+
+
+@pytest.mark.any_pair
+def test_a_newer_clickhouse(engine, start_node):
+    node = start_node(engine, "sqlite")
+    assert "newer than the tested" not in node.log_tail()
+    node.stop()
+    with renamed(engine.server, engine.value("SELECT version()")) as url:
+        node = start_node(engine, "sqlite", clickhouse=url)
+        assert re.search(r"level=warn .*newer than the tested.* version=99\.", node.log_tail())
+        assert by_name(examine(node, engine.database)["checks"])["clickhouse"]["status"] == "warning"
+        node.stop()
+
+
+# ---- shards ----
+
+def shard_lines(node, table, *words, exit=0):
+    [check] = examine(node, table, *words, exit=exit)["tables"]
+    return [(shard["name"], shard["status"], shard["message"]) for shard in check["shards"]]
+
+
+@pytest.mark.parametrize("engine_name", ["26.7"])
+def test_a_line_for_each_shard(shards):
+    table, local = shards.make("t", COLUMNS), f"{shards.database}.t_local"
+    owner, member = shards.nodes
+    places = [f"{local} at {server.address}" for server in shards.servers]
+    assert shard_lines(owner, table) == [
+        ("shard 1", "ok", f"{places[0]}, node n1: writable"),
+        ("shard 2", "ok", f"{places[1]}, node n2: writable"),
+    ]
+    assert re.search(r"^ok +shard 2 +.* node n2: writable$", Tool(owner.url)("doctor", table).out, re.M)
+    assert shards.staged() == [] and shards.client.request("GET", "/v1/transactions").ok()["transactions"] == []
+
+    shards.servers[1].query(f"DROP TABLE {local}")
+    first, second = shard_lines(owner, table, exit=7)
+    assert (first[1], second[1], "does not exist" in second[2]) == ("ok", "failed", True)
+    member.stop()
+    first, second = shard_lines(owner, table, exit=7)
+    assert (first[1], second[1], places[1] in second[2]) == ("ok", "failed", True)
+
+
+GUEST = """<etl><password>secret</password><networks><ip>::/0</ip></networks><profile>default</profile>
+<grants><query>GRANT SHOW TABLES ON *.*</query><query>GRANT INSERT ON db_guest.t</query></grants></etl>"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name", ["26.7"])
+def test_grants_on_the_shards(start_shards, home):
+    cluster = start_shards(users=GUEST)
+    cluster.query_all("CREATE DATABASE db_guest")
+    cluster.query_all(f"CREATE TABLE db_guest.rows ({COLUMNS}) {PLAIN}")
+    cluster.query_all(f"CREATE TABLE db_guest.t ({COLUMNS}) ENGINE = Distributed('all', db_guest, rows, k)")
+    (home / "password").write_text("secret\n")
+    report = examine(cluster.nodes[0], "db_guest.t", "--user", "etl", "--password-file", home / "password", exit=7)
+    cluster.query_all("DROP DATABASE db_guest")
+    assert report["grants"] == [f"GRANT INSERT ON `db_guest`.`rows` TO `etl`; -- on shard {n}" for n in (1, 2)]
 
 
 # ---- grants ----
