@@ -149,3 +149,12 @@ def test_matrix(machine, replicated, operation, names_first):
     """ZooKeeper's records never lose anything, so they are furthest ahead of a disk that got nothing by chance."""
     for place in places_of(machine, replicated, operation):
         cut_at(machine, replicated, place, names_first)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name,store_name", [("26.7", "sqlite")])
+@pytest.mark.parametrize("replicated", [False, True])
+def test_the_steps_that_touch_parts(machine, replicated):
+    """For the tier versions: ATTACH writes other files into a part on each version."""
+    for place in ("prepare", "commit.attach:after", "commit"):
+        cut_at(machine, replicated, place, names_first=True)

@@ -97,3 +97,7 @@ def is_wanted(item):
         return True
     params = item.callspec.params if hasattr(item, "callspec") else {}
     return params.get("engine_name", USUAL) == USUAL and numbers(CHOSEN) >= numbers(mark.kwargs["since"])
+
+
+if __name__ == "__main__":
+    print(*VERSIONS)
