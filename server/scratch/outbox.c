@@ -108,24 +108,68 @@ static bool loses_zone(const char *type)
     return strncmp(type, "DateTime(", strlen("DateTime(")) == 0;
 }
 
+/* True if the function may give another value when it is called again for the same row. */
+static bool is_unsteady(const char *function)
+{
+    static const char *const prefixes[] = {
+        "rand",    "generate",  "now",   "today", "yesterday", "utc",          "current", "uptime",
+        "running", "rowNumber", "block", "dict",  "joinGet",   "initialQuery", "query",   "fuzz"};
+    for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++)
+        if (strncasecmp(function, prefixes[i], strlen(prefixes[i])) == 0)
+            return true;
+    return false;
+}
+
+/* True if the key calls functions, and only steady ones. */
+static bool key_can_be_checked(const char *key)
+{
+    struct insert_lexer lexer = {.text = key, .len = strlen(key)};
+    struct token before = {0}, token = insert_lexer_next(&lexer);
+    bool calls = false;
+    for (; token.kind != TOKEN_END && token.kind != TOKEN_ERROR;
+         token = insert_lexer_next(&lexer)) {
+        bool is_call = before.kind == TOKEN_WORD && token_is_char(&lexer, &token, '(');
+        if (is_call && is_unsteady(key + before.begin))
+            return false;
+        calls = calls || is_call;
+        before = token;
+    }
+    return calls;
+}
+
+/* ClickHouse prepares a sharding key with the server's settings, but a MATERIALIZED column with the
+ * INSERT's, such as session_timezone. The SELECT has none of those, so it finds the rows where they
+ * made a difference. */
+static void put_key_check(const struct ch_table *table, struct buf *sql)
+{
+    buf_puts(sql, " AND NOT throwIf(" SHARD_COLUMN " != ");
+    put_shard(table, sql);
+    buf_puts(sql, ", 'A setting of the write or of its user changes the shard of a row. Write "
+                  "without that setting. If it is session_timezone, you can also name a time zone "
+                  "in the sharding key')");
+}
+
 /* As in a direct INSERT, each shard computes its own MATERIALIZED columns. A shard needs a time's
  * zone to convert it to a Date or a String, so we wrap it in a type that changes only its name. */
 void outbox_put_select(const struct ch_table *table, const struct ch_caps *caps,
                        const struct scratch *outbox, const char *part, struct buf *sql)
 {
-    bool has_zones = caps->converts_native && strstr(table->schema, "DateTime(");
-    json_t *schema = has_zones ? json_loads(table->schema, 0, NULL) : NULL;
+    /* Servers that do not convert are also too old for the check of the key. */
+    json_t *schema = caps->converts_native ? json_loads(table->schema, 0, NULL) : NULL;
+    json_t *columns = json_object_get(schema, "columns");
     for (size_t i = 0; i < table->n_columns; i++) {
         const char *name = table->columns[i];
-        const char *type = type_of(json_object_get(schema, "columns"), name);
+        const char *type = type_of(columns, name);
         buf_puts(sql, i ? ", " : "SELECT ");
         if (loses_zone(type))
             sql_put(sql, "CAST(%i AS SimpleAggregateFunction(any, %s)) AS ", name, type);
         sql_identifier(sql, name);
     }
+    sql_put(sql, " FROM %t WHERE _part = %q", outbox->database, outbox->name, part);
+    if (columns && table->route->n_shards > 1 && key_can_be_checked(table->route->key))
+        put_key_check(table, sql);
+    buf_puts(sql, " SETTINGS max_threads = 1 FORMAT Native");
     json_decref(schema);
-    sql_put(sql, " FROM %t WHERE _part = %q SETTINGS max_threads = 1 FORMAT Native",
-            outbox->database, outbox->name, part);
 }
 
 void outbox_put_insert(const struct ch_table *table, struct buf *sql)

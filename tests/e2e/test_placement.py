@@ -129,6 +129,21 @@ def test_keys_that_read_more_than_the_row(only_26, twins):
     looked_up.run("DROP TABLE @by_dictionary", "DROP DICTIONARY @places")  # no idle outbox depends on it
 
 
+@pytest.mark.slow
+def test_a_setting_moves_no_row(only_26, twins):
+    columns = f"{KS}, t DateTime DEFAULT k, z DateTime('Asia/Tokyo') DEFAULT k"
+    body = "".join(f"{1700000000 + 10000 * i}\tv,{i},w\n" for i in range(50)).encode()
+    odd = {"body": body, "session_timezone": "Asia/Tokyo", "splitby_max_substrings_includes_remaining_string": 1}
+    for key in ("toHour(toDateTime(k))", "cityHash64(toDate(t))", "cityHash64(splitByChar(',', s, 2))"):
+        loaded = twins(key=key, columns=columns).load(body=body)
+        loaded.refuses("CLICKHOUSE_REJECTED", "changes the shard of a row", **odd)
+        loaded.load(body=body).same("SELECT k FROM @t")
+    for key in ("toHour(toDateTime(k, 'UTC'))", "cityHash64(toDate(t, 'UTC'))", "toHour(z)"):
+        assert all(twins(key=key, columns=columns).load(**odd).same("SELECT k FROM @t"))
+    for key in ("cityHash64(t, rand())", "rowNumberInAllBlocks()"):
+        assert sum(map(len, twins(key=key, columns=columns).load(**odd).read("SELECT k FROM @t"))) == 50
+
+
 @pytest.mark.any_pair
 def test_a_random_key(twins):
     rows = "".join(f"{i}\tv\n" for i in range(7000)).encode()
