@@ -46,6 +46,18 @@ NEWER = {
 }
 
 
+def accounts(profiles):
+    """The `users` and `profiles` of a server."""
+    return {
+        "profiles": "".join(f"<{user}>{text}</{user}>" for user, text in profiles.items()),
+        "users": "".join(
+            f"<{user}><password/><networks><ip>127.0.0.1</ip></networks><profile>{user}</profile>"
+            f"<quota>default</quota></{user}>"
+            for user in profiles
+        ),
+    }
+
+
 @pytest.fixture
 def engine(lab, engine_name, home):
     """Like the usual one, on a server with these users."""
@@ -54,12 +66,7 @@ def engine(lab, engine_name, home):
         is_old = engine_name == "18.16"
         kind, profiles = (servers.ClickHouse18, BOTH) if is_old else (servers.ClickHouse26, BOTH | NEWER)
         server = kind(lab.folder / f"profiled-{engine_name}", lab.zookeeper)
-        server.profiles = "".join(f"<{user}>{text}</{user}>" for user, text in profiles.items())
-        server.users = "".join(
-            f"<{user}><password/><networks><ip>127.0.0.1</ip></networks><profile>{user}</profile>"
-            f"<quota>default</quota></{user}>"
-            for user in profiles
-        )
+        vars(server).update(accounts(profiles))
         return server
 
     engine = Engine(lab._once(f"profiled {engine_name}", make), home.name.replace("home-", "db"))

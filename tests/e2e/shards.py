@@ -199,14 +199,15 @@ class Shards:
 
 @pytest.fixture
 def start_shards(lab, home, engine_name):
-    """start_shards(n_shards=2, n_replicas=1, users="", **options of Shards.start_nodes), once in a test."""
+    """start_shards(n_shards=2, n_replicas=1, users="", profiles="", **options of start_nodes), once in a test."""
     started = []
 
-    def start(n_shards=2, n_replicas=1, users="", **options):
-        shape = (engine_name, n_shards, n_replicas, users)
+    def start(n_shards=2, n_replicas=1, users="", profiles="", **options):
+        shape = (engine_name, n_shards, n_replicas, users, profiles)
         if shape not in lab.running:
             folder = lab.folder / f"shards-{next(_numbers)}"
-            lab.running[shape] = ClickHouses(folder, lab.zookeeper, engine_name, n_shards, n_replicas, users=users)
+            own = {"users": users, "profiles": profiles}
+            lab.running[shape] = ClickHouses(folder, lab.zookeeper, engine_name, n_shards, n_replicas, **own)
         store = f"zookeeper:{lab.zookeeper.address}/{home.name}-shards"
         started.append(Shards(lab.running[shape].start(), home, store))
         return started[-1].start_nodes(**options)

@@ -7,7 +7,7 @@ import pytest
 
 import servers
 from clickhouse_http import ask
-from profiled import engine, settings  # noqa: F401
+from profiled import BOTH, NEWER, accounts, engine, settings  # noqa: F401
 from rest import Client, until
 from tool import Tool
 
@@ -267,6 +267,29 @@ def test_the_current_user(only_26, engine, node):
         assert "views=skip" in refusal(harmless, "(k)", "TARGET_HAS_VIEWS")
         assert staged(guest, insert, [b"1\n"], False, views="skip") is None
         engine.query(f"DROP VIEW {engine.table('v')}")
+
+
+@pytest.mark.slow
+def test_on_shards(only_26, start_shards):
+    shards = start_shards(**accounts(BOTH | NEWER))
+    table = shards.make("t", "k UInt8, t DateTime, who String DEFAULT currentUser()")
+    shards.query_all("ALTER TABLE {db}.t_local ADD COLUMN hour UInt8 MATERIALIZED toHour(t)")
+    insert, body = f"INSERT INTO {table} FORMAT CSV", b"0,2030-01-01 09:00:00,'a'\n1,2030-01-01 09:00:00,'b'\n"
+    sent = {"input_format_defaults_for_omitted_fields": 0}
+
+    def stored():
+        rows = shards.query_all("SELECT *, hour FROM {db}.t_local")
+        shards.query_all("TRUNCATE TABLE {db}.t_local")
+        return rows
+
+    for user, marker in (("tokyo", "00:00:00"), ("dated", "\tb\t")):
+        assert direct(shards.engines[0], user, insert, [body], insert_distributed_sync=1, async_insert=0) is None
+        expected, client = stored(), client_of(shards.nodes[0], user)
+        assert marker in expected[1]
+        staged(client, insert, [body], False).fails("TARGET_UNSUPPORTED")
+        for batch in (False, True):
+            assert staged(client, insert, [body], batch, **sent) is None
+            assert stored() == expected, (user, batch)
 
 
 OVERRIDDEN = [
