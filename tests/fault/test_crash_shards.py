@@ -169,6 +169,28 @@ def story_rollback(pair, fault):
         pair.transaction(f"prepared:{run}", "prepare", "rollback")
 
 
+def story_batch(pair, fault):
+    """Three small writes, of which at least two share a batch. If that is lost, the client writes them all again."""
+    run = next(_numbers)
+    keys = range(run * ROWS, run * ROWS + 6)
+    statement = f"INSERT INTO {pair.table} FORMAT CSV"
+
+    def commits(xid):
+        pair.call(lambda c: c.begin(xid, batch=True)).ok((200, 201))
+        calls = [lambda c, k=k: c.write(xid, statement, f"{k},x\n{k + 1},x\n".encode(), f"w{k}") for k in keys[::2]]
+        for call in (*calls, lambda c: c.prepare(xid)):
+            answer = pair.call(call)
+            if answer.code in ("ROLLBACK_ONLY", "PARTS_LOST"):
+                pair.call(lambda c: c.rollback(xid)).ok()
+                return False
+            answer.ok()
+        return pair.call(lambda c: c.commit(xid)).ok()
+
+    with pair.fault(fault):
+        assert any(commits(f"batch:{run}:{attempt}") for attempt in range(4)), pair.log()
+    pair.expected += keys
+
+
 def story_strays(pair, fault):
     """Both nodes have a share that no write names."""
     xid = f"strays:{next(_numbers)}"
@@ -268,6 +290,7 @@ def story_quorum(pair, fault):
 STORIES = {
     "shards": story_commit,
     "shards-rollback": story_rollback,
+    "shards-batch": story_batch,
     "shards-strays": story_strays,
     "shards-sink": story_sink,
     "shards-discard": story_discard,
@@ -279,6 +302,7 @@ DECISION = ("commit.decide", "commit.attach", "commit.record")
 ONLY = {
     "shards": (*ON_SHARDS, "begin.", "write.announce", "write.record", "prepare.record", *DECISION),
     "shards-rollback": ("rollback.", "look."),
+    "shards-batch": ("write.shards", "write.batch", "write.forward", "write.record", "share.send"),
     "shards-strays": "prepare.keep",
     "shards-sink": ("sink_recover.", "commit.ask", "commit.decide", "commit.gather", "rollback.decide"),
     "shards-discard": (
