@@ -224,6 +224,8 @@ def test_two_hundred_columns(engine, client, xid):
 
 
 def test_kinds_of_columns(engine, client, xid):
+    if engine.server.version == "24.8":
+        pytest.skip("JSON, Dynamic and Variant are experimental there")
     columns = (
         "key UInt32, given String DEFAULT concat('d', toString(key)), made UInt64 MATERIALIZED key * 2, "
         "alias String ALIAS concat('a', given), maybe Nullable(String), list Array(UInt16), lists Array(Array(String)), "

@@ -10,6 +10,7 @@ import time
 
 import pytest
 from fixtures import sqlite as store_name
+import versions
 import view_battery
 from clickhouse_http import ask
 from rest import Client, until
@@ -108,6 +109,8 @@ def make_battery(engine, battery):
 def test_battery(engine, same_parts):
     """Some seventy SELECTs at once."""
     battery = dict(view_battery.BOTH, **({} if engine.is_old else view_battery.NEW))
+    if not engine.is_old and versions.numbers(engine.server.version) < (25, 8):  # it has no UNION in such a view
+        battery = {name: case for name, case in battery.items() if " UNION " not in case[1]}
     targets = make_battery(engine, battery)
     insert = f"INSERT INTO {engine.table('src')} FORMAT TSV"
     found = same_parts([(insert, ROWS), (insert, ROWS[ROWS.index(b"\n", 5000) + 1 :])], database="default")

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A plugin of pytest that keeps the tests of the tier `versions`: those marked `versions`, and the ones listed here.
 
-They run on the modern engine only, which CHXA_CLICKHOUSE chooses.
+They run on the modern engine, which CHXA_CLICKHOUSE chooses, and with SQLite: ClickHouse never sees the store.
 """
 import re
 
@@ -13,8 +13,8 @@ WANTED = re.compile(
     r"""
     test_flights\.py::test_flights\[                                 # the main job
     | test_tables\.py::test_(engines|aggregating|partition_keys|replicated|two_disks|equal_rows|kinds|table_altered)
-    | test_commit\.py::test_(the_answer_to_an_attach_is_lost|nothing_is_visible)
-    | test_views\.py::test_(battery|chains|several|null_tables|a_row_that|views_change_after|replicated|what_a_crash)
+    | test_commit\.py::test_(the_answer_to_an_attach_is_lost|it_goes_on)
+    | test_views\.py::test_(battery|chains|several|null_tables|a_row_that|views_change_after|what_a_crash)
     | test_crash\.py::test_sample\[(commit|rollback|views)-           # chxad is killed
     | test_kill_clickhouse\.py::test_clickhouse_killed_while_it_attaches\[
     | test_power\.py::test_the_steps_that_touch_parts\[
@@ -25,7 +25,7 @@ WANTED = re.compile(
 
 def is_wanted(item):
     params = item.callspec.params if hasattr(item, "callspec") else {}
-    if params.get("engine_name", versions.USUAL) != versions.USUAL:
+    if (params.get("engine_name", versions.USUAL), params.get("store_name", "sqlite")) != (versions.USUAL, "sqlite"):
         return False
     if params.get("replicated") and not versions.replicates(versions.CHOSEN):
         return False
