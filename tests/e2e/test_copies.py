@@ -5,8 +5,10 @@ import uuid
 
 import pytest
 
+import servers
 from fixtures import sqlite as store_name  # noqa: F401
 from rest import Client, until
+from tables import Engine
 
 pytestmark = [pytest.mark.parametrize("engine_name", ["26.7"]), pytest.mark.versions]
 
@@ -108,8 +110,12 @@ ALIASES = {
     ],
 }
 PACKED = "SETTINGS " + ", ".join(f"min_{each}_for_full_part_storage = 1000000" for each in ("bytes", "rows", "level"))
+SLOW = ("old table", "target lost", "bare Join", "secret in a Null", "secret in a default", "secret in an old")
 CASES = [
-    *(pytest.param(schema, id=name) for name, schema in SCHEMAS.items()),
+    *(
+        pytest.param(schema, id=name, marks=[pytest.mark.slow] if name.startswith(SLOW) else [])
+        for name, schema in SCHEMAS.items()
+    ),
     *(pytest.param(schema, id=name, marks=pytest.mark.versions(since="26.3")) for name, schema in ALIASES.items()),
     pytest.param(HMAC, id="key of HMAC", marks=pytest.mark.versions(since="26.3")),
     pytest.param([f"{T} {PACKED}"], id="packed parts", marks=pytest.mark.versions(since="26.9")),
@@ -240,6 +246,25 @@ def test_copies_do_not_block_ddl(engine, client, xid, name, end):
     run(engine, *ddl)
 
 
+@pytest.mark.slow
+def test_a_server_that_protects_what_views_name(engine_name, home, start_node, xid):
+    server = servers.ClickHouse26(home / "protective")
+    check = "<check_referential_table_dependencies>1</check_referential_table_dependencies>"
+    server.with_own = lambda users: users.replace("<profiles><default>", f"<profiles><default>{check}")
+    engine = Engine(server.start(), "default")
+    try:
+        run(engine, DICTIONARY[0], T, OTHER, view("SELECT k, s FROM t WHERE k NOT IN (SELECT k FROM ds)"))
+        with pytest.raises(servers.ClickHouseError, match="630"):
+            run(engine, "DROP TABLE ds")
+        node = start_node(engine, "sqlite")
+        assert_as_direct(Client(node.url), engine, xid)
+        run(engine, "DROP VIEW v", "DROP TABLE ds")
+        node.stop()
+    finally:
+        server.stop()
+
+
+@pytest.mark.slow
 def test_an_open_transaction_blocks_ddl_for_a_moment_only(engine, client, xid):
     schema, ddl = BOUND["default"]
     run(engine, *schema)

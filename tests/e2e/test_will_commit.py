@@ -149,3 +149,29 @@ def test_the_account_may_not_insert(engine_name, home, start_node, xid):
         node.stop()
     finally:
         server.stop()
+
+
+class Limited(servers.ClickHouse26):
+    def choose_ports(self):
+        super().choose_ports()
+        config, limit = self.folder / "config.xml", "<max_table_size_rows>3</max_table_size_rows>"
+        config.write_text(config.read_text().replace("</merge_tree>", f"{limit}</merge_tree>"))
+
+
+@limits_size
+def test_a_size_limit_of_the_server(engine_name, home, start_node, xid):
+    server = Limited(home / "limited").start()
+    try:
+        engine = Engine(server, "default")
+        table, free = (engine.make(name, COLUMNS, PLAIN) for name in ("t", "free"))
+        engine.query(f"ALTER TABLE {free} MODIFY SETTING max_table_size_rows = 0")
+        node = start_node(engine, "sqlite")
+        client = Client(node.url)
+        client.written(xid, [table, table], rows(1, 2, 3, 4))
+        client.prepare(xid).fails("CLICKHOUSE_REJECTED")
+        client.written(f"{xid}.free", [free, free], rows(1, 2, 3, 4))
+        client.commit(f"{xid}.free").ok()
+        assert engine.count(free) == 8
+        node.stop()
+    finally:
+        server.stop()
