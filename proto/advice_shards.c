@@ -68,6 +68,12 @@ bool advice_is_share(const json_t *root, const json_t *write)
            strncmp(member_text(write, "write_id"), prefix, sizeof prefix - 1) == 0;
 }
 
+bool advice_is_spread(const json_t *root, const json_t *write)
+{
+    return json_array_size(json_object_get(root, "branches")) > 0 &&
+           member_number(write, "bytes") == 0;
+}
+
 void advice_lines_add_live(json_t *root, const json_t *live)
 {
     const json_t *lines = json_object_get(root, "branches");

@@ -25,6 +25,8 @@ bool advice_line_alarms(const json_t *line);
 
 /* True if this entry of a root's `writes` is its own node's share. The lines stand for those. */
 bool advice_is_share(const json_t *root, const json_t *write);
+/* True if this write of a root has no parts of its own: the shards have them. */
+bool advice_is_spread(const json_t *root, const json_t *write);
 
 /* For advice.c. Adds node_live to each line: true, false, or null if `live` is. */
 void advice_lines_add_live(json_t *root, const json_t *live);

@@ -96,6 +96,8 @@ static void put_writes(const struct tool *tool, const json_t *record)
         row->cells[4] = json_object_get(write, "part_count")
                             ? tool_printf("%" PRId64, member_number(write, "part_count"))
                             : tool_printf("%zu", json_array_size(json_object_get(write, "parts")));
+        if (advice_is_spread(record, write))
+            row->cells[3] = row->cells[4] = "-";
         row->cells[5] = text_time(member_number(write, "time_ms"));
     }
     put_table(tool, &table);
@@ -178,9 +180,10 @@ static void put_record(const struct tool *tool, const json_t *record)
                   tool_printf("%" PRId64 ", the next in %s", member_number(record, "tries"),
                               text_duration(member_number(record, "next_try_ms") - tool->now_ms)));
     put_who(tool, "begun by", member_text(record, "user"), member_text(record, "address"));
+    const char *url = member_text(record, "owner_url"); /* none behind a load balancer */
     put_field(tool, "owner",
-              tool_printf("%s, %s%s", member_text(record, "owner"),
-                          member_text(record, "owner_url"), is_down ? ", DOWN" : ""));
+              tool_printf("%s%s%s%s", member_text(record, "owner"), *url ? ", " : "", url,
+                          is_down ? ", DOWN" : ""));
     if (*member_text(record, "sink"))
         put_field(tool, "sink",
                   tool_printf("%s, epoch %" PRId64, member_text(record, "sink"),

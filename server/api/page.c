@@ -772,7 +772,8 @@ static void put_writes(struct buf *out, const json_t *record)
                  *view ? view : member_text(write, "write_id"));
         html_put(out, "<td>%s.%s</td><td>%s</td><td>%s</td><td>%s</td></tr>\n",
                  member_text(write, "database"), member_text(write, "table"),
-                 COUNT(member_number(write, "rows")), SIZE(member_number(write, "bytes")),
+                 COUNT(member_number(write, "rows")),
+                 advice_is_spread(record, write) ? "–" : SIZE(member_number(write, "bytes")),
                  TIME(member_number(write, "time_ms")));
     }
     html_put(out, "</table></div>\n<details><summary>Parts</summary>\n<div class=\"wide\"><table>\n"

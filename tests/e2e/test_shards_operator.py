@@ -30,7 +30,7 @@ def test_a_shard_that_is_down(shards, browser):  # noqa: F811
     assert lines(Tool(member.url), "load-1") == [([1], "n1", "Prepared", 3, True), ([2], "n2", "Prepared", 2, True)]
     assert (listed(tool), sorted(listed(tool, "--branches"))) == (["load-1"], [branch, "load-1"])
     assert re.search(r"^load-1 +Prepared +\S+ +5 +\S+( \+1)? +n1 \+1 ", tool("list").out, re.M), tool("list")
-    assert "share." not in tool("show", "load-1").out
+    assert re.search(r"^WRITE .*\n\S+ +\S+\.t +5 +- +- .*\n\Z", tool("show", "load-1").out, re.M)
     assert re.search(r"^branch of +load-1$.*^ +chxa show load-1$", tool("show", branch).out, re.M | re.S)
     browser.open(member.url + "/ui/")
     assert "1 transaction in doubt" in browser.text() and branch not in browser.text()
