@@ -179,6 +179,10 @@ paths:
             Between nodes: the write is a share, the rows of a Distributed table for one shard. They have passed so many
             Distributed tables.
           schema: {type: integer, minimum: 1, maximum: 5}
+        - name: share_copies
+          in: query
+          description: How many replicas of the shard a direct INSERT may send the rows to.
+          schema: {type: integer, minimum: 1}
         - name: share_types
           in: query
           description: A fingerprint of a share's column types, for servers that would not notice other types.

@@ -42,16 +42,20 @@ static int read_share(const struct http_request *request, struct coord_share *sh
     const char *hop = http_request_param(request, "share_hop");
     const char *view = http_request_param(request, "share_view");
     const char *types = http_request_param(request, "share_types");
-    uint64_t number, fingerprint = 0;
+    const char *copies = http_request_param(request, "share_copies");
+    uint64_t number, fingerprint = 0, n_copies = 1;
     if (hop == NULL)
         return 0;
     if (!chxa_number(hop, 1, COORD_HOPS_MAX, &number) || (view && !chxa_reason_valid(view)))
         return error_set(error, CHXA_E_INVALID_REQUEST,
                          "share_hop must be a number from 1 to %u, and share_view a name",
                          COORD_HOPS_MAX);
-    if (types && !chxa_number(types, 0, INT64_MAX, &fingerprint))
-        return error_set(error, CHXA_E_INVALID_REQUEST, "share_types must be a number");
+    if ((types && !chxa_number(types, 0, INT64_MAX, &fingerprint)) ||
+        (copies && !chxa_number(copies, 1, INT32_MAX, &n_copies)))
+        return error_set(error, CHXA_E_INVALID_REQUEST,
+                         "share_types and share_copies must be numbers");
     *share = (struct coord_share){.hop = (unsigned)number,
+                                  .copies = (size_t)n_copies,
                                   .types = fingerprint,
                                   .view = view,
                                   .batched = http_request_param(request, "share_batched") != NULL};
@@ -72,11 +76,12 @@ void api_write(struct api_call *call)
     struct write_request *in = mem_alloc(sizeof *in);
     int code = write_request_open(in, call, &error);
     if (code == 0)
-        code = write_request_name(in, call->xid, query, http_request_param(request, "write_id"),
-                                  http_request_param(request, "views"),
-                                  "write_id views sink epoch share_hop share_types share_view "
-                                  "share_batched",
-                                  &error);
+        code = write_request_name(
+            in, call->xid, query, http_request_param(request, "write_id"),
+            http_request_param(request, "views"),
+            "write_id views sink epoch share_hop share_copies share_types share_view "
+            "share_batched",
+            &error);
     if (code == 0)
         code = read_share(request, &in->params.share, &error);
     if (code == 0 && epoch)

@@ -120,6 +120,11 @@ uint64_t cluster_weight(const struct cluster_route *route)
     return total;
 }
 
+size_t cluster_shard_copies(const struct cluster_shard *shard)
+{
+    return shard->replication == CLUSTER_INTERNAL ? 1 : shard->n_replicas;
+}
+
 int cluster_shard_needs_all(const struct cluster_route *route, const struct cluster_shard *shard,
                             bool replicated, bool *ret_all, struct error *error)
 {
@@ -241,7 +246,9 @@ static void shards_listed(void *arg, const struct ch_answer *answer)
                route->cluster, (unsigned long long)weight, CLUSTER_WEIGHT_MAX);
     } else {
         struct buf sql = {0};
-        sql_put(&sql, "DESCRIBE (SELECT %s FROM %t)", route->key, load->database, load->table);
+        /* Without the setting, this fails if this server lacks the shards' table. */
+        sql_put(&sql, "DESCRIBE (SELECT %s FROM %t SETTINGS prefer_localhost_replica = 0)",
+                route->key, load->database, load->table);
         ask(load, &sql, key_described);
     }
 }

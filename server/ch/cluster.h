@@ -64,8 +64,11 @@ void cluster_put_shards(const struct cluster_route *route, struct buf *sql);
 uint64_t cluster_weight(const struct cluster_route *route);
 #define CLUSTER_WEIGHT_MAX 32768u
 
+/* Returns how many replicas a direct INSERT may send the shard's rows to. */
+size_t cluster_shard_copies(const struct cluster_shard *shard);
+
 /* Decides whether every replica of the shard must get its rows, or any one. replicated: the
- * shard's table is a Replicated one. TARGET_UNSUPPORTED if ClickHouse does not say. */
+ * rows end up in Replicated tables. TARGET_UNSUPPORTED if ClickHouse does not say. */
 int cluster_shard_needs_all(const struct cluster_route *route, const struct cluster_shard *shard,
                             bool replicated, bool *ret_all, struct error *error);
 

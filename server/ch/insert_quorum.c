@@ -66,6 +66,13 @@ static void counted(void *arg, int code, struct error *error, struct replica_cou
     const struct ch_table *table = &asking->insert.tables[asking->at];
     uint64_t majority = asking->majority ? count.total / 2 + 1 : 0;
     uint64_t quorum = asking->number > majority ? asking->number : majority;
+    if (code == 0 && count.total < asking->insert.listed)
+        code = error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                         "the shard lists %llu replicas without internal_replication, but %s.%s "
+                         "replicates to only %llu: give the table the same ZooKeeper path on all "
+                         "of them, or make it a plain MergeTree",
+                         (unsigned long long)asking->insert.listed, table->database, table->table,
+                         (unsigned long long)count.total);
     if (code == 0)
         code = insert_quorum_check(table, quorum, count.total, error);
     if (code == 0 && quorum > 1 && count.active < quorum)
@@ -87,7 +94,8 @@ static void count_next(struct asking *asking)
     const struct insert_quorum *insert = &asking->insert;
     while (asking->at < insert->n_tables && !insert->tables[asking->at].replicated)
         asking->at++;
-    if (asking->at < insert->n_tables && (asking->number > 1 || asking->majority))
+    if (asking->at < insert->n_tables &&
+        (asking->number > 1 || asking->majority || insert->listed > 1))
         replica_count_load(asking->client, &insert->tables[asking->at], asking->timeout_ms, counted,
                            asking);
     else

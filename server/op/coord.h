@@ -241,6 +241,7 @@ struct coord_writer {
 /* Marks a write as a share: rows that an outbox sends to their shard (op/share.h). */
 struct coord_share {
     unsigned hop;     /* the Distributed tables that the rows have passed; 0: it is no share */
+    size_t copies;    /* cluster_shard_copies of the shard */
     uint64_t types;   /* outbox_types of the last of them */
     const char *view; /* the materialized view that made the rows, or NULL */
     bool batched;     /* the client has its answer already */

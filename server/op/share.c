@@ -374,14 +374,16 @@ static void written_there(void *arg, const struct peer_answer *answer)
 
 static void write_there(struct share *share, const struct coord_write_params *write)
 {
-    char hop[16], types[24];
+    char hop[16], types[24], copies[24];
     snprintf(hop, sizeof hop, "%u", write->share.hop);
     snprintf(types, sizeof types, "%llu", (unsigned long long)write->share.types);
+    snprintf(copies, sizeof copies, "%zu", write->share.copies);
     const struct ch_param own[] = {
         {"query", write->query},
         {"write_id", write->write_id},
         {"views", write->skip_views ? "skip" : NULL},
         {"share_hop", hop},
+        {"share_copies", copies},
         {"share_types", types},
         {"share_view", write->share.view},
         {"share_batched", write->share.batched ? "1" : NULL},
@@ -439,6 +441,7 @@ static void share_send(struct op *op)
         .settings = origin->settings,
         .n_settings = origin->n_settings,
         .share = {.hop = origin->as_share.hop + 1,
+                  .copies = cluster_shard_copies(share->rows->shard),
                   .types = outbox_types(share->rows->table),
                   .view = share->rows->view,
                   .batched = origin->as_share.batched},

@@ -8,6 +8,7 @@
 #include "base/record_branch.h"
 #include "op/batch.h"
 #include "op/write_limits.h"
+#include "scratch/outbox.h"
 
 #include <string.h>
 
@@ -34,8 +35,8 @@ int share_admit(const struct txn *txn, struct access_caller *caller, const char 
     return 0;
 }
 
-json_t *share_answer(const struct txn *txn, const struct txn_target *target, const char *write_id,
-                     bool joins)
+json_t *share_answer(const struct txn *txn, const struct txn_target *target,
+                     const struct view_graph *graph, const char *write_id, bool joins)
 {
     const struct ch_table *table = &target->alone->tables[0];
     const struct chxa_record *record = &txn->record;
@@ -54,6 +55,6 @@ json_t *share_answer(const struct txn *txn, const struct txn_target *target, con
     return mem_made(json_pack("{s:I,s:I,s:o,s:I,s:b,s:b,s:b}", "bytes", (json_int_t)bytes, "parts",
                               (json_int_t)parts, "shares", shares ? shares : json_array(), "room",
                               (json_int_t)write_limits_room(txn, target), "replicated",
-                              table->replicated, "distributed", table->route != NULL, "joins",
-                              joins));
+                              outbox_replicates(graph), "distributed", table->route != NULL,
+                              "joins", joins));
 }

@@ -14,7 +14,7 @@ int share_admit(const struct txn *txn, struct access_caller *caller, const char 
                 const struct coord_share *share, struct error *error);
 
 /* Returns the answer to a share that is recorded in the transaction. */
-json_t *share_answer(const struct txn *txn, const struct txn_target *target, const char *write_id,
-                     bool joins);
+json_t *share_answer(const struct txn *txn, const struct txn_target *target,
+                     const struct view_graph *graph, const char *write_id, bool joins);
 
 #endif

@@ -689,7 +689,8 @@ static void use_target(struct coord_write *write, struct txn_target *target)
                 table->database, table->table);
         return;
     }
-    if (outbox_check_types(table, &op->coord->caps, write->query, &write->head, write->share.types,
+    if (outbox_check_columns(table, &op->coord->caps, &op->error) ||
+        outbox_check_types(table, &op->coord->caps, write->query, &write->head, write->share.types,
                            &op->error)) {
         op_end(op, op->error.code);
         return;
@@ -887,6 +888,7 @@ static struct insert_quorum quorum_asked(const struct coord_write *write)
         .tables = write->graph->tables,
         .n_tables = write->graph->n_tables,
         .at_least = write->op.txn->record.quorum,
+        .listed = write->share.copies,
         .quorum = write_setting(&insert, NULL, "insert_quorum"),
         .parallel = write_setting(&insert, NULL, "insert_quorum_parallel"),
     };
@@ -895,7 +897,8 @@ static struct insert_quorum quorum_asked(const struct coord_write *write)
 /* Writes with the same key have the same quorums. */
 static char *quorum_key(const struct insert_quorum *asked)
 {
-    return mem_printf("%zu\n%s\n%s", asked->n_tables, asked->quorum ? asked->quorum : "\n",
+    return mem_printf("%zu %llu\n%s\n%s", asked->n_tables, (unsigned long long)asked->listed,
+                      asked->quorum ? asked->quorum : "\n",
                       asked->parallel ? asked->parallel : "\n");
 }
 
@@ -929,7 +932,7 @@ static void write_quorum(struct op *op)
     struct coord_write *write = (struct coord_write *)op;
     struct insert_quorum asked = quorum_asked(write);
     bool asks = false;
-    int code = 0;
+    int code = outbox_check_copies(write->graph, write->share.copies, &op->error);
     for (size_t i = 0; code == 0 && i < asked.n_tables; i++) {
         code = ch_table_check_writable(&asked.tables[i], &op->error);
         if (asked.tables[i].replicated)
@@ -1575,10 +1578,11 @@ static void reply_what(const struct coord_write *write, struct chxa_write *shown
 {
     const struct txn *txn = write->op.txn;
     if (write->share.hop) {
-        reply->share = write->replaying ? json_object()
-                                        : share_answer(txn, write->target, write->write_id,
-                                                       batch_rules_graph_joins(write->graph) &&
-                                                           forward_joins(write->forward));
+        reply->share = write->replaying
+                           ? json_object()
+                           : share_answer(txn, write->target, write->graph, write->write_id,
+                                          batch_rules_graph_joins(write->graph) &&
+                                              forward_joins(write->forward));
         return;
     }
     reply->write = find_write(txn, write->write_id);

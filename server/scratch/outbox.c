@@ -192,7 +192,7 @@ static uint64_t fingerprint(const struct ch_table *table, char *const *columns, 
     for (size_t i = 0; i < n; i++) {
         const char *type = type_of(json_object_get(schema, "columns"), columns[i]);
         whole = whole && *type;
-        hash_text(hash, loses_zone(type) ? "DateTime" : type);
+        hash_text(hash, type);
     }
     json_decref(schema);
     hash_final(hash, hex);
@@ -221,6 +221,48 @@ int outbox_check_types(const struct ch_table *table, const struct ch_caps *caps,
                      "%s.%s has other column types than the Distributed table, and this version of "
                      "ClickHouse does not convert them: give both tables the same types",
                      table->database, table->table);
+}
+
+int outbox_check_columns(const struct ch_table *table, const struct ch_caps *caps,
+                         struct error *error)
+{
+    /* In a schema, a column's rule follows its type and a flag. */
+    if (table->route == NULL || !caps->views_fire_by_name ||
+        strstr(table->schema, ",true,\"MATERIALIZED ") == NULL)
+        return 0;
+    return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                     "rows for the Distributed table %s.%s cannot be staged, it has MATERIALIZED "
+                     "columns, which this version of ClickHouse sends to the shards: make them "
+                     "DEFAULT, or leave them to the shards' table",
+                     table->database, table->table);
+}
+
+/* ---- replicas ---- */
+
+bool outbox_replicates(const struct view_graph *graph)
+{
+    for (size_t i = 0; i < graph->n_tables; i++)
+        if (graph->tables[i].replicated)
+            return true;
+    return false;
+}
+
+int outbox_check_copies(const struct view_graph *graph, size_t copies, struct error *error)
+{
+    bool to_one = outbox_replicates(graph);
+    for (size_t i = 0; copies > 1 && i < graph->n_tables; i++) {
+        const struct ch_table *table = &graph->tables[i];
+        bool is_plain = table->n_disks && !table->replicated;
+        if (to_one ? is_plain : table->route != NULL)
+            return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                             "the shard may send its rows to each of its %zu replicas, and %s.%s "
+                             "is %s: set internal_replication for the shard, or make its table and "
+                             "its views' targets Replicated",
+                             copies, table->database, table->table,
+                             to_one ? "not replicated, while other tables that get them are"
+                                    : "Distributed, and would pass them on as often");
+    }
+    return 0;
 }
 
 /* ---- settings ---- */

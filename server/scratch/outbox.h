@@ -35,6 +35,18 @@ uint64_t outbox_types(const struct ch_table *table);
 int outbox_check_types(const struct ch_table *table, const struct ch_caps *caps, const char *insert,
                        const struct insert_head *head, uint64_t types, struct error *error);
 
+/* TARGET_UNSUPPORTED if the table is Distributed, and this server would send its MATERIALIZED
+ * columns to the shards, as 18.16 does. */
+int outbox_check_columns(const struct ch_table *table, const struct ch_caps *caps,
+                         struct error *error);
+
+/* On the shard. True if any table of the graph is replicated. */
+bool outbox_replicates(const struct view_graph *graph);
+/* On a shard where a direct INSERT sends the rows to `copies` replicas, and relies on replicated
+ * tables to drop the repeats. We send them to one replica or to all, so the graph's tables must all
+ * need the same. TARGET_UNSUPPORTED if they do not. */
+int outbox_check_copies(const struct view_graph *graph, size_t copies, struct error *error);
+
 /* SETTING_REFUSED if the graph has an outbox, and this setting of the INSERT would make ClickHouse
  * place rows in another way. */
 int outbox_check_setting(const struct view_graph *graph, const char *name, const char *value,

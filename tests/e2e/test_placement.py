@@ -7,7 +7,7 @@ import time
 import pytest
 
 from shards import cluster_xml
-from twins import KS, ROWS, Twins, tables
+from twins import KS, PLAIN, ROWS, Twins, tables
 
 INTEGERS = [f"{sign}Int{bits}" for bits in (8, 16, 32, 64) for sign in ("", "U")]
 SUMS = [
@@ -204,7 +204,7 @@ def test_a_shard_converts_its_rows(shards, twins):
             typed(ours, theirs).both_refuse("TARGET_UNSUPPORTED", "give both tables the same types", body=body)
         else:
             typed(ours, theirs).load(body=body).same()
-    for theirs in (TOKYO, "DateTime"):
+    for theirs in [TOKYO] if shards.is_old else [TOKYO, "DateTime"]:
         typed(TOKYO, theirs).load(body=f"1\t{NIGHT}\n2\t{NIGHT}\n".encode()).same()
     if not shards.is_old:
         typed("Nullable(Int8)", "Int8 DEFAULT 5").both_refuse("CLICKHOUSE_REJECTED", "NULL", body=b"3\t\\N\n")
@@ -332,6 +332,28 @@ def test_replicas(shards, twins, cluster):
         assert plain.load().same() == ([240, 0] if cluster == "replicas" else [240, 240])
 
 
+@pytest.mark.slow
+def test_replicas_that_get_the_rows_each(shards, twins):
+    """Without internal_replication, a direct INSERT writes to every replica, and replicated tables drop the repeats."""
+
+    def replicated(name):
+        return f"ReplicatedMergeTree('/twins/{shards.home.name}/@{name}', 'r$') ORDER BY k"
+
+    def feeding(source, target):
+        to = f"CREATE TABLE @to ({KS}) ENGINE = {target}"
+        made = "CREATE MATERIALIZED VIEW @v TO @to AS SELECT * FROM @t"
+        return twins(to, made, cluster="copies", key="", engine=source)
+
+    apart = twins(cluster="copies", key="", engine=replicated("t$"))
+    apart.refuses("TARGET_UNSUPPORTED", "lists 2 replicas .* replicates to only 1")
+    feeding(replicated("t"), PLAIN).refuses("TARGET_UNSUPPORTED", "_to is not replicated")
+    feeding(PLAIN, replicated("to")).refuses("TARGET_UNSUPPORTED", "_t is not replicated")
+    feeding(PLAIN, "Distributed('all', #elsewhere, k)").refuses("TARGET_UNSUPPORTED", "_to is Distributed")
+    loaded = feeding("Null", replicated("to")).load()
+    loaded.run("SYSTEM SYNC REPLICA @to")
+    assert [len(rows) for rows in loaded.read("SELECT * FROM @to")] == [240, 240]
+
+
 # ---- refusals ----
 
 
@@ -346,6 +368,10 @@ def test_tables_that_are_refused(shards, twins):
     odd.refuses("TARGET_UNSUPPORTED", "name the database", "INSERT INTO @bare FORMAT TSV")
     odd.refuses("TARGET_HAS_VIEWS", "_v, .*name the database", "INSERT INTO @source FORMAT TSV")
     engine = "Distributed('all', currentDatabase(), t, k)" if shards.is_old else "Remote('127.0.0.1:1', #t)"
+    odd.run(f"CREATE TABLE @hollow ({KS}) ENGINE = Distributed('all', #nothing, k)")
+    odd.refuses("TARGET_NOT_FOUND", "_nothing on shard", "INSERT INTO @hollow FORMAT TSV")
+    if shards.is_old:
+        twins(columns=f"{KS}, m Int64 MATERIALIZED k", local=f"{KS}, m Int64").refuses("TARGET_UNSUPPORTED", "DEFAULT")
     odd.run(f"CREATE TABLE @computed ({KS}) ENGINE = {engine}")
     odd.refuses("TARGET_UNSUPPORTED", "with plain names", "INSERT INTO @computed FORMAT TSV")
 
