@@ -158,10 +158,8 @@ def test_the_last_write_of_a_key_wins(shards, xid, batch):
     table = shards.make("t", COLUMNS, engine="ReplacingMergeTree")
     shards.client.begin(xid, batch=batch).ok(201)
     for value in range(9):
-        statement = insert(table) if value % 4 else f"INSERT INTO {table} FORMAT TabSeparatedWithNames"
-        answer = shards.client.write(
-            xid, statement, (b"" if value % 4 else b"k\tv\n") + rows(range(12 - value), value)
-        ).ok()
+        body = rows(range(12 - value), value)  # without its last newline, it is not batched
+        answer = shards.client.write(xid, insert(table), body if value % 4 else body[:-1]).ok()
         assert ("batched" in answer.json) == (batch and value % 4 > 0)
     shards.client.write(xid, insert(table), rows([0, 1], 99)).ok()
     shards.client.commit(xid).ok()
