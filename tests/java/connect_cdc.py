@@ -234,7 +234,14 @@ def test_change_data_capture(engine, node, postgres, workers):
 
         until(lambda: parsed(shop.copy(engine, table)) == expected, difference, 200, 2)
 
+    def streams():
+        stored = workers[0].ok("GET", "/connectors/shop/offsets")["offsets"]
+        return stored and ("snapshot" not in stored[0]["offset"] or stored[0]["offset"].get("snapshot_completed"))
+
     await_equal()
+    # If Debezium dies before the end of its snapshot is stored, it takes another, and never sends the deletes between.
+    shop.change()
+    until(streams, told, 200, 1)
     for worker in workers:
         before = engine.count(table)
         shop.change()
