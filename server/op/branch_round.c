@@ -209,6 +209,17 @@ bool branch_round_awaits(struct branch_round *round, struct op *op)
     return true;
 }
 
+/* The reply's error or reason, or NULL. Its name has the node already. */
+static const char *why_of(const struct branch_reply *reply)
+{
+    const char *why = reply->error.code ? error_message(&reply->error) : reply->reason;
+    char *prefix = mem_printf("node %s: ", reply->node);
+    if (why && strncmp(why, prefix, strlen(prefix)) == 0)
+        why += strlen(prefix);
+    free(prefix);
+    return why;
+}
+
 char *branch_round_explain(const struct branch_round *round)
 {
     struct buf text = {0};
@@ -217,7 +228,7 @@ char *branch_round_explain(const struct branch_round *round)
         const struct branch_reply *reply = &round->replies[i];
         if (!is_awaited(reply) || n++ >= NAMED_MAX)
             continue;
-        const char *why = reply->error.code ? error_message(&reply->error) : reply->reason;
+        const char *why = why_of(reply);
         buf_printf(&text, "%s%s%s%s", n > 1 ? "; " : "", reply->name, why ? ": " : "",
                    why ? why : "");
     }

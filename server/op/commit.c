@@ -88,20 +88,26 @@ OP_KIND(commit);
 #define CLEAR_TRIES     3u
 #define CLEAR_RETRY_MS  20u
 
-void commit_start(struct txn *txn, bool recovering)
+static void start(struct txn *txn, bool recovering, bool checks)
 {
     struct commit *commit = mem_alloc(sizeof *commit);
+    commit->checks = checks;
     commit->obey = txn->record.state == CHXA_COMMITTED;
     commit->epoch = store_epoch(txn->coord->store);
     txn->op = &commit->op;
     txn->commit_waits = txn->record.state == CHXA_PREPARED && txn->record.blocked;
-    op_start(&commit->op, &commit_kind, txn->coord, txn, recovering ? commit_quiet : commit_check);
+    op_start(&commit->op, &commit_kind, txn->coord, txn,
+             recovering || commit_needs_clickhouse(commit, txn) ? commit_quiet : commit_check);
+}
+
+void commit_start(struct txn *txn, bool recovering)
+{
+    start(txn, recovering, false);
 }
 
 void commit_start_check(struct txn *txn)
 {
-    commit_start(txn, false);
-    ((struct commit *)txn->op)->checks = true;
+    start(txn, false, true);
 }
 
 /* ---- iterating over the tables ---- */

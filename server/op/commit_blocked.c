@@ -187,13 +187,13 @@ void commit_quiet(struct op *op)
         txn_give_way(op);
         return;
     }
-    if (!commit_may_act(commit))
+    if (!commit->checks && !commit_may_act(commit))
         return;
-    if (!commit_is_decided(commit)) {
+    if (!commit_is_decided(commit) && !commit_needs_clickhouse(commit, op->txn)) {
         op_next(op);
         return;
     }
-    if (op->txn->discard_asked) {
+    if (op->txn->discard_asked && commit_is_decided(commit)) {
         op_goto(op, commit_resolve);
         return;
     }

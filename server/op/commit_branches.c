@@ -39,6 +39,12 @@ static void new_round(struct commit *commit)
 
 /* ---- ask ---- */
 
+bool commit_needs_clickhouse(const struct commit *commit, const struct txn *txn)
+{
+    return txn->record.state == CHXA_PREPARED && txn->record.total_parts > 0 &&
+           (commit->checks || (txn->record.branches && !txn->decide_anyway));
+}
+
 bool commit_must_ask(const struct commit *commit)
 {
     const struct txn *txn = commit->op.txn;
@@ -111,11 +117,21 @@ void commit_ask(struct op *op)
 
 /* ---- gather ---- */
 
-/* A blocked branch of a converted root gets one try to convert its rows too. */
+/* A blocked branch of a converted root gets one try to convert its rows too, and another one
+ * whenever an operator asks again. */
 static bool is_to_convert(const struct chxa_record *root, const struct branch_reply *reply)
 {
     return root->converted_to && !root->discarding && reply->blocked && !reply->settled &&
            !reply->unconverted;
+}
+
+static bool is_asked_to_convert(const struct txn *txn)
+{
+    const struct waiter *waiter;
+    TAILQ_FOREACH (waiter, &txn->waiters, link)
+        if (waiter->resolve == COORD_RESOLVE_CONVERT)
+            return true;
+    return false;
 }
 
 /* The operator's request that the branches need, or NULL. A branch that has no use for it refuses,
@@ -125,8 +141,11 @@ static json_t *resolution(struct commit *commit)
     const struct txn *txn = commit->op.txn;
     struct branch_round *round = commit->round;
     round->converts = false;
-    for (size_t i = 0; i < round->n_replies; i++)
+    bool anew = commit->op.tries == 1 && is_asked_to_convert(txn);
+    for (size_t i = 0; i < round->n_replies; i++) {
+        round->replies[i].unconverted &= !anew;
         round->converts = round->converts || is_to_convert(&txn->record, &round->replies[i]);
+    }
     if (round->converts)
         return json_pack("{s:s,s:s*}", "action", "convert", "reason", txn->record.given_reason);
     return txn->waiver ? json_pack("{s:s,s:s}", "action", "waive_quorum", "reason", txn->waiver)

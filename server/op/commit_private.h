@@ -132,6 +132,9 @@ op_step_run commit_explain;
 /* ---- commit_branches.c ---- */
 
 op_step_run commit_ask, commit_gather;
+/* True if ClickHouse must answer before the decision, in "quiet". A table's check may need no query,
+ * and a shard whose server is down would then be missing while the others show their rows. */
+bool commit_needs_clickhouse(const struct commit *commit, const struct txn *txn);
 /* True if the step "ask" is due. */
 bool commit_must_ask(const struct commit *commit);
 /* Tells the branches of the decision. "gather" collects their answers. */

@@ -218,6 +218,24 @@ def test_a_conversion_that_a_branch_cannot_follow_decides_nothing(shards, change
     assert shards.engines[0].count(local) == 0
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("place", [0, 1])
+def test_nothing_is_decided_while_a_clickhouse_is_down(shards, place):
+    owner = shards.client
+    for xid in ("x", "y"):
+        owner.prepared(xid, shards.table("t"), BOTH)
+    shards.servers[place].kill()
+    for xid in ("x", "y"):
+        answer = owner.commit(xid, wait_ms=1000 if place == 0 else None)
+        assert (answer.status, answer["state"]) == ((202, 409)[place], "Prepared"), answer
+        assert "ClickHouse" in owner.get(xid).ok()["reason"]
+    assert shards.engines[1 - place].count(shards.table("t_local")) == 0
+    owner.rollback("y").ok()
+    shards.clickhouses.start()
+    reaches(owner, "x", "Committed")
+    assert shards.counts("t_local") == [3, 2]
+
+
 def test_a_member_that_is_down(shards):
     owner = shards.client
     owner.written("open", shards.table("t"), BOTH)

@@ -53,7 +53,7 @@ WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
     "look.root", "convert.branches", "restore.root", "quorum_request.branches", "share.branch", "write.root",
 }
 # They ask ClickHouse about a table only while it is new, or was changed (ch/table_cache.h): not each time.
-ASK_ONCE = {"write.target", "prepare.check", "prepare.limits", "commit.check"}
+ASK_ONCE = {"write.target", "write.profile", "prepare.check", "prepare.limits", "commit.check"}
 # Retention runs beside all, and begins anew after each start: in test_retention.c.
 # The migrations have their faults in tests/upgrade.
 ELSEWHERE = ("retention.", "upgrade_node.", "upgrade_store.")

@@ -316,10 +316,11 @@ ONLY = {
     "shards-convert": ("convert.branches", "convert.begin", "convert.record", "commit.gather"),
     "shards-quorum": "quorum_request.",
 }
-# The ordinary run: the steps that only shards have, and the decision.
+# The ordinary run: the steps that only shards have, if they have an effect, and the decision.
+ENDING = ("prepare.keep", "prepare.branches", "commit.ask", "commit.decide", "commit.gather")
 SAMPLE = {
     "owner": {
-        "shards": (*ON_SHARDS, "commit.decide"),
+        "shards": ("write.root", "write.forward", "share.branch", "share.send", *ENDING),
         "shards-convert": "convert.branches",
         "shards-quorum": "quorum_request.branches",
     },
@@ -342,7 +343,7 @@ def pair(lab, home, engine_name, role):
 @pytest.mark.parametrize("engine_name", ["18.16"])
 @pytest.mark.parametrize("role", ROLES)
 def test_sample(pair, engine_name, role):
-    """Every step of ON_SHARDS is visited at the owner or at the member, and gets a fault there."""
+    """Every step of ON_SHARDS is visited at the owner or at the member. Those of SAMPLE get a fault."""
     visits = {story: visited_by(pair, story, (engine_name, role)) for story in SAMPLE[role]}
     at_member = ("look.", "restore.root")
     steps = [
