@@ -415,6 +415,21 @@ paths:
         "202": {$ref: "#/components/responses/Pending"}
         default: {$ref: "#/components/responses/Failed"}
 
+  /v1/branches/{xid}/try:
+    parameters:
+      - {$ref: "#/components/parameters/Xid"}
+      - {$ref: "#/components/parameters/WaitMs"}
+    post:
+      tags: [branches]
+      operationId: tryBranch
+      summary: A node asks whether the rows of a prepared branch could be converted; operators only
+      responses:
+        "200":
+          description: They could. Nothing has changed.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Outcome"}}}
+        "202": {$ref: "#/components/responses/Pending"}
+        default: {$ref: "#/components/responses/Failed"}
+
   /v1/branches/{xid}/look:
     parameters:
       - {$ref: "#/components/parameters/Xid"}
