@@ -842,7 +842,9 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
                        batch_rules_allow(&insert, profile, config, &write->item.partitions_max);
     if (user && strcmp(user, config->clickhouse_user) == 0)
         user = NULL;
-    if (write_settings_check(&insert, profile, user, &op->error))
+    if (write_settings_check(&insert, profile, user, &op->error) ||
+        outbox_check_zone(&write->target->alone->tables[0], write->query, &write->head,
+                          write->share.types, write->settings, write->n_settings, &op->error))
         op_end(op, op->error.code);
     else
         op_next(op);

@@ -182,22 +182,33 @@ void outbox_put_insert(const struct ch_table *table, struct buf *sql)
 
 /* ---- types ---- */
 
+/* A fingerprint's lowest bits cover only the types with dates and times. */
+#define TIMES_BITS 28u
+#define TIMES_MASK ((UINT64_C(1) << TIMES_BITS) - 1)
+
+static uint64_t first_bits(struct hash *hash, unsigned bits)
+{
+    char hex[HASH_HEX_BYTES + 1];
+    hash_final(hash, hex);
+    hex[bits / 4] = '\0';
+    return strtoull(hex, NULL, 16);
+}
+
 /* Returns 0 if the table lacks one of the columns. */
 static uint64_t fingerprint(const struct ch_table *table, char *const *columns, size_t n)
 {
     json_t *schema = json_loads(table->schema, 0, NULL);
-    struct hash *hash = hash_new();
-    char hex[HASH_HEX_BYTES + 1];
+    struct hash *all = hash_new(), *times = hash_new();
     bool whole = true;
     for (size_t i = 0; i < n; i++) {
         const char *type = type_of(json_object_get(schema, "columns"), columns[i]);
         whole = whole && *type;
-        hash_text(hash, type);
+        hash_text(all, type);
+        hash_text(times, strstr(type, "Date") ? type : "-");
     }
     json_decref(schema);
-    hash_final(hash, hex);
-    hex[12] = '\0'; /* 48 bits */
-    return whole ? 1 + strtoull(hex, NULL, 16) : 0;
+    uint64_t bits = (1 + first_bits(all, 32)) << TIMES_BITS | first_bits(times, TIMES_BITS);
+    return whole ? bits : 0;
 }
 
 uint64_t outbox_types(const struct ch_table *table)
@@ -205,17 +216,41 @@ uint64_t outbox_types(const struct ch_table *table)
     return fingerprint(table, table->columns, table->n_columns);
 }
 
-int outbox_check_types(const struct ch_table *table, const struct ch_caps *caps, const char *insert,
-                       const struct insert_head *head, uint64_t types, struct error *error)
+/* Returns the bits in which the table's fingerprint differs from `types`. None if a column is
+ * missing, because ClickHouse names that itself. */
+static uint64_t differences(const struct ch_table *table, const char *insert,
+                            const struct insert_head *head, uint64_t types)
 {
     char **columns;
     size_t n;
-    if (types == 0 || caps->converts_native ||
-        !insert_head_columns(insert, strlen(insert), head, &columns, &n))
+    if (types == 0 || !insert_head_columns(insert, strlen(insert), head, &columns, &n))
         return 0;
     uint64_t own = fingerprint(table, columns, n);
     mem_free_texts(columns, n);
-    if (own == types || own == 0) /* ClickHouse names a missing column itself */
+    return own ? own ^ types : 0;
+}
+
+int outbox_check_zone(const struct ch_table *table, const char *insert,
+                      const struct insert_head *head, uint64_t types,
+                      const struct ch_param *settings, size_t n_settings, struct error *error)
+{
+    const char *zone = "";
+    for (size_t i = 0; types && i < n_settings; i++)
+        if (strcmp(settings[i].name, "session_timezone") == 0)
+            zone = settings[i].value;
+    if (*zone == '\0' || (differences(table, insert, head, types) & TIMES_MASK) == 0)
+        return 0;
+    return error_set(error, CHXA_E_SETTING_REFUSED,
+                     "%s.%s has other types of dates or times than the Distributed table, and with "
+                     "session_timezone they could be converted in another zone than by an INSERT: "
+                     "give both tables the same types, or write without that setting",
+                     table->database, table->table);
+}
+
+int outbox_check_types(const struct ch_table *table, const struct ch_caps *caps, const char *insert,
+                       const struct insert_head *head, uint64_t types, struct error *error)
+{
+    if (caps->converts_native || differences(table, insert, head, types) == 0)
         return 0;
     return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
                      "%s.%s has other column types than the Distributed table, and this version of "

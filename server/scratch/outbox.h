@@ -28,12 +28,16 @@ void outbox_put_select(const struct ch_table *table, const struct ch_caps *caps,
 /* Appends the INSERT that takes those rows on a shard. Run it with caps->share_params. */
 void outbox_put_insert(const struct ch_table *table, struct buf *sql);
 
-/* Returns a fingerprint of the types in those rows, of at most 49 bits. 0: unknown. */
+/* Returns a fingerprint of the types in those rows, of at most 61 bits. 0: unknown. */
 uint64_t outbox_types(const struct ch_table *table);
 /* On the shard. insert: from outbox_put_insert. TARGET_UNSUPPORTED if the shard's table has other
  * types, and this server does not convert them. 18.16 would take the bytes as they are, or crash. */
 int outbox_check_types(const struct ch_table *table, const struct ch_caps *caps, const char *insert,
                        const struct insert_head *head, uint64_t types, struct error *error);
+/* Likewise. SETTING_REFUSED if the shard would convert dates or times under session_timezone. */
+int outbox_check_zone(const struct ch_table *table, const char *insert,
+                      const struct insert_head *head, uint64_t types,
+                      const struct ch_param *settings, size_t n_settings, struct error *error);
 
 /* TARGET_UNSUPPORTED if the table is Distributed, and this server would send its MATERIALIZED
  * columns to the shards, as 18.16 does. */

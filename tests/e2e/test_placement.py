@@ -191,6 +191,14 @@ CONVERSIONS = [
 ]
 
 
+def test_no_shard_converts_times_in_the_session_zone(only_26, twins):
+    zone = {"body": f"1\t{NIGHT}\n2\t{NIGHT}\n".encode(), "session_timezone": "Asia/Tokyo"}
+    for ours, theirs in (("DateTime", "Date"), ("String", "DateTime"), ("DateTime", "String")):
+        typed = twins(columns=f"k Int64, s {ours}", local=f"k Int64, s {theirs}", cluster="all")
+        typed.refuses("SETTING_REFUSED", "give both tables the same types", **zone)
+    twins(columns="k Int32, s DateTime", local="k Int64, s DateTime", cluster="all").load(**zone).same()
+
+
 @pytest.mark.slow
 def test_a_shard_converts_its_rows(shards, twins):
     """18.16 converts no rows that it gets from another server."""
