@@ -48,6 +48,13 @@ class FlinkJob(servers.Server):
         given = {**self.properties, **({"from": checkpoints[-1].parent.as_uri()} if checkpoints else {})}
         return [*self.jvm, *(f"-D{key}={value}" for key, value in given.items()), "Job"]
 
+    def hurry(self):
+        """Faults have held the job up. It writes the rest at full speed."""
+        if not self.is_done:
+            self.kill()
+            self.properties["rate"] = 50 * ROWS_A_SECOND
+            self.spawn()
+
     @property
     def is_done(self):
         return self.process.poll() == 0

@@ -36,12 +36,13 @@ import soak_flink  # noqa: E402
 from proxy import Proxy  # noqa: E402
 from rest import Client  # noqa: E402
 from shards import ClickHouses, Shards  # noqa: E402
-from soak import HEAL_SECONDS, ROUND_SECONDS, wait_for  # noqa: E402
+from soak import HEAL_SECONDS, wait_for  # noqa: E402
 from soak_sinks import COLUMNS, Ledger, NamedSink, Sink  # noqa: E402
 from soak_strays import Strays  # noqa: E402
 
 SINKS = 6
 # A transaction needs several servers at once. With more trouble than this, few would get far.
+ROUND_SECONDS = 300
 BROKEN_MAX = 2
 EVENTS_SHARE = 0.5  # of those that soak.py would cause
 SUMS = "txn UInt64, rows UInt64, total UInt64"
@@ -244,6 +245,7 @@ class Check(soak.Check):
     def run(self, sinks, numbers):
         self.heal()
         job = self.world.servers["flink"]
+        job.hurry()
         wait_for("the Flink job is done", 2 * HEAL_SECONDS, lambda: self.watch() or job.is_done)
         wait_for("no transaction is unfinished", HEAL_SECONDS, self.unfinished)
         for name in (*self.world.names, numbers):
