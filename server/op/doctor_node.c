@@ -332,21 +332,40 @@ static void check_disks(struct visit *visit)
 
 /* ---- tables ---- */
 
+static void database_counted(void *arg, const struct ch_answer *answer)
+{
+    struct visit *visit = arg;
+    const char *user = doctor_user(&visit->request), *database = visit->request.database;
+    if (answer->code)
+        finding_set(visit->finding, DOCTOR_FAILED, "%s", error_message(answer->error));
+    else if (answer->body[0] == '0')
+        finding_set(visit->finding, DOCTOR_FAILED,
+                    "database %s does not exist, or user %s has no grant on it", database, user);
+    else
+        finding_set(visit->finding, DOCTOR_WARNING, "user %s sees no tables in %s", user, database);
+    visit_next(visit);
+}
+
 static void tables_listed(void *arg, json_t *tables, const struct error *error)
 {
     struct visit *visit = arg;
     const struct doctor_request *request = &visit->request;
-    if (error)
-        finding_set(add_finding(visit, "tables"), DOCTOR_FAILED, "%s", error_message(error));
-    else if (json_array_size(tables) == 0 && request->database == NULL)
-        finding_set(add_finding(visit, "tables"), DOCTOR_WARNING, "user %s sees no tables",
-                    doctor_user(request));
-    else if (json_array_size(tables) == 0 && request->table == NULL)
-        finding_set(add_finding(visit, "tables"), DOCTOR_WARNING,
-                    "user %s sees no tables in a database %s", doctor_user(request),
-                    request->database);
     json_array_extend(visit->tables, tables);
     json_decref(tables);
+    bool is_empty = json_array_size(visit->tables) == 0 && request->table == NULL;
+    if (error) {
+        finding_set(add_finding(visit, "tables"), DOCTOR_FAILED, "%s", error_message(error));
+    } else if (is_empty && request->database == NULL) {
+        finding_set(add_finding(visit, "tables"), DOCTOR_WARNING, "user %s sees no tables",
+                    doctor_user(request));
+    } else if (is_empty && !visit->coord->halted) {
+        struct buf sql = {0};
+        add_finding(visit, "tables");
+        sql_put(&sql, "SELECT count() FROM system.databases WHERE name = %q FORMAT TSV",
+                request->database);
+        doctor_ask(visit->coord, request->caller, &sql, database_counted, visit);
+        return;
+    }
     visit_next(visit);
 }
 

@@ -204,7 +204,9 @@ static void count_rows(struct self_test *test)
 static void rows_written(void *arg, const struct error *error)
 {
     struct self_test *test = arg;
-    if (error && error->code == CHXA_E_TARGET_NOT_FOUND) /* the node's account cannot see it */
+    /* The node's account cannot see the table. */
+    if (error &&
+        (error->code == CHXA_E_TARGET_NOT_FOUND || strstr(error_message(error), TABLE_UNSHOWN)))
         finding_grant(test->finding, "GRANT SELECT, INSERT, dictGet ON %i.* TO %i",
                       test->request.database, test->coord->config->clickhouse_user);
     step_ended(test, error);

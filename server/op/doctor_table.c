@@ -19,7 +19,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define CH_ACCESS_DENIED 497
+enum { CH_UNKNOWN_IDENTIFIER = 47, CH_UNKNOWN_TABLE = 60, CH_ACCESS_DENIED = 497 };
+
 /* Each level multiplies the requests, and Distributed tables may form a circle. */
 #define HOPS_MAX    2u
 #define ALIASES_MAX 16u
@@ -33,12 +34,13 @@ struct exam {
     unsigned n_aliases;
     struct view_graph *graph;
     size_t filled; /* the graph's table that a step for each table is at */
+    size_t view;   /* the graph's view that check_select is at */
     char *xid;
 };
 
 typedef void exam_step(struct exam *exam);
-static exam_step check_seen, check_table, check_views, check_write, check_grant, check_replica,
-    check_size, check_room, check_shards;
+static exam_step check_seen, check_table, check_views, check_select, check_write, check_grant,
+    check_replica, check_size, check_room, check_shards;
 
 static const struct {
     exam_step *run;
@@ -48,6 +50,7 @@ static const struct {
     {check_seen, false, false},   /* the caller may know that the table exists */
     {check_table, false, false},  /* its engine and disks */
     {check_views, false, false},  /* its views and their targets */
+    {check_select, false, false}, /* the views can still run */
     {check_grant, true, true},    /* the node's account may attach parts */
     {check_write, false, true},   /* all else that a write checks, and the INSERT into a copy */
     {check_replica, true, false}, /* the replica is not read-only */
@@ -171,6 +174,8 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
         error_set(error, code, "chxad's account %s has no grant on %s.%s",
                   exam->coord->config->clickhouse_user, exam->database, exam->table);
         grant_database(exam, exam->database);
+    } else if (strstr(error_message(error), TABLE_UNSHOWN)) {
+        grant_database(exam, exam->database);
     }
     exam_next(exam, code ? error : NULL);
 }
@@ -202,6 +207,45 @@ static void check_views(struct exam *exam)
                         coord->config->clickhouse_timeout_ms, views_loaded, exam);
     else
         exam_next(exam, NULL);
+}
+
+/* ClickHouse's message is left out, because it quotes the SELECT, which may have secrets. */
+static void select_described(void *arg, const struct ch_answer *answer)
+{
+    struct exam *exam = arg;
+    const struct view *view = &exam->graph->views[exam->view++];
+    bool is_sure = true; /* a view can read an EPHEMERAL column, and a plain SELECT cannot */
+    for (size_t i = 0; i < exam->graph->n_tables; i++) {
+        const char *schema = exam->graph->tables[i].schema;
+        is_sure = is_sure && !(schema && strstr(schema, "EPHEMERAL"));
+    }
+    if (answer->ch_code == CH_UNKNOWN_IDENTIFIER || answer->ch_code == CH_UNKNOWN_TABLE)
+        finding_set(exam->finding, is_sure ? DOCTOR_FAILED : DOCTOR_WARNING,
+                    "the materialized view %s.%s reads a %s that ClickHouse does not find, so "
+                    "INSERTs %sfail, also direct ones: mend or drop the view",
+                    view->database, view->name,
+                    answer->ch_code == CH_UNKNOWN_TABLE ? "table" : "column",
+                    is_sure ? "" : "may ");
+    exam_run(exam);
+}
+
+/* An INSERT without rows does not run the views. */
+static void check_select(struct exam *exam)
+{
+    if (exam->view == exam->graph->n_views) {
+        exam_next(exam, NULL);
+        return;
+    }
+    const struct view *view = &exam->graph->views[exam->view];
+    char *sql = mem_printf("DESCRIBE (%s)", view->definition + view->select);
+    const struct ch_statement statement = {
+        .sql = sql,
+        .params = &(struct ch_param){"database", view->database},
+        .n_params = 1,
+        .timeout_ms = exam->coord->config->clickhouse_timeout_ms,
+    };
+    ch_query(exam->coord->client, &statement, select_described, exam);
+    free(sql);
 }
 
 /* ---- the write ---- */

@@ -67,6 +67,19 @@ def test_the_verdict_is_that_of_a_write(engine, node, client, xid):
     client.rollback(xid).ok()
 
 
+@pytest.mark.versions
+def test_a_view_that_has_lost_a_column(engine, node):
+    source, prices = engine.make("t", COLUMNS, PLAIN), engine.make("prices", "k UInt32, y UInt8", PLAIN)
+    select = f"SELECT k, y FROM {source} ANY LEFT JOIN {prices} USING k"
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} {PLAIN} AS {select}")
+    examine(node, source)
+    engine.query(f"ALTER TABLE {prices} DROP COLUMN y")
+    with pytest.raises(servers.ClickHouseError):
+        engine.query(f"INSERT INTO {source} VALUES (1, 'a')")
+    [check] = examine(node, source, exit=7)["tables"]
+    assert f"materialized view {engine.database}.v" in check["message"]
+
+
 @pytest.mark.any_pair
 def test_operands_and_text(engine, node):
     engine.make("t", COLUMNS, PLAIN)
@@ -77,7 +90,7 @@ def test_operands_and_text(engine, node):
         assert out.endswith("Writable tables: 1 of 1.\n")
     assert f"{database}.t" in tool("doctor").out
     assert "does not exist" in tool("doctor", f"{database}.missing", exit=7).out
-    assert "sees no tables in a database missing" in tool("doctor", "missing").out
+    assert "database missing does not exist" in tool("doctor", "missing", exit=7).out
     for words in ([".t"], ["a."], ["`a"], ["`a`b"], [""], ["a", "b"]):
         tool("doctor", *words, exit=2)
 

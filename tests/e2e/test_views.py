@@ -25,7 +25,7 @@ ROWS = "".join(
     f"2024-{1 + i % 3:02d}-{1 + i % 28:02d}\t{i % 17}\t{i * 7919 % 101}\ts{i % 5}\t[{i % 3},{i % 4}]\n" for i in range(300)
 ).encode()
 # Not what makes the rows of a part: its own names, and hashes over files that bear them.
-NOT_DATA = ("uuid.txt", "metadata_version.txt", "checksums.txt")
+NOT_DATA = ("uuid.txt", "metadata_version.txt", "checksums.txt", "invalidated_system_columns.txt")
 
 
 def parts(engine, databases):
