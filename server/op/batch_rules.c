@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "format/batch_values.h"
+#include "sql/view_groups.h"
 #include "sql/view_rows.h"
 #include "sql/view_text.h"
 
@@ -60,8 +61,7 @@ bool batch_rules_meet(const struct view_graph *a, const struct view_graph *b)
 }
 
 /* True if the view's table merges the groups of several INSERTs into those of one. */
-static bool merges_groups(const struct view_graph *graph, const struct view *view,
-                          enum view_rows rows)
+static bool merges_groups(const struct view_graph *graph, const struct view *view)
 {
     const struct ch_table *table = &graph->tables[view->target];
     for (size_t i = 0; i < graph->n_views; i++) {
@@ -71,8 +71,7 @@ static bool merges_groups(const struct view_graph *graph, const struct view *vie
              strcmp(next->from_table, view->name) == 0))
             return false; /* that view sees the groups before they are merged */
     }
-    return (rows == VIEW_ROWS_SUMS && strcmp(table->engine, "SummingMergeTree") == 0) ||
-           (rows <= VIEW_ROWS_PICKS && strcmp(table->engine, "AggregatingMergeTree") == 0);
+    return view_groups_merge(view->definition + view->select, table->schema);
 }
 
 static bool reads_source_once(const struct view *view)
@@ -92,7 +91,8 @@ static bool view_joins(const struct view_graph *graph, const struct view *view)
         if (other->target == view->target && !ignores_order(&graph->tables[view->target]))
             return false;
     enum view_rows rows = view_rows_of(view->definition + view->select);
-    return (rows == VIEW_ROWS_EACH || merges_groups(graph, view, rows)) && reads_source_once(view);
+    return (rows == VIEW_ROWS_EACH || (rows == VIEW_ROWS_GROUPS && merges_groups(graph, view))) &&
+           reads_source_once(view);
 }
 
 bool batch_rules_graph_joins(const struct view_graph *graph)

@@ -33,11 +33,9 @@ static bool ends_with(const char *name, const char *suffix)
 
 static enum view_rows rows_of_function(const char *name)
 {
-    if (chxa_has_word("count countIf sum sumIf sumMap", name, strncasecmp) ||
+    if (chxa_has_word("count countIf sum sumIf sumMap min max any anyLast", name, strncasecmp) ||
         ends_with(name, "State") || ends_with(name, "StateIf"))
-        return VIEW_ROWS_SUMS;
-    if (chxa_has_word("min max any anyLast minIf maxIf", name, strncasecmp))
-        return VIEW_ROWS_PICKS;
+        return VIEW_ROWS_GROUPS;
     for (const char *const *prefix = aggregates; *prefix; prefix++)
         if (strncasecmp(name, *prefix, strlen(*prefix)) == 0)
             return VIEW_ROWS_DEPENDS;
@@ -49,7 +47,7 @@ static enum view_rows rows_of_word(const char *word, bool is_called)
     if (chxa_has_word(keywords, word, strncmp))
         return VIEW_ROWS_DEPENDS;
     if (strcmp(word, "GROUP") == 0)
-        return VIEW_ROWS_SUMS;
+        return VIEW_ROWS_GROUPS;
     return is_called ? rows_of_function(word) : VIEW_ROWS_EACH;
 }
 

@@ -11,8 +11,7 @@
 /* What a view makes of a block of rows, from the least to the most dependent on the block. */
 enum view_rows {
     VIEW_ROWS_EACH,    /* each row gives rows of its own */
-    VIEW_ROWS_SUMS,    /* groups with counts, sums and states, which can be added up */
-    VIEW_ROWS_PICKS,   /* groups, also with minimums, maximums or any of their values */
+    VIEW_ROWS_GROUPS,  /* groups with aggregates that a table may merge: see view_groups.h */
     VIEW_ROWS_DEPENDS, /* anything else: LIMIT, HAVING, averages, window functions … */
 };
 enum view_rows view_rows_of(const char *select);

@@ -167,6 +167,32 @@ def test_writes_whose_order_does_not_matter_stay_in_their_batches(engine, client
     assert (engine.count(both), engine.value(f"SELECT sum(n) FROM {sums}")) == (6, "3")
 
 
+def test_aggregates_are_those_of_separate_inserts(only_26, engine, client, xid):
+    simple = "v SimpleAggregateFunction({}, UInt64)".format
+    cases = [
+        ("count() AS v", simple("max"), "AggregatingMergeTree", False),
+        ("max(u) AS v", simple("sum"), "AggregatingMergeTree", False),
+        ("max(u) AS v", simple("max"), "AggregatingMergeTree", True),
+        ("1 AS v", "v UInt64", "SummingMergeTree", False),
+        ("sum(u) / count() AS v", "v Float64", "SummingMergeTree", False),
+        ("count() AS v", "v UInt64, w UInt64 DEFAULT 1", "SummingMergeTree", False),
+        ("count() AS v, sum(u) AS w", "v UInt64, w UInt64", "SummingMergeTree(w)", False),
+        ("count() AS v, sum(u) AS w", "v UInt64, w UInt64", "SummingMergeTree", True),
+    ]
+    for number, (select, columns, kind, joins) in enumerate(cases):
+        source = engine.make(f"t{number}", "k UInt32, u UInt64", "ENGINE = Null")
+        groups = engine.make(f"g{number}", f"k UInt32, {columns}", f"ENGINE = {kind} ORDER BY k")
+        view(engine, f"v{number}", groups, f"SELECT k, {select} FROM {source} GROUP BY k")
+        client.begin(f"{xid}.{number}", batch=True).ok(201)
+        for rows in ("{0},5\n{0},6\n", "{0},5\n", "{0},5\n"):
+            engine.server.query(f"INSERT INTO {source} FORMAT CSV", rows.format(1).encode())
+            answer = client.write(f"{xid}.{number}", f"INSERT INTO {source} FORMAT CSV", rows.format(2).encode()).ok()
+            assert answer.json.get("batched", False) is joins, select
+        client.commit(f"{xid}.{number}").ok()
+        direct, ours = engine.rows(f"SELECT * EXCEPT k FROM {groups} FINAL ORDER BY k")
+        assert ours == direct, select
+
+
 @pytest.mark.versions
 def test_headers_that_clickhouse_detects(only_26, engine, client, xid):
     people = engine.make("people", "name String, city String", "ENGINE = MergeTree ORDER BY name")

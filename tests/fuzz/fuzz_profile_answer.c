@@ -7,6 +7,7 @@
 #include "ch/profile_compare.h"
 #include "fuzz/target.h"
 #include "sql/insert_head.h"
+#include "sql/view_groups.h"
 #include "sql/view_rows.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -23,6 +24,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         assert(!insert_setting_refused(profile.differences[i].name));
     assert(!view_rows_sees_block(buf_str(&caller)) ||
            view_rows_of(buf_str(&caller)) == VIEW_ROWS_DEPENDS);
+    view_groups_merge(buf_str(&caller), "{\"engine\":\"SummingMergeTree\",\"sorting_key\":\"k\"}");
     profile_clear(&profile);
     error_clear(&error);
     buf_clear(&caller);

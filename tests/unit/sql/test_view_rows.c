@@ -11,9 +11,9 @@ static const struct {
 } views[] = {
     {"SELECT k, lower(s) AS `order`, 'LIMIT sum(' AS count FROM d.t WHERE k > 1", VIEW_ROWS_EACH},
     {"SELECT k, n FROM d.t ARRAY JOIN a LEFT JOIN d.j USING (k)", VIEW_ROWS_EACH},
-    {"SELECT k FROM d.t GROUP BY k", VIEW_ROWS_SUMS},
-    {"SELECT count(), sumIf(v, k = 1), uniqState(s) FROM d.t", VIEW_ROWS_SUMS},
-    {"SELECT k, max(v), sum(v) FROM d.t GROUP BY k", VIEW_ROWS_PICKS},
+    {"SELECT k FROM d.t GROUP BY k", VIEW_ROWS_GROUPS},
+    {"SELECT count(), sumIf(v, k = 1), uniqState(s) FROM d.t", VIEW_ROWS_GROUPS},
+    {"SELECT k, max(v), sum(v) FROM d.t GROUP BY k", VIEW_ROWS_GROUPS},
     {"SELECT k, avg(v) FROM d.t GROUP BY k", VIEW_ROWS_DEPENDS},
     {"SELECT countDistinct(v) FROM d.t", VIEW_ROWS_DEPENDS},
     {"SELECT k, count() AS n FROM d.t GROUP BY k HAVING n > 1", VIEW_ROWS_DEPENDS},

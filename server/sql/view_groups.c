@@ -1,0 +1,198 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See view_groups.h.
+ */
+#include "sql/view_groups.h"
+
+#include "base/mem.h"
+#include "proto/member.h"
+#include "sql/insert_lexer.h"
+#include "sql/view_rows.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+/* For each aggregate function, the one that joins its results. */
+static const struct {
+    const char *function, *joined_by;
+} functions[] = {
+    {"count", "sum"}, {"countIf", "sum"},   {"sum", "sum"},
+    {"sumIf", "sum"}, {"min", "min"},       {"max", "max"},
+    {"any", "any"},   {"sumMap", "sumMap"}, {"anyLast", "anyLast"},
+};
+
+static bool has_prefix(const char *text, const char *prefix)
+{
+    return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+static struct insert_lexer lexer_of(const char *text)
+{
+    return (struct insert_lexer){.text = text, .len = strlen(text)};
+}
+
+/* ---- text ---- */
+
+/* Moves behind the next keyword or character `mark` outside brackets, and returns the text before
+ * it, for the caller to free. Without one, that is all the rest. */
+static char *take_until(struct insert_lexer *lexer, const char *mark, bool *ret_found)
+{
+    struct token token = insert_lexer_next(lexer);
+    size_t begin = token.begin, end = begin;
+    int depth = 0;
+    *ret_found = false;
+    for (; token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(lexer)) {
+        const char *at = lexer->text + token.begin;
+        *ret_found = depth == 0 && token.end - token.begin == strlen(mark) && has_prefix(at, mark);
+        if (*ret_found)
+            break;
+        if (token.kind == TOKEN_CHAR)
+            depth += (*at == '(' || *at == '[') - (*at == ')' || *at == ']');
+        end = token.end;
+    }
+    return mem_strndup(lexer->text + begin, end - begin);
+}
+
+/* Returns the name that is all of the text, for the caller to free; or NULL. */
+static char *name_in(const char *text)
+{
+    struct insert_lexer lexer = lexer_of(text);
+    struct token token = insert_lexer_next(&lexer);
+    bool is_name = token.kind == TOKEN_WORD || token.kind == TOKEN_QUOTED;
+    return is_name && insert_lexer_peek(&lexer).kind == TOKEN_END ? token_name(&lexer, &token)
+                                                                  : NULL;
+}
+
+/* True if the text has a name that is a key of `names`. */
+static bool mentions(const char *text, const json_t *names)
+{
+    struct insert_lexer lexer = lexer_of(text);
+    struct token token = insert_lexer_next(&lexer);
+    bool found = false;
+    for (; !found && token.kind != TOKEN_END && token.kind != TOKEN_ERROR;
+         token = insert_lexer_next(&lexer)) {
+        if (token.kind != TOKEN_WORD && token.kind != TOKEN_QUOTED)
+            continue;
+        char *name = token_name(&lexer, &token);
+        found = name == NULL || json_object_get(names, name);
+        free(name);
+    }
+    return found;
+}
+
+/* Adds each `expression AS name` or `name` of the list to `into`. False if it has anything else. */
+static bool read_list(const char *list, json_t *into)
+{
+    struct insert_lexer lexer = lexer_of(list);
+    bool all = true, more = true, has_alias;
+    while (more) {
+        char *item = take_until(&lexer, ",", &more);
+        struct insert_lexer inner = lexer_of(item);
+        char *expression = take_until(&inner, "AS", &has_alias);
+        char *name = name_in(has_alias ? item + inner.pos : item);
+        if (name == NULL || json_object_set_new(into, name, json_string(expression)))
+            all = false;
+        free(name);
+        free(expression);
+        free(item);
+    }
+    return all;
+}
+
+/* Returns the function's name if the expression is one call, with no aggregate in its arguments.
+ * The caller frees it. */
+static char *only_call(const char *expression)
+{
+    struct insert_lexer lexer = lexer_of(expression);
+    struct token name = insert_lexer_next(&lexer), next = insert_lexer_next(&lexer);
+    bool closed = false;
+    for (; token_is_char(&lexer, &next, '('); next = insert_lexer_next(&lexer))
+        free(take_until(&lexer, ")", &closed)); /* parameters, then arguments */
+    if (name.kind != TOKEN_WORD || !closed || next.kind != TOKEN_END ||
+        view_rows_of(expression + name.end) != VIEW_ROWS_EACH)
+        return NULL;
+    return mem_strndup(expression + name.begin, name.end - name.begin);
+}
+
+/* ---- columns ---- */
+
+static bool is_number(const char *type)
+{
+    return has_prefix(type, "Int") || has_prefix(type, "UInt") || has_prefix(type, "Float") ||
+           has_prefix(type, "Decimal");
+}
+
+/* Without GROUP BY, a view gives a row even if its WHERE leaves none. Its zeros change no sum. */
+static bool merges_continue(const char *function, const char *type, bool sums, bool has_keys)
+{
+    const char *simple = strstr(function, "SimpleState");
+    size_t len = simple ? (size_t)(simple - function) : strlen(function);
+    if (simple == NULL && strstr(function, "State"))
+        return has_prefix(type, "AggregateFunction(");
+    for (size_t i = 0; i < sizeof functions / sizeof functions[0]; i++) {
+        if (strlen(functions[i].function) != len ||
+            strncasecmp(function, functions[i].function, len) != 0)
+            continue;
+        bool adds = strcmp(functions[i].joined_by, "sum") == 0;
+        char *wanted = mem_printf("SimpleAggregateFunction(%s,", functions[i].joined_by);
+        bool fits = has_prefix(type, wanted) || (adds && sums && is_number(type));
+        free(wanted);
+        return fits && (adds || has_keys);
+    }
+    return false;
+}
+
+/* items: the view's expressions by name. */
+static bool columns_merge(json_t *items, const json_t *table, bool has_keys)
+{
+    const char *sorting = member_text(table, "sorting_key");
+    const char *partition = member_text(table, "partition_key"), *name;
+    bool sums = strcmp(member_text(table, "engine"), "SummingMergeTree") == 0, good = true;
+    json_t *columns = json_object_get(table, "columns"), *value;
+    json_t *keys = json_object(), *aggregates = json_object();
+    read_list(sorting, keys); /* a key may have expressions too */
+    read_list(partition, keys);
+    json_object_foreach (items, name, value) {
+        if (view_rows_of(json_string_value(value)) == VIEW_ROWS_EACH)
+            continue;
+        char *function = only_call(json_string_value(value));
+        const char *type = member_at(json_object_get(columns, name), 0);
+        good = good && function && merges_continue(function, type, sums, has_keys);
+        json_object_set(aggregates, name, value);
+        free(function);
+    }
+    json_object_foreach (items, name, value)
+        if (json_object_get(aggregates, name) == NULL)
+            good = good && json_object_get(keys, name) &&
+                   !mentions(json_string_value(value), aggregates);
+    json_object_foreach (columns, name, value) /* type, whether it is stored, its default */
+        if (json_object_get(items, name) == NULL && json_is_true(json_array_get(value, 1)))
+            good = good && *member_at(value, 2) == '\0';
+    good = good && !mentions(sorting, aggregates) && !mentions(partition, aggregates);
+    json_decref(aggregates);
+    json_decref(keys);
+    return good;
+}
+
+bool view_groups_merge(const char *select, const char *schema)
+{
+    struct insert_lexer lexer = lexer_of(select);
+    struct token first = insert_lexer_next(&lexer);
+    json_t *table = json_loads(schema, 0, NULL), *items = json_object();
+    const char *engine = member_text(table, "engine");
+    bool has_source, has_keys;
+    char *list = take_until(&lexer, "FROM", &has_source);
+    char *source = take_until(&lexer, "GROUP", &has_keys);
+    bool merges =
+        (strcmp(engine, "SummingMergeTree") == 0 || strcmp(engine, "AggregatingMergeTree") == 0) &&
+        *member_text(table, "arguments") == '\0' && token_is_word(&lexer, &first, "SELECT") &&
+        has_source && view_rows_of(source) == VIEW_ROWS_EACH &&
+        view_rows_of(select + lexer.pos) == VIEW_ROWS_EACH && read_list(list, items) &&
+        columns_merge(items, table, has_keys);
+    free(source);
+    free(list);
+    json_decref(items);
+    json_decref(table);
+    return merges;
+}
