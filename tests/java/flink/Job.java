@@ -38,8 +38,10 @@ public final class Job {
             conf.setString("execution.state-recovery.path", System.getProperty("from"));
         }
         StreamExecutionEnvironment env = StreamExecutionEnvironment.createLocalEnvironment(Integer.getInteger("parallelism", 2), conf);
-        DataGeneratorSource<Long> numbers = new DataGeneratorSource<>(n -> n, Long.getLong("rows"), System.getProperty("rate") == null
-            ? RateLimiterStrategy.perCheckpoint(10_000) : RateLimiterStrategy.perSecond(Integer.getInteger("rate")), Types.LONG);
+        // The limit per second hands each row to another thread. That is too slow for high rates, so those count per checkpoint.
+        int rate = Integer.getInteger("rate", 10_000);
+        DataGeneratorSource<Long> numbers = new DataGeneratorSource<>(n -> n, Long.getLong("rows"),
+            rate >= 10_000 ? RateLimiterStrategy.perCheckpoint(rate) : RateLimiterStrategy.perSecond(rate), Types.LONG);
         ChxaSink.Builder<Long> sink = ChxaSink.<Long>builder().url(System.getProperty("url"))
             .databaseName(System.getProperty("table").split("[.]")[0]).tableName(System.getProperty("table").split("[.]")[1])
             .columns("n", "s").encoder((n, row) -> row.int64(n).string("row " + n))
