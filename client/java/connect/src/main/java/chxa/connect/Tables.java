@@ -73,7 +73,8 @@ final class Tables {
     private static void requireOneShardPerKey(Route route) {
         String why = route.engine().matches("(Replicated)?MergeTree") ? null : route.whyRowsPart();
         if (why != null) {
-            throw new ConnectException("old and deleted rows would stay on other servers than their change events: " + why);
+            throw new ConnectException(
+                "old and deleted rows would stay on other servers than their change events: " + why);
         }
     }
 

@@ -47,7 +47,7 @@ public final class TableSchema {
     /**
      * Asks any node's ClickHouse.
      *
-     * @throws ChxaException TARGET_NOT_FOUND; TARGET_UNSUPPORTED if it is neither of the MergeTree family nor Distributed
+     * @throws ChxaException TARGET_NOT_FOUND; TARGET_UNSUPPORTED if it is neither a MergeTree nor Distributed
      */
     public static TableSchema read(ChxaClient client, String database, String table) throws ChxaException {
         String name = ChxaClient.quote(database) + "." + ChxaClient.quote(table);
