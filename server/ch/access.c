@@ -513,6 +513,12 @@ static struct question *question_insert(const struct access_insert *insert)
     question->table = mem_strdup(insert->table);
     question->settings = ch_params_copy(insert->settings, insert->n_settings);
     question->n_settings = insert->n_settings;
+    if (insert->current_database) {
+        question->settings =
+            mem_realloc(question->settings, (question->n_settings + 1) * sizeof(struct ch_param));
+        question->settings[question->n_settings++] =
+            (struct ch_param){mem_strdup("database"), mem_strdup(insert->current_database)};
+    }
     return question;
 }
 

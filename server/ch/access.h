@@ -90,6 +90,7 @@ bool access_operate(struct access_caller *caller, access_cb *done, void *arg);
 /* The details of an INSERT that grants can restrict: table, columns, settings. Copied. */
 struct access_insert {
     const char *database, *table;
+    const char *current_database;    /* for short names in defaults and views; NULL: the user's */
     const char *clauses;             /* "(a, b) SETTINGS c = 1", as the client wrote them, or "" */
     const struct ch_param *settings; /* from the URL */
     size_t n_settings;

@@ -570,6 +570,7 @@ static void convert_write(struct op *op)
     struct coord_write_params params = {
         .xid = convert->other,
         .query = buf_str(&sql),
+        .database = target->database, /* for short names: the writes' own is not recorded */
         .write_id = write_id,
         .skip_views = true,
         .settings = &(struct ch_param){"insert_quorum", quorum},

@@ -625,6 +625,7 @@ static void write_access(struct op *op)
     const struct access_insert insert = {
         .database = write->write.target.database,
         .table = write->write.target.table,
+        .current_database = write->client_database,
         .clauses = clauses,
         .settings = write->settings,
         .n_settings = write->n_settings,

@@ -273,8 +273,69 @@ def test_an_open_transaction_blocks_ddl_for_a_moment_only(engine, client, xid):
     run(engine, *ddl)
 
 
-def test_the_documented_grants_cover_dictionaries(engine, start_node, home, xid):
-    run(engine, *BOUND["default"][0], OTHER, view("SELECT k, dictGet('di', 'n', toUInt64(k)) AS s FROM t"))
+@pytest.fixture
+def guest(engine, start_node, home):
+    """A client whose user is not the node's, so that ClickHouse is asked what it may insert."""
     (home / "password").write_text("secret")
     node = start_node(engine, "sqlite", clickhouse_user="chxa", clickhouse_password_file=home / "password")
-    assert_as_direct(Client(node.url, headers={"X-ClickHouse-User": "default"}), engine, xid)
+    return Client(node.url, headers={"X-ClickHouse-User": "default"})
+
+
+def test_the_documented_grants_cover_dictionaries(engine, guest, xid):
+    run(engine, *BOUND["default"][0], OTHER, view("SELECT k, dictGet('di', 'n', toUInt64(k)) AS s FROM t"))
+    assert_as_direct(guest, engine, xid)
+
+
+@pytest.fixture(params=["alone", "namesakes"])
+def lookups(request, engine):
+    """j, st and di. Their namesakes in the database `default` hold other values."""
+    run(engine, *JOIN, *SET, *DICTIONARY)
+    if request.param == "namesakes":
+        for statement in (*JOIN, *SET, *DICTIONARY):
+            other = statement.replace("{db}", "default").replace("(2", "(1").replace("'one'", "'wrong'")
+            engine.query(other, settings={"database": "default"})
+    yield
+    if request.param == "namesakes":
+        for name in ("DICTIONARY default.di", "TABLE default.ds", "TABLE default.st", "TABLE default.j"):
+            engine.query(f"DROP {name} SYNC", settings={"check_table_dependencies": 0})
+
+
+SHORT_NAMES = (
+    "CREATE TABLE t (k UInt32, s String, a String DEFAULT joinGet('j', 'n', k),"
+    " b String MATERIALIZED joinGet('j', 'n', k), c String MATERIALIZED dictGet('di', 'n', toUInt64(k)),"
+    " d UInt8 MATERIALIZED k IN st, CONSTRAINT by_join CHECK (joinGet('j', 'n', k) = 'two') = (k = 2),"
+    " CONSTRAINT by_dictionary CHECK dictGet('di', 'n', toUInt64(k)) != 'wrong',"
+    f" CONSTRAINT by_set CHECK (k IN st) = (k = 2)) {M}"
+)
+
+
+def test_short_names_of_a_guest(engine, guest, lookups, xid):
+    run(engine, SHORT_NAMES)
+    assert_as_direct(guest, engine, f"{xid}.1")
+    run(engine, OTHER, view("SELECT k, joinGet('j', 'n', k) AS s FROM t"))
+    assert_as_direct(guest, engine, f"{xid}.2")
+
+
+@pytest.mark.parametrize("lookups", ["namesakes"], indirect=True)
+def test_a_short_name_in_a_ttl(engine, guest, lookups, xid):
+    """ClickHouse looks it up in `default`, and refuses the CREATE if it is not there."""
+    run(engine, f"{T} TTL toDate('2100-01-01') + k * length(joinGet('j', 'n', k))", "SYSTEM STOP MERGES t")
+    engine.query("INSERT INTO t (k, s) FORMAT CSV", ROWS, settings={"database": engine.database})
+    write(guest, engine, xid).ok()
+    guest.commit(xid).ok()
+    direct, staged = engine.rows(
+        f"SELECT rows, delete_ttl_info_max FROM system.parts WHERE database = '{engine.database}' AND table = 't'"
+    )
+    assert staged == direct
+
+
+def test_short_names_in_a_conversion(engine, client, lookups, xid):
+    run(engine, SHORT_NAMES)
+    write(client, engine, xid).ok()
+    client.prepare(xid).ok()
+    run(engine, "ALTER TABLE t MODIFY COLUMN s LowCardinality(String)")
+    client.commit(xid).fails("BLOCKED")
+    client.request("POST", client.path(xid, "resolve"), b'{"action": "convert"}').ok()
+    converted = take_rows(engine)
+    engine.query("INSERT INTO t (k, s) FORMAT CSV", ROWS, settings={"database": engine.database})
+    assert converted == take_rows(engine) and len(converted["t"]) == 3
