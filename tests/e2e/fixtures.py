@@ -264,6 +264,12 @@ def xid(request):
     return f"e2e:{next(_numbers)}"
 
 
+def pytest_runtest_logreport(report):
+    """Names a failure at once: the report comes only when the whole tier has ended."""
+    if report.failed and "PYTEST_XDIST_WORKER" not in os.environ:
+        print(f"\n-- {report.nodeid} has failed", flush=True)
+
+
 @pytest.hookimpl(tryfirst=True, hookwrapper=True)
 def pytest_runtest_makereport(item, call):
     """A failed test shows the end of chxad's log."""
