@@ -5,6 +5,7 @@ A node that has seen the table before is measured, as it is in life: the scratch
 definition is known and was not touched for a while. A count that falls is written down here as the new bound.
 """
 import collections
+import functools
 import re
 import signal
 import subprocess
@@ -17,6 +18,12 @@ COLUMNS = "day Date, key UInt32, value String"
 DEFINITION = "ENGINE = MergeTree PARTITION BY tuple() ORDER BY key"
 SETTLED_SECONDS = 1.2  # of a definition's file: above what table_stamp.c waits for
 WRITES = 20
+
+
+@pytest.fixture
+def start_node(start_node):
+    """A node that knows its ClickHouse's address does not ask for it every few seconds, in the midst of a count."""
+    return functools.partial(start_node, clickhouse_addresses="127.0.0.1:9000")
 
 
 def rows(number):

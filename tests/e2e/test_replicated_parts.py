@@ -156,12 +156,12 @@ def test_not_read_from_zookeeper_yet(folder, start_node, xid):
         client = Client(start_node(engine, "sqlite").url)
         statement = insert(table, ("part", "key", "b", "c"))
         client.written(f"{xid}:before", statement, b"1\t2\t7\t8\n")
+        client.prepare(f"{xid}:before").ok()
         zookeeper.stop()
         restart(server)
         client.begin(f"{xid}:away").ok(201)
         client.write(f"{xid}:away", statement, b"1\t3\t7\t8\n").ok()
-        for name in ("before", "away"):
-            client.prepare(f"{xid}:{name}").ok()
+        client.prepare(f"{xid}:away", wait_ms=30000).fails("CLICKHOUSE_UNAVAILABLE")  # it could not promise a commit
         client.commit(f"{xid}:away", wait_ms=2000).ok(202)
         restart(zookeeper)
         restart(server)
