@@ -146,6 +146,8 @@ START_TEST(record_copy_leaves_writes_out)
     ck_assert_int_eq(copy.version, record.version);
     ck_assert_ptr_null(copy.writes);
     ck_assert_uint_eq(copy.n_writes, 0);
+    ck_assert_uint_eq(chxa_record_totals(&record).rows, 0); /* the fixture sets every flag */
+    record.writes[0].dropped = false;
     struct chxa_totals sum = chxa_record_totals(&record);
     ck_assert_uint_eq(sum.rows, record.writes[0].rows);
     ck_assert_uint_eq(sum.bytes, record.writes[0].bytes);
@@ -547,6 +549,7 @@ START_TEST(api_json_of_a_record)
 
     record.writes = calloc(1, sizeof *record.writes);
     record.writes[0] = fixture_write();
+    record.writes[0].dropped = false;
     record.n_writes = 1;
     set(&record.meta, NULL);
     top = chxa_record_to_json(&record, CHXA_SHOWN_WHOLE);
