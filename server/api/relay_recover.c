@@ -6,6 +6,7 @@
 #include "api/relay.h"
 #include "base/mem.h"
 #include "proto/json_exact.h"
+#include "proto/member.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -28,15 +29,9 @@ struct question {
     struct buf text;
 };
 
-static const char *text_of(const json_t *object, const char *key)
-{
-    const char *text = json_string_value(json_object_get(object, key));
-    return text ? text : "";
-}
-
 static bool is_foreign(const json_t *line)
 {
-    return strcmp(text_of(json_object_get(line, "error"), "code"), "NOT_OWNER") == 0;
+    return strcmp(member_text(json_object_get(line, "error"), "code"), "NOT_OWNER") == 0;
 }
 
 static void answer_when_all_have(struct recover *recover)
@@ -60,20 +55,20 @@ static void take_lines(json_t *ours, const json_t *theirs, const char *owner)
     json_t *lines = json_object_get(ours, "transactions"), *by_xid = json_object();
     const json_t *told = json_object_get(theirs, "transactions");
     for (size_t i = 0; i < json_array_size(told); i++)
-        json_object_set(by_xid, text_of(json_array_get(told, i), "xid"), json_array_get(told, i));
+        json_object_set(by_xid, member_text(json_array_get(told, i), "xid"),
+                        json_array_get(told, i));
     for (size_t i = 0; i < json_array_size(lines); i++) {
         const json_t *line = json_array_get(lines, i);
-        json_t *better = json_object_get(by_xid, text_of(line, "xid"));
-        if (better && is_foreign(line) && strcmp(text_of(line, "owner"), owner) == 0)
+        json_t *better = json_object_get(by_xid, member_text(line, "xid"));
+        if (better && is_foreign(line) && strcmp(member_text(line, "owner"), owner) == 0)
             json_array_set(lines, i, better);
     }
     json_decref(by_xid);
 }
 
-static json_int_t last_number(const json_t *answer)
+static int64_t last_number(const json_t *answer)
 {
-    return json_integer_value(
-        json_object_get(json_object_get(answer, "checkpoint"), "sink_number"));
+    return member_number(json_object_get(answer, "checkpoint"), "sink_number");
 }
 
 static void question_free(uv_handle_t *deadline)
@@ -148,7 +143,7 @@ void relay_recover(struct api_call *call, json_t *answer)
     json_t *asked = json_object();
     *recover = (struct recover){.call = call, .answer = answer, .waiting = 1};
     for (size_t i = 0; i < json_array_size(lines); i++) {
-        const char *owner = text_of(json_array_get(lines, i), "owner");
+        const char *owner = member_text(json_array_get(lines, i), "owner");
         if (is_foreign(json_array_get(lines, i)) && json_object_get(asked, owner) == NULL) {
             json_object_set_new(asked, owner, json_true());
             ask(recover, owner, body);

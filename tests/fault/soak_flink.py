@@ -36,7 +36,7 @@ class FlinkJob(servers.Server):
             "rows": self.rows,
             "rate": ROWS_A_SECOND,
             "interval": "1 s",
-            "pause": "1 s",  # or slow commits would leave no time for rows
+            "gap": "1 s",  # or slow commits would leave no time for rows
             "folder": self.folder.as_uri(),
             "org.slf4j.simpleLogger.defaultLogLevel": "warn",
             "org.slf4j.simpleLogger.log.chxa": "info",

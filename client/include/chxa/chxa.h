@@ -132,6 +132,7 @@ enum chxa_error_code {
     CHXA_ERR_ACCESS_DENIED = -43,
     /* a node that the transaction needs for a shard cannot be reached: try again */
     CHXA_ERR_MEMBER_UNAVAILABLE = -44,
+    /* a node relayed the request, and the owner did not answer: send it again */
     CHXA_ERR_OWNER_UNAVAILABLE = -45,
 
     /* no connection to any node that could serve this; nothing was sent */

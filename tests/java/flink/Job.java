@@ -17,7 +17,7 @@ import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
  * The numbers from 0 into a table (n Int64, s String), a fixed number of them for each checkpoint, with faults at places of the code.
  *
  * <p>System properties: url, table, rows, parallelism, folder (of the checkpoints), from (a checkpoint or savepoint to restore), rate (rows
- * a second, instead of a fixed number for each checkpoint), interval and pause (of the checkpoints), noCheckpoints, the faults of {@link Trouble}, and those of {@link Fault}.
+ * a second, instead of a fixed number for each checkpoint), interval and gap (between checkpoints), noCheckpoints, the faults of {@link Trouble}, and those of {@link Fault}.
  * test_flink.py looks at what is in ClickHouse then.
  */
 public final class Job {
@@ -28,7 +28,7 @@ public final class Job {
         conf.setString("restart-strategy.fixed-delay.delay", "100 ms");
         if (!Boolean.getBoolean("noCheckpoints")) {
             conf.setString("execution.checkpointing.interval", System.getProperty("interval", "100 ms"));
-            conf.setString("execution.checkpointing.min-pause", System.getProperty("pause", "0 ms"));
+            conf.setString("execution.checkpointing.min-pause", System.getProperty("gap", "0 ms"));
         }
         conf.setString("execution.checkpointing.dir", System.getProperty("folder"));
         conf.setString("execution.checkpointing.num-retained", "100");
