@@ -127,9 +127,9 @@ public final class Batch<R> {
         return row == 0 ? 0 : ends[row - 1];
     }
 
-    /** The body of an INSERT with the rows from one index to before the other. */
-    List<ByteBuffer> body(int from, int to) {
-        return List.of(ByteBuffer.wrap(insert.header()), ByteBuffer.wrap(bytes, start(from), start(to) - start(from)));
+    /** The rows from one index to before the other. */
+    ByteBuffer body(int from, int to) {
+        return ByteBuffer.wrap(bytes, start(from), start(to) - start(from));
     }
 
     Refusal<R> refusal(int row, ChxaException error) {

@@ -137,6 +137,11 @@ public final class Insert {
         return header;
     }
 
+    /** The same rows of {@link RowBinary}, for a server that knows no header. */
+    Insert withoutHeader() {
+        return of(table, columns, "RowBinary", parameters);
+    }
+
     /** Nothing marks the end of such a row. */
     boolean isBinary() {
         return statement.matches("(?s).*\\bRowBinary\\w*");

@@ -16,17 +16,29 @@ import java.util.zip.GZIPOutputStream;
 /** Rows of a batch as one write of a transaction. Its id makes it safe to repeat. */
 final class Upload {
     private static final int GZIP_BYTES = 64 << 10;
+    private static final int UNKNOWN_FORMAT = 73; // ClickHouse's code
 
-    private final Insert insert;
-    private final List<ByteBuffer> body;
+    private final Batch<?> batch;
+    private final int from;
+    private final int to;
     private final boolean gzip;
+    private Insert insert;
+    private List<ByteBuffer> body;
     private int replays;
 
     /** The rows from one index to before the other. */
     Upload(Batch<?> batch, int from, int to, boolean gzip) {
-        insert = batch.insert();
-        body = gzip ? List.of(compress(batch.body(from, to))) : batch.body(from, to);
+        this.batch = batch;
+        this.from = from;
+        this.to = to;
         this.gzip = gzip;
+        encodeFor(batch.insert());
+    }
+
+    private void encodeFor(Insert chosen) {
+        List<ByteBuffer> parts = List.of(ByteBuffer.wrap(chosen.header()), batch.body(from, to));
+        insert = chosen;
+        body = gzip ? List.of(compress(parts)) : parts;
     }
 
     private static ByteBuffer compress(List<ByteBuffer> parts) {
@@ -50,6 +62,19 @@ final class Upload {
 
     /** Stages the rows, and returns {@code WriteOutcome} of proto/openapi.yaml. */
     Json send(ChxaClient client, Transaction transaction, Map<String, String> more) throws ChxaException {
+        try {
+            return sendOnce(client, transaction, more);
+        } catch (ChxaException e) {
+            if (e.clickHouseCode() != UNKNOWN_FORMAT || insert.header().length == 0) {
+                throw e;
+            }
+            // This node's ClickHouse is older than the one that described the table.
+            encodeFor(insert.withoutHeader());
+            return sendOnce(client, transaction, more);
+        }
+    }
+
+    private Json sendOnce(ChxaClient client, Transaction transaction, Map<String, String> more) throws ChxaException {
         Map<String, String> parameters = new LinkedHashMap<>(insert.parameters());
         parameters.putAll(more);
         String target = transaction.writePath(Long.toHexString(ThreadLocalRandom.current().nextLong()),
