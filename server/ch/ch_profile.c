@@ -39,17 +39,19 @@ static const struct ch_param overrides[] = {
     {"aggregate_functions_null_for_empty", "0"},
     {"prefer_column_name_to_alias", "0"},
     {"output_format_tsv_crlf_end_of_line", "0"},
-    /* The last N_OPTIONAL. If a constraint keeps one of these, a statement fails visibly. */
+    /* The last N_OPTIONAL. If a constraint keeps one of these, a statement fails visibly, or
+     * takes longer. */
     {"max_rows_to_read", "0"},
     {"max_bytes_to_read", "0"},
     {"max_result_rows", "0"},
     {"max_result_bytes", "0"},
     {"show_table_uuid_in_table_create_query_if_not_nil", "0"},
+    {"output_format_parallel_formatting", "0"},
 };
 
 #define N_OVERRIDES (sizeof overrides / sizeof overrides[0])
 #define N_SHARED    11u
-#define N_OPTIONAL  5u
+#define N_OPTIONAL  6u
 
 /* ---- trying settings ---- */
 

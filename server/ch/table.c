@@ -971,7 +971,7 @@ static void views_answered(void *arg, const struct ch_answer *answer)
                 strcmp(known->table.route->shards_text, member_at(row, 1)) != 0)) {
         load_alone(loading); /* the full query shows what happened to the table */
     } else {
-        known->table.n_views = (size_t)json_integer_value(json_array_get(row, 0));
+        known->table.n_views = json_array_size(json_array_get(row, 0));
         take_known(loading, known);
     }
     json_decref(root);
@@ -981,7 +981,7 @@ static void load_views(struct loading *loading)
 {
     const struct known *known = find(loading->cache, loading->table.database, loading->table.table);
     struct buf sql = {0};
-    buf_puts(&sql, "SELECT toUInt32(length(dependencies_table))");
+    buf_puts(&sql, "SELECT dependencies_table"); /* each function would add to its time */
     if (known && known->table.route) {
         buf_puts(&sql, ", ");
         cluster_put_shards(known->table.route, &sql);

@@ -50,6 +50,8 @@ struct ch_caps {
     size_t n_drop_params;
     struct ch_param *insert_params; /* settings for an INSERT into a scratch table */
     size_t n_insert_params;
+    struct ch_param *one_thread_params; /* the same, if more threads would not help */
+    size_t n_one_thread_params;
     struct ch_param *guest_params; /* the same, if the user may not read with the node's rights */
     size_t n_guest_params;
     struct ch_param *share_params; /* the same, for rows from an outbox */

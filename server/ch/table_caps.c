@@ -91,6 +91,12 @@ static const struct setting insert_settings[] = {
     {"materialized_views_ignore_errors", "0"},
 };
 
+/* Starting threads costs a small INSERT more time than they save. */
+static const struct setting one_thread_settings[] = {
+    {"input_format_parallel_parsing", "0"},
+    {"max_threads", "1"},
+};
+
 /* Restrict rows to plain values: see insert_setting_reads. */
 static const struct setting guest_settings[] = {
     {"input_format_values_interpret_expressions", "0"},
@@ -125,6 +131,7 @@ void ch_caps_clear(struct ch_caps *caps)
     ch_params_free(caps->create_params, caps->n_create_params);
     ch_params_free(caps->drop_params, caps->n_drop_params);
     ch_params_free(caps->insert_params, caps->n_insert_params);
+    ch_params_free(caps->one_thread_params, caps->n_one_thread_params);
     ch_params_free(caps->guest_params, caps->n_guest_params);
     ch_params_free(caps->share_params, caps->n_share_params);
     free(caps->views_trouble);
@@ -164,6 +171,7 @@ static char *caps_sql(void)
     put_names(&sql, create_settings, COUNT(create_settings));
     put_names(&sql, drop_settings, COUNT(drop_settings));
     put_names(&sql, insert_settings, COUNT(insert_settings));
+    put_names(&sql, one_thread_settings, COUNT(one_thread_settings));
     put_names(&sql, guest_settings, COUNT(guest_settings));
     put_names(&sql, share_settings, COUNT(share_settings));
     for (size_t i = 0; i < COUNT(query_settings); i++)
@@ -254,6 +262,8 @@ static void caps_read(const char *body, struct ch_caps *caps)
     add_known(body, drop_settings, COUNT(drop_settings), &caps->drop_params, &caps->n_drop_params);
     add_known(body, insert_settings, COUNT(insert_settings), &caps->insert_params,
               &caps->n_insert_params);
+    add_known(body, one_thread_settings, COUNT(one_thread_settings), &caps->one_thread_params,
+              &caps->n_one_thread_params);
     add_known(body, guest_settings, COUNT(guest_settings), &caps->guest_params,
               &caps->n_guest_params);
     add_known(body, share_settings, COUNT(share_settings), &caps->share_params,
@@ -277,7 +287,8 @@ static void probe_end(struct caps_probe *probe, int code, struct error *error)
 }
 
 /* Tries each list of settings against the account's constraints. Only an INSERT needs all of its
- * own. Without one of the others, at worst a statement for an unusual table fails. */
+ * own. Without one of the others, an INSERT is slower, or at worst a statement for an unusual
+ * table fails. */
 static void try_settings(void *arg, int code, struct error *error)
 {
     struct caps_probe *probe = arg;
@@ -287,6 +298,7 @@ static void try_settings(void *arg, int code, struct error *error)
         size_t *n, n_needed;
     } lists[] = {
         {caps->insert_params, &caps->n_insert_params, caps->n_insert_params},
+        {caps->one_thread_params, &caps->n_one_thread_params, 0},
         {caps->create_params, &caps->n_create_params, 0},
         {caps->drop_params, &caps->n_drop_params, 0},
     };

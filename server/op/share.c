@@ -298,7 +298,8 @@ static void read_on(struct share *share)
         return;
     }
     struct buf sql = {0};
-    outbox_put_select(rows->table, &coord->caps, rows->outbox, rows->parts[attempt->at], &sql);
+    outbox_put_select(rows->table, &coord->caps, rows->outbox, rows->parts[attempt->at],
+                      share->origin->has_settings, &sql);
     const struct ch_param buffer = {"buffer_size", RESULT_BUFFER_BYTES};
     const struct ch_statement statement = {.sql = buf_str(&sql),
                                            .params = &buffer,

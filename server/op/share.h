@@ -31,6 +31,7 @@ struct share_origin {
     size_t n_settings;
     struct coord_share as_share; /* hop 0: it is no share itself */
     bool skip_views;
+    bool has_settings; /* its INSERT had some, also if members do not get them */
 };
 
 struct share_rows {

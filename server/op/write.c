@@ -1217,6 +1217,16 @@ static void inserted(void *arg, const struct ch_answer *answer)
     }
 }
 
+/* ClickHouse gains nothing by splitting such a body among threads. */
+#define SMALL_BODY_BYTES (1u << 20)
+
+static bool needs_one_thread(const struct coord_write *write)
+{
+    uint64_t bytes = write->body_ended ? write->write.body_bytes : write->body_bytes_told;
+    return bytes > 0 && bytes <= SMALL_BODY_BYTES && write->graph->n_views == 0 &&
+           write->head.source != INSERT_SELECT;
+}
+
 static void write_insert(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
@@ -1228,10 +1238,15 @@ static void write_insert(struct op *op)
     write->query_id = coord_query_id(op->coord, op->xid, "write");
     const struct ch_caps *caps = &op->coord->caps;
     bool guest = write->caller && !write->caller->is_node;
-    struct ch_param *params = mem_array(write->n_settings + caps->n_insert_params +
-                                            caps->n_guest_params + caps->n_share_params + 1,
-                                        sizeof *params);
+    struct ch_param *params =
+        mem_array(write->n_settings + caps->n_one_thread_params + caps->n_insert_params +
+                      caps->n_guest_params + caps->n_share_params + 1,
+                  sizeof *params);
+    const struct write_insert insert = insert_of(write);
     size_t n = 0;
+    for (size_t i = 0; needs_one_thread(write) && i < caps->n_one_thread_params; i++)
+        if (write_setting(&insert, NULL, caps->one_thread_params[i].name) == NULL)
+            params[n++] = caps->one_thread_params[i];
     for (size_t i = 0; i < write->n_settings; i++)
         params[n++] = write->settings[i];
     for (size_t i = 0; guest && i < caps->n_guest_params; i++)

@@ -80,6 +80,7 @@ struct forward *forward_new(const struct share_origin *origin, const struct inse
     struct forward *forward = mem_alloc(sizeof *forward);
     forward->origin = *origin;
     forward->origin.n_settings = 0;
+    forward->origin.has_settings = origin->n_settings > 0 || head->n_settings > 0;
     forward->graph = graph;
     forward->target = target;
     for (size_t i = 0; i < origin->n_settings; i++)

@@ -152,7 +152,8 @@ static void put_key_check(const struct ch_table *table, struct buf *sql)
 /* As in a direct INSERT, each shard computes its own MATERIALIZED columns. A shard needs a time's
  * zone to convert it to a Date or a String, so we wrap it in a type that changes only its name. */
 void outbox_put_select(const struct ch_table *table, const struct ch_caps *caps,
-                       const struct scratch *outbox, const char *part, struct buf *sql)
+                       const struct scratch *outbox, const char *part, bool has_settings,
+                       struct buf *sql)
 {
     /* Servers that do not convert are also too old for the check of the key. */
     json_t *schema = caps->converts_native ? json_loads(table->schema, 0, NULL) : NULL;
@@ -166,7 +167,8 @@ void outbox_put_select(const struct ch_table *table, const struct ch_caps *caps,
         sql_identifier(sql, name);
     }
     sql_put(sql, " FROM %t WHERE _part = %q", outbox->database, outbox->name, part);
-    if (columns && table->route->n_shards > 1 && key_can_be_checked(table->route->key))
+    if (has_settings && columns && table->route->n_shards > 1 &&
+        key_can_be_checked(table->route->key))
         put_key_check(table, sql);
     buf_puts(sql, " SETTINGS max_threads = 1 FORMAT Native");
     json_decref(schema);

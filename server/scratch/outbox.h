@@ -22,9 +22,11 @@ bool outbox_in(const struct view_graph *graph);
 /* Returns the shard whose rows an outbox's part holds. NULL: no INSERT of ours made that part. */
 const struct cluster_shard *outbox_shard(const struct ch_table *table, const char *part);
 
-/* Appends the SELECT that gives one part's rows, in their order, in the format Native. */
+/* Appends the SELECT that gives one part's rows, in their order, in the format Native.
+ * has_settings: the INSERT into the outbox had some, which may have changed a row's shard. */
 void outbox_put_select(const struct ch_table *table, const struct ch_caps *caps,
-                       const struct scratch *outbox, const char *part, struct buf *sql);
+                       const struct scratch *outbox, const char *part, bool has_settings,
+                       struct buf *sql);
 /* Appends the INSERT that takes those rows on a shard. Run it with caps->share_params. */
 void outbox_put_insert(const struct ch_table *table, struct buf *sql);
 
