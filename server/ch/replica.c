@@ -177,6 +177,7 @@ void replica_load(struct ch_client *client, const struct ch_caps *caps, const ch
     struct replica *replica = question->replica = mem_alloc(sizeof *question->replica);
     replica->database = mem_strdup(database);
     replica->table = mem_strdup(table);
+    replica->attach_adds_id = caps->attach_adds_id;
     struct buf sql = {0};
     buf_puts(&sql, "SELECT is_readonly, ");
     setting_of_replica(replica, caps, "old_parts_lifetime", &sql);
@@ -192,6 +193,23 @@ void replica_load(struct ch_client *client, const struct ch_caps *caps, const ch
 
 /* ---- lists ---- */
 
+static const char *const id_folders[REPLICA_ID_FOLDERS] = {"/blocks", "/deduplication_hashes"};
+
+/* A row is named after its folder. That of the oldest id has a slash in front. */
+static void ids_read(struct replica_lists *lists, const char *name, uint64_t n, uint64_t zxid)
+{
+    for (size_t i = 0; i < REPLICA_ID_FOLDERS; i++) {
+        if (strcmp(name, id_folders[i]) == 0) {
+            lists->ids[i].oldest = zxid;
+        } else if (strcmp(name, id_folders[i] + 1) == 0) {
+            lists->ids[i].n = n;
+            lists->ids[i].changed = zxid;
+            lists->newer_ids |= i == REPLICA_HASHES;
+            lists->now.ids = zxid > lists->now.ids ? zxid : lists->now.ids;
+        }
+    }
+}
+
 /* A znode's cversion counts added plus deleted children, which gives exact numbers for the log. But
  * an INSERT may add its id, delete it and add it again, so for the ids we use the zxid of the last
  * change. */
@@ -205,20 +223,18 @@ static void lists_known(void *arg, const struct ch_answer *answer)
         if (sscanf(line, "%63s %" SCNu64 " %" SCNu64 " %" SCNu64, name, &changes, &children,
                    &last) != 4)
             continue;
-        if (strcmp(name, "oldest") == 0) {
-            lists.oldest_id = last;
-        } else if (strcmp(name, "alter_partition_version") == 0) {
+        if (strcmp(name, "alter_partition_version") == 0) {
             lists.cleared = last;
         } else if (strcmp(name, "log") == 0) {
             lists.now.log = (changes + children) / 2 + 1; /* + 1, because 0 means unknown */
             lists.log_deleted = changes > children ? (changes - children) / 2 : 0;
         } else {
-            lists.now.ids = last;
-            lists.n_ids = children;
-            lists.newer_ids = true;
+            ids_read(&lists, name, children, last);
         }
     }
-    if (lists.newer_ids && lists.cleared != UINT64_MAX && lists.cleared > lists.now.ids)
+    if (!question->about->attach_adds_id)
+        lists.now.ids = 0;
+    else if (lists.cleared != UINT64_MAX && lists.cleared > lists.now.ids)
         lists.now.ids = lists.cleared;
     ((replica_lists_cb *)question->done)(question->arg, answer->code, answer->error, &lists);
     free(text);
@@ -234,24 +250,41 @@ void replica_lists_load(struct ch_client *client, const struct replica *replica,
     buf_puts(&sql, "SELECT name, cversion, numChildren, if(name = 'alter_partition_version', "
                    "mzxid, pzxid)");
     from_zookeeper(replica, replica->path, "", &sql);
-    buf_puts(&sql, " AND name IN ('log', 'deduplication_hashes', 'alter_partition_version')");
-    if (oldest && replica->newer_ids) {
-        buf_puts(&sql, " UNION ALL SELECT 'oldest', 0, 0, min(czxid)");
-        from_zookeeper(replica, replica->path, "/deduplication_hashes", &sql);
+    buf_puts(&sql,
+             " AND name IN ('log', 'blocks', 'deduplication_hashes', 'alter_partition_version')");
+    for (int i = 0; oldest && i <= replica->newer_ids; i++) {
+        sql_put(&sql, " UNION ALL SELECT %q, 0, 0, min(czxid)", id_folders[i]);
+        from_zookeeper(replica, replica->path, id_folders[i], &sql);
     }
     buf_puts(&sql, " FORMAT TabSeparated");
     ask(question, &sql, lists_known);
 }
 
+/* True if no id that was added after the zxid `then` has expired. The folder that takes a part's id
+ * depends on the server's version and settings, so each of them must be whole. */
+static bool ids_are_whole(const struct replica_lists *now, uint64_t then, bool early,
+                          uint64_t ids_max)
+{
+    bool any_kept = false;
+    for (size_t i = 0; i < REPLICA_ID_FOLDERS; i++) {
+        const struct replica_ids *ids = &now->ids[i];
+        bool kept = (early && ids->n < ids_max) || (ids->oldest && ids->oldest <= then);
+        if (!kept && ids->changed > then)
+            return false;
+        any_kept = any_kept || kept; /* else the table may keep no ids at all */
+    }
+    return any_kept;
+}
+
 /* If the counters went backwards, this is another ZooKeeper, or the table was restored in it. */
 bool replica_lists_whole(const struct replica_lists *now, const struct replica_counts *then,
-                         bool early)
+                         bool early, uint64_t ids_max)
 {
     if (then->log && now->now.log >= then->log && now->log_deleted < then->log)
         return true;
-    if (!now->newer_ids || then->ids == 0 || now->now.ids < then->ids || now->cleared > then->ids)
+    if (then->ids == 0 || now->now.ids < then->ids || now->cleared > then->ids)
         return false;
-    return early || (now->oldest_id && now->oldest_id <= then->ids);
+    return ids_are_whole(now, then->ids, early, ids_max);
 }
 
 /* ---- traces ---- */
@@ -334,7 +367,7 @@ void replica_traces_load(struct ch_client *client, const struct replica *replica
             "toString(reinterpretAsUInt64(reverse(unhex(substring(h, 17, 16))))), '_', "
             "toString(reinterpretAsUInt64(reverse(unhex(substring(h, 1, 16))))))), %s) AS hash",
             buf_str(&empty), buf_str(&all));
-        from_zookeeper(replica, replica->path, newer ? "/deduplication_hashes" : "/blocks", &sql);
+        from_zookeeper(replica, replica->path, id_folders[newer], &sql);
         buf_puts(&sql, ") WHERE hash != ''");
     }
     buf_puts(&sql,

@@ -18,6 +18,7 @@ struct replica {
     bool readonly;         /* ZooKeeper is down or the table is not loaded: ATTACH fails */
     char *zookeeper;       /* the name of an auxiliary ZooKeeper; NULL: the default one */
     char *path, *own_path; /* ZooKeeper paths of the table and of this replica */
+    bool attach_adds_id;   /* as in ch_caps */
     bool newer_ids;        /* the caller copies it from replica_lists */
     /* Minimum times that ZooKeeper keeps a merged part, and the deduplication id of a published
      * part. The second applies only while there are fewer than ids_max ids. */
@@ -34,16 +35,23 @@ typedef void replica_cb(void *arg, int code, struct error *error, struct replica
 void replica_load(struct ch_client *client, const struct ch_caps *caps, const char *database,
                   const char *table, uint64_t timeout_ms, replica_cb *done, void *arg);
 
+/* A folder of deduplication ids: "blocks", or "deduplication_hashes", which 26.x has added. */
+struct replica_ids {
+    uint64_t n;
+    uint64_t changed; /* zxid of the last addition or deletion */
+    uint64_t oldest;  /* zxid that created the oldest id; 0: none, or not requested */
+};
+enum { REPLICA_BLOCKS, REPLICA_HASHES, REPLICA_ID_FOLDERS };
+
 /* ZooKeeper records every published part in two lists: the log and, on newer servers, the
  * deduplication ids. ClickHouse deletes the oldest entries of both, and the ids of a partition that
  * is dropped or moved. */
 struct replica_lists {
     struct replica_counts now; /* journal this before sending a part */
     uint64_t log_deleted;      /* number of deleted log entries */
-    uint64_t n_ids;
-    uint64_t oldest_id; /* zxid that created it; 0: none, or not requested */
-    uint64_t cleared;   /* zxid of the last change to a whole partition */
-    bool newer_ids;     /* the server has a list of ids that every ATTACH adds to */
+    struct replica_ids ids[REPLICA_ID_FOLDERS];
+    uint64_t cleared; /* zxid of the last change to a whole partition */
+    bool newer_ids;   /* the table has the folder REPLICA_HASHES */
 };
 typedef void replica_lists_cb(void *arg, int code, struct error *error,
                               const struct replica_lists *lists);
@@ -51,9 +59,9 @@ typedef void replica_lists_cb(void *arg, int code, struct error *error,
 void replica_lists_load(struct ch_client *client, const struct replica *replica, bool oldest,
                         uint64_t timeout_ms, replica_lists_cb *done, void *arg);
 /* Pure. True if either list still has everything added since `then`, so a part in neither list was
- * never published. early: too little time has passed for an id to expire. */
+ * never published. early: too little time has passed for an id to expire. ids_max: as in replica. */
 bool replica_lists_whole(const struct replica_lists *now, const struct replica_counts *then,
-                         bool early);
+                         bool early, uint64_t ids_max);
 
 /* ---- marked parts, by their unique hash (staging/part_mark.h) ---- */
 

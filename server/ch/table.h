@@ -41,6 +41,9 @@ struct ch_caps {
     /* ATTACH PART into a replicated table may deduplicate equal parts (since 23.8). Also true for
      * some earlier versions. */
     bool may_drop_repeats;
+    bool deduplicates; /* the account has insert_deduplicate, which an ATTACH needs before 26.2 */
+    bool
+        attach_adds_id; /* ZooKeeper gets a deduplication id for each part that a replica attaches */
     /* Our settings for scratch tables that this server knows: `name = value, …`, or "". */
     char *scratch_settings;
     /* Settings for a scratch table's CREATE, so that no check refuses the target's definition. */

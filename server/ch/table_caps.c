@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "ch/ch_profile.h"
+#include "ch/ch_version.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
@@ -162,7 +163,8 @@ static char *caps_sql(void)
              " WHERE name IN (");
     put_names(&sql, scratch_settings, COUNT(scratch_settings));
     buf_puts(&sql, "'disk') UNION ALL SELECT 'on', name FROM system.settings"
-                   " WHERE name = 'check_referential_table_dependencies' AND value = '1'"
+                   " WHERE name IN ('check_referential_table_dependencies', 'insert_deduplicate')"
+                   " AND value = '1'"
                    " UNION ALL SELECT 'on', 'size' FROM system.merge_tree_settings"
                    " WHERE match(name, '^max_table_size_') AND value != '0'"
                    " UNION ALL SELECT 'create', name FROM system.settings"
@@ -235,6 +237,9 @@ static void caps_read(const char *body, struct ch_caps *caps)
     caps->has_unique_key = has_line(body, "column tables", "unique_key");
     caps->has_metadata_version = has_line(body, "column tables", "metadata_version");
     caps->may_drop_repeats = has_line(body, "setting", "insert_keeper_max_retries");
+    caps->deduplicates = caps->version && ch_version_compare(caps->version, "24.8") >= 0 &&
+                         has_line(body, "on", "insert_deduplicate");
+    caps->attach_adds_id = caps->deduplicates || has_line(body, "setting", "deduplicate_insert");
     caps->has_disks = has_line(body, "table", "disks") && has_line(body, "column disks", "type");
     caps->has_disk_encrypted = has_line(body, "column disks", "is_encrypted");
     caps->has_disk_cache = has_line(body, "column disks", "cache_path");

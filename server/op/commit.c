@@ -676,6 +676,9 @@ static void commit_attach(struct op *op)
     struct ch_statement statement = {
         .sql = buf_str(&sql),
         .query_id = query_id,
+        /* The journal relies on the parts' ids, also if the account's profile has changed. */
+        .params = &(struct ch_param){"insert_deduplicate", "1"},
+        .n_params = table->now.replicated && op->coord->caps.deduplicates,
         .timeout_ms = op->coord->config->clickhouse_timeout_ms,
     };
     ch_query(op->coord->client, &statement, commit_attached, commit);

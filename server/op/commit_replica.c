@@ -217,8 +217,9 @@ static enum verdict judge_by_hash(const struct part_place *place, const struct r
         return VERDICT_UNKNOWN;
     if (place->active)
         return VERDICT_STRAY;
-    bool early = is_early(place, replica->ids_kept_ms) && lists->n_ids < replica->ids_max;
-    return !place->note.sent || replica_lists_whole(lists, &place->note.counts, early)
+    bool early = is_early(place, replica->ids_kept_ms);
+    return !place->note.sent ||
+                   replica_lists_whole(lists, &place->note.counts, early, replica->ids_max)
                ? VERDICT_AGAIN
                : VERDICT_UNKNOWN;
 }

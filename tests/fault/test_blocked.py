@@ -191,6 +191,7 @@ def test_attached_and_altered_since(engine, store, home):
         half.ends_well()
 
 
+@pytest.mark.versions
 @pytest.mark.parametrize("engine_name,store_name", [("26.7", "sqlite")])
 @pytest.mark.parametrize("before", [5, 0])
 def test_never_sent_and_much_has_happened_since(engine, store, home, before):
@@ -208,6 +209,31 @@ def test_never_sent_and_much_has_happened_since(engine, store, home, before):
     until(lambda: int(engine.value(f"SELECT substring(min(name), 5) FROM system.zookeeper WHERE path = '{path}/log'")) >= 10, seconds=60)
     half.start()
     half.ends_well()
+
+
+@pytest.mark.versions
+@pytest.mark.parametrize("engine_name,store_name", [("26.7", "sqlite")])
+@pytest.mark.parametrize("deduplicates", [True, False])
+def test_attached_and_much_has_happened_since(engine, store, home, deduplicates):
+    """The parts are merged away, and ZooKeeper's log has forgotten them. Without their ids, nothing is known."""
+    path = f"/tables/{home.name}"
+    definition = f"ENGINE = ReplicatedMergeTree('{path}', '{{replica}}') PARTITION BY toYYYYMM(d) ORDER BY a"
+    definition += forgets_soon(engine) + ("" if deduplicates else ", replicated_deduplication_window = 0")
+    half = Half(engine, store, home, definition, fault="commit.attach:after")
+    for number in range(40):
+        engine.query(f"INSERT INTO {half.table} VALUES ('2024-0{1 + number % 3}-01', {1000 + number}, 'x')")
+    engine.query(f"OPTIMIZE TABLE {half.table} FINAL")
+    oldest = f"SELECT substring(min(name), 5) FROM system.zookeeper WHERE path = '{path}/log'"
+    registered = f"SELECT count() FROM system.zookeeper WHERE path = '{path}/replicas/r1/parts'"
+    until(lambda: int(engine.value(oldest)) >= 10 and engine.value(registered) == "3", seconds=60)
+    half.start()
+    if deduplicates:
+        half.ends_well()
+    else:
+        half.life.client.commit(half.xid).fails("BLOCKED")
+        assert "no longer known" in half.life.client.get(half.xid).ok()["reason"]
+        assert engine.count(half.table) == 60
+        half.life.stop()
 
 
 @pytest.fixture
