@@ -33,8 +33,9 @@ struct exam {
     char *database, *table; /* the request's, or those behind an Alias */
     unsigned n_aliases;
     struct view_graph *graph;
-    size_t filled; /* the graph's table that a step for each table is at */
-    size_t view;   /* the graph's view that check_select is at */
+    size_t filled;       /* the graph's table that a step for each table is at */
+    size_t view;         /* the graph's view that check_select is at */
+    bool view_is_broken; /* check_select has said so */
     char *xid;
 };
 
@@ -219,7 +220,9 @@ static void select_described(void *arg, const struct ch_answer *answer)
         const char *schema = exam->graph->tables[i].schema;
         is_sure = is_sure && !(schema && strstr(schema, "EPHEMERAL"));
     }
-    if (answer->ch_code == CH_UNKNOWN_IDENTIFIER || answer->ch_code == CH_UNKNOWN_TABLE)
+    bool fails = answer->ch_code == CH_UNKNOWN_IDENTIFIER || answer->ch_code == CH_UNKNOWN_TABLE;
+    exam->view_is_broken |= fails && is_sure;
+    if (fails)
         finding_set(exam->finding, is_sure ? DOCTOR_FAILED : DOCTOR_WARNING,
                     "the materialized view %s.%s reads a %s that ClickHouse does not find, so "
                     "INSERTs %sfail, also direct ones: mend or drop the view",
@@ -291,6 +294,8 @@ static void removed(void *arg, const struct error *error)
 static void written(void *arg, const struct error *error)
 {
     struct exam *exam = arg;
+    if (error && error->code == CHXA_E_CLICKHOUSE_REJECTED && exam->view_is_broken)
+        error = NULL; /* the same fault, in words about a scratch table */
     if (error)
         finding_fail(exam->finding, exam->coord, error);
     if (exam->coord->halted)
