@@ -6,6 +6,7 @@ import urllib.parse
 import pytest
 
 import servers
+import versions
 from clickhouse_http import ask
 from profiled import BOTH, NEWER, accounts, engine, settings  # noqa: F401
 from rest import Client, until
@@ -128,6 +129,7 @@ def test_callers_do_not_share_a_batch(only_26, engine, node, xid):
 
 @pytest.mark.versions
 def test_formats(engine, node):
+    versions.skip_unless_users(engine.server.version)
     table = engine.make("t", "k UInt8, s String", PLAIN)
     json, csv = (f"INSERT INTO {table} FORMAT {name}" for name in ("JSONEachRow", "CSV"))
     same_as_direct(engine, node, "strict", table, json, [b'{"kk":1}'], 117)

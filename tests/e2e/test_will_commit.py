@@ -8,6 +8,7 @@ from fixtures import sqlite as store_name  # noqa: F401
 from kazoo.client import KazooClient
 from rest import Client, until
 from tables import Engine
+from versions import CHOSEN, skip_unless_users
 
 pytestmark = [pytest.mark.parametrize("engine_name", ["26.7"]), pytest.mark.versions]
 limits_size = pytest.mark.versions(since="26.9")
@@ -135,6 +136,7 @@ class Stingy(servers.ClickHouse26):
 @pytest.mark.versions(since="25.8")
 def test_the_account_may_not_insert(engine_name, home, start_node, xid):
     """It may copy the table, but its ATTACH would be denied."""
+    skip_unless_users(CHOSEN)
     server = Stingy(home / "stingy").start()
     try:
         engine = Engine(server, "readable")

@@ -69,10 +69,12 @@ class Story:
         """The cut can take away a part that a replica has published, and nobody knows whether another one has fetched
         it. The operator looks; this table has no other replica. 26.7 would drop an equal clone as a repeat."""
         answer = self.machine.life.client.commit(self.xid)
-        told = answer.code == "BLOCKED" and re.search(r"the file (\S+)\. If .*'back (\d+) ;'", answer.error["message"])
+        asks = r"the first is (\d+)_.*the file (\S+)\. If .*'back (\d+) ;'"
+        told = answer.code == "BLOCKED" and re.search(asks, answer.error["message"])
         if told and self.replicated:
-            path, number = told.groups()
-            for clone in self.engine.paths(self.name)[0].glob(f"detached/*_{number}_0"):
+            partition, path, number = told.groups()
+            detached = self.engine.paths(self.name)[0] / "detached"
+            for clone in {*detached.glob(f"*_{number}_0"), *detached.glob(f"broken*_{partition}_*")}:
                 shutil.rmtree(clone)
             with open(path, "a") as journal:
                 journal.write(f"{'back' if self.engine.is_old else 'anew'} {number} ;\n")
