@@ -359,6 +359,14 @@ static int table_refused(struct graph_load *load, size_t table, int code, struct
         const struct view *view = load->graph->views;
         while (view->target != table)
             view++;
+        if (code == CHXA_E_TARGET_NOT_FOUND)
+            return load->code = error_set(
+                       &load->error, CHXA_E_TARGET_HAS_VIEWS,
+                       "rows for %s.%s cannot be staged, they feed the materialized view "
+                       "%s.%s, whose target cannot take them: %s. Create that table, drop "
+                       "the view, or write with views=skip",
+                       load->root.database, load->root.table, view->database, view->name,
+                       error_message(error));
         return refuse(load, view->database, view->name,
                       "whose target cannot take them: ", error_message(error));
     }

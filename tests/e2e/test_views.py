@@ -303,6 +303,16 @@ def test_harmless_alters(engine, client, xid):
     assert engine.count(source) == 900 and engine.value(f"SELECT sum(n), any(more) FROM {sums}") == "900\tm"
 
 
+def test_a_view_whose_target_was_dropped(only_26, engine, client, xid):
+    source, sums = engine.make("src", SOURCE, PARTED), engine.make("sums", *SUMS)
+    view(engine, "v", source, sums)
+    engine.query(f"DROP TABLE {sums}")
+    client.begin(xid).ok(201)
+    message = client.write(xid, f"INSERT INTO {source} FORMAT TSV", ROWS).fails("TARGET_HAS_VIEWS").error["message"]
+    assert f"{engine.database}.sums does not exist" in message
+    assert "Create that table, drop the view" in message
+
+
 def test_hidden_views(only_26, engine, start_node, xid):
     """The account must see every view that an INSERT fires: here one is in a database that it has no rights in."""
     hidden = Engine(engine.server, f"hidden{engine.database}")
