@@ -87,6 +87,11 @@ int chxa_choice(const char *text, const char *choices)
     }
 }
 
+bool chxa_has_prefix(const char *text, const char *prefix)
+{
+    return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
 bool chxa_has_word(const char *words, const char *word,
                    int (*compare)(const char *, const char *, size_t))
 {

@@ -97,11 +97,6 @@ static char *url_value(const struct row *row)
 
 /* ---- which settings apply ---- */
 
-static bool starts_with(const char *name, const char *prefix)
-{
-    return strncmp(name, prefix, strlen(prefix)) == 0;
-}
-
 /* True for settings that stay the node's, whatever the caller's profile says. */
 static bool stays(const struct row *row)
 {
@@ -118,16 +113,16 @@ static bool stays(const struct row *row)
         return strcmp(row->value, "0") == 0;
     /* A limit for a user would count, and limit, all statements of the node. */
     return insert_setting_refused(name) || chxa_has_word(names, name, strncmp) ||
-           starts_with(name, "http_") || strstr(name, "_http_") || strstr(name, "_for_user") ||
+           chxa_has_prefix(name, "http_") || strstr(name, "_http_") || strstr(name, "_for_user") ||
            strstr(name, "_for_all_users");
 }
 
 /* True for settings that cannot change the rows: limits on resources, priorities, logging. */
 static bool is_about_resources(const char *name)
 {
-    return (starts_with(name, "max_") && strcmp(name, PARTITIONS_MAX) != 0) ||
-           starts_with(name, "min_") || starts_with(name, "log_") || strstr(name, "timeout") ||
-           strstr(name, "priority") || strcmp(name, "workload") == 0;
+    return (chxa_has_prefix(name, "max_") && strcmp(name, PARTITIONS_MAX) != 0) ||
+           chxa_has_prefix(name, "min_") || chxa_has_prefix(name, "log_") ||
+           strstr(name, "timeout") || strstr(name, "priority") || strcmp(name, "workload") == 0;
 }
 
 /* True if the row's constraints allow another value. */

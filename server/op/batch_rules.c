@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "format/batch_values.h"
+#include "proto/text.h"
 #include "sql/view_groups.h"
 #include "sql/view_rows.h"
 #include "sql/view_text.h"
@@ -21,11 +22,6 @@
 #define MEMORY_BYTES_ENOUGH 1e9
 /* A limit on an INSERT's time must leave room for this many times batch_age_ms. */
 #define AGES_ENOUGH 3
-
-static bool has_prefix(const char *text, const char *prefix)
-{
-    return strncmp(text, prefix, strlen(prefix)) == 0;
-}
 
 static bool is_values(const struct insert_head *head)
 {
@@ -130,8 +126,8 @@ static bool limit_joins(const struct write_insert *insert, const struct config *
         return limit >= MEMORY_BYTES_ENOUGH;
     /* These apply to the SELECTs of views. */
     return insert->graph->n_views == 0 ||
-           !(has_prefix(name, "max_rows_to_") || has_prefix(name, "max_bytes_to_") ||
-             has_prefix(name, "max_rows_in_") || has_prefix(name, "max_bytes_in_"));
+           !(chxa_has_prefix(name, "max_rows_to_") || chxa_has_prefix(name, "max_bytes_to_") ||
+             chxa_has_prefix(name, "max_rows_in_") || chxa_has_prefix(name, "max_bytes_in_"));
 }
 
 static bool setting_joins(const struct write_insert *insert, const struct config *config,

@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "proto/member.h"
+#include "proto/text.h"
 #include "sql/insert_lexer.h"
 #include "sql/view_rows.h"
 
@@ -21,11 +22,6 @@ static const struct {
     {"sumIf", "sum"}, {"min", "min"},       {"max", "max"},
     {"any", "any"},   {"sumMap", "sumMap"}, {"anyLast", "anyLast"},
 };
-
-static bool has_prefix(const char *text, const char *prefix)
-{
-    return strncmp(text, prefix, strlen(prefix)) == 0;
-}
 
 static struct insert_lexer lexer_of(const char *text)
 {
@@ -44,7 +40,8 @@ static char *take_until(struct insert_lexer *lexer, const char *mark, bool *ret_
     *ret_found = false;
     for (; token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(lexer)) {
         const char *at = lexer->text + token.begin;
-        *ret_found = depth == 0 && token.end - token.begin == strlen(mark) && has_prefix(at, mark);
+        *ret_found =
+            depth == 0 && token.end - token.begin == strlen(mark) && chxa_has_prefix(at, mark);
         if (*ret_found)
             break;
         if (token.kind == TOKEN_CHAR)
@@ -119,8 +116,8 @@ static char *only_call(const char *expression)
 
 static bool is_number(const char *type)
 {
-    return has_prefix(type, "Int") || has_prefix(type, "UInt") || has_prefix(type, "Float") ||
-           has_prefix(type, "Decimal");
+    return chxa_has_prefix(type, "Int") || chxa_has_prefix(type, "UInt") ||
+           chxa_has_prefix(type, "Float") || chxa_has_prefix(type, "Decimal");
 }
 
 /* Without GROUP BY, a view gives a row even if its WHERE leaves none. Its zeros change no sum. */
@@ -129,14 +126,14 @@ static bool merges_continue(const char *function, const char *type, bool sums, b
     const char *simple = strstr(function, "SimpleState");
     size_t len = simple ? (size_t)(simple - function) : strlen(function);
     if (simple == NULL && strstr(function, "State"))
-        return has_prefix(type, "AggregateFunction(");
+        return chxa_has_prefix(type, "AggregateFunction(");
     for (size_t i = 0; i < sizeof functions / sizeof functions[0]; i++) {
         if (strlen(functions[i].function) != len ||
             strncasecmp(function, functions[i].function, len) != 0)
             continue;
         bool adds = strcmp(functions[i].joined_by, "sum") == 0;
         char *wanted = mem_printf("SimpleAggregateFunction(%s,", functions[i].joined_by);
-        bool fits = has_prefix(type, wanted) || (adds && sums && is_number(type));
+        bool fits = chxa_has_prefix(type, wanted) || (adds && sums && is_number(type));
         free(wanted);
         return fits && (adds || has_keys);
     }
