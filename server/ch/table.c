@@ -62,6 +62,8 @@ struct loading {
     /* A replicated table is queried several times per transaction, and one disk needs no policy. If
      * it got more disks, this load finds them by their paths. */
     bool skips_volumes;
+    /* The metadata version makes the query half as slow again, and only a replica needs it. */
+    bool asks_version;
     bool woken;      /* we have made ClickHouse load the table */
     bool has_secret; /* ClickHouse has hidden a piece of the definition */
     /* UUID of the table that rows were staged for, or else of the cached table. "": the table had
@@ -207,11 +209,12 @@ static void put_which(struct buf *sql, struct loading *const *loadings, size_t n
 }
 
 /* Each row has a kind, its texts, and the table that they belong to. The metadata version is
- * fetched only for a single table. If the server had no metadata versions when chxad started, that
+ * fetched only for a single table that asks for it. If the server had no metadata versions when chxad started, that
  * field holds the server's version instead. */
 static char *load_sql(const struct ch_caps *caps, struct loading *const *loadings, size_t n)
 {
     const char *database = loadings[0]->table.database, *name = loadings[0]->table.table;
+    bool with_version = caps->has_metadata_version && n == 1 && loadings[0]->asks_version;
     struct buf sql = {0};
     /* Read system.tables only once: it is the slow part. */
     sql_put(&sql,
@@ -221,12 +224,12 @@ static char *load_sql(const struct ch_caps *caps, struct loading *const *loading
             " create_table_query, %s, %s, ",
             caps->has_uuid ? "toString(uuid)" : "''", caps->has_unique_key ? "unique_key" : "''",
             caps->has_disks ? "storage_policy" : "''");
-    if (caps->has_metadata_version && n == 1)
+    if (with_version)
         sql_put(&sql, VERSION ", toString(" REPLICA ")", database, name, database, name, database,
                 name);
     else
         buf_puts(&sql, caps->has_metadata_version ? "''" : "version()");
-    if (caps->has_metadata_version && n == 1 && caps->hides_zookeepers)
+    if (with_version && caps->hides_zookeepers)
         sql_put(&sql,
                 ", toString((SELECT count() FROM system.replicas WHERE database = %q AND table = %q"
                 " AND zookeeper_name != 'default'))",
@@ -885,6 +888,19 @@ static void take_rows(struct loading *loading, const json_t *rows)
         table_read(loading);
 }
 
+static bool needs_version(const struct loading *loading, const json_t *rows)
+{
+    const char *engine = member_at(row_of(rows, "table"), TABLE_ENGINE);
+    return loading->caps->has_metadata_version &&
+           strncmp(engine, "Replicated", strlen("Replicated")) == 0;
+}
+
+static void load_with_version(struct loading *loading)
+{
+    loading->asks_version = true;
+    load_alone(loading);
+}
+
 static void table_answered(void *arg, const struct ch_answer *answer)
 {
     struct loading *loading = arg;
@@ -895,7 +911,11 @@ static void table_answered(void *arg, const struct ch_answer *answer)
         return;
     }
     json_t *root = json_loadb(answer->body, answer->body_bytes, JSON_ALLOW_NUL, NULL);
-    take_rows(loading, json_object_get(root, "data"));
+    const json_t *rows = json_object_get(root, "data");
+    if (!loading->asks_version && needs_version(loading, rows))
+        load_with_version(loading);
+    else
+        take_rows(loading, rows);
     json_decref(root);
 }
 
@@ -921,13 +941,6 @@ static json_t *rows_of_table(const json_t *rows, const struct ch_table *table)
     return own;
 }
 
-static bool needs_version(const struct loading *loading, const json_t *rows)
-{
-    const char *engine = member_at(row_of(rows, "table"), TABLE_ENGINE);
-    return loading->caps->has_metadata_version &&
-           strncmp(engine, "Replicated", strlen("Replicated")) == 0;
-}
-
 static void several_answered(void *arg, const struct ch_answer *answer)
 {
     struct together *together = arg;
@@ -942,7 +955,7 @@ static void several_answered(void *arg, const struct ch_answer *answer)
                 error_set(&loading->error, answer->code, "%s", error_message(answer->error));
             loaded(loading);
         } else if (needs_version(loading, own)) {
-            load_alone(loading);
+            load_with_version(loading);
         } else {
             take_rows(loading, own);
         }
@@ -1060,6 +1073,7 @@ static struct loading *loading_new(struct table_cache *cache, const struct ch_ca
     if (wanted->staged || known)
         loading->staged_uuid =
             table_schema_uuid(wanted->staged ? wanted->staged : known->table.schema);
+    loading->asks_version = known && known->table.replicated;
     loading->skips_volumes =
         known && known->table.replicated && known->table.n_disks == 1 && !known->table.tiered;
     if (known && known->table.definition) {
