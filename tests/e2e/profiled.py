@@ -33,6 +33,8 @@ NEWER = {
     "verbose": settings(show_table_uuid_in_table_create_query_if_not_nil=1),
     "careful": fixed("max_table_size_to_drop"),
     "stable": fixed("allow_suspicious_codecs"),
+    "threaded": settings(max_threads=4) + fixed("max_threads"),
+    "parallel": fixed("output_format_parallel_formatting"),
     "asynchronous": settings(async_insert=1) + fixed("async_insert"),
     "sequential": settings(insert_quorum=2, insert_quorum_parallel=0),
     "tokyo": settings(session_timezone="Asia/Tokyo"),

@@ -23,6 +23,26 @@ def test_the_profile_of_the_node(engine, start_node, xid, user):
     assert (engine.count(source), engine.count(pair.here)) == (1, 1)
 
 
+@pytest.mark.parametrize("user", ["threaded", "parallel"])
+def test_settings_that_only_save_time_give_way_to_a_constraint(only_26, engine, start_node, xid, user):
+    table = engine.make("t", COLUMNS, "ENGINE = MergeTree ORDER BY k")
+    client = Client(start_node(engine, "sqlite", clickhouse_user=user).url, headers={"X-ClickHouse-User": user})
+    client.prepared(xid, INSERT.format(table), ROW)
+    client.commit(xid).ok()
+    assert engine.count(table) == 1
+
+
+def test_a_small_write_has_one_thread_unless_its_client_says_otherwise(only_26, engine, start_node, xid):
+    columns = "k UInt8, pad String, parallel UInt8 MATERIALIZED getSetting('input_format_parallel_parsing')"
+    table = engine.make("t", columns, "ENGINE = MergeTree ORDER BY k")
+    client, insert = Client(start_node(engine, "sqlite").url), f"INSERT INTO {table} FORMAT TSV"
+    client.written(xid, insert, b"1\t\n")
+    client.write(xid, insert, b"2\t\n", input_format_parallel_parsing=1).ok()
+    client.write(xid, insert, b"3\t" + b"x" * (1 << 20) + b"\n").ok()
+    client.commit(xid).ok()
+    assert engine.server.rows(f"SELECT parallel FROM {table} ORDER BY k") == [["0"], ["1"], ["1"]]
+
+
 def test_a_time_limit_is_named(engine, start_node, xid):
     table = engine.make("t", "k UInt64", "ENGINE = MergeTree ORDER BY k")
     client = Client(start_node(engine, "sqlite", clickhouse_user="hasty").url, headers={"X-ClickHouse-User": "hasty"})

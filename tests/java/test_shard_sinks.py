@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """JDBC, Connect and Flink write to a Distributed table, and an update or a delete reaches the shard of its key."""
 
+import contextlib
+
 import pytest
 
 from conftest import JVM, options, run
@@ -8,6 +10,7 @@ from connect_driver import Connect
 from test_flink import Jobs
 from test_flink_tables import UPDATES, refuse, succeed
 from test_jdbc import jdbc  # noqa: F401
+from test_relay import Balancer
 
 CHANGES = "n Int64, s String, _version UInt64, is_deleted UInt8"
 REPLACING = "ReplacingMergeTree(_version, is_deleted)"
@@ -127,6 +130,25 @@ def test_a_flink_job_that_fails(shards, flink, classes, tmp_path):
         "100000\t100000\t[0]",
         "100000\t100000\t[1]",
     ]
+
+
+@pytest.mark.slow
+def test_sinks_that_reach_only_a_load_balancer(start_shards, jars, flink, classes, tmp_path):
+    shards = start_shards(forward="true")
+    for name in ("t", "records"):
+        shards.make(name, "n Int64, s String", "ORDER BY n", "n")
+    with contextlib.closing(Balancer(shards.nodes)) as balancer:
+        jobs = Jobs(flink, classes, shards.engines[0], [balancer], tmp_path)
+        assert "induced" in jobs.run(rows=200_000, failSnapshot=4, failComplete=9)
+        connect = Connect(jars["connect"], shards.database)
+        try:
+            for first in (0, 10):
+                records = [{"n": n, "s": ""} for n in range(first, first + 10)]
+                assert connect.load([balancer], records, {"table": "records"}) == {}
+        finally:
+            connect.send("reset")
+    assert shards.query_all("SELECT count(), uniqExact(n) FROM {db}.t_local") == ["100000\t100000"] * 2
+    assert shards.query_all("SELECT count(), uniqExact(n) FROM {db}.records_local") == ["10\t10"] * 2
 
 
 @pytest.mark.slow

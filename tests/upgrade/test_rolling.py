@@ -6,6 +6,7 @@ import pytest
 import old_data
 import released
 import stored
+from node import Node
 from old_data import begun, keys
 from rest import until
 from tables import Engine
@@ -112,3 +113,25 @@ def test_an_old_node_is_abandoned_and_comes_back(revision, engine, other, node_o
     two.commit(two.request("POST", "/v1/lost?name=t-x").ok()["xid"]).ok()
     assert keys(other, "t") == [1, 2, 3]
     assert tree.get("format") == "2"
+
+
+def test_no_transaction_spans_nodes_beside_an_old_one(engine_name, store_name, start_shards, other, home):
+    """It could not read a root or a branch, and might end one by itself."""
+    shards = start_shards(upgrade_wait_ms=0)
+    insert = f"INSERT INTO {shards.make('t', 'k UInt32')} FORMAT TSV"
+    old = Node(home / "old", "old", shards.store, other.server, {"session_timeout_ms": 2000})
+    with stored.opened(shards.store) as tree:
+        try:
+            old.run("7a0c8d8")
+            until(lambda: tree.get("format") == "1")
+            shards.client.begin("x").ok(201)
+            refused = shards.client.write("x", insert, b"0\n1\n").fails("NOT_READY")
+            assert "upgrade the nodes of older releases" in refused.error["message"]
+            assert list(old_data.listed(shards.client)) == ["x"]
+            old.stop()
+        finally:
+            old.kill()
+        until(lambda: tree.get("format") == "2")
+    until(lambda: shards.client.write("x", insert, b"0\n1\n").code != "NOT_READY")
+    shards.client.commit("x").ok()
+    assert shards.counts("t_local") == [1, 1]
