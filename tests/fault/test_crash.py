@@ -716,7 +716,7 @@ def assert_visited(visits, steps):
         assert visits[f"{step}:sent"] or step in WITHOUT_SENT, f"{step} does not call op_sent; if it only reads, add it to WITHOUT_SENT"
 
 
-@pytest.mark.parametrize("engine_name,store_name", PAIRS)
+@pytest.mark.parametrize("engine_name,store_name", [PAIRS[0], pytest.param(*PAIRS[1], marks=pytest.mark.slow)])
 def test_every_step_of_the_tables_is_visited(world, engine_name, store_name):
     visits = collections.Counter()
     for story in STORIES:
@@ -729,11 +729,11 @@ SAMPLE = {  # heads of the names of steps
     "commit": "",
     "chunks": ("commit.check", "commit.look", "commit.clone", "commit.move", "commit.send", "commit.attach", "commit.verify"),
     "promise": "",
-    "rollback": "",
+    "rollback": "rollback.",
     "views": ("write.views", "write.scratch", "write.insert", "write.link", "write.record", "prepare.", "commit.decide", "commit.attach"),
     "quorum": "",
     "batch": ("write.", "prepare."),
-    "sink": "",
+    "sink": ("begin.", "write.fence", "sink_"),
     "recover": "recover",
     "half": ("commit.quiet", "commit.look", "rollback.clear"),
     "blocked": ("commit.retreat", "commit.block", "commit.mend"),

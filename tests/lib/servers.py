@@ -328,6 +328,8 @@ CONFIG_26 = """<clickhouse>
   {for_replicas}<listen_host>127.0.0.1</listen_host>{settings}
   <logger><log>{folder}/engine.log</log><level>warning</level></logger>
   <timezone>UTC</timezone>
+  <!-- Dozens of idle servers would each read their memory use 20 times a second. -->
+  <memory_worker_period_ms>1000</memory_worker_period_ms>
   <!-- A server's default. The engine in the library has 0; a test that needs that says so in its table's SETTINGS. -->
   <merge_tree><old_parts_lifetime>480</old_parts_lifetime></merge_tree>
   <storage_configuration>
