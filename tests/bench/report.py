@@ -243,6 +243,8 @@ def page_section(kind, cases, result, titles, plots):
             f"  revision {machine['revision']}; load average before it {machine['load_average']:.1f}"
             for machine in result["machines"]
         ]
+        if any(machine.get("lacks_journal") for machine in result["machines"]):
+            lines.append("* The disk had ext4 without a journal, which [creates files slowly](tuning.md#memory-files-disk).")
         if any(machine["load_average"] > machine["cores"] for machine in result["machines"]):
             lines.append("* The machine was busy with other things besides. What was timed then proves nothing.")
         return "\n".join(lines)
