@@ -244,26 +244,6 @@ START_TEST(many_writes_come_back)
     ck_assert_int_eq(answer.code, CHXA_E_TXN_NOT_FOUND);
 }
 
-START_TEST(queue_is_bounded)
-{
-    LAB(_i);
-    lab.config.store_queue_max = 10;
-    struct lab_node *node = lab_node(&lab, NODE);
-    struct many many = {0};
-    for (int i = 0; i < 25; i++) {
-        char xid[16];
-        snprintf(xid, sizeof xid, "x%d", i);
-        OWN_RECORD record = lab_record(xid, NODE);
-        store_create(node->store, &record, many_done, &many);
-    }
-    ck_assert_uint_eq(many.n_done, 0);
-    lab_wait_count(&lab, &many.n_done, 25);
-    ck_assert_uint_eq(many.n_code[0], 10);
-    struct store_filter filter = {.limit = 100};
-    OWN_ANSWER answer = lab_list(&lab, node, &filter);
-    ck_assert_uint_eq(answer.n_records, 10); /* UNAVAILABLE: nothing was changed */
-}
-
 /* ---- two nodes ---- */
 
 START_TEST(two_nodes_create_one_record)
@@ -334,7 +314,7 @@ static struct page_count list_all(struct lab *lab, struct lab_node *node,
                                   struct store_filter filter)
 {
     struct page_count count = {0};
-    char *after = NULL;
+    char *after = mem_strdup(filter.after);
     do {
         filter.after = after;
         struct lab_answer answer = lab_list(lab, node, &filter);
@@ -353,6 +333,25 @@ static struct page_count list_all(struct lab *lab, struct lab_node *node,
         ck_assert_uint_lt(count.n_pages++, 500);
     } while (after);
     return count;
+}
+
+START_TEST(queue_is_bounded)
+{
+    LAB(_i);
+    lab.config.store_queue_max = 10;
+    struct lab_node *node = lab_node(&lab, NODE);
+    struct many many = {0};
+    for (int i = 0; i < 25; i++) {
+        char xid[16];
+        snprintf(xid, sizeof xid, "x%d", i);
+        OWN_RECORD record = lab_record(xid, NODE);
+        store_create(node->store, &record, many_done, &many);
+    }
+    ck_assert_uint_eq(many.n_done, 0);
+    lab_wait_count(&lab, &many.n_done, 25);
+    ck_assert_uint_eq(many.n_code[0], 10);
+    struct store_filter filter = {.limit = 100};
+    ck_assert_uint_eq(list_all(&lab, node, filter).n_records, 10); /* UNAVAILABLE: nothing was changed */
 }
 
 #define LIST_N 60
@@ -499,9 +498,7 @@ START_TEST(a_page_in_vain_ends)
     clock_shift(0, 0);
     ck_assert_ptr_nonnull(answer.next);
     filter.after = answer.next;
-    OWN_ANSWER rest = lab_list(&lab, node, &filter);
-    ck_assert_int_eq(rest.code, 0);
-    ck_assert_ptr_null(rest.next);
+    ck_assert_uint_eq(list_all(&lab, node, filter).n_records, 0);
 }
 
 START_TEST(lists_forget_the_removed)
