@@ -13,6 +13,10 @@
 #define NS_PER_S    1000000000
 #define NS_PER_MS   1000000
 #define SETTLING_MS 1000 /* the coarsest timestamp resolution of a filesystem in use */
+/* A filesystem with finer timestamps takes them from the kernel's clock, which ticks every 10 ms at
+ * the least. */
+#define TICK_NS          10000000
+#define FINE_SETTLING_MS 50
 
 char *table_definition_path(const char *server_path, const char *database, const char *table)
 {
@@ -62,5 +66,6 @@ bool table_stamp_equal(const struct table_stamp *a, const struct table_stamp *b)
 bool table_stamp_settled(const struct table_stamp *stamp, int64_t now_ms)
 {
     int64_t age_ms = now_ms - stamp->changed_ns / NS_PER_MS;
-    return stamp->inode != 0 && age_ms > SETTLING_MS;
+    bool is_fine = stamp->changed_ns % TICK_NS != 0;
+    return stamp->inode != 0 && age_ms > (is_fine ? FINE_SETTLING_MS : SETTLING_MS);
 }

@@ -95,11 +95,15 @@ START_TEST(test_settled)
     struct table_stamp stamp;
     write_file(path, "ATTACH TABLE t");
     ck_assert(table_stamp_read(path, folder, &stamp));
+    stamp.changed_ns -= stamp.changed_ns % 1000000000; /* as on a disk that keeps whole seconds */
     int64_t changed_ms = stamp.changed_ns / 1000000;
     ck_assert(!table_stamp_settled(&stamp, changed_ms));
     ck_assert(!table_stamp_settled(&stamp, changed_ms + 1000));
     ck_assert(table_stamp_settled(&stamp, changed_ms + 1001));
     ck_assert(!table_stamp_settled(&stamp, changed_ms - 3600000)); /* a clock that was set back */
+    stamp.changed_ns += 123;
+    ck_assert(!table_stamp_settled(&stamp, changed_ms + 50));
+    ck_assert(table_stamp_settled(&stamp, changed_ms + 51));
 }
 
 int main(void)
