@@ -46,6 +46,7 @@ function(chxa_test source)
   set(target ${kind}_${layer}_${name})
   add_executable(${target} ${source})
   target_include_directories(${target} PRIVATE ${CMAKE_SOURCE_DIR}/tests)
+  target_compile_options(${target} PRIVATE -O0) # compiles several times faster; the code under test stays optimized
   # Only where it is wanted: a path in every compilation would keep checkouts from sharing a compiler cache.
   file(STRINGS ${source} names_the_tree REGEX CHXA_SOURCE_DIR LIMIT_COUNT 1)
   if(names_the_tree)

@@ -117,6 +117,7 @@ def test_a_table_that_does_not_fit(engine, node, sql):
     assert "fit" not in output, output[-3000:]
 
 
+@pytest.mark.slow
 def test_address_of_clickhouse(engine, sql):
     """It knows the columns, too. The submission fails all the same."""
     engine.make("t", "n Int64", "ENGINE = MergeTree ORDER BY n")

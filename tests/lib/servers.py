@@ -10,7 +10,6 @@ As a program it starts servers, puts their addresses into the environment and ru
 """
 import argparse
 import atexit
-import ctypes
 import http.client
 import os
 import pathlib
@@ -41,9 +40,6 @@ VEGA = CACHE / "vega-datasets-3.2.1" / "data"
 # So that counts and hashes of dates are the same on every machine.
 ENVIRONMENT = {**os.environ, "TZ": "UTC", "LC_ALL": "C.UTF-8"}
 
-_PR_SET_PDEATHSIG = 1
-_libc = ctypes.CDLL(None, use_errno=True)
-
 
 def memcheck():
     """The command that watches a program's memory: valgrind, or nothing where a sanitizer in the program does."""
@@ -70,10 +66,9 @@ def free_port():
     raise ServerFailed("no free port")
 
 
-def _die_with_parent():
-    _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
-    # Ctrl-C at the terminal is for the test runner, which then stops the servers in order.
-    os.setpgid(0, 0)
+def child(command, **options):
+    """Starts a process that dies with ours. Ctrl-C at the terminal is for the test runner, which then stops its servers."""
+    return subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *map(str, command)], process_group=0, **options)
 
 
 class Server:
@@ -119,14 +114,13 @@ class Server:
     def spawn(self):
         self.spawned = time.monotonic()
         with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(
-                [str(word) for word in self.command()],
+            self.process = child(
+                self.command(),
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=subprocess.STDOUT,
                 cwd=self.folder,
                 env=self.environment(),
-                preexec_fn=_die_with_parent,
             )
 
     def wait_up(self):

@@ -351,7 +351,8 @@ START_TEST(queue_is_bounded)
     lab_wait_count(&lab, &many.n_done, 25);
     ck_assert_uint_eq(many.n_code[0], 10);
     struct store_filter filter = {.limit = 100};
-    ck_assert_uint_eq(list_all(&lab, node, filter).n_records, 10); /* UNAVAILABLE: nothing was changed */
+    ck_assert_uint_eq(list_all(&lab, node, filter).n_records,
+                      10); /* UNAVAILABLE: nothing was changed */
 }
 
 #define LIST_N 60
