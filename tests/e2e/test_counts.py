@@ -84,14 +84,12 @@ def test_statements(client, xid, warm_table, writes):
 def test_statements_after_an_alter(engine, client, xid, warm_table):
     """The definition is asked for again once it may have changed, and not before."""
     engine.query(f"ALTER TABLE {warm_table} ADD COLUMN more UInt8")
+    time.sleep(SETTLED_SECONDS)
     before = counters(client, "clickhouse_statements_total")
     transaction(client, warm_table, xid, 2)
     sent = counters(client, "clickhouse_statements_total") - before
-    # Within a second of an ALTER nothing is believed: asked at the first write, at prepare, before the commit is decided
-    # and before its ATTACH. The new scratch table takes two questions more.
-    assert sent["select"] in (5, 6)
-    del sent["select"]
-    assert sent == {"insert": 2, "alter": 1, "create": 1}
+    # The definition at the first write, the new scratch table's folder, and the views at the prepare.
+    assert sent == {"select": 3, "insert": 2, "alter": 1, "create": 1}
 
 
 def store_costs(client, work):

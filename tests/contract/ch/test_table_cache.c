@@ -4,6 +4,8 @@
  */
 #include "contract/ch/ch_lab.h"
 
+#include "base/clock.h"
+
 #define SETTLED_US 1100000u /* see table_stamp.c */
 #define TABLE      "cached"
 
@@ -79,12 +81,14 @@ START_TEST(test_young)
 {
     make_known();
     lab_sql("ALTER TABLE " LAB_DATABASE "." TABLE " ADD COLUMN c UInt8");
+    clock_shift(-60000, 0); /* keeps the file young, however long the queries take */
     ask_views(TABLE_KNOWN);
     ask_views(TABLE_KNOWN);
     lab_sql("CREATE MATERIALIZED VIEW " LAB_DATABASE
             ".mv ENGINE = MergeTree ORDER BY k AS SELECT k "
             "FROM " LAB_DATABASE "." TABLE);
     ck_assert_uint_eq(ask_views(TABLE_KNOWN), 1);
+    clock_shift(0, 0);
 }
 
 #define ALTER "ALTER TABLE " LAB_DATABASE "." TABLE " "
