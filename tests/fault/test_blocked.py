@@ -220,12 +220,12 @@ def test_attached_and_much_has_happened_since(engine, store, home, deduplicates)
     definition = f"ENGINE = ReplicatedMergeTree('{path}', '{{replica}}') PARTITION BY toYYYYMM(d) ORDER BY a"
     definition += forgets_soon(engine) + ("" if deduplicates else ", replicated_deduplication_window = 0")
     half = Half(engine, store, home, definition, fault="commit.attach:after")
-    for number in range(40):
-        engine.query(f"INSERT INTO {half.table} VALUES ('2024-0{1 + number % 3}-01', {1000 + number}, 'x')")
     engine.query(f"OPTIMIZE TABLE {half.table} FINAL")
+    for number in range(40):
+        engine.query(f"INSERT INTO {half.table} VALUES ('2024-06-01', {1000 + number}, 'x')")
     oldest = f"SELECT substring(min(name), 5) FROM system.zookeeper WHERE path = '{path}/log'"
-    registered = f"SELECT count() FROM system.zookeeper WHERE path = '{path}/replicas/r1/parts'"
-    until(lambda: int(engine.value(oldest)) >= 10 and engine.value(registered) == "3", seconds=60)
+    unmerged = f"SELECT countIf(match(name, '^20240[123]_.*_0$')) FROM system.zookeeper WHERE path = '{path}/replicas/r1/parts'"
+    until(lambda: int(engine.value(oldest)) >= 10 and engine.value(unmerged) == "0", seconds=60)
     half.start()
     if deduplicates:
         half.ends_well()
