@@ -62,7 +62,7 @@ struct loading {
     /* A replicated table is queried several times per transaction, and one disk needs no policy. If
      * it got more disks, this load finds them by their paths. */
     bool skips_volumes;
-    /* The metadata version makes the query half as slow again, and only a replica needs it. */
+    /* Only a replica needs the metadata version, which adds half to the query's time. */
     bool asks_version;
     bool woken;      /* we have made ClickHouse load the table */
     bool has_secret; /* ClickHouse has hidden a piece of the definition */
@@ -209,8 +209,8 @@ static void put_which(struct buf *sql, struct loading *const *loadings, size_t n
 }
 
 /* Each row has a kind, its texts, and the table that they belong to. The metadata version is
- * fetched only for a single table that asks for it. If the server had no metadata versions when chxad started, that
- * field holds the server's version instead. */
+ * fetched only for a single table that asks for it. If the server had no metadata versions when
+ * chxad started, that field holds the server's version instead. */
 static char *load_sql(const struct ch_caps *caps, struct loading *const *loadings, size_t n)
 {
     const char *database = loadings[0]->table.database, *name = loadings[0]->table.table;
