@@ -63,6 +63,11 @@ def time_limit(request):
     signal.signal(signal.SIGALRM, before)
 
 
+def renew_time_limit():
+    """For a test of hundreds of cases, whose time depends on the machine: each case has the limit of a test."""
+    signal.alarm(TEST_SECONDS)
+
+
 @pytest.fixture(scope="session")
 def folder():
     folder = servers.Folder("chxa-e2e-")

@@ -21,10 +21,11 @@ import shutil
 import time
 
 import pytest
+from kazoo.client import KazooClient
 
 from rest import until
 import servers
-from fixtures import store_uri
+from fixtures import renew_time_limit, store_uri
 from life import EFFECTS, Life, PLACES, abandon
 from servers import ROOT
 
@@ -91,6 +92,8 @@ class World:
         self.make_store = make_store
         self.second = second
         self.life = None
+        self.zookeeper = KazooClient(engine.server.zookeeper.address)
+        self.zookeeper.start(timeout=60)
         self.stories, self.only, self.dies = STORIES, ONLY, DIES
         self.make_tables()
         self.new_life()
@@ -121,6 +124,7 @@ class World:
             self.engine.make(self.names[0], self.COLUMNS, "ENGINE = MergeTree PARTITION BY toYYYYMM(d) ORDER BY a"),
             self.engine.make(self.names[1], self.COLUMNS, f"ENGINE = {second} PARTITION BY toYYYYMM(d) ORDER BY a"),
         ]
+        self.detached = [path / "detached" for name in self.names for path in self.engine.paths(name)]
         self.expected = []
 
     def fresh_tables(self):
@@ -171,9 +175,9 @@ class World:
             want = [str(v) for v in (len(numbers), sum(numbers), len(numbers))]
             got = self.engine.value(f"SELECT count(), sum(a), uniqExact(a) FROM {table}").split()
             assert got == want, f"{table}: {got}, not {want}\n{log}"
-            assert self.engine.detached(name) == [], log
             if name == self.names[1] and "Replicated" in self.second:
                 self.check_replica(name)
+        assert [entry for folder in self.detached for entry in folder.iterdir()] == [], log
         assert not self.engine.staged(), f"staged: {self.engine.staged()}\n{log}"
         assert self.life.call(lambda c: c.list(unfinished=1)).ok()["transactions"] == [], log
 
@@ -182,7 +186,7 @@ class World:
         path = f"/tables/{self.engine.name}/{self.engine.database}/{name}/replicas/r1/parts"
         for _ in range(100):
             here = self.engine.query(f"SELECT name FROM system.parts WHERE active AND table = '{name}'").split()
-            there = self.engine.query(f"SELECT name FROM system.zookeeper WHERE path = '{path}'").split()
+            there = self.zookeeper.retry(self.zookeeper.get_children, path)  # system.zookeeper would read each child
             missing = set(here) - set(there)
             if not missing:
                 return
@@ -630,6 +634,8 @@ def world(engine, store_name, lab, home, second):
     world = World(engine, home, lambda folder: store_uri(store_name, lab, folder), second)
     yield world
     world.end_life()
+    world.zookeeper.stop()
+    world.zookeeper.close()
 
 
 def visited_by(world, story, key):
@@ -681,6 +687,7 @@ def note(world, story, fault, how):
 def tell_all(world, story, faults):
     fired, problems = 0, []
     for number, fault in enumerate(faults, 1):
+        renew_time_limit()
         if fault.startswith("write.scratch:"):
             world.fresh_tables()  # no scratch table for these is there yet
         try:

@@ -12,6 +12,7 @@ import shutil
 
 import pytest
 
+from fixtures import renew_time_limit
 from life import PLACES
 from power import Machine
 from rest import until
@@ -150,6 +151,7 @@ def test_a_scratch_table_loads_however_broken_it_is(machine, replicated):
 def test_matrix(machine, replicated, operation, names_first):
     """ZooKeeper's records never lose anything, so they are furthest ahead of a disk that got nothing by chance."""
     for place in places_of(machine, replicated, operation):
+        renew_time_limit()
         cut_at(machine, replicated, place, names_first)
 
 

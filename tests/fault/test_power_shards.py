@@ -12,6 +12,7 @@ import operator
 
 import pytest
 
+from fixtures import renew_time_limit
 from life import PLACES, Life
 from power import Disk
 from rest import until
@@ -157,4 +158,5 @@ def test_matrix(machines, heads, names_first):
     places = [name for name in machines.life.visits() if name.startswith(heads) and name.endswith(PLACES[-1])]
     assert len(places) > 3, places
     for place in filter(ONLY_THESE.match, places):
+        renew_time_limit()
         cut_at(machines, place, names_first)
