@@ -855,10 +855,10 @@ static void commit_cleared(struct op *op)
     op_next(op);
 }
 
-void commit_find_roots(struct commit *commit, bool with_node)
+void commit_find_roots(struct commit *commit)
 {
     mem_free_texts(commit->roots, commit->n_roots);
-    commit->roots = txn_roots(commit->op.txn, with_node, &commit->n_roots);
+    commit->roots = txn_roots(commit->op.txn, true, &commit->n_roots);
 }
 
 void commit_clear(struct op *op)
@@ -866,7 +866,7 @@ void commit_clear(struct op *op)
     struct commit *commit = (struct commit *)op;
     if (promise_delays(op))
         return;
-    commit_find_roots(commit, op->txn->record.heuristic == CHXA_HEURISTIC_HAZARD);
+    commit_find_roots(commit);
     if (commit->n_roots == 0) {
         op_next(op);
         return;

@@ -810,6 +810,18 @@ def test_the_end_of_a_transaction_waits_for_its_restore(world, engine_name, stor
     world.check()
 
 
+@pytest.mark.parametrize("engine_name,store_name", PAIRS[:1])
+def test_a_commit_that_reads_its_end_from_the_store_clears_up(world, engine_name, store_name):
+    """The stored record no longer names the disks, and no write has told this transaction of one."""
+    xid, restore = given_up(world)
+    restore()
+    world.life.arm("commit.record:after:lost")
+    world.life.call(lambda c: c.commit(f"{xid}:restored")).ok()
+    assert world.life.fired()
+    nothing_is_lost(world.engine)
+    world.check()
+
+
 @pytest.mark.big
 @pytest.mark.parametrize("engine_name,store_name", PAIRS)
 def test_told_to_stop_within_a_step(world, engine_name, store_name):
