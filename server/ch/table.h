@@ -33,6 +33,7 @@ struct ch_caps {
     bool has_parallel_quorum;     /* insert_quorum_parallel, and the function getSetting */
     bool has_lazy_tables;         /* databases may have lazy_load_tables, and would say so */
     bool converts_native;         /* input_format_native_allow_types_conversion */
+    bool reads_names;             /* input_format_with_names_use_header */
     bool has_disk_setting;        /* a table may name a `disk` in place of a storage policy */
     bool has_dependencies;        /* system.tables.loading_dependencies_database */
     bool limits_size;             /* the server's configuration sets a limit of table_size.h */

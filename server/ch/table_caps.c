@@ -119,7 +119,8 @@ static const struct setting drop_settings[] = {
 };
 
 /* Other settings that we probe for. */
-static const char *const query_settings[] = {"insert_keeper_max_retries", "insert_quorum_parallel"};
+static const char *const query_settings[] = {"insert_keeper_max_retries", "insert_quorum_parallel",
+                                             "input_format_with_names_use_header"};
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -254,6 +255,7 @@ static void caps_read(const char *body, struct ch_caps *caps)
     caps->has_parallel_quorum = has_line(body, "setting", "insert_quorum_parallel");
     caps->has_lazy_tables = has_line(body, "column databases", "engine_full");
     caps->converts_native = has_line(body, "setting", "input_format_native_allow_types_conversion");
+    caps->reads_names = has_line(body, "setting", "input_format_with_names_use_header");
     caps->has_disk_setting = has_line(body, "merge_tree", "disk");
     caps->checks_references = has_line(body, "on", "check_referential_table_dependencies");
     caps->limits_size = has_line(body, "on", "size");

@@ -5,11 +5,16 @@
 #include "format/batch_body.h"
 
 #include "base/buf.h"
+#include "base/mem.h"
 #include "format/batch_binary.h"
+#include "format/batch_reach.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+
+#define HEADER_FIELDS_MAX 4096U /* each is compared with each column */
 
 enum shape {
     SHAPE_TABS,     /* one row per line; a backslash escapes a newline */
@@ -69,11 +74,15 @@ bool batch_format_joins(const char *format)
     return find_format(format, &(struct format){0});
 }
 
+static bool is_json(enum shape shape)
+{
+    return shape == SHAPE_OBJECTS || shape == SHAPE_ARRAYS;
+}
+
 bool batch_format_needs_types(const char *name)
 {
     struct format format;
-    return find_format(name, &format) &&
-           (format.shape == SHAPE_BYTES || format.shape == SHAPE_DEFAULTS);
+    return find_format(name, &format) && !is_json(format.shape) && format.shape != SHAPE_BLOCKS;
 }
 
 /* ---- settings ---- */
@@ -97,6 +106,8 @@ bool batch_setting_joins(const char *format_name, const char *name, const char *
         return is_off;
     if (!find_format(format_name, &format))
         return true;
+    if (format.header_rows && !is_json(format.shape) && strstr(name, "_names_use_header"))
+        return !is_off; /* we find the columns by their names */
     switch (format.shape) {
     case SHAPE_TABS:
     case SHAPE_PAIRS:
@@ -137,17 +148,19 @@ static size_t first_line(const char *data, size_t len)
 
 /* ---- the lines of TSV, TSKV and CSV ---- */
 
-/* The last newline must not be escaped. The first line must not end in CR, which ClickHouse refuses
- * only at the start of an INSERT. */
+/* The first line must not end in CR, which ClickHouse refuses only at the start of an INSERT. No
+ * escape may take the last newline along, and \x takes two bytes, whatever they are. */
 static bool tabs_join(const char *data, size_t len)
 {
-    size_t first = first_line(data, len), n = 0;
+    size_t first = first_line(data, len);
     if (first && data[first - 1] == '\r')
         return false;
-    len--;
-    while (n < len && data[len - 1 - n] == '\\')
-        n++;
-    return n % 2 == 0;
+    const char *last = data + len - 1;
+    for (const char *at = data; (at = memchr(at, '\\', (size_t)(last - at))) != NULL; at += 2)
+        if (at + 1 == last ||
+            (at[1] == 'x' && !(isxdigit((unsigned char)at[2]) && isxdigit((unsigned char)at[3]))))
+            return false;
+    return true;
 }
 
 /* True if every quote is closed, assuming that both '"' and `other` can open a field. */
@@ -189,6 +202,11 @@ static bool fields_join(const char *data, size_t len)
 
 /* ---- JSON ---- */
 
+/* Goes between two bodies. A date or a UUID that is too short then ends in these spaces, and not in
+ * the next body (batch_reach.h). */
+static const char json_gap[] = "                                    ";
+_Static_assert(sizeof json_gap > REACH_BYTES_MAX, "the gap is too short");
+
 /* Returns the end of the object or array that begins at `at`, or 0 if it has none. */
 static size_t json_end(const char *data, size_t len, size_t at)
 {
@@ -197,8 +215,8 @@ static size_t json_end(const char *data, size_t len, size_t at)
     for (; at < len; at++) {
         char c = data[at];
         if (in_string) {
-            if (c == '\\')
-                at++;
+            if (c == '\\') /* \u takes four bytes, whatever they are */
+                at += at + 1 < len && data[at + 1] == 'u' ? 5 : 1;
             else if (c == '"')
                 in_string = false;
         } else if (c == '"') {
@@ -310,6 +328,42 @@ static bool may_have_header(const struct batch_body *body, char quote)
     return only_columns || (has_first && n > body->n_columns);
 }
 
+/* ---- the columns of a named header ---- */
+
+/* Returns the columns in the header's order, for the caller to free. quote: as above. */
+static struct batch_column *named_columns(const struct batch_body *body, char quote, size_t *ret_n)
+{
+    struct batch_column *columns = NULL;
+    size_t at = 0, n = 0;
+    do {
+        struct buf name = {0};
+        at = quote ? read_csv_field(body->data, body->len, at, quote, &name)
+                   : read_tsv_field(body->data, body->len, at, &name);
+        size_t len = name.len;
+        const struct batch_column *column = reach_column(body, buf_str(&name), len);
+        while (*column->name == '\0' && len && is_space(name.data[len - 1]))
+            column = reach_column(body, name.data, --len);
+        columns = mem_realloc(columns, (n + 1) * sizeof *columns);
+        columns[n++] = *column;
+        buf_clear(&name);
+    } while (n <= HEADER_FIELDS_MAX && at < body->len && body->data[at++] != '\n');
+    *ret_n = n <= HEADER_FIELDS_MAX ? n : 0;
+    return columns;
+}
+
+static bool values_stay(const struct batch_body *body, size_t header_bytes, char quote)
+{
+    struct batch_body rows = *body;
+    struct batch_column *named = NULL;
+    rows.data += header_bytes;
+    rows.len -= header_bytes;
+    if (header_bytes && !body->ignores_names && body->n_columns)
+        rows.columns = named = named_columns(body, quote, &rows.n_columns);
+    bool stay = quote ? reach_csv_stays(&rows, quote) : reach_tsv_stays(&rows);
+    free(named);
+    return stay;
+}
+
 /* ---- bodies ---- */
 
 static const char mark[] = "\xEF\xBB\xBF"; /* skipped only at the start of an INSERT */
@@ -323,7 +377,7 @@ static bool rows_join(enum shape shape, const char *data, size_t len)
 {
     if (is_blank(data, len) || has_mark(data, len))
         return false;
-    if (shape == SHAPE_OBJECTS || shape == SHAPE_ARRAYS)
+    if (is_json(shape))
         return json_joins(data, len, shape == SHAPE_OBJECTS ? '{' : '[');
     /* A row without its newline may be truncated. ClickHouse notices only at an INSERT's end. */
     if (data[len - 1] != '\n')
@@ -356,9 +410,15 @@ static bool text_joins(const struct batch_body *body, struct format format,
     *ret_header_bytes = at;
     if (!rows_join(format.shape, body->data + at, body->len - at))
         return false;
-    if (format.header_rows == 0 && format.shape == SHAPE_CSV)
-        return !may_have_header(body, '"') && !may_have_header(body, '\'');
-    return format.header_rows > 0 || format.shape != SHAPE_TABS || !may_have_header(body, '\0');
+    if (format.shape == SHAPE_PAIRS)
+        return reach_tskv_stays(body);
+    if (format.shape == SHAPE_TABS)
+        return (at || !may_have_header(body, '\0')) && values_stay(body, at, '\0');
+    if (format.shape != SHAPE_CSV)
+        return true;
+    return (at || (!may_have_header(body, '"') && !may_have_header(body, '\''))) &&
+           values_stay(body, at, '"') &&
+           (!memchr(body->data, '\'', body->len) || values_stay(body, at, '\''));
 }
 
 bool batch_body_joins(const struct batch_body *body, struct batch_header *ret_header)
@@ -378,6 +438,8 @@ bool batch_body_joins(const struct batch_body *body, struct batch_header *ret_he
         joins = row_binary_joins(body, ROW_BINARY_DEFAULTS, &ret_header->bytes);
     else
         joins = text_joins(body, format, &ret_header->bytes);
+    if (is_json(format.shape))
+        ret_header->gap = json_gap;
     if (joins && ret_header->bytes)
         hash_of(body->data, ret_header->bytes, ret_header->key);
     return joins;

@@ -4,9 +4,9 @@
  * ClickHouse reads. Pure; any thread.
  *
  * The rules depend on the format and err towards "no". They refuse a body that could affect the
- * next one: a truncated row, an open quote, a trailing backslash, or a JSON array, which ends the
- * input. They also refuse where a server treats an INSERT's first or last line specially. Bodies
- * with a header can be joined if their headers are equal; only the first one keeps it.
+ * next one: a truncated row or value, an open quote, a trailing backslash, or a JSON array, which
+ * ends the input. They also refuse where a server treats an INSERT's first or last line specially.
+ * Bodies with a header can be joined if their headers are equal; only the first one keeps it.
  */
 #ifndef CHXA_CORE_BATCH_BODY_H
 #define CHXA_CORE_BATCH_BODY_H
@@ -35,10 +35,12 @@ struct batch_body {
     size_t n_columns;
     const char *data;
     size_t len;
+    bool ignores_names; /* the server takes the fields of CSV and TSV in the columns' order */
 };
 
 struct batch_header {
     size_t bytes;                 /* to leave out at the start of every body but the first */
+    const char *gap;              /* to put there instead, or NULL */
     char key[HASH_HEX_BYTES + 1]; /* only bodies with the same key can be joined */
 };
 

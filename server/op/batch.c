@@ -121,6 +121,8 @@ static void feed(struct batch *batch)
     while (batch->wants && !batch->ended && (item = TAILQ_FIRST(&batch->queue)) != NULL) {
         TAILQ_REMOVE(&batch->queue, item, link);
         size_t skipped = batch->n_taken++ ? item->header.bytes : 0;
+        if (batch->n_taken > 1 && item->header.gap)
+            coord_write_data(batch->insert, item->header.gap, strlen(item->header.gap));
         coord_write_data(batch->insert, item->data + skipped, item->len - skipped);
         metrics_count(METRIC_batched_writes_total, 1, NULL, NULL);
         item->taken(item, 0, NULL);

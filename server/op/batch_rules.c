@@ -195,8 +195,8 @@ static bool rows_join(const struct batch_body *body)
     return joins;
 }
 
-bool batch_rules_join(const struct write_insert *insert, const struct buf *body,
-                      struct batch_header *ret_header)
+bool batch_rules_join(const struct write_insert *insert, const struct ch_caps *caps,
+                      const struct buf *body, struct batch_header *ret_header)
 {
     const struct insert_head *head = insert->head;
     const struct ch_table *table = &insert->graph->tables[0];
@@ -212,7 +212,8 @@ bool batch_rules_join(const struct write_insert *insert, const struct buf *body,
             columns[i].type =
                 table_schema_type(table->schema, columns[i].name, &columns[i].type_len);
     }
-    const struct batch_body whole = {head->format, columns, n, body->data, body->len};
+    const struct batch_body whole = {head->format, columns,   n,
+                                     body->data,   body->len, !caps->reads_names};
     *ret_header = (struct batch_header){0};
     bool joins = is_values(head) ? rows_join(&whole) : batch_body_joins(&whole, ret_header);
     free(columns);

@@ -26,8 +26,8 @@ bool batch_rules_allow(const struct write_insert *insert, const struct caller_pr
 bool batch_rules_graph_joins(const struct view_graph *graph);
 
 /* True if this complete body of an allowed write can be joined. */
-bool batch_rules_join(const struct write_insert *insert, const struct buf *body,
-                      struct batch_header *ret_header);
+bool batch_rules_join(const struct write_insert *insert, const struct ch_caps *caps,
+                      const struct buf *body, struct batch_header *ret_header);
 
 /* True if the order of two writes, with these graphs, could matter. */
 bool batch_rules_meet(const struct view_graph *a, const struct view_graph *b);

@@ -1036,7 +1036,7 @@ static void write_batch(struct op *op)
     write->collects = false;
     const struct write_insert insert = insert_of(write);
     if (whole && !write_limits_are_near(op->txn, write->target) &&
-        batch_rules_join(&insert, &write->kept, &write->item.header)) {
+        batch_rules_join(&insert, &op->coord->caps, &write->kept, &write->item.header)) {
         struct coord_write_params params = {
             .query = write->query,
             .database = write->client_database,

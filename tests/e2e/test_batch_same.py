@@ -221,6 +221,55 @@ def test_equal_headers_share_an_insert(only_26, engine, client, xid):
     assert sorted(engine.rows(f"SELECT * FROM {table}")) == sorted([str(k), kind] for k in range(4) for kind in kinds)
 
 
+# ---- values that ClickHouse reads beyond their line ----
+
+# Columns, a format, and two bodies that ClickHouse would read as one row if they were joined.
+HALVES = [
+    ("a String", "TSVWithNames", b"a\nC:\\xp\n", b"a\nhello\n"),
+    ("a String, b UInt8", "TSV", b"C:\\x\n", b"11\t2\n"),
+    ("a String, b UInt8", "TSKV", b"a=\\x4\n", b"a=11\tb=2\n"),
+    ("a Array(UInt8)", "TSVWithNames", b"a\n[1,\n", b"a\n2]\n"),
+    ("a Array(String)", "TSKV", b"a=['x\n", b"y']\n"),
+    ("a Date, b String", "CSVWithNames", b"a,b\n2024-01\n", b"a,b\n20,x\n"),
+    ("a DateTime", "TSV", b"2024-01-01 1\n", b"170000\n"),
+    ("a UUID", "CSV", b"0\n", b"0" * 34 + b"\n"),
+    ("a Tuple(UInt8, UInt8)", "CSV", b"1,\n", b"2\n"),
+    ("a UUID, b String", "JSONEachRow", b'{"a":"0"}', b'{"b":"' + b"0" * 27 + b'"}'),
+]
+
+
+@pytest.mark.versions
+def test_a_value_is_not_completed_by_the_next_body(engine, client, xid):
+    for number, (columns, kind, *bodies) in enumerate(HALVES):
+        table = engine.make(f"t{number}", columns, "ENGINE = MergeTree ORDER BY tuple()")
+        writes = [(f"INSERT INTO {table} FORMAT {kind}", body) for body in bodies]
+        shown = {table: f"(SELECT hex(toString(tuple(*))) FROM {table})"}
+        accepted, expected = directly(engine, writes), taken(engine, shown)
+        name = f"{xid}.{number}"
+        client.begin(name, batch=True).ok(201)
+        answers = [client.write(name, statement, body) for statement, body in writes]
+        if client.commit(name).code == "ROLLBACK_ONLY":
+            client.rollback(name).ok()
+            assert not all(accepted), bodies
+        else:
+            assert [answer.status == 200 for answer in answers] == accepted, bodies
+            assert taken(engine, shown) == expected, bodies
+
+
+def test_whole_values_of_such_types_are_batched(engine, client, xid):
+    columns = "a Array(String), u UUID, n Nullable(Date), t DateTime"
+    source, table = (engine.make(name, columns, "ENGINE = MergeTree ORDER BY t") for name in ("source", "t"))
+    engine.query(f"INSERT INTO {source} SELECT ['[', 'a,b'], generateUUIDv4(), NULL, now()")
+    kinds = ["TSV", "TSKV", "CSV", "TSVWithNames", "CSVWithNames", "JSONEachRow"]
+    client.begin(xid, batch=True).ok(201)
+    for kind in kinds:
+        body = engine.query(f"SELECT * FROM {source} FORMAT {kind}", raw=True)
+        for _ in range(2):
+            assert client.write(xid, f"INSERT INTO {table} FORMAT {kind}", body).ok()["batched"], kind
+    client.commit(xid).ok()
+    assert engine.rows(f"SELECT * FROM {table}") == engine.rows(f"SELECT * FROM {source}") * 2 * len(kinds)
+
+
 # ---- binary formats ----
 
 # Types, and values of them for each `number`.

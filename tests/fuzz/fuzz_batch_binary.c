@@ -20,7 +20,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     size_t kind = data[0] % (sizeof formats / sizeof *formats);
     const struct batch_column columns[] = {{"c", text + 1, (size_t)(end - text) - 1},
                                            {"n", "UInt16", strlen("UInt16")}};
-    struct batch_body body = {formats[kind], columns, 2, end + 1, size - (size_t)(end + 1 - text)};
+    struct batch_body body = {formats[kind], columns, 2, end + 1, size - (size_t)(end + 1 - text),
+                              false};
     struct batch_header header, again;
     if (!batch_body_joins(&body, &header))
         return 0;

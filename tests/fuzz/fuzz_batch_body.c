@@ -19,9 +19,9 @@ static const char *const formats[] = {"TSV",
                                       "JSONCompactEachRow",
                                       "JSONCompactEachRowWithNames"};
 
-/* The columns of the rows of VALUES. */
-static const char *const types[] = {"Nullable(Int16)", "Decimal(9, 2)", "Float64", "String",
-                                    "DateTime64(3)"};
+/* The columns. VALUES lacks the last one. */
+static const char *const types[] = {"Nullable(Int16)", "Decimal(9, 2)", "Float64",
+                                    "String",          "DateTime64(3)", "Array(Date)"};
 #define N_TYPES (sizeof types / sizeof *types)
 
 /* Two bodies in one: where a text or a number is open at the end, the next one would go on with it. */
@@ -31,11 +31,12 @@ static bool joins(const char *format, const char *data, size_t len, struct batch
     struct batch_column columns[N_TYPES];
     for (size_t i = 0; i < N_TYPES; i++) {
         values[i] = values_type_of(types[i], strlen(types[i]));
-        columns[i] = (struct batch_column){&"abcde"[i], types[i], strlen(types[i])};
+        columns[i] = (struct batch_column){&"abcdef"[i], types[i], strlen(types[i])};
     }
     if (strcmp(format, "Values") == 0)
-        return values_join(values, N_TYPES, data, len);
-    return batch_body_joins(&(struct batch_body){format, columns, N_TYPES, data, len}, ret_header);
+        return values_join(values, N_TYPES - 1, data, len);
+    const struct batch_body body = {format, columns, N_TYPES, data, len, false};
+    return batch_body_joins(&body, ret_header);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -48,7 +49,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     size_t second_len = size - 1 > len ? size - 2 - len : 0;
     char *second = fuzz_text(data + size - second_len, second_len);
     struct batch_header header = {0}, later = {0};
-    if (joins(format, first, len, &header) && joins(format, second, second_len, &later)) {
+    if (joins(format, first, len, &header) && joins(format, second, second_len, &later) &&
+        strcmp(later.key, header.key) == 0) {
         struct buf both = {0};
         buf_append(&both, first, len);
         buf_append(&both, second + later.bytes, second_len - later.bytes);

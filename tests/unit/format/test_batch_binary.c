@@ -53,7 +53,7 @@ static bool joins(const char *format, const char *type, const char *data, size_t
     bool named = strstr(format, "Names");
     char *copy = malloc(len ? len : 1);
     memcpy(copy, data, len);
-    const struct batch_body body = {format, columns + !named, 1U + named, copy, len};
+    const struct batch_body body = {format, columns + !named, 1U + named, copy, len, false};
     bool result = batch_body_joins(&body, ret_header);
     free(copy);
     return result;

@@ -19,6 +19,13 @@ static const struct {
     {"TSV", "1\ta\\\\\n", true}, /* a backslash of its own */
     {"TSV", "1\ta\\\\\\\n", false},
     {"TSV", "\\", false},
+    {"TSV", "C:\\xp\n", false}, /* \x takes two bytes */
+    {"TSV", "\\x4\n", false},
+    {"TSV", "\\x4\\\\\n", false},
+    {"TSV", "C:\\\\xp\t\\x4F\n", true},
+    {"TSKV", "a=\\x\n", false},
+    {"JSONEachRow", "{\"a\":\"\\u\"}\n", false},
+    {"JSONEachRow", "{\"a\":\"\\u00e4\"}\n", true},
     {"TSV", "\n", false},
     {"TSV", "", false},
     {"TSKV", "a=1\tb=2\n", true},
@@ -82,11 +89,11 @@ static const struct {
     {"tsv", "1\n", false}, /* names are as ClickHouse has them */
 };
 
-static const struct batch_column columns[] = {{.name = "a"}, {.name = "b c"}};
+static const struct batch_column columns[] = {{"a", "String", 6}, {"b c", "String", 6}};
 
 static bool joins(const char *format, const char *data, size_t len, struct batch_header *ret_header)
 {
-    return batch_body_joins(&(struct batch_body){format, columns, 2, data, len}, ret_header);
+    return batch_body_joins(&(struct batch_body){format, columns, 2, data, len, false}, ret_header);
 }
 
 START_TEST(bodies_join)
@@ -168,8 +175,73 @@ START_TEST(a_named_header_is_measured)
     }
 }
 
+/* The columns are a UInt8 and then b, of that type. */
+static const struct {
+    const char *format, *type, *body;
+    bool joins;
+} values[] = {
+    {"TSV", "Date", "1\t2024-01-01\n", true},
+    {"TSV", "Date", "1\t2024-01\n", false},
+    {"TSV", "Date", "1\t2024-1-1\n2\t2024-01-01\n", true},
+    {"TSV", "Date", "1\t\\N\n", false},
+    {"TSV", "LowCardinality(Nullable(Date32))", "1\t\\N\n", true},
+    {"TSV", "SimpleAggregateFunction(max, Date)", "1\t2024\n", false},
+    {"TSV", "DateTime('UTC')", "1\t2024-01-01 1\n", false},
+    {"TSV", "DateTime", "1\t1700000000\n", true},
+    {"TSV", "DateTime64(3)", "1\t2024-01-01 00:00:00\n", true},
+    {"TSV", "UUID", "1\t00000000-0000-0000-0000-000000000001\n", true},
+    {"TSV", "UUID", "1\t0\n2\t00000000-0000\n", false},
+    {"TSV", "Enum8('Date' = 1)", "1\tDate\n", true},
+    {"TSV", "String", "1\t['\n", true},
+    {"TSV", "Array(UInt8)", "1\t[1,\n", false},
+    {"TSV", "Array(String)", "1\t['a]\\'', 'it''s']\n", true},
+    {"TSV", "Array(String)", "1\t['a]\n2\t['so long that the first row is far from the end']\n",
+     false},
+    {"TSV", "Map(String, Tuple(UInt8))", "1\t{'a':(1)\n", false},
+    {"TSV", "Array(Date)", "1\t['2024-01-01']\n", true},
+    {"TSV", "Array(Date)", "1\t['2024']\n", false},
+    {"TSV", "Tuple(UInt8, UInt8)", "1\t(1,2)\n", true},
+    {"TSV", NULL, "1\t2\n", false},
+    {"TSKV", "Date", "b=2024-01-01\ta=1\n", true},
+    {"TSKV", "Date", "b=2024\ta=1\n", false},
+    {"TSKV", "Date", "\\x62=2024\n", false},
+    {"TSKV", "Date", "tskv\tc=[\n", true},
+    {"TSVWithNames", "Date", "b\ta\n2024-01-01\t1\n", true},
+    {"TSVWithNames", "Date", "B\n2024-01\n", false},
+    {"TSVWithNames", "Date", "b\tc\n2024-01-01\t1\n", true},
+    {"CSV", "Date", "1, \"2024-01-01\"\r\n", true},
+    {"CSV", "Date", "1,\"2024-01\"\n", false},
+    {"CSV", "Date", "\"1\",\"2024-01-01\"\r\n2,\r\n", false},
+    {"CSV", "Array(Date)", "1,\"[\"\n", true},
+    {"CSV", "Tuple(UInt8, UInt8)", "1,2,3\n", false},
+    {"CSVWithNames", "Date", "\"b\",a\r\n2024-01-01,1\r\n", true},
+    {"CSVWithNames", "Date", "a,b \r\n1,2024\r\n", false},
+    {"CSVWithNames", "Date", "'b'\n2024\n", false},
+};
+
+static bool typed_joins(const char *format, const char *type, const char *data, bool ignores_names)
+{
+    const struct batch_column typed[] = {{"a", "UInt8", 5}, {"b", type, type ? strlen(type) : 0}};
+    const struct batch_body body = {format, typed, 2, data, strlen(data), ignores_names};
+    return batch_body_joins(&body, &(struct batch_header){0});
+}
+
+START_TEST(a_value_ends_in_its_body)
+{
+    ck_assert_msg(typed_joins(values[_i].format, values[_i].type, values[_i].body, false) ==
+                      values[_i].joins,
+                  "%s, %s: %s", values[_i].format, values[_i].type, values[_i].body);
+}
+
+START_TEST(an_old_server_goes_by_the_order)
+{
+    ck_assert(typed_joins("TSVWithNames", "Date", "x\ty\n1\t2024\n", false));
+    ck_assert(!typed_joins("TSVWithNames", "Date", "x\ty\n1\t2024\n", true));
+}
+
 START_TEST(settings_of_the_whole_insert_part)
 {
+    ck_assert(!batch_setting_joins("CSVWithNames", "input_format_with_names_use_header", "0"));
     ck_assert(!batch_setting_joins("Values", "input_format_allow_errors_num", "1"));
     ck_assert(batch_setting_joins("CSV", "input_format_allow_errors_num", "0"));
     ck_assert(!batch_setting_joins("CSVWithNames", "format_csv_delimiter", ";"));
@@ -187,5 +259,7 @@ int main(void)
 {
     return suite_main(0, NULL, NULL, {bodies_join, ROWS(bodies)}, {a_header_is_known, 1},
                       {a_named_header_is_measured, ROWS(named)},
-                      {settings_of_the_whole_insert_part, 1}, {a_nul_is_a_byte_like_others, 1});
+                      {a_value_ends_in_its_body, ROWS(values)},
+                      {an_old_server_goes_by_the_order, 1}, {settings_of_the_whole_insert_part, 1},
+                      {a_nul_is_a_byte_like_others, 1});
 }
