@@ -96,7 +96,7 @@ static const struct batch_column *column_at(const struct batch_body *rows, size_
     return place < rows->n_columns ? &rows->columns[place] : &skipped;
 }
 
-enum risk { RISK_NONE, RISK_SOME, RISK_ALWAYS };
+enum risk { RISK_NONE, RISK_LAST_ROWS, RISK_ANY_ROW, RISK_ALWAYS };
 
 static enum risk risk_of(const struct batch_body *rows, bool is_csv)
 {
@@ -107,10 +107,23 @@ static enum risk risk_of(const struct batch_body *rows, bool is_csv)
         struct reading reading = reading_of(&rows->columns[i]);
         if (is_csv && reading.is_spread)
             return RISK_ALWAYS;
-        if (reading.bytes || reading.is_nested)
-            risk = RISK_SOME;
+        if (reading.is_nested && !is_csv)
+            risk = RISK_ANY_ROW;
+        else if (reading.bytes && risk == RISK_NONE)
+            risk = RISK_LAST_ROWS;
     }
     return rows->n_columns ? risk : RISK_ALWAYS;
+}
+
+/* Returns the beginning of the first row that needs a look. No newline may be quoted. */
+static size_t first_at_risk(const struct batch_body *rows, enum risk risk)
+{
+    if (risk != RISK_LAST_ROWS)
+        return risk == RISK_ANY_ROW ? 0 : rows->len;
+    size_t at = rows->len > REACH_BYTES_MAX ? rows->len - REACH_BYTES_MAX - 1 : 0;
+    while (at > 0 && (at == 1 || rows->data[at - 1] != '\n' || rows->data[at - 2] == '\\'))
+        at--;
+    return at;
 }
 
 /* ---- values ---- */
@@ -183,7 +196,7 @@ static bool tab_value_stays(struct value value, const struct batch_column *colum
 bool reach_tsv_stays(const struct batch_body *rows)
 {
     enum risk risk = risk_of(rows, false);
-    for (size_t at = 0, place = 0; risk == RISK_SOME && at < rows->len;) {
+    for (size_t at = first_at_risk(rows, risk), place = 0; at < rows->len;) {
         size_t end = tab_field_end(rows, at);
         struct value value = value_in(rows, at, end);
         if (is_doubtful(value) && !tab_value_stays(value, column_at(rows, place)))
@@ -209,7 +222,7 @@ static bool pair_stays(const struct batch_body *rows, size_t begin, size_t end)
 bool reach_tskv_stays(const struct batch_body *rows)
 {
     enum risk risk = risk_of(rows, false);
-    for (size_t at = 0; risk == RISK_SOME && at < rows->len;) {
+    for (size_t at = first_at_risk(rows, risk); at < rows->len;) {
         size_t end = tab_field_end(rows, at);
         if (!pair_stays(rows, at, end))
             return false;
@@ -245,7 +258,10 @@ static struct value take_csv_field(const struct batch_body *rows, char quote, si
 bool reach_csv_stays(const struct batch_body *rows, char quote)
 {
     enum risk risk = risk_of(rows, true);
-    for (size_t at = 0, place = 0; risk == RISK_SOME && at < rows->len; at++) {
+    if (risk == RISK_LAST_ROWS &&
+        (memchr(rows->data, '"', rows->len) || memchr(rows->data, quote, rows->len)))
+        risk = RISK_ANY_ROW; /* only a pass from the beginning finds the rows */
+    for (size_t at = first_at_risk(rows, risk), place = 0; at < rows->len; at++) {
         struct value value = take_csv_field(rows, quote, &at);
         if (value.room < REACH_BYTES_MAX) {
             struct reading reading = reading_of(column_at(rows, place));

@@ -183,6 +183,8 @@ static const struct {
     {"TSV", "Date", "1\t2024-01-01\n", true},
     {"TSV", "Date", "1\t2024-01\n", false},
     {"TSV", "Date", "1\t2024-1-1\n2\t2024-01-01\n", true},
+    {"TSV", "Date", "1\t2024-01-01\n1\\\n23456789012345678901234567890123456789\t2024\n", false},
+    {"CSV", "Date", "1,2024-01-01\n\"1,2\n345678901234567890123456789012345,6789\",2024\n", false},
     {"TSV", "Date", "1\t\\N\n", false},
     {"TSV", "LowCardinality(Nullable(Date32))", "1\t\\N\n", true},
     {"TSV", "SimpleAggregateFunction(max, Date)", "1\t2024\n", false},
