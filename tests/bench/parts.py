@@ -47,7 +47,7 @@ def commit(lab, engine, store, size):
     """Commit of 1, 10, 100 and 1000 parts against one raw ALTER with the same ATTACHes."""
     for parts in size.pick(smoke=(10,), short=(1, 10, 100, 1000), full=(1, 10, 100, 1000)):
         sides = Commits(lab, engine, store, parts, times=max(1, size.pick(smoke=20, short=200, full=400) // parts))
-        yield Cell("commit", engine, store, f"{parts} parts", parts, sides.ours, sides.theirs, unit="ms",
+        yield Cell("commit", engine, store, f"{parts} part{'s' * (parts != 1)}", parts, sides.ours, sides.theirs, unit="ms",
                    reach=1.2 if parts == 100 else None, more=False, processor=False)  # fmt: skip
 
 

@@ -53,5 +53,5 @@ def views(lab, engine, store, size):
     """A write of 1000 rows into a table with 0, 1, 3 and 10 materialized views, against a plain INSERT into the same table."""
     for number in size.pick(smoke=(2,), short=(0, 1, 3, 10), full=(0, 1, 3, 10)):
         sides = Writes(lab, engine, store, number, size.pick(smoke=3, short=100, full=100))
-        yield Cell("views", engine, store, f"{number} views", number, sides.ours, sides.theirs, unit="ms",
+        yield Cell("views", engine, store, f"{number} view{'s' * (number != 1)}", number, sides.ours, sides.theirs, unit="ms",
                    reach=1.2 if number else None, more=False, processor=False)  # fmt: skip
