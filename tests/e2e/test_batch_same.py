@@ -238,22 +238,61 @@ HALVES = [
 ]
 
 
+def assert_apart(engine, client, xid, table, kind, bodies):
+    """A transaction with batching stores what direct INSERTs do. Only a bad body may make it fail."""
+    writes = [(f"INSERT INTO {table} FORMAT {kind}", body) for body in bodies]
+    shown = {table: f"(SELECT hex(toString(tuple(*))) FROM {table})"}
+    accepted, expected = directly(engine, writes), taken(engine, shown)
+    client.begin(xid, batch=True).ok(201)
+    answers = [client.write(xid, statement, body) for statement, body in writes]
+    if client.commit(xid).code == "ROLLBACK_ONLY":
+        client.rollback(xid).ok()
+        assert not all(accepted), bodies
+    else:
+        assert [answer.status == 200 for answer in answers] == accepted, bodies
+        assert taken(engine, shown) == expected, bodies
+
+
 @pytest.mark.versions
 def test_a_value_is_not_completed_by_the_next_body(engine, client, xid):
     for number, (columns, kind, *bodies) in enumerate(HALVES):
         table = engine.make(f"t{number}", columns, "ENGINE = MergeTree ORDER BY tuple()")
-        writes = [(f"INSERT INTO {table} FORMAT {kind}", body) for body in bodies]
-        shown = {table: f"(SELECT hex(toString(tuple(*))) FROM {table})"}
-        accepted, expected = directly(engine, writes), taken(engine, shown)
-        name = f"{xid}.{number}"
-        client.begin(name, batch=True).ok(201)
-        answers = [client.write(name, statement, body) for statement, body in writes]
-        if client.commit(name).code == "ROLLBACK_ONLY":
-            client.rollback(name).ok()
-            assert not all(accepted), bodies
-        else:
-            assert [answer.status == 200 for answer in answers] == accepted, bodies
-            assert taken(engine, shown) == expected, bodies
+        assert_apart(engine, client, f"{xid}.{number}", table, kind, bodies)
+
+
+OLD_TEXTS = {
+    "Int32": "-12",
+    "Float64": "-1.5e3",
+    "Decimal(9, 2)": "-12.34",
+    "String": "a\\x41\\\\b",
+    "Date": "2024-10-15",
+    "Nullable(DateTime)": "2024-10-15 12:34:56",
+    "UUID": "61f0c404-5cb3-11e7-907b-a6006ad3dba0",
+    "Array(Date)": "['2024-10-15']",
+    "Array(Tuple(UInt8, String))": "[(1,'a')]",
+}
+NEW_TEXTS = {
+    "Bool": "false",
+    "IPv4": "10.20.30.40",
+    "IPv6": "2001:db8::1",
+    "Date32": "2024-10-15",
+    "DateTime64(3)": "2024-10-15 12:34:56.789",
+    "Map(String, UInt8)": "{'a':1}",
+    "Point": "(1,2)",
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["TSV", "CSV", "TSKV"])
+def test_a_value_that_a_newline_splits_anywhere(engine, client, xid, kind):
+    """The newline comes between two bytes, or in the place of one."""
+    chance = random.Random(f"{engine.name} {kind}")
+    for number, (type_name, text) in enumerate((OLD_TEXTS if engine.is_old else OLD_TEXTS | NEW_TEXTS).items()):
+        table = engine.make(f"t{number}", f"a {type_name}", "ENGINE = MergeTree ORDER BY tuple()")
+        cuts = [(at, lost) for at in range(1, len(text)) for lost in (0, 1)]
+        for at, lost in chance.sample(cuts, min(len(cuts), 3 * ROUNDS)):
+            bodies = f"{'a=' * (kind == 'TSKV')}{text[:at]}\n".encode(), f"{text[at + lost :]}\n".encode()
+            assert_apart(engine, client, f"{xid}.{number}.{at}.{lost}", table, kind, bodies)
 
 
 def test_whole_values_of_such_types_are_batched(engine, client, xid):
