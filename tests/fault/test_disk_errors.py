@@ -4,7 +4,6 @@
 After a failed fsync Linux reports success, which prepare must not believe. A failed lookup does not
 prove that a part is gone.
 """
-import itertools
 import os
 import shutil
 import signal
@@ -13,12 +12,14 @@ import sqlite3
 import pytest
 
 import servers
+from fixtures import renew_time_limit
 from life import Chxad, Life
 from test_attacks import Proxy
 from rest import Client, until
 from test_crash import dies
 
 ROWS = 3000
+CALLS_MAX = 1000
 PRELOAD = str(servers.BUILD / "tests" / "refusing_disk.so")
 
 
@@ -123,6 +124,14 @@ def test_killed_while_it_prepares_again(node, engine, store):
     assert engine.count(table) == ROWS
 
 
+def call_numbers():
+    """1, 2, 3 …, each with a time limit of its own."""
+    for nth in range(1, CALLS_MAX):
+        renew_time_limit()
+        yield nth
+    raise AssertionError("the calls do not end")
+
+
 @pytest.mark.big
 @pytest.mark.parametrize("store_name", ["sqlite"])
 @pytest.mark.parametrize("replicated", [False, True])
@@ -135,7 +144,7 @@ def test_each_call_fails_once(engine, store, home, replicated, death):
     life = Life(home, store, engine)
     life.server.extra.update(LD_PRELOAD=PRELOAD, REFUSING_DISK_COUNTDOWN=str(countdown))
     life.restart()
-    for nth in itertools.count(1):
+    for nth in call_numbers():
         xid, row = f"x{nth}", b"%d\n" % nth
         if death:
             life.client.prepared(xid, insert, row)
@@ -180,7 +189,7 @@ def test_each_call_fails_once_after_a_backup(engine, store, home, backup_before)
         "prepare": lambda: life.client.prepare(xid, meta={"offset": nth}).ok(),
         "restart": life.restart,  # a newer epoch on the disk shows that the store was set back
     }
-    for nth in itertools.count(1):
+    for nth in call_numbers():
         xid = f"x{nth}".ljust(201, "x")  # too long for a folder's name: a file has it
         for name, step in steps.items():
             if name == backup_before:
