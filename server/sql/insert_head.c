@@ -308,6 +308,38 @@ enum clause {
     CLAUSE_UNSURE, /* in a query, and its first name has no value: these may be columns */
 };
 
+static bool ends_settings(const struct parse *parse)
+{
+    return at_word(parse, "FORMAT") || at_word(parse, "UNION") || at_word(parse, "INTERSECT") ||
+           at_word(parse, "EXCEPT") || at_word(parse, "SELECT");
+}
+
+/* True if `name =` or a bare name follows the current token. This distinguishes a SETTINGS clause
+ * from a column called settings. */
+static bool setting_follows(const struct parse *parse)
+{
+    struct parse copy = *parse;
+    advance(&copy);
+    /* The lexer reads a name in typographic quotes as a string; parse_setting refuses it. */
+    if (copy.token.kind != TOKEN_WORD && copy.token.kind != TOKEN_QUOTED &&
+        copy.token.kind != TOKEN_STRING)
+        return false;
+    advance(&copy);
+    return at_char(&copy, '=') || at_char(&copy, ',') || at_char(&copy, ')') ||
+           at_char(&copy, ';') || copy.token.kind == TOKEN_END || ends_settings(&copy);
+}
+
+/* Anything else would get a new meaning once the setting before it is left out. */
+static bool may_follow_setting(const struct parse *parse, enum clause clause)
+{
+    if (parse->token.kind == TOKEN_END || at_char(parse, ',') || at_char(parse, ';'))
+        return true;
+    if (clause == CLAUSE_INSERT)
+        return parse->token.kind == TOKEN_WORD || at_char(parse, '(');
+    return at_char(parse, ')') || ends_settings(parse) ||
+           (at_word(parse, "SETTINGS") && setting_follows(parse));
+}
+
 /* A setting of insert_setting_refused is left out of the statement, unless the result would
  * surprise the client. The current token follows the setting. */
 static int check_left_out(struct parse *parse, const struct insert_setting *setting,
@@ -325,10 +357,7 @@ static int check_left_out(struct parse *parse, const struct insert_setting *sett
                          "the setting %s cannot be applied inside a transaction (at byte %zu of "
                          "the statement): %s",
                          setting->name, setting->begin + 1, advice);
-    bool ends = parse->token.kind == TOKEN_END || parse->token.kind == TOKEN_WORD ||
-                at_char(parse, ',') || at_char(parse, ';') ||
-                at_char(parse, clause == CLAUSE_INSERT ? '(' : ')');
-    return ends ? 0 : syntax_error(parse, "the end of a setting");
+    return may_follow_setting(parse, clause) ? 0 : syntax_error(parse, "the end of a setting");
 }
 
 /* Parses name [= value]. The current token is the word SETTINGS or a comma. */
@@ -438,27 +467,6 @@ struct query_scan {
     enum clause clause;    /* the kind of that clause */
     bool has_input;        /* input(…) was seen: the rows come in the body */
 };
-
-static bool ends_settings(const struct parse *parse)
-{
-    return at_word(parse, "FORMAT") || at_word(parse, "UNION") || at_word(parse, "INTERSECT") ||
-           at_word(parse, "EXCEPT") || at_word(parse, "SELECT");
-}
-
-/* True if `name =` or a bare name follows the current token. This distinguishes a SETTINGS clause
- * from a column called settings. */
-static bool setting_follows(const struct parse *parse)
-{
-    struct parse copy = *parse;
-    advance(&copy);
-    /* The lexer reads a name in typographic quotes as a string; parse_setting refuses it. */
-    if (copy.token.kind != TOKEN_WORD && copy.token.kind != TOKEN_QUOTED &&
-        copy.token.kind != TOKEN_STRING)
-        return false;
-    advance(&copy);
-    return at_char(&copy, '=') || at_char(&copy, ',') || at_char(&copy, ')') ||
-           at_char(&copy, ';') || copy.token.kind == TOKEN_END || ends_settings(&copy);
-}
 
 /* The current token is the word SETTINGS. */
 static enum clause clause_of_query(const struct parse *parse, size_t depth)
