@@ -836,8 +836,6 @@ static void resume(struct op *op)
     coord->recovered = true;
     struct txn *txn;
     TAILQ_FOREACH (txn, &coord->txns, link) {
-        if (!coord->set_back && txn->record.created_ms >= coord->history_ms)
-            mem_replace(&txn->noted, NULL);
         /* A branch waits for its root, which knows the shares that count. */
         if (txn->noted && !txn->newer && !txn->stale && txn->op == NULL && txn_is_ours(txn) &&
             txn->record.state == CHXA_INITIALIZED && txn->record.parent == NULL)
@@ -878,6 +876,15 @@ static size_t abort_damaged(struct coord *coord)
     return n;
 }
 
+/* If the store has lost nothing, a record beside the rows is from a prepare that did not finish. */
+static void forget_unfinished_prepares(struct coord *coord)
+{
+    struct txn *txn;
+    TAILQ_FOREACH (txn, &coord->txns, link)
+        if (!coord->set_back && txn->record.created_ms >= coord->history_ms)
+            mem_replace(&txn->noted, NULL);
+}
+
 /* The rollbacks must be stored before the owner file marks the reboot as handled. */
 static void recover_resume(struct op *op)
 {
@@ -886,7 +893,10 @@ static void recover_resume(struct op *op)
     if (store_epoch(coord->store) != epoch) { /* the loaded records are outdated */
         coord->recover_again = true;
         op_next(op);
-    } else if (coord->noted_epoch == epoch)
+        return;
+    }
+    forget_unfinished_prepares(coord);
+    if (coord->noted_epoch == epoch)
         resume(op);
     else if (coord->stopping)
         op_fail(op, CHXA_E_CANCELLED, "stopping");

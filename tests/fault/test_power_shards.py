@@ -135,7 +135,7 @@ def cut_at(machines, place, names_first):
 
 SAMPLES = {
     "owner": ("write", "prepare.branches:after", "prepare", "commit.decide:after", "commit"),
-    "member": ("write", "prepare", "look.obey:before", "commit.attach:after", "commit"),
+    "member": ("write", "prepare.sync:after", "prepare", "look.obey:before", "commit.attach:after", "commit"),
 }
 
 
