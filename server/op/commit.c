@@ -689,29 +689,17 @@ static void commit_attach(struct op *op)
 
 /* ---- verify ---- */
 
-/*
- * Finds the part that ClickHouse refused. ClickHouse attaches in the ALTER's order and stops at the
- * first failure: the part that the error names, or one that is still in detached/. So a plain
- * table's part that is missing from that point on was removed by someone else, and is not attached.
- */
+/* Marks the part that ClickHouse refused, if its error tells which. A refusal does not prove that a
+ * missing part is not attached: the request may have been sent twice. "confirm" decides that. */
 static void find_refused(struct commit *commit)
 {
     struct commit_table *table = commit_table(commit);
-    size_t named = 0, waiting = 0;
-    while (named < commit->n_chunk &&
-           !strstr(commit->rejection.message, table->parts[commit->chunk[named]].part.name))
-        named++;
-    while (waiting < commit->n_chunk && !table->parts[commit->chunk[waiting]].place.waits)
-        waiting++;
-    size_t refused = commit->n_chunk == 1 ? 0 : named;
-    if (refused < commit->n_chunk)
-        table->parts[commit->chunk[refused]].hopeless = true;
-    for (size_t i = refused < waiting ? refused : waiting; i < commit->n_chunk; i++) {
+    for (size_t i = 0; i < commit->n_chunk; i++) {
         struct commit_part *part = &table->parts[commit->chunk[i]];
-        if (table->now.replicated || !commit_is_in_doubt(part))
-            continue;
-        part->fate = FATE_AGAIN;
-        part->hopeless = false;
+        if (commit->n_chunk == 1 || strstr(commit->rejection.message, part->part.name)) {
+            part->hopeless = true;
+            return;
+        }
     }
 }
 

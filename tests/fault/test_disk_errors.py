@@ -5,6 +5,7 @@ After a failed fsync Linux reports success, which prepare must not believe. A fa
 prove that a part is gone.
 """
 import os
+import re
 import shutil
 import signal
 import sqlite3
@@ -218,14 +219,18 @@ def test_each_call_fails_once_after_a_backup(engine, store, home, backup_before)
 
 @pytest.mark.parametrize("store_name", ["sqlite"])
 def test_a_lookup_fails_after_a_refusal(engine, store, home):
-    """Only ClickHouse's refusal shows that a part was stolen from detached/, and not attached."""
+    """A part was stolen from detached/. It must not count as attached, and the operator can have it sent again."""
     table = engine.make("t", "a UInt64", "ENGINE = MergeTree ORDER BY a")
     detached = engine.paths("t")[0] / "detached"
     proxy = Proxy(engine.server.http_port, b"ATTACH PART", lambda: shutil.rmtree(next(detached.iterdir())))
     life = Life(home, store, engine, "commit.verify:before:error", clickhouse=proxy.url)
     life.client.prepared("x", f"INSERT INTO {table} FORMAT CSV", b"1\n")
+    message = life.client.commit("x").fails("BLOCKED").error["message"]
+    assert life.fired() and engine.count(table) == 0 and "the rows are still staged" in message
+    with open(re.search(r"the file (\S+/journal)", message)[1], "a") as journal:
+        print(re.search(r"'(back \d+ ;)'", message)[1], file=journal)
     until(lambda: life.client.commit("x").status == 200, life.server.log_tail)
-    assert life.fired() and engine.count(table) == 1
+    assert engine.count(table) == 1
     life.stop()
     proxy.close()
     engine.clean_staged()
