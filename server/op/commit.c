@@ -843,10 +843,19 @@ static void commit_cleared(struct op *op)
     op_next(op);
 }
 
-void commit_find_roots(struct commit *commit)
+void commit_find_roots(struct commit *commit, bool with_node)
 {
     mem_free_texts(commit->roots, commit->n_roots);
-    commit->roots = txn_roots(commit->op.txn, true, &commit->n_roots);
+    commit->roots = txn_roots(commit->op.txn, with_node, &commit->n_roots);
+}
+
+/* True for a Committed record that was read back from the store, with a summary of its writes. */
+static bool lacks_disks(const struct chxa_record *record)
+{
+    for (size_t i = 0; i < record->n_writes; i++)
+        if (record->writes[i].parts_dropped)
+            return true;
+    return record->has_writes && record->n_writes == 0;
 }
 
 void commit_clear(struct op *op)
@@ -854,7 +863,8 @@ void commit_clear(struct op *op)
     struct commit *commit = (struct commit *)op;
     if (promise_delays(op))
         return;
-    commit_find_roots(commit);
+    const struct chxa_record *record = &op->txn->record;
+    commit_find_roots(commit, lacks_disks(record) || record->heuristic == CHXA_HEURISTIC_HAZARD);
     if (commit->n_roots == 0) {
         op_next(op);
         return;

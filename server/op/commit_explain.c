@@ -60,7 +60,7 @@ static void explained(struct op *op)
 void commit_explain(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
-    commit_find_roots(commit);
+    commit_find_roots(commit, true);
     if (commit->n_roots) {
         op_blocking(op, explain_work, explained);
     } else {

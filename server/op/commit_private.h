@@ -122,9 +122,8 @@ void commit_look_work(struct op *op);
 /* Frees the tables, which point into the record. Call it whenever the record is reread. */
 void commit_forget_tables(struct commit *commit);
 bool commit_chunk_has(const struct commit *commit, enum part_todo todo);
-/* Sets commit->roots: the transaction's disks and the node's. A Committed record that was read from
- * the store names no disks. */
-void commit_find_roots(struct commit *commit);
+/* Sets commit->roots, as txn_roots finds them. */
+void commit_find_roots(struct commit *commit, bool with_node);
 
 /* ---- commit_explain.c ---- */
 
