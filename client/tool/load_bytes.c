@@ -20,7 +20,7 @@ void *load_checked(void *memory)
 
 char *load_bytes_reserve(struct load_bytes *bytes, size_t more)
 {
-    size_t needed = bytes->len + more + LOAD_PADDING;
+    size_t needed = bytes->len + more + LOAD_PADDING + 1;
     if (bytes->data == NULL || needed > bytes->room) {
         bytes->room = needed + needed / 2;
         bytes->data = load_checked(realloc(bytes->data, bytes->room));
@@ -49,6 +49,7 @@ void load_bytes_put(struct load_bytes *bytes, char c)
 void load_bytes_seal(struct load_bytes *bytes)
 {
     memset(load_bytes_reserve(bytes, 0), '\n', LOAD_PADDING);
+    bytes->data[bytes->len + LOAD_PADDING] = '\0';
 }
 
 void load_bytes_free(struct load_bytes *bytes)

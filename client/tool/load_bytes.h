@@ -31,7 +31,7 @@ void *load_checked(void *memory);
 char *load_bytes_reserve(struct load_bytes *bytes, size_t more);
 void load_bytes_add(struct load_bytes *bytes, const char *data, size_t len);
 void load_bytes_put(struct load_bytes *bytes, char c);
-/* Fills the padding with line feeds. They do not count in `len`. */
+/* Fills the padding with line feeds, and adds a NUL for strcspn. They do not count in `len`. */
 void load_bytes_seal(struct load_bytes *bytes);
 void load_bytes_free(struct load_bytes *bytes);
 
