@@ -98,12 +98,21 @@ static bool changes_csv(const char *name, const char *value)
            !strstr(name, "detect_header") && !strstr(name, "allow_single_quotes");
 }
 
+/* ClickHouse looks for the text of NULL, true and false without regard to lines and quotes. */
+static bool may_span_lines(const char *text)
+{
+    const char *escape = strchr(text, '\\');
+    return strpbrk(text, "\n\r\"'") || (escape && strcmp(escape + strspn(escape, "\\"), "N") != 0);
+}
+
 bool batch_setting_joins(const char *format_name, const char *name, const char *value)
 {
     struct format format;
     bool is_off = strcmp(value, "0") == 0 || strcasecmp(value, "false") == 0;
     if (strstr(name, "allow_errors")) /* they count in the whole INSERT */
         return is_off;
+    if (strstr(name, "_representation") && may_span_lines(value))
+        return false;
     if (!find_format(format_name, &format))
         return true;
     if (format.header_rows && !is_json(format.shape) && strstr(name, "_names_use_header"))
@@ -257,6 +266,13 @@ static bool json_joins(const char *data, size_t len, char open)
 
 /* ---- headers that newer servers detect in CSV and TSV ---- */
 
+static char unescaped(char c)
+{
+    static const char letters[] = "abefnrtv0", bytes[] = "\a\b\033\f\n\r\t\v";
+    const char *letter = c ? strchr(letters, c) : NULL;
+    return letter ? bytes[letter - letters] : c;
+}
+
 /* Reads a TSV field, and returns its end. Of the escapes, only \xHH can give a letter. */
 static size_t read_tsv_field(const char *data, size_t len, size_t at, struct buf *field)
 {
@@ -267,7 +283,9 @@ static size_t read_tsv_field(const char *data, size_t len, size_t at, struct buf
             at += 3;
         } else if (c == '\\' && at + 1 < len) {
             c = data[++at];
-            c = c == 't' ? '\t' : c == 'n' ? '\n' : c;
+            if (c == 'N') /* stands for nothing */
+                continue;
+            c = unescaped(c);
         }
         buf_append(field, &c, 1);
     }

@@ -8,6 +8,7 @@
 #include "proto/text.h"
 #include "sql/insert_lexer.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -69,13 +70,37 @@ enum view_rows view_rows_of(const char *select)
     return most;
 }
 
+static bool is_in_word(char c)
+{
+    return isalnum((unsigned char)c) || c == '_';
+}
+
+/* A value of that type is parsed as one of the types that earlier rows had at its path, if it can be. */
+static bool names_json_type(const char *text)
+{
+    for (const char *at = text; (at = strstr(at, "JSON")) != NULL; at++)
+        if ((at == text || !is_in_word(at[-1])) && !is_in_word(at[strlen("JSON")]))
+            return true;
+    return false;
+}
+
 bool view_rows_sees_block(const char *text)
 {
-    static const char *const calls[] = {
-        "rowNumberIn",       "blockNumber(",       "blockSize(",          "neighbor(",
-        "runningDifference", "runningAccumulate(", "runningConcurrency(", NULL};
+    static const char *const calls[] = {"rowNumberIn",
+                                        "blockNumber(",
+                                        "blockSize(",
+                                        "blockSerializedSize(",
+                                        "neighbor(",
+                                        "runningDifference",
+                                        "runningAccumulate(",
+                                        "runningConcurrency(",
+                                        "lowCardinalityIndices(",
+                                        "lowCardinalityKeys(",
+                                        "dumpColumnStructure(",
+                                        "randConstant(",
+                                        NULL};
     for (const char *const *call = calls; *call; call++)
         if (strstr(text, *call))
             return true;
-    return false;
+    return names_json_type(text);
 }

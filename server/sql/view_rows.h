@@ -16,7 +16,8 @@ enum view_rows {
 };
 enum view_rows view_rows_of(const char *select);
 
-/* True if the text calls a function that sees other rows of its block, such as neighbor. */
+/* True if the text has something that sees other rows of its block: a function such as neighbor, or
+ * the type JSON. */
 bool view_rows_sees_block(const char *text);
 
 #endif

@@ -260,6 +260,39 @@ def test_a_value_is_not_completed_by_the_next_body(engine, client, xid):
         assert_apart(engine, client, f"{xid}.{number}", table, kind, bodies)
 
 
+# The same for bodies whose values would depend on the body before them.
+NEIGHBOURS = [
+    ("j JSON", "JSONEachRow", b'{"j":{"a":"x"}}', b'{"j":{"a":"2020-01-02T10:00:00+02:00"}}'),
+    ("j Array(JSON)", "TSV", b"""['{"a":"2020-01-01 10:00:00"}']\n""" * 2, b"""['{"a":"2020-01-02"}']\n""" * 2),
+    ("s String, j JSON DEFAULT s", "TSKV", b's={"a":"2020-01-01 10:00:00"}\n', b's={"a":"2020-01-02"}\n'),
+    ("a UInt8, n UInt64 DEFAULT blockSerializedSize(a)", "TSKV", b"a=1\n", b"a=2\n"),
+    ("a UInt8, n UInt64 DEFAULT lowCardinalityIndices(toLowCardinality(a))", "TSKV", b"a=1\n", b"a=2\n"),
+    ("s String", "TSV", b"x\n", b"s\\N\nz\n"),
+]
+
+
+def test_a_value_does_not_depend_on_the_body_before(only_26, engine, client, xid):
+    for number, (columns, kind, *bodies) in enumerate(NEIGHBOURS):
+        table = engine.make(f"t{number}", columns, "ENGINE = MergeTree ORDER BY tuple()")
+        assert_apart(engine, client, f"{xid}.{number}", table, kind, bodies)
+
+
+def test_a_function_for_json_is_no_json_column(only_26, engine, client, xid):
+    table = engine.make("t", "s String, n Int64 DEFAULT JSONExtractInt(s, 'n')", "ENGINE = MergeTree ORDER BY n")
+    client.begin(xid, batch=True).ok(201)
+    assert client.write(xid, f"INSERT INTO {table} (s) FORMAT TSV", b'{"n":1}\n').ok()["batched"]
+    client.rollback(xid).ok()
+
+
+def test_a_null_that_spans_two_bodies(only_26, engine, client, xid):
+    table = engine.make("t", "a UInt8, s Nullable(String)", "ENGINE = MergeTree ORDER BY a")
+    statement = f"INSERT INTO {table} SETTINGS format_tsv_null_representation = 'x\\n2' FORMAT TSV"
+    writes = [(statement, body) for body in (b"1\tx\n", b"2\n")]
+    client.begin(xid, batch=True).ok(201)
+    assert [client.write(xid, *write).status == 200 for write in writes] == directly(engine, writes)
+    client.rollback(xid).ok()
+
+
 OLD_TEXTS = {
     "Int32": "-12",
     "Float64": "-1.5e3",

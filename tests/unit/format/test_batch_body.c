@@ -130,6 +130,7 @@ START_TEST(a_header_is_known)
         {"TSV", "a\tb c\n1\t2\n", true},
         {"TSV", "\t\\x61\tb c\n", true},
         {"TSV", "\\N\t\\N\n", false},
+        {"TSV", "a\\N\t\\Nb c\n", true},
         {"TabSeparated", "b c\n", true},
         {"TSV", "a,b c\n", false},
         {"TSKV", "a\tb c\n", false},
@@ -255,6 +256,10 @@ START_TEST(settings_of_the_whole_insert_part)
     ck_assert(
         !batch_setting_joins("Native", "input_format_native_decode_types_in_binary_format", "1"));
     ck_assert(batch_setting_joins("CSV", "input_format_null_as_default", "0"));
+    ck_assert(batch_setting_joins("CSV", "format_csv_null_representation", "\\N"));
+    ck_assert(batch_setting_joins("TSV", "format_tsv_null_representation", "NULL"));
+    ck_assert(!batch_setting_joins("TSV", "format_tsv_null_representation", "x\n2"));
+    ck_assert(!batch_setting_joins("TSV", "bool_true_representation", "x\\n2"));
 }
 
 int main(void)
