@@ -71,6 +71,7 @@ struct loading {
     char *staged_uuid;
     char *definition, *table_path; /* the paths to stat */
     struct table_stamp before;     /* before the query; zero: not read, or files missing */
+    int64_t began_ms;              /* by the wall clock */
     uv_work_t work;
     struct ch_table table;
     int code;
@@ -528,7 +529,7 @@ static int read_rows(struct loading *loading, const json_t *rows)
     const char *create = member_at(texts, TABLE_CREATE_QUERY);
     loading->has_secret = table_file_is_needed(create) && !is_alias;
     table->column_list = keeps_rows ? table_engine_columns_of(create) : NULL;
-    if (table->server_path && (keeps_rows || is_distributed(table)))
+    if (table->server_path && !is_alias) /* its columns are those of another table */
         table->definition =
             table_definition_path(table->server_path, table->database, table->table);
     return 0;
@@ -573,7 +574,7 @@ static int read_secrets(struct loading *loading)
 
 /* ---- checking the directories ---- */
 
-/* The folder that belongs to the table's stamp. A Distributed table has none that matters. */
+/* The folder that belongs to the table's stamp. A table without disks has none that matters. */
 static const char *stamp_folder(const struct ch_table *table)
 {
     return table->n_disks ? table->disks[0].table_path : "/";
@@ -708,6 +709,7 @@ static void take_known(struct loading *loading, const struct known *known)
     ch_table_clear(&loading->table);
     ch_table_copy(&known->table, &loading->table);
     loading->table.stamp.subfolders = loading->before.subfolders;
+    loading->table.is_settled = true;
     loading_end(loading);
 }
 
@@ -717,6 +719,7 @@ static void loaded(struct loading *loading)
     struct table_cache *cache = loading->cache;
     const struct ch_table *table = &loading->table;
     struct known *before = find(cache, table->database, table->table);
+    loading->table.is_settled = table_stamp_settled(&table->stamp, loading->began_ms);
     if (before && loading->code == CHXA_E_TARGET_NOT_FOUND)
         before->sure = false; /* keep the UUID, so that later loads also report a rename */
     else
@@ -1064,6 +1067,7 @@ static struct loading *loading_new(struct table_cache *cache, const struct ch_ca
     loading->cache = cache;
     loading->caps = caps;
     loading->timeout_ms = timeout_ms;
+    loading->began_ms = clock_wall_ms();
     loading->done = done;
     loading->arg = wanted->arg;
     loading->table.database = mem_strdup(wanted->database);

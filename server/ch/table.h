@@ -119,6 +119,7 @@ struct ch_table {
     size_t n_views;   /* materialized views that read from it */
     char *definition; /* absolute path of ClickHouse's definition file; NULL: unknown */
     struct table_stamp stamp; /* that file's stamp, taken after ClickHouse answered */
+    bool is_settled; /* the file was settled before we asked, so the answer is of that file */
     /* New db.name of the table that `staged` describes (table_cache_load). NULL: not renamed,
      * dropped, or unknown. */
     char *moved_to;

@@ -393,6 +393,40 @@ bool table_schema_compatible(const char *staged, const char *now, char **ret_why
 
 /* ---- recreating a table's old structure ---- */
 
+/* Parts of `narrow` lack some columns. "added" lists them, so that they get their defaults. */
+static char *widened(const char *narrow, const char *wide)
+{
+    json_t *before = json_loads(narrow, 0, NULL), *after = json_loads(wide, 0, NULL);
+    json_t *columns = json_object_get(after, "columns"), *added = json_object(), *column;
+    const char *name;
+    bool has_ttl = false;
+    json_object_update(added, json_object_get(before, "added"));
+    json_object_update(added, json_object_get(after, "added"));
+    json_object_foreach (columns, name, column)
+        if (!find_column(json_object_get(before, "columns"), name)) {
+            json_object_set_new(added, name, json_true());
+            has_ttl = has_ttl || strstr(member_at(column, COLUMN_RULE), "TTL ");
+        }
+    json_object_set_new(after, "added", added);
+    char *text = has_ttl ? NULL : json_dumps(after, JSON_COMPACT | JSON_SORT_KEYS);
+    json_decref(before);
+    json_decref(after);
+    return text;
+}
+
+static bool fits(const char *staged, const char *now)
+{
+    char *why = NULL;
+    bool is_compatible = table_schema_compatible(staged, now, &why);
+    free(why);
+    return is_compatible;
+}
+
+char *table_schema_merge(const char *a, const char *b)
+{
+    return fits(a, b) ? widened(a, b) : fits(b, a) ? widened(b, a) : NULL;
+}
+
 /* A stored column of `from` that `in` does not have, or NULL. */
 static const char *missing_column(json_t *from, const json_t *in)
 {
@@ -430,7 +464,8 @@ static void put_engine(struct buf *sql, const json_t *before, const struct ch_ta
         buf_puts(sql, settings);
 }
 
-static void put_columns(struct buf *sql, struct buf *carried, json_t *before, const json_t *after)
+static void put_columns(struct buf *sql, struct buf *carried, json_t *before, const json_t *added,
+                        const json_t *after)
 {
     const char *separator = "", *name;
     json_t *each;
@@ -439,6 +474,8 @@ static void put_columns(struct buf *sql, struct buf *carried, json_t *before, co
         if (column == NULL)
             continue;
         sql_put(sql, "%s%i %s", separator, name, member_at(column, COLUMN_TYPE));
+        if (json_object_get(added, name))
+            buf_printf(sql, " %s", member_at(column, COLUMN_RULE));
         separator = ", ";
         /* an INSERT may not name a MATERIALIZED column */
         if (now && strncmp(member_at(now, COLUMN_RULE), "MATERIALIZED ", 13) != 0)
@@ -459,7 +496,7 @@ bool table_schema_old_table(const char *staged, const struct ch_table *now, cons
     } else {
         struct buf carried = {0};
         sql_put(ret_sql, "CREATE TABLE %t (", database, name);
-        put_columns(ret_sql, &carried, old, new);
+        put_columns(ret_sql, &carried, old, json_object_get(before, "added"), new);
         buf_puts(ret_sql, ")");
         put_engine(ret_sql, before, now);
         if (carried.len)

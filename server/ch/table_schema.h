@@ -44,6 +44,10 @@ char *table_schema_add_route(const char *schema, const char *fingerprint);
  * Codecs and the like are left out. */
 char *table_schema_structure(const struct table_schema *schema);
 
+/* Returns a structure for table_schema_old_table that can read the parts of both of these; malloc'd.
+ * NULL unless one of them only adds to the other, and no added column has a TTL. */
+char *table_schema_merge(const char *a, const char *b);
+
 struct buf;
 struct ch_table;
 

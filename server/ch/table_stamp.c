@@ -61,6 +61,13 @@ bool table_stamp_equal(const struct table_stamp *a, const struct table_stamp *b)
            a->folder_disk == b->folder_disk && a->folder_inode == b->folder_inode;
 }
 
+bool table_stamp_holds(const struct table_stamp *stamp, const char *path)
+{
+    struct stat file;
+    return stamp->inode != 0 && stat(path, &file) == 0 && stamp->disk == file.st_dev &&
+           stamp->inode == file.st_ino && stamp->changed_ns == in_ns(file.st_ctim);
+}
+
 /* Clock changes are safe. Setting it back keeps a new file unsettled for longer, which costs
  * queries. Setting it forward still gives the next file a different timestamp. */
 bool table_stamp_settled(const struct table_stamp *stamp, int64_t now_ms)

@@ -32,6 +32,9 @@ bool table_stamp_read(const char *path, const char *table_path, struct table_sta
 /* True if both identify the same file; never for zeroed stamps. Pure. */
 bool table_stamp_equal(const struct table_stamp *a, const struct table_stamp *b);
 
+/* True if the file at path is still the one of this stamp. It does not look at the directory. */
+bool table_stamp_holds(const struct table_stamp *stamp, const char *path);
+
 /* True if the file is old enough that a replacement would get a different timestamp, even on a
  * filesystem with coarse timestamps that reuses inode numbers. Pure. */
 bool table_stamp_settled(const struct table_stamp *stamp, int64_t now_ms);

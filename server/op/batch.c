@@ -278,6 +278,7 @@ static bool suits(const struct batch *batch, const struct coord_write_params *pa
                   const struct batch_item *item)
 {
     if (batch->ending || strcmp(batch->header.key, item->header.key) != 0 ||
+        strcmp(batch->graph->shape, item->graph->shape) != 0 ||
         batch->partitions_max != item->partitions_max || batch->skip_views != params->skip_views ||
         batch->n_settings != params->n_settings || strcmp(batch->query, params->query) != 0 ||
         !same_text(batch->client_database, params->database))

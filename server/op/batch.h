@@ -44,8 +44,8 @@ struct batch_item {
  * recovery has read the journal. */
 int batch_check(const struct txn *txn, struct error *error);
 
-/* Queues a body. Writes share an INSERT if they have the same header, and their params the same
- * query, database, settings and skip_views. */
+/* Queues a body. Writes share an INSERT if they have the same header and definitions, and their
+ * params the same query, database, settings and skip_views. */
 void batch_put(struct txn *txn, const struct coord_write_params *params, struct batch_item *item);
 /* Ends all of the transaction's batches. */
 void batch_end(struct txn *txn);

@@ -369,18 +369,20 @@ static void convert_look(struct op *op)
 
 /* ---- create, path ---- */
 
-/* Returns the schema under which the target's rows were staged, or NULL unless exactly one is
- * recorded. */
-static const char *staged_schema(const struct txn *txn, const struct chxa_target *target)
+/* Returns a schema that fits all of the target's staged rows, malloc'd; NULL if there is none. */
+static char *staged_schema(const struct txn *txn, const struct chxa_target *target)
 {
-    const char *schema = NULL;
+    char *schema = NULL;
     for (size_t i = 0; i < txn->record.n_writes; i++) {
         const struct chxa_target *staged = &txn->record.writes[i].target;
         if (staged->schema == NULL || !target_equal(staged, target))
             continue;
-        if (schema && strcmp(schema, staged->schema) != 0)
+        char *both =
+            schema ? table_schema_merge(schema, staged->schema) : mem_strdup(staged->schema);
+        free(schema);
+        if (both == NULL)
             return NULL;
-        schema = staged->schema;
+        schema = both;
     }
     return schema;
 }
@@ -415,7 +417,7 @@ static void convert_create(struct op *op)
     if (is_stopping(convert))
         return;
     const struct chxa_target *target = convert->targets[convert->at];
-    const char *staged = staged_schema(op->txn, target);
+    char *staged = staged_schema(op->txn, target);
     char *name = scratch_pool_name(op->coord->pool), *why = NULL;
     struct buf sql = {0};
     free(convert->name);
@@ -433,6 +435,7 @@ static void convert_create(struct op *op)
         run(convert, &sql, ran);
     }
     buf_clear(&sql);
+    free(staged);
 }
 
 static void path_loaded(void *arg, int code, struct error *error, struct ch_table *table)

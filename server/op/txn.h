@@ -61,7 +61,7 @@ struct waiter {
     struct access_caller *caller; /* a counted reference, or NULL */
 };
 
-/* A target as first seen by this transaction in this process. */
+/* A target as last seen by this transaction in this process. */
 struct txn_target {
     TAILQ_ENTRY(txn_target) link;
     struct view_graph *alone; /* the table by itself */
@@ -366,7 +366,7 @@ void recover_again(struct coord *coord);
 void retention_start(struct coord *coord);
 /* Inserts a recorded write in seq order. Takes ownership of its contents. */
 void txn_add_write(struct txn *txn, struct chxa_write *write);
-/* Returns the target as this transaction first saw it in this process, or NULL. */
+/* Returns the target as this transaction last saw it in this process, or NULL. */
 struct txn_target *txn_find_target(struct txn *txn, const struct chxa_target *named);
 /* Call before the body of a batch's INSERT ends: see forward_note_batch. */
 void write_note_batch(struct coord_write *write, size_t n_writes, uint64_t partitions_max);

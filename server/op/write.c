@@ -81,6 +81,8 @@ struct coord_write {
     struct batch_item item;
     struct error abort; /* code: the body will not come, or the transaction is being rolled back */
     struct txn_target *target;
+    struct view_graph *seen;  /* a counted reference: the definitions that it goes by */
+    bool is_outdated;         /* one of them may have changed since it was loaded */
     unsigned n_aliases;       /* that it has followed to its target */
     struct view_graph *graph; /* a counted reference: the target and its views' targets */
     struct scratch *scratch;  /* a scratch table for each of them */
@@ -112,7 +114,7 @@ static const struct op_step write_steps[] = {
     {"admit", write_admit},       /* check that the transaction is ours and accepts writes */
     {"compare", write_compare},   /* (known write_id: check that statement and body are the same) */
     {"access", write_access},     /* check that the caller may insert into the table */
-    {"target", write_target},     /* load the table's definition, once per transaction */
+    {"target", write_target},     /* load the table's definition, unless it is as last seen */
     {"views", write_views},       /* (load its materialized views and their targets) */
     {"profile", write_profile},   /* (add the settings of the caller's profile) */
     {"quorum", write_quorum},     /* (replicated: find the quorum, check that it can be reached) */
@@ -675,10 +677,10 @@ static void follow_alias(struct coord_write *write, const struct ch_table *alias
     op_goto(&write->op, write_access);
 }
 
-static void use_target(struct coord_write *write, struct txn_target *target)
+static void use_target(struct coord_write *write)
 {
     struct op *op = &write->op;
-    const struct ch_table *table = &target->alone->tables[0];
+    const struct ch_table *table = &write->seen->tables[0];
     bool feeds = table->n_views && !write->skip_views;
     if (!feeds && strcmp(table->engine, TABLE_ALIAS) == 0) {
         follow_alias(write, table);
@@ -696,12 +698,11 @@ static void use_target(struct coord_write *write, struct txn_target *target)
         op_end(op, op->error.code);
         return;
     }
-    write->target = target;
     name_roots(&write->write.target, table);
     if (feeds) {
         op_next(op);
     } else {
-        write->graph = view_graph_hold(target->alone);
+        write->graph = view_graph_hold(write->seen);
         op_goto(op, write_profile);
     }
 }
@@ -714,15 +715,43 @@ static void target_loaded(void *arg, int code, struct error *error, struct ch_ta
         return;
     if (code) {
         op_next_or_end(op, code, error);
-    } else {
-        struct txn_target *target = txn_find_target(op->txn, &write->write.target);
-        if (target == NULL) {
-            target = mem_alloc(sizeof *target);
-            target->alone = view_graph_alone(table);
-            TAILQ_INSERT_TAIL(&op->txn->targets, target, link);
-        }
-        use_target(write, target);
+        return;
     }
+    write->target = txn_find_target(op->txn, &write->write.target);
+    if (write->target == NULL) {
+        write->target = mem_alloc(sizeof *write->target);
+        TAILQ_INSERT_TAIL(&op->txn->targets, write->target, link);
+    }
+    view_graph_release(write->target->alone);
+    write->target->alone = view_graph_alone(table);
+    view_graph_replace(&write->seen, write->target->alone);
+    use_target(write);
+}
+
+static void load_target(struct coord_write *write)
+{
+    struct coord *coord = write->op.coord;
+    table_cache_load(coord->tables, &coord->caps, TABLE_VIEWS, write->write.target.database,
+                     write->write.target.table, NULL, coord->config->clickhouse_timeout_ms,
+                     target_loaded, write);
+}
+
+/* With an old definition, a write would silently lose the values of a column that was added. */
+static void check_seen_work(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    write->is_outdated = !view_graph_is_current(write->seen);
+}
+
+static void seen_checked(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    if (write_gave_up(write))
+        return;
+    if (op->work_code || write->is_outdated)
+        load_target(write);
+    else
+        use_target(write);
 }
 
 static void write_target(struct op *op)
@@ -738,14 +767,14 @@ static void write_target(struct op *op)
                 "%s is a database that chxad stages rows in: choose another table", database);
         return;
     }
-    struct txn_target *known = txn_find_target(op->txn, &write->write.target);
-    if (known) {
-        use_target(write, known);
+    struct txn_target *known = write->target = txn_find_target(op->txn, &write->write.target);
+    if (known == NULL) {
+        load_target(write);
         return;
     }
-    table_cache_load(op->coord->tables, &op->coord->caps, TABLE_VIEWS, write->write.target.database,
-                     write->write.target.table, NULL, op->coord->config->clickhouse_timeout_ms,
-                     target_loaded, write);
+    bool feeds = known->alone->tables[0].n_views && !write->skip_views;
+    view_graph_replace(&write->seen, feeds && known->graph ? known->graph : known->alone);
+    op_blocking(op, check_seen_work, seen_checked);
 }
 
 /* ---- views ---- */
@@ -789,15 +818,13 @@ static void graph_loaded(void *arg, int code, struct error *error, struct view_g
 {
     struct coord_write *write = arg;
     struct op *op = &write->op;
-    struct txn_target *target = write->target;
     if (write_gave_up(write))
         return;
     if (code) {
         op_next_or_end(op, code, error);
     } else {
-        if (target->graph == NULL)
-            target->graph = view_graph_hold(graph);
-        use_graph(write, target->graph);
+        view_graph_replace(&write->target->graph, graph);
+        use_graph(write, graph);
     }
 }
 
@@ -805,12 +832,12 @@ static void write_views(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     struct coord *coord = op->coord;
-    if (write->target->graph)
-        use_graph(write, write->target->graph);
+    if (write->seen->n_views)
+        use_graph(write, write->seen);
     else
-        view_graph_load(coord->client, coord->tables, &coord->caps,
-                        &write->target->alone->tables[0], NULL,
-                        coord->config->clickhouse_timeout_ms, graph_loaded, write);
+        view_graph_load(coord->client, coord->tables, &coord->caps, &write->seen->tables[0],
+                        write->target->graph, coord->config->clickhouse_timeout_ms, graph_loaded,
+                        write);
 }
 
 /* ---- profile ---- */
@@ -844,8 +871,8 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
     if (user && strcmp(user, config->clickhouse_user) == 0)
         user = NULL;
     if (write_settings_check(&insert, profile, user, &op->error) ||
-        outbox_check_zone(&write->target->alone->tables[0], write->query, &write->head,
-                          write->share.types, write->settings, write->n_settings, &op->error))
+        outbox_check_zone(&write->graph->tables[0], write->query, &write->head, write->share.types,
+                          write->settings, write->n_settings, &op->error))
         op_end(op, op->error.code);
     else
         op_next(op);
@@ -1480,7 +1507,7 @@ static void write_recorded(struct op *op)
 }
 
 /* True if an earlier write to the table recorded this schema (of_views: this view stamp). It can
- * differ after a restart. Entries from views and from clients count separately, because the first
+ * differ after an ALTER. Entries from views and from clients count separately, because the first
  * of either kind may represent the table (txn_targets). */
 static bool is_described(const struct txn *txn, const struct chxa_write *entry, bool of_views,
                          const char *text)
@@ -1665,6 +1692,7 @@ static void write_release(struct op *op)
         chxa_write_clear(&write->views[i - 1]);
     free(write->views);
     view_graph_release(write->graph);
+    view_graph_release(write->seen);
     chxa_write_clear(&write->write);
     insert_head_clear(&write->head);
     hash_free(write->hash);

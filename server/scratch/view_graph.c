@@ -81,6 +81,25 @@ void view_graph_release(struct view_graph *graph)
     free(graph);
 }
 
+void view_graph_replace(struct view_graph **place, struct view_graph *graph)
+{
+    view_graph_hold(graph);
+    view_graph_release(*place);
+    *place = graph;
+}
+
+bool view_graph_is_current(const struct view_graph *graph)
+{
+    for (size_t i = 0; i < graph->n_tables; i++) {
+        const struct ch_table *table = &graph->tables[i];
+        if (strcmp(table->engine, TABLE_ALIAS) == 0)
+            continue; /* the table behind it is in the graph, too */
+        if (!table->is_settled || !table_stamp_holds(&table->stamp, table->definition))
+            return false;
+    }
+    return true;
+}
+
 static void load_end(struct graph_load *load)
 {
     load->done(load->arg, load->code, &load->error, load->code ? NULL : load->graph);

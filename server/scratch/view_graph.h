@@ -41,6 +41,12 @@ struct view_graph {
 
 struct view_graph *view_graph_hold(struct view_graph *graph); /* NULL is fine, here and below */
 void view_graph_release(struct view_graph *graph);
+/* Holds `graph` in *place, and releases what was there. */
+void view_graph_replace(struct view_graph **place, struct view_graph *graph);
+
+/* True if no table of the graph was altered, renamed or dropped since it was loaded. A doubt means
+ * "no". It does not look at the views. Blocks: call it on a worker thread. */
+bool view_graph_is_current(const struct view_graph *graph);
 
 /* Makes a graph with only this table and no views. Takes ownership of the table's contents. */
 struct view_graph *view_graph_alone(struct ch_table *table);

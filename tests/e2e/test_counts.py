@@ -155,8 +155,8 @@ KINDS = {
     # Among them the notes beside the parts, which a prepare makes durable, and the folder's format whenever it is opened.
     "open": (("open", "openat"), 116, 27.5),
     # A file is looked at for its size; of the scratch table's parts the new one and one other; and the table's definition
-    # before the decision, before the parts are moved, right before the ATTACH and behind it.
-    "stat": (("stat", "lstat", "fstat", "newfstatat", "statx"), 58, 35.5),
+    # at each later write, before the decision, before the parts are moved, right before the ATTACH and behind it.
+    "stat": (("stat", "lstat", "fstat", "newfstatat", "statx"), 58, 36.5),
     "all": (None, 610, 180),
 }
 # Not among all: how often a thread waits, or asks in vain whether something has come, is up to the machine's load.
@@ -207,12 +207,12 @@ def test_system_calls(engine, store_name, start_node, xid):
 
 
 # Of each batched write at most so many; its connection is made, and ended, among them.
-BATCHED_KINDS = {kind: 0.1 for kind in KINDS} | {"all": 11}
+BATCHED_KINDS = {kind: 0.1 for kind in KINDS} | {"stat": 1.1, "all": 14}
 
 
 @pytest.mark.parametrize("store_name", ("sqlite",))
 def test_system_calls_of_a_batched_write(engine, store_name, start_node, xid):
-    """It touches no file."""
+    """It touches no file, but a worker looks whether the table's definition is still the same."""
     node = start_node(engine, store_name, sync_files_max=0)
     client = Client(node.url)
     table = make_warm(engine, client, xid)

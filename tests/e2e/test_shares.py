@@ -170,6 +170,19 @@ def test_the_last_write_of_a_key_wins(shards, xid, batch):
 
 
 @pytest.mark.any_pair
+@pytest.mark.parametrize("batch", [False, True])
+def test_a_column_is_added_between_two_writes(shards, xid, batch):
+    table = shards.make("t", COLUMNS)
+    shards.client.begin(xid, batch=batch).ok(201)
+    shards.client.write(xid, insert(table), rows([0, 1])).ok()
+    shards.query_all("ALTER TABLE {db}.t_local ADD COLUMN c UInt8")
+    shards.query_all("ALTER TABLE {db}.t ADD COLUMN c UInt8")
+    shards.client.write(xid, f"INSERT INTO {table} FORMAT JSONEachRow", b'{"k":2,"c":5}{"k":3,"c":6}').ok()
+    shards.client.commit(xid).ok()
+    assert shards.query_all("SELECT groupArray(c) FROM (SELECT c FROM {db}.t_local ORDER BY k)") == ["[0,5]", "[0,6]"]
+
+
+@pytest.mark.any_pair
 def test_a_batch_that_a_shard_refuses_ends_the_transaction(shards, xid):
     table = shards.make("t", COLUMNS)
     shards.engines[1].query(f"ALTER TABLE {shards.table('t_local')} ADD COLUMN c UInt8 DEFAULT throwIf(v = 7)")
