@@ -88,17 +88,33 @@ def test_and_chxad_starts_anew(engine, start_node, xid):
     client.rollback(xid).ok()
 
 
-def test_a_views_target_gets_another_policy(engine, start_node, xid):
-    """Between two writes, of which the second needs new copies."""
-    engine.server.disks(TWO)
+def written_through_a_view(engine, start_node, xid, policy):
+    """The copies are soon dropped, so a later write needs new ones."""
     source = engine.make("source", "key UInt64", "ENGINE = Null")
-    table = engine.make("t", "key UInt64", "ENGINE = MergeTree ORDER BY key SETTINGS storage_policy = 'one_disk'")
+    table = engine.make("t", "key UInt64", f"ENGINE = MergeTree ORDER BY key SETTINGS storage_policy = '{policy}'")
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {table} AS SELECT key FROM {source}")
     client = Client(start_node(engine, "sqlite", scratch_idle_ms=100).url)
     client.begin(xid).ok(201)
     load(client, xid, source)
+    return client, source, table
+
+
+def test_a_views_target_gets_another_policy(engine, start_node, xid):
+    """The later writes go by the new definition, so the transaction's parts count their disks in two ways."""
+    engine.server.disks(TWO)
+    client, source, table = written_through_a_view(engine, start_node, xid, "one_disk")
     engine.query(f"ALTER TABLE {table} MODIFY SETTING storage_policy = 'two_disks'")
-    time.sleep(1)
+    load(client, xid, source)
+    assert "other disks" in client.prepare(xid).fails("SCHEMA_CHANGED").error["message"]
+    client.rollback(xid).ok()
+    assert engine.count(table) == 0 and engine.staged() == []
+
+
+def test_a_views_target_gets_another_disk(engine, start_node, xid):
+    """No definition changes, but the new copy has that disk."""
+    client, source, _ = written_through_a_view(engine, start_node, xid, "two_disks")
+    engine.server.disks(TWO)
+    time.sleep(10)  # as above
     answer = client.write(xid, f"INSERT INTO {source} FORMAT TSV", b"7\n").fails("SCHEMA_CHANGED")
     assert "other disks" in answer.error["message"]
     client.rollback(xid).ok()
