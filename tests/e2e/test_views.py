@@ -10,6 +10,7 @@ import time
 
 import pytest
 from fixtures import sqlite as store_name
+import servers
 import versions
 import view_battery
 from clickhouse_http import ask
@@ -298,9 +299,14 @@ def test_harmless_alters(engine, client, xid):
     engine.query(f"ALTER TABLE {source} ADD COLUMN more String DEFAULT 'm'")
     client.write(xid, insert, ROWS).ok()
     engine.query(f"ALTER TABLE {sums} ADD COLUMN more String DEFAULT 'm'")
-    client.write(xid, insert, ROWS).ok()
+    answer = client.write(xid, insert, ROWS)
     client.commit(xid).ok()
-    assert engine.count(source) == 900 and engine.value(f"SELECT sum(n), any(more) FROM {sums}") == "900\tm"
+    rows = 600 if engine.is_old else 900
+    assert engine.count(source) == rows and engine.value(f"SELECT sum(n), any(more) FROM {sums}") == f"{rows}\tm"
+    if engine.is_old:  # its views must fill every column of their target, for an INSERT as well
+        assert "Expected column more" in answer.fails("CLICKHOUSE_REJECTED").error["message"]
+        with pytest.raises(servers.ClickHouseError, match="Expected column more"):
+            engine.server.query(insert, ROWS)
 
 
 def test_a_view_whose_target_was_dropped(only_26, engine, client, xid):
