@@ -332,8 +332,10 @@ static bool setting_follows(const struct parse *parse)
 /* Anything else would get a new meaning once the setting before it is left out. */
 static bool may_follow_setting(const struct parse *parse, enum clause clause)
 {
-    if (parse->token.kind == TOKEN_END || at_char(parse, ',') || at_char(parse, ';'))
+    if (parse->token.kind == TOKEN_END || at_char(parse, ';'))
         return true;
+    if (at_char(parse, ','))
+        return clause == CLAUSE_INSERT || setting_follows(parse);
     if (clause == CLAUSE_INSERT)
         return parse->token.kind == TOKEN_WORD || at_char(parse, '(');
     return at_char(parse, ')') || ends_settings(parse) ||
@@ -530,11 +532,25 @@ static bool at_second_statement(const struct parse *parse)
     return true;
 }
 
+/* True if a query has SETTINGS right after its first word. If they were left out, "(SELECT)" would
+ * be a column list. */
+static bool at_empty_query(const struct parse *parse)
+{
+    struct parse copy = *parse;
+    while (at_char(&copy, '('))
+        advance(&copy);
+    advance(&copy);
+    return at_word(&copy, "SETTINGS") && setting_follows(&copy) &&
+           clause_of_query(&copy, 0) != CLAUSE_UNSURE;
+}
+
 /* Parses SELECT … to the end of the text or, if it uses input(…), to FORMAT x. */
 static int parse_query(struct parse *parse)
 {
     struct query_scan scan = {.settings_depth = SIZE_MAX};
 
+    if (at_empty_query(parse))
+        return syntax_error(parse, "a query with columns");
     parse->head->source = INSERT_SELECT;
     parse->head->reads = true;
     parse->head->data_begin = parse->lexer.len;

@@ -184,6 +184,8 @@ struct token insert_lexer_next(struct insert_lexer *lexer)
         return take_quoted(lexer, TOKEN_QUOTED);
     if (c == '$')
         return take_dollar(lexer);
+    if (c == '#') /* it would begin one if a space came to stand behind it */
+        return fail(lexer, "a # that begins no comment");
     if (is_digit(c))
         return take_number(lexer);
     if (is_word_char(c))
