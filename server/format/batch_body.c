@@ -172,7 +172,8 @@ static bool tabs_join(const char *data, size_t len)
     return true;
 }
 
-/* True if every quote is closed, assuming that both '"' and `other` can open a field. */
+/* True if every quote is closed, assuming that both '"' and `other` can open a field. The data ends
+ * in a newline. */
 static bool quotes_closed(const char *data, size_t len, char other)
 {
     bool at_field = true;
@@ -184,6 +185,8 @@ static bool quotes_closed(const char *data, size_t len, char other)
                 i++; /* a doubled quote is a literal one */
             else if (c == open)
                 open = '\0';
+        } else if (c == '\r' && data[i + 1] != '\n' && (i == 0 || data[i - 1] != '\n')) {
+            return false; /* a CR by itself may or may not begin a field */
         } else if (c == ',' || c == '\n' || c == '\r') {
             at_field = true;
         } else if (at_field && (c == '"' || c == other)) {
