@@ -529,7 +529,7 @@ static int read_rows(struct loading *loading, const json_t *rows)
     const char *create = member_at(texts, TABLE_CREATE_QUERY);
     loading->has_secret = table_file_is_needed(create) && !is_alias;
     table->column_list = keeps_rows ? table_engine_columns_of(create) : NULL;
-    if (table->server_path && !is_alias) /* its columns are those of another table */
+    if (table->server_path)
         table->definition =
             table_definition_path(table->server_path, table->database, table->table);
     return 0;
@@ -729,7 +729,9 @@ static void loaded(struct loading *loading)
         ch_table_copy(table, &known->table);
         mem_replace(&known->table.moved_to, NULL); /* applies to this caller only */
         known->loaded_ms = clock_monotonic_ms();
-        known->sure = !table->replicated && table_stamp_equal(&loading->before, &table->stamp) &&
+        /* The columns of an Alias are in another table's file. */
+        known->sure = !table->replicated && strcmp(table->engine, TABLE_ALIAS) != 0 &&
+                      table_stamp_equal(&loading->before, &table->stamp) &&
                       table_stamp_settled(&table->stamp, clock_wall_ms());
         TAILQ_INSERT_HEAD(&cache->known, known, link);
         if (++cache->n_known > ENTRIES_MAX)

@@ -92,8 +92,6 @@ bool view_graph_is_current(const struct view_graph *graph)
 {
     for (size_t i = 0; i < graph->n_tables; i++) {
         const struct ch_table *table = &graph->tables[i];
-        if (strcmp(table->engine, TABLE_ALIAS) == 0)
-            continue; /* the table behind it is in the graph, too */
         if (!table->is_settled || !table_stamp_holds(&table->stamp, table->definition))
             return false;
     }

@@ -80,3 +80,16 @@ def test_rows_from_before_and_after_are_converted_together(engine, client, xid):
     until(lambda: client.get(xid).ok()["state"] == "Committed")
     expected = [["1", "1", "7", ""], ["2", "2", "5", ""], ["3", "3", "4", "x"]]
     assert engine.rows(f"SELECT a, b, n, s FROM {table} ORDER BY a") == expected
+
+
+@batch_or_not
+def test_an_alias_that_points_elsewhere(only_26, engine, client, xid, batch):
+    blue, green = (engine.make(name, "a UInt8", PLAIN) for name in ("blue", "green"))
+    alias = engine.table("current")
+    client.begin(xid, batch=batch).ok(201)
+    for number, name in enumerate(("blue", "green", "blue")):
+        engine.query(f"CREATE OR REPLACE TABLE {alias} ENGINE = Alias('{engine.database}', '{name}')")
+        time.sleep(SETTLED_SECONDS)
+        write(client, xid, alias, f'{{"a":{number}}}').ok()
+    client.commit(xid).ok()
+    assert [engine.rows(f"SELECT a FROM {table} ORDER BY a") for table in (blue, green)] == [[["0"], ["2"]], [["1"]]]
