@@ -321,9 +321,10 @@ static int read_paths(const json_t *row, const struct ch_table *table, struct sc
     }
     return good ? 0
                 : error_set(error, CHXA_E_TARGET_UNSUPPORTED,
-                            "rows for %s.%s cannot be staged: its copy is on other disks. Name a "
+                            "rows for %s.%s cannot be staged: its copy is on other disks. If a "
+                            "disk was just added, try again in %u s. Otherwise name a "
                             "storage_policy in the table's SETTINGS",
-                            table->database, table->table);
+                            table->database, table->table, TABLE_CACHE_MS / 1000);
 }
 
 static const json_t *row_of(const json_t *rows, const struct scratch *copy)
