@@ -18,7 +18,9 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "ch/table.h"
+#include "ch/table_renames.h"
 #include "proto/member.h"
+#include "proto/text.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 
@@ -438,6 +440,30 @@ static const char *missing_column(json_t *from, const json_t *in)
     return NULL;
 }
 
+/* The conversion goes by names, so it would put a renamed column's values into the column that has
+ * its old name now. Returns the reason to refuse it, or NULL. */
+static char *find_renamed(const json_t *before, const json_t *after)
+{
+    const json_t *known = json_object_get(before, "alters");
+    json_t *old = json_object_get(before, "columns"), *listed = json_object_get(after, "alters");
+    const char **alters = mem_array(json_object_size(listed), sizeof *alters), *key;
+    size_t n = 0;
+    json_t *each;
+    json_object_foreach (listed, key, each)
+        if (known && !json_object_get(known, key)) /* the first release's schemas have no list */
+            alters[n++] = key;
+    char *why = NULL;
+    json_object_foreach (old, key, each) {
+        char *name = table_renames_follow(alters, n, key);
+        if (why == NULL && name && strcmp(name, key) != 0 &&
+            find_column(json_object_get(after, "columns"), name))
+            why = mem_printf("the column %s was renamed to %s: rename it back first", key, name);
+        free(name);
+    }
+    free(alters);
+    return why;
+}
+
 static void put_key(struct buf *sql, const char *clause, const char *key)
 {
     if (*key)
@@ -464,8 +490,37 @@ static void put_engine(struct buf *sql, const json_t *before, const struct ch_ta
         buf_puts(sql, settings);
 }
 
+/* The length of a column's rule without its TTL. */
+static size_t default_len(const char *rule)
+{
+    const char *end = rule + strlen(rule), *ttl = table_text_behind(rule, end, "TTL");
+    return (size_t)((ttl ? ttl - strlen(" TTL") : end) - rule);
+}
+
+/* Errs towards "yes": a piece of a longer name counts. */
+static bool names_ephemeral(const char *rule, json_t *columns)
+{
+    const char *name;
+    json_t *column;
+    json_object_foreach (columns, name, column)
+        if (chxa_has_prefix(member_at(column, COLUMN_RULE), "EPHEMERAL") && strstr(rule, name))
+            return true;
+    return false;
+}
+
+/* True for a MATERIALIZED column with a new expression, unless that needs values which no part
+ * stores. The others keep their values: now() or a dictionary would give different ones. */
+static bool is_computed_again(const json_t *staged, const json_t *now, json_t *columns)
+{
+    const char *was = member_at(staged, COLUMN_RULE), *is = member_at(now, COLUMN_RULE);
+    if (!chxa_has_prefix(is, "MATERIALIZED ") || names_ephemeral(is, columns))
+        return false;
+    return !chxa_has_prefix(was, "MATERIALIZED ") || default_len(was) != default_len(is) ||
+           strncmp(was, is, default_len(is)) != 0;
+}
+
 static void put_columns(struct buf *sql, struct buf *carried, json_t *before, const json_t *added,
-                        const json_t *after)
+                        json_t *after)
 {
     const char *separator = "", *name;
     json_t *each;
@@ -477,8 +532,7 @@ static void put_columns(struct buf *sql, struct buf *carried, json_t *before, co
         if (json_object_get(added, name))
             buf_printf(sql, " %s", member_at(column, COLUMN_RULE));
         separator = ", ";
-        /* an INSERT may not name a MATERIALIZED column */
-        if (now && strncmp(member_at(now, COLUMN_RULE), "MATERIALIZED ", 13) != 0)
+        if (now && !is_computed_again(column, now, after))
             sql_put(carried, "%s%i", carried->len ? separator : "", name);
     }
 }
@@ -490,10 +544,11 @@ bool table_schema_old_table(const char *staged, const struct ch_table *now, cons
     json_t *before = json_loads(staged, 0, NULL), *after = json_loads(now->schema, 0, NULL);
     json_t *old = json_object_get(before, "columns"), *new = json_object_get(after, "columns");
     const char *gone = missing_column(old, new), *added = missing_column(new, old);
-    if (gone && added) {
+    *ret_why = find_renamed(before, after);
+    if (*ret_why == NULL && gone && added)
         *ret_why = mem_printf(
             "the column %s is gone and %s is new: the column may have been renamed", gone, added);
-    } else {
+    if (*ret_why == NULL) {
         struct buf carried = {0};
         sql_put(ret_sql, "CREATE TABLE %t (", database, name);
         put_columns(ret_sql, &carried, old, json_object_get(before, "added"), new);

@@ -53,7 +53,8 @@ struct ch_table;
 
 /* Appends the DDL of an empty table with the structure `staged`, and the disks and settings of
  * `now`. *ret_columns lists the columns that an INSERT … SELECT from that table into `now` must
- * copy. If false, *ret_why gives the reason. Both strings are malloc'd. */
+ * copy; some may be MATERIALIZED. If false, *ret_why gives the reason. Both strings are
+ * malloc'd. */
 bool table_schema_old_table(const char *staged, const struct ch_table *now, const char *database,
                             const char *name, struct buf *ret_sql, char **ret_columns,
                             char **ret_why);

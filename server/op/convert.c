@@ -570,14 +570,16 @@ static void convert_write(struct op *op)
             convert->columns, convert->columns, op->coord->config->database, convert->name);
     char *write_id = mem_printf("target-%zu", convert->at);
     char *quorum = mem_printf("%llu", (unsigned long long)quorum_of(&op->txn->record, target));
+    const struct ch_param settings[] = {{"insert_quorum", quorum},
+                                        {"insert_allow_materialized_columns", "1"}};
     struct coord_write_params params = {
         .xid = convert->other,
         .query = buf_str(&sql),
         .database = target->database, /* for short names: the writes' own is not recorded */
         .write_id = write_id,
         .skip_views = true,
-        .settings = &(struct ch_param){"insert_quorum", quorum},
-        .n_settings = 1,
+        .settings = settings,
+        .n_settings = sizeof settings / sizeof *settings,
         .flow = flow,
     };
     convert->write = coord_write_start(op->coord, &params, written, convert);

@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Follows a column through the RENAME COLUMN commands that system.mutations lists.
+ *
+ * Threads: pure.
+ */
+#ifndef CHXA_CH_TABLE_RENAMES_H
+#define CHXA_CH_TABLE_RENAMES_H
+
+#include <stddef.h>
+
+/* Returns the column's name after all of the alters, malloc'd. They come in any order, each as
+ * "RENAME COLUMN a TO b, mutation_7.txt" (table_schema.alters). Other texts are skipped.
+ * NULL: another column took its name, so it had been dropped. */
+char *table_renames_follow(const char *const *alters, size_t n, const char *column);
+
+#endif
