@@ -10,6 +10,7 @@
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -71,20 +72,28 @@ static const char *follow_mutation(const struct rename *renames, size_t n, const
 {
     bool is_taken = false;
     for (size_t i = 0; i < n; i++) {
-        if (renames[i].to && strcmp(renames[i].from, name) == 0)
+        if (renames[i].from == NULL || renames[i].to == NULL)
+            continue;
+        if (strcmp(renames[i].from, name) == 0)
             return renames[i].to;
-        is_taken = is_taken || (renames[i].to && strcmp(renames[i].to, name) == 0);
+        is_taken = is_taken || strcmp(renames[i].to, name) == 0;
     }
     return is_taken ? NULL : name;
 }
 
-char *table_renames_follow(const char *const *alters, size_t n, const char *column)
+/* Undoes the rename, and makes the last mutation sort first. */
+static struct rename reversed(struct rename rename)
+{
+    return (struct rename){rename.to, rename.from, ULLONG_MAX - rename.mutation};
+}
+
+static char *follow(const char *const *alters, size_t n, const char *column, bool backwards)
 {
     if (n == 0)
         return mem_strdup(column);
     struct rename *renames = mem_array(n, sizeof *renames);
     for (size_t i = 0; i < n; i++)
-        renames[i] = read_rename(alters[i]);
+        renames[i] = backwards ? reversed(read_rename(alters[i])) : read_rename(alters[i]);
     qsort(renames, n, sizeof *renames, by_mutation);
     const char *name = column;
     for (size_t first = 0, end = 0; name && first < n; first = end) {
@@ -99,4 +108,14 @@ char *table_renames_follow(const char *const *alters, size_t n, const char *colu
     }
     free(renames);
     return last;
+}
+
+char *table_renames_follow(const char *const *alters, size_t n, const char *column)
+{
+    return follow(alters, n, column, false);
+}
+
+char *table_renames_origin(const char *const *alters, size_t n, const char *column)
+{
+    return follow(alters, n, column, true);
 }

@@ -13,5 +13,8 @@
  * "RENAME COLUMN a TO b, mutation_7.txt" (table_schema.alters). Other texts are skipped.
  * NULL: another column took its name, so it had been dropped. */
 char *table_renames_follow(const char *const *alters, size_t n, const char *column);
+/* The other way: returns the name that the column had before the alters. NULL: it was added after
+ * another column had given up its name. */
+char *table_renames_origin(const char *const *alters, size_t n, const char *column);
 
 #endif

@@ -440,11 +440,15 @@ static const char *missing_column(json_t *from, const json_t *in)
     return NULL;
 }
 
-/* The conversion goes by names, so it would put a renamed column's values into the column that has
- * its old name now. Returns the reason to refuse it, or NULL. */
+#define RENAMED "the column %s was renamed to %s: rename it back first"
+
+/* The conversion goes by names. So it would put a renamed column's values into the column that has
+ * its old name now, or a dropped column's into the one that took its name. Returns the reason to
+ * refuse it, or NULL. */
 static char *find_renamed(const json_t *before, const json_t *after)
 {
-    const json_t *known = json_object_get(before, "alters");
+    const json_t *known = json_object_get(before, "alters"),
+                 *new = json_object_get(after, "columns");
     json_t *old = json_object_get(before, "columns"), *listed = json_object_get(after, "alters");
     const char **alters = mem_array(json_object_size(listed), sizeof *alters), *key;
     size_t n = 0;
@@ -455,10 +459,15 @@ static char *find_renamed(const json_t *before, const json_t *after)
     char *why = NULL;
     json_object_foreach (old, key, each) {
         char *name = table_renames_follow(alters, n, key);
-        if (why == NULL && name && strcmp(name, key) != 0 &&
-            find_column(json_object_get(after, "columns"), name))
-            why = mem_printf("the column %s was renamed to %s: rename it back first", key, name);
+        char *origin = table_renames_origin(alters, n, key);
+        if (name && strcmp(name, key) != 0 && find_column(new, name))
+            why = mem_printf(RENAMED, key, name);
+        else if (origin && strcmp(origin, key) != 0 && find_column(new, key))
+            why = mem_printf(RENAMED, origin, key);
         free(name);
+        free(origin);
+        if (why)
+            break;
     }
     free(alters);
     return why;
@@ -497,42 +506,60 @@ static size_t default_len(const char *rule)
     return (size_t)((ttl ? ttl - strlen(" TTL") : end) - rule);
 }
 
-/* Errs towards "yes": a piece of a longer name counts. */
+static bool is_word(char c)
+{
+    return isalnum((unsigned char)c) || c == '_';
+}
+
+/* Errs towards "yes": the name counts in a string, too. */
 static bool names_ephemeral(const char *rule, json_t *columns)
 {
     const char *name;
     json_t *column;
-    json_object_foreach (columns, name, column)
-        if (chxa_has_prefix(member_at(column, COLUMN_RULE), "EPHEMERAL") && strstr(rule, name))
-            return true;
+    json_object_foreach (columns, name, column) {
+        if (*name == '\0' || !chxa_has_prefix(member_at(column, COLUMN_RULE), "EPHEMERAL"))
+            continue;
+        if (strpbrk(name, "`\\"))
+            return true; /* the rule would have it escaped */
+        for (const char *at = strstr(rule + 1, name); at; at = strstr(at + 1, name))
+            if (!is_word(at[-1]) && !is_word(at[strlen(name)]))
+                return true;
+    }
     return false;
 }
 
 /* True for a MATERIALIZED column with a new expression, unless that needs values which no part
- * stores. The others keep their values: now() or a dictionary would give different ones. */
-static bool is_computed_again(const json_t *staged, const json_t *now, json_t *columns)
+ * stores: those of an EPHEMERAL column, or of rows that the engine has added up. The others keep
+ * their values: now() or a dictionary would give different ones. */
+static bool is_computed_again(const json_t *before, const json_t *after, const char *name)
 {
-    const char *was = member_at(staged, COLUMN_RULE), *is = member_at(now, COLUMN_RULE);
-    if (!chxa_has_prefix(is, "MATERIALIZED ") || names_ephemeral(is, columns))
-        return false;
-    return !chxa_has_prefix(was, "MATERIALIZED ") || default_len(was) != default_len(is) ||
-           strncmp(was, is, default_len(is)) != 0;
+    json_t *columns = json_object_get(after, "columns");
+    const char *was = member_at(find_column(json_object_get(before, "columns"), name), COLUMN_RULE);
+    const char *is = member_at(find_column(columns, name), COLUMN_RULE);
+    const char *engine = member_text(before, "engine");
+    bool has_whole_rows = strcmp(engine, "MergeTree") == 0 || strstr(engine, "Replacing") ||
+                          strstr(engine, "Collapsing");
+    return has_whole_rows && chxa_has_prefix(was, "MATERIALIZED ") &&
+           chxa_has_prefix(is, "MATERIALIZED ") && !names_ephemeral(is, columns) &&
+           (default_len(was) != default_len(is) || strncmp(was, is, default_len(is)) != 0);
 }
 
-static void put_columns(struct buf *sql, struct buf *carried, json_t *before, const json_t *added,
-                        json_t *after)
+static void put_columns(struct buf *sql, struct buf *carried, const json_t *before,
+                        const json_t *after)
 {
+    const json_t *added = json_object_get(before, "added"),
+                 *new = json_object_get(after, "columns");
     const char *separator = "", *name;
-    json_t *each;
-    json_object_foreach (before, name, each) {
-        const json_t *column = find_column(before, name), *now = find_column(after, name);
+    json_t *old = json_object_get(before, "columns"), *each;
+    json_object_foreach (old, name, each) {
+        const json_t *column = find_column(old, name), *now = find_column(new, name);
         if (column == NULL)
             continue;
         sql_put(sql, "%s%i %s", separator, name, member_at(column, COLUMN_TYPE));
         if (json_object_get(added, name))
             buf_printf(sql, " %s", member_at(column, COLUMN_RULE));
         separator = ", ";
-        if (now && !is_computed_again(column, now, after))
+        if (now && !is_computed_again(before, after, name))
             sql_put(carried, "%s%i", carried->len ? separator : "", name);
     }
 }
@@ -546,12 +573,13 @@ bool table_schema_old_table(const char *staged, const struct ch_table *now, cons
     const char *gone = missing_column(old, new), *added = missing_column(new, old);
     *ret_why = find_renamed(before, after);
     if (*ret_why == NULL && gone && added)
-        *ret_why = mem_printf(
-            "the column %s is gone and %s is new: the column may have been renamed", gone, added);
+        *ret_why = mem_printf("the column %s is gone and %s is new: the column may have been "
+                              "renamed. If it was not, add %s again until the commit has ended",
+                              gone, added, gone);
     if (*ret_why == NULL) {
         struct buf carried = {0};
         sql_put(ret_sql, "CREATE TABLE %t (", database, name);
-        put_columns(ret_sql, &carried, old, json_object_get(before, "added"), new);
+        put_columns(ret_sql, &carried, before, after);
         buf_puts(ret_sql, ")");
         put_engine(ret_sql, before, now);
         if (carried.len)

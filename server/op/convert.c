@@ -7,6 +7,9 @@
  * the blocked transaction's record says that the second transaction replaces those parts. The
  * commit waits in "quiet" while txn->convert is set, so it attaches none of them meanwhile.
  *
+ * A SELECT reads parts in any order. If the engine's merges go by the order of the rows, the parts
+ * are therefore copied in rounds, each with at most one part of a partition.
+ *
  * After a crash      recovery finds
  *   before "record"  the commit still blocked. <xid>:converted may be Initialized, and times out;
  *                    or Prepared, and the next convert rolls it back. The temporary tables are
@@ -44,7 +47,8 @@ struct convert {
     struct ch_table now;     /* current definition of the target at `at` */
     struct chxa_part *parts; /* its parts, shallow; after "look", only the unattached ones */
     size_t n_parts, next_part;
-    uint64_t rows;
+    size_t first, end;  /* the parts of this round */
+    uint64_t rows;      /* their rows */
     char **table_paths; /* by root: the target's, then the old table's */
     size_t n_paths;
     char *name; /* the temporary table with the old schema, or NULL */
@@ -75,7 +79,7 @@ static const struct op_step convert_steps[] = {
     {"attach", convert_attach},   /* ALTER TABLE … ATTACH PART … */
     {"count", convert_count},     /* check that it has all rows */
     {"write", convert_write},     /* INSERT INTO the target SELECT … FROM it */
-    {"drop", convert_drop},       /* drop it; back to "target" */
+    {"drop", convert_drop},       /* drop it; back to "create", or to "target" */
     {"prepare", convert_prepare}, /* prepare <xid>:converted */
     {"record", convert_record},   /* decide: record that it replaces these parts */
     {"undo", convert_undo},       /* after a failure or a dry run: roll it back */
@@ -254,8 +258,7 @@ static void target_clear(struct convert *convert)
     convert->now = (struct ch_table){0};
     convert->parts = NULL;
     convert->columns = NULL;
-    convert->n_parts = convert->next_part = 0;
-    convert->rows = 0;
+    convert->n_parts = convert->first = convert->end = 0;
 }
 
 static void target_loaded(void *arg, int code, struct error *error, struct ch_table *table)
@@ -357,8 +360,6 @@ static void looked(struct op *op)
         op_goto(op, convert_target);
         return;
     }
-    for (size_t i = 0; i < convert->n_parts; i++)
-        convert->rows += convert->parts[i].rows;
     op_next(op);
 }
 
@@ -385,6 +386,35 @@ static char *staged_schema(const struct txn *txn, const struct chxa_target *targ
         schema = both;
     }
     return schema;
+}
+
+/* In the old syntax, a part's name begins with a date, and its month is the partition. */
+static bool share_partition(const char *a, const char *b, bool old_syntax)
+{
+    return strncmp(a, b, old_syntax ? strlen("YYYYMM") : strcspn(a, "_") + 1) == 0;
+}
+
+/* True if the part at `end` can be read in any order with the round's other parts. */
+static bool fits_round(const struct convert *convert)
+{
+    const struct ch_table *now = &convert->now;
+    const char *name = convert->parts[convert->end].name;
+    if (convert->end == convert->first || strcmp(now->engine, "MergeTree") == 0)
+        return true;
+    for (size_t i = convert->first; i < convert->end; i++)
+        if (share_partition(convert->parts[i].name, name, now->old_syntax))
+            return false;
+    /* A table that was created again may have other partitions. */
+    return table_schema_same_table(convert->targets[convert->at]->schema, now->schema);
+}
+
+static void next_round(struct convert *convert)
+{
+    convert->first = convert->next_part = convert->end;
+    convert->rows = 0;
+    while (convert->end < convert->n_parts && fits_round(convert))
+        convert->rows += convert->parts[convert->end++].rows;
+    mem_replace(&convert->columns, NULL);
 }
 
 static void ran(void *arg, const struct ch_answer *answer)
@@ -417,6 +447,7 @@ static void convert_create(struct op *op)
     if (is_stopping(convert))
         return;
     const struct chxa_target *target = convert->targets[convert->at];
+    next_round(convert);
     char *staged = staged_schema(op->txn, target);
     char *name = scratch_pool_name(op->coord->pool), *why = NULL;
     struct buf sql = {0};
@@ -473,7 +504,7 @@ static void fill_work(struct op *op)
 {
     struct convert *convert = (struct convert *)op;
     const struct chxa_target *target = convert->targets[convert->at];
-    for (size_t i = 0; op->work_code == 0 && i < convert->n_parts; i++) {
+    for (size_t i = convert->first; op->work_code == 0 && i < convert->end; i++) {
         const struct chxa_part *part = &convert->parts[i];
         op->work_code = staged_link_out(target->roots[part->disk], op->xid, part,
                                         convert->table_paths[part->disk], &op->work_error);
@@ -497,7 +528,7 @@ static void convert_fill(struct op *op)
 static void attached(void *arg, const struct ch_answer *answer)
 {
     struct convert *convert = arg;
-    if (answer->code == 0 && convert->next_part < convert->n_parts)
+    if (answer->code == 0 && convert->next_part < convert->end)
         op_goto(&convert->op, convert_attach);
     else
         ran(arg, answer);
@@ -508,8 +539,8 @@ static void convert_attach(struct op *op)
     struct convert *convert = (struct convert *)op;
     struct buf sql = {0};
     sql_put(&sql, "ALTER TABLE %t", op->coord->config->database, convert->name);
-    for (size_t n = 0;
-         n < op->coord->config->attach_parts_max && convert->next_part < convert->n_parts; n++)
+    for (size_t n = 0; n < op->coord->config->attach_parts_max && convert->next_part < convert->end;
+         n++)
         sql_put(&sql, n ? ", ATTACH PART %q" : " ATTACH PART %q",
                 convert->parts[convert->next_part++].name);
     run(convert, &sql, attached);
@@ -544,9 +575,9 @@ static void written(void *arg, const struct coord_reply *reply)
         convert_failed(convert, "%s", error_message(reply->error));
         return;
     }
-    convert->numbers = mem_realloc(convert->numbers, (convert->n_numbers + convert->n_parts) *
-                                                         sizeof *convert->numbers);
-    for (size_t i = 0; i < convert->n_parts; i++)
+    size_t n = convert->n_numbers + convert->end - convert->first;
+    convert->numbers = mem_realloc(convert->numbers, n * sizeof *convert->numbers);
+    for (size_t i = convert->first; i < convert->end; i++)
         convert->numbers[convert->n_numbers++] = convert->parts[i].number;
     op_next(&convert->op);
 }
@@ -568,10 +599,11 @@ static void convert_write(struct op *op)
     struct buf sql = {0};
     sql_put(&sql, "INSERT INTO %t (%s) SELECT %s FROM %t", target->database, target->table,
             convert->columns, convert->columns, op->coord->config->database, convert->name);
-    char *write_id = mem_printf("target-%zu", convert->at);
+    char *write_id = mem_printf("target-%zu-%zu", convert->at, convert->first);
     char *quorum = mem_printf("%llu", (unsigned long long)quorum_of(&op->txn->record, target));
     const struct ch_param settings[] = {{"insert_quorum", quorum},
-                                        {"insert_allow_materialized_columns", "1"}};
+                                        {"insert_allow_materialized_columns", "1"},
+                                        {"max_threads", "1"}}; /* keeps a part's rows in order */
     struct coord_write_params params = {
         .xid = convert->other,
         .query = buf_str(&sql),
@@ -599,8 +631,14 @@ static void dropped(void *arg, const struct ch_answer *answer)
                  convert->name, error_message(answer->error));
     free(convert->name);
     convert->name = NULL;
-    convert->at++;
-    op_goto(&convert->op, convert->failure.code ? convert_undo : convert_target);
+    if (convert->failure.code) {
+        op_goto(&convert->op, convert_undo);
+    } else if (convert->end < convert->n_parts) {
+        op_goto(&convert->op, convert_create);
+    } else {
+        convert->at++;
+        op_goto(&convert->op, convert_target);
+    }
 }
 
 static void convert_drop(struct op *op)

@@ -87,6 +87,11 @@ RENAMES = {  # the ALTERs, what is said, and the ALTERs that undo them
         "b was renamed to c",
         ["RENAME COLUMN c TO b"],
     ),
+    "a new column takes the name": (
+        ["ADD COLUMN cents Int64", "DROP COLUMN a", "RENAME COLUMN cents TO a"],
+        "cents was renamed to a",
+        ["RENAME COLUMN a TO cents", "ADD COLUMN a Int32 DEFAULT 10"],
+    ),
     "nested": (
         ["RENAME COLUMN n.x TO n.z", "RENAME COLUMN n.y TO n.x"],
         "n.x was renamed to n.z",
@@ -115,5 +120,57 @@ def test_a_column_for_another_may_be_a_rename(engine, client, xid):
     alter(engine, table, "DROP COLUMN a", "ADD COLUMN x Int32")
     block(client, xid)
     assert "may have been renamed" in convert(client, xid).fails("BLOCKED").error["message"]
-    alter(engine, table, "DROP COLUMN x")
-    assert converted(engine, client, xid, table, "b") == [["20"]] * 2
+    alter(engine, table, WIDEN, "ADD COLUMN a Int32 DEFAULT 10")
+    assert converted(engine, client, xid, table, "a, b") == [["10", "20"]] * 2
+
+
+def test_a_column_that_becomes_materialized(engine, client, xid):
+    table = prepare_twins(engine, client, xid, "plain", "b Int32", {"b": "99"})
+    alter(engine, table, "MODIFY COLUMN b Int32 MATERIALIZED toInt32(7)")
+    block(client, xid)
+    assert converted(engine, client, xid, table, "b") == [["99"]] * 2
+
+
+def test_a_new_expression_beside_an_ephemeral_column(only_26, engine, client, xid):
+    columns = "b Int32, t String EPHEMERAL, m String MATERIALIZED 'old'"
+    table = prepare_twins(engine, client, xid, "plain", columns, {"b": "7"})
+    alter(engine, table, "MODIFY COLUMN m String MATERIALIZED toString(b)")
+    block(client, xid)
+    assert converted(engine, client, xid, table, "m") == [["old"], ["7"]]
+
+
+def test_rows_that_were_added_up(engine, client, xid):
+    table = engine.make("t", "k UInt8, b Int32, n UInt32 MATERIALIZED 1", "ENGINE = SummingMergeTree ORDER BY k")
+    client.prepared(xid, table, b"1\t2\n" * 3)
+    alter(engine, table, "MODIFY COLUMN n UInt64 MATERIALIZED toUInt64(1)")
+    block(client, xid)
+    assert converted(engine, client, xid, f"{table} GROUP BY k", "sum(b), sum(n)") == [["6", "3"]]
+
+
+REPLACING = {
+    "plain": "ReplacingMergeTree ORDER BY k",
+    "partitions": "ReplacingMergeTree PARTITION BY k % 3 ORDER BY k",
+    "replicated": "ReplicatedReplacingMergeTree('/tables/DATABASE/t', '{replica}') ORDER BY k",
+    "old syntax": "ReplacingMergeTree(day, k, 8192)",
+}
+
+
+@pytest.mark.parametrize("kind", REPLACING)
+@pytest.mark.parametrize("most", [50, 70000], ids=["small", "several blocks"])
+def test_the_last_row_of_a_key_wins(engine, client, xid, kind, most):
+    """Each write has fewer keys than the one before, and each key twice."""
+    if kind == "old syntax" and not engine.is_old:
+        pytest.skip("newer servers refuse it")
+    clause = REPLACING[kind].replace("DATABASE", engine.database)
+    table = engine.make("t", "k UInt32, b Int32, day Date", f"ENGINE = {clause}")
+    client.begin(xid).ok(201)
+    last = {}
+    for number, n_keys in enumerate((most, 40, 30, 20, 10, 5)):
+        rows = [(k, 2 * number + again) for again in (0, 1) for k in range(n_keys)]
+        last.update(rows)
+        body = "".join(f"{k}\t{b}\t2024-01-{20 - number}\n" for k, b in rows)
+        client.write(xid, f"INSERT INTO {table} FORMAT TSV", body.encode()).ok()
+    client.prepare(xid).ok()
+    alter(engine, table, WIDEN)
+    block(client, xid)
+    assert converted(engine, client, xid, f"{table} FINAL", "k, b") == [[str(k), str(b)] for k, b in last.items()]

@@ -19,6 +19,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     char *name = table_renames_follow(alters, n, column);
     assert(n_renames > 0 || (name && strcmp(name, column) == 0));
     free(name);
+    name = table_renames_origin(alters, n, column);
+    assert(n_renames > 0 || (name && strcmp(name, column) == 0));
+    free(name);
     free(text);
     return 0;
 }

@@ -34,6 +34,9 @@ START_TEST(test_follow)
         n++;
     char *name = table_renames_follow(cases[_i].alters, n, cases[_i].column);
     ck_assert_pstr_eq(name, cases[_i].name);
+    char *origin = name ? table_renames_origin(cases[_i].alters, n, name) : NULL;
+    ck_assert_pstr_eq(origin, name ? cases[_i].column : NULL);
+    free(origin);
     free(name);
 }
 
