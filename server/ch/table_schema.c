@@ -18,9 +18,8 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "ch/table.h"
-#include "ch/table_renames.h"
+#include "ch/table_schema_private.h"
 #include "proto/member.h"
-#include "proto/text.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 
@@ -31,8 +30,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-
-enum column_cell { COLUMN_TYPE, COLUMN_STORED, COLUMN_RULE }; /* columns: {name: [these]} */
 
 static bool is_stored(const char *default_kind)
 {
@@ -258,13 +255,6 @@ static char *compare_texts(const json_t *staged, const json_t *now)
     return NULL;
 }
 
-/* Returns the column if parts store it, else NULL. */
-static const json_t *find_column(const json_t *columns, const char *name)
-{
-    const json_t *column = json_object_get(columns, name);
-    return json_is_true(json_array_get(column, COLUMN_STORED)) ? column : NULL;
-}
-
 static char *compare_columns(json_t *before, const json_t *after)
 {
     const char *name;
@@ -391,204 +381,4 @@ bool table_schema_compatible(const char *staged, const char *now, char **ret_why
         return true;
     *ret_why = why;
     return false;
-}
-
-/* ---- recreating a table's old structure ---- */
-
-/* Parts of `narrow` lack some columns. "added" lists them, so that they get their defaults. */
-static char *widened(const char *narrow, const char *wide)
-{
-    json_t *before = json_loads(narrow, 0, NULL), *after = json_loads(wide, 0, NULL);
-    json_t *columns = json_object_get(after, "columns"), *added = json_object(), *column;
-    const char *name;
-    bool has_ttl = false;
-    json_object_update(added, json_object_get(before, "added"));
-    json_object_update(added, json_object_get(after, "added"));
-    json_object_foreach (columns, name, column)
-        if (!find_column(json_object_get(before, "columns"), name)) {
-            json_object_set_new(added, name, json_true());
-            has_ttl = has_ttl || strstr(member_at(column, COLUMN_RULE), "TTL ");
-        }
-    json_object_set_new(after, "added", added);
-    char *text = has_ttl ? NULL : json_dumps(after, JSON_COMPACT | JSON_SORT_KEYS);
-    json_decref(before);
-    json_decref(after);
-    return text;
-}
-
-static bool fits(const char *staged, const char *now)
-{
-    char *why = NULL;
-    bool is_compatible = table_schema_compatible(staged, now, &why);
-    free(why);
-    return is_compatible;
-}
-
-char *table_schema_merge(const char *a, const char *b)
-{
-    return fits(a, b) ? widened(a, b) : fits(b, a) ? widened(b, a) : NULL;
-}
-
-/* A stored column of `from` that `in` does not have, or NULL. */
-static const char *missing_column(json_t *from, const json_t *in)
-{
-    const char *name;
-    json_t *each;
-    json_object_foreach (from, name, each)
-        if (find_column(from, name) && !find_column(in, name))
-            return name;
-    return NULL;
-}
-
-#define RENAMED "the column %s was renamed to %s: rename it back first"
-
-/* The conversion goes by names. So it would put a renamed column's values into the column that has
- * its old name now, or a dropped column's into the one that took its name. Returns the reason to
- * refuse it, or NULL. */
-static char *find_renamed(const json_t *before, const json_t *after)
-{
-    const json_t *known = json_object_get(before, "alters"),
-                 *new = json_object_get(after, "columns");
-    json_t *old = json_object_get(before, "columns"), *listed = json_object_get(after, "alters");
-    const char **alters = mem_array(json_object_size(listed), sizeof *alters), *key;
-    size_t n = 0;
-    json_t *each;
-    json_object_foreach (listed, key, each)
-        if (known && !json_object_get(known, key)) /* the first release's schemas have no list */
-            alters[n++] = key;
-    char *why = NULL;
-    json_object_foreach (old, key, each) {
-        char *name = table_renames_follow(alters, n, key);
-        char *origin = table_renames_origin(alters, n, key);
-        if (name && strcmp(name, key) != 0 && find_column(new, name))
-            why = mem_printf(RENAMED, key, name);
-        else if (origin && strcmp(origin, key) != 0 && find_column(new, key))
-            why = mem_printf(RENAMED, origin, key);
-        free(name);
-        free(origin);
-        if (why)
-            break;
-    }
-    free(alters);
-    return why;
-}
-
-static void put_key(struct buf *sql, const char *clause, const char *key)
-{
-    if (*key)
-        buf_printf(sql, " %s (%s)", clause, key);
-}
-
-static void put_engine(struct buf *sql, const json_t *before, const struct ch_table *now)
-{
-    const char *arguments = member_text(before, "arguments"),
-               *sorting = member_text(before, "sorting_key");
-    buf_printf(sql, " ENGINE = %s", member_text(before, "engine"));
-    if (*arguments)
-        buf_printf(sql, "(%s)", arguments);
-    if (!now->old_syntax) { /* the old syntax has the keys in its arguments */
-        put_key(sql, "PARTITION BY", member_text(before, "partition_key"));
-        if (strcmp(member_text(before, "primary_key"), sorting) != 0)
-            put_key(sql, "PRIMARY KEY", member_text(before, "primary_key"));
-        put_key(sql, "ORDER BY", *sorting ? sorting : "tuple()");
-        put_key(sql, "SAMPLE BY", member_text(before, "sampling_key"));
-    }
-    /* Use the current settings: they cannot change the parts, but some are needed to read them. */
-    const char *settings = strstr(now->engine_full, " SETTINGS ");
-    if (settings)
-        buf_puts(sql, settings);
-}
-
-/* The length of a column's rule without its TTL. */
-static size_t default_len(const char *rule)
-{
-    const char *end = rule + strlen(rule), *ttl = table_text_behind(rule, end, "TTL");
-    return (size_t)((ttl ? ttl - strlen(" TTL") : end) - rule);
-}
-
-static bool is_word(char c)
-{
-    return isalnum((unsigned char)c) || c == '_';
-}
-
-/* Errs towards "yes": the name counts in a string, too. */
-static bool names_ephemeral(const char *rule, json_t *columns)
-{
-    const char *name;
-    json_t *column;
-    json_object_foreach (columns, name, column) {
-        if (*name == '\0' || !chxa_has_prefix(member_at(column, COLUMN_RULE), "EPHEMERAL"))
-            continue;
-        if (strpbrk(name, "`\\"))
-            return true; /* the rule would have it escaped */
-        for (const char *at = strstr(rule + 1, name); at; at = strstr(at + 1, name))
-            if (!is_word(at[-1]) && !is_word(at[strlen(name)]))
-                return true;
-    }
-    return false;
-}
-
-/* True for a MATERIALIZED column with a new expression, unless that needs values which no part
- * stores: those of an EPHEMERAL column, or of rows that the engine has added up. The others keep
- * their values: now() or a dictionary would give different ones. */
-static bool is_computed_again(const json_t *before, const json_t *after, const char *name)
-{
-    json_t *columns = json_object_get(after, "columns");
-    const char *was = member_at(find_column(json_object_get(before, "columns"), name), COLUMN_RULE);
-    const char *is = member_at(find_column(columns, name), COLUMN_RULE);
-    const char *engine = member_text(before, "engine");
-    bool has_whole_rows = strcmp(engine, "MergeTree") == 0 || strstr(engine, "Replacing") ||
-                          strstr(engine, "Collapsing");
-    return has_whole_rows && chxa_has_prefix(was, "MATERIALIZED ") &&
-           chxa_has_prefix(is, "MATERIALIZED ") && !names_ephemeral(is, columns) &&
-           (default_len(was) != default_len(is) || strncmp(was, is, default_len(is)) != 0);
-}
-
-static void put_columns(struct buf *sql, struct buf *carried, const json_t *before,
-                        const json_t *after)
-{
-    const json_t *added = json_object_get(before, "added"),
-                 *new = json_object_get(after, "columns");
-    const char *separator = "", *name;
-    json_t *old = json_object_get(before, "columns"), *each;
-    json_object_foreach (old, name, each) {
-        const json_t *column = find_column(old, name), *now = find_column(new, name);
-        if (column == NULL)
-            continue;
-        sql_put(sql, "%s%i %s", separator, name, member_at(column, COLUMN_TYPE));
-        if (json_object_get(added, name))
-            buf_printf(sql, " %s", member_at(column, COLUMN_RULE));
-        separator = ", ";
-        if (now && !is_computed_again(before, after, name))
-            sql_put(carried, "%s%i", carried->len ? separator : "", name);
-    }
-}
-
-bool table_schema_old_table(const char *staged, const struct ch_table *now, const char *database,
-                            const char *name, struct buf *ret_sql, char **ret_columns,
-                            char **ret_why)
-{
-    json_t *before = json_loads(staged, 0, NULL), *after = json_loads(now->schema, 0, NULL);
-    json_t *old = json_object_get(before, "columns"), *new = json_object_get(after, "columns");
-    const char *gone = missing_column(old, new), *added = missing_column(new, old);
-    *ret_why = find_renamed(before, after);
-    if (*ret_why == NULL && gone && added)
-        *ret_why = mem_printf("the column %s is gone and %s is new: the column may have been "
-                              "renamed. If it was not, add %s again until the commit has ended",
-                              gone, added, gone);
-    if (*ret_why == NULL) {
-        struct buf carried = {0};
-        sql_put(ret_sql, "CREATE TABLE %t (", database, name);
-        put_columns(ret_sql, &carried, before, after);
-        buf_puts(ret_sql, ")");
-        put_engine(ret_sql, before, now);
-        if (carried.len)
-            *ret_columns = mem_strdup(buf_str(&carried));
-        else
-            *ret_why = mem_strdup("no column of the old structure is left");
-        buf_clear(&carried);
-    }
-    json_decref(before);
-    json_decref(after);
-    return *ret_why == NULL;
 }

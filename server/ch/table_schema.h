@@ -44,19 +44,4 @@ char *table_schema_add_route(const char *schema, const char *fingerprint);
  * Codecs and the like are left out. */
 char *table_schema_structure(const struct table_schema *schema);
 
-/* Returns a structure for table_schema_old_table that can read the parts of both of these; malloc'd.
- * NULL unless one of them only adds to the other, and no added column has a TTL. */
-char *table_schema_merge(const char *a, const char *b);
-
-struct buf;
-struct ch_table;
-
-/* Appends the DDL of an empty table with the structure `staged`, and the disks and settings of
- * `now`. *ret_columns lists the columns that an INSERT … SELECT from that table into `now` must
- * copy; some may be MATERIALIZED. If false, *ret_why gives the reason. Both strings are
- * malloc'd. */
-bool table_schema_old_table(const char *staged, const struct ch_table *now, const char *database,
-                            const char *name, struct buf *ret_sql, char **ret_columns,
-                            char **ret_why);
-
 #endif

@@ -28,7 +28,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "ch/table_schema.h"
+#include "ch/table_convert.h"
 #include "proto/text.h"
 #include "sql/sql.h"
 
