@@ -172,8 +172,8 @@ static bool tabs_join(const char *data, size_t len)
     return true;
 }
 
-/* True if every quote is closed, assuming that both '"' and `other` can open a field. The data ends
- * in a newline. */
+/* True if every quote is closed and no CR stands alone outside them, assuming that both '"' and
+ * `other` can open a field. The data ends in a newline. */
 static bool quotes_closed(const char *data, size_t len, char other)
 {
     bool at_field = true;
@@ -208,7 +208,8 @@ static bool quotes_closed(const char *data, size_t len, char other)
 static bool fields_join(const char *data, size_t len)
 {
     bool has_single = memchr(data, '\'', len) != NULL, has_double = memchr(data, '"', len) != NULL;
-    return (!has_double || quotes_closed(data, len, '"')) &&
+    bool has_cr = memchr(data, '\r', len) != NULL;
+    return ((!has_double && !has_cr) || quotes_closed(data, len, '"')) &&
            (!has_single || quotes_closed(data, len, '\''));
 }
 

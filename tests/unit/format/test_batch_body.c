@@ -49,6 +49,7 @@ static const struct {
     {"CSV", "1,a\r\n2,b\r\n", true},
     {"CSV", "1,a\r", false}, /* whether it was cut short, nobody can tell */
     {"CSV", "1,a\n\r", false},
+    {"CSV", "1,a\rb\n", false},
     {"CSV", "1,a\r\",\"\n", false}, /* the first quote opens a field, or the second one does */
     {"CSV", "1,\"a\rb\"\n\r2,\"c\"\r\n", true},
     {"CSV", "1,a ", false},
