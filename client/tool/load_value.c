@@ -225,6 +225,8 @@ enum load_verdict load_value_check(const struct load_notation *notation,
     if (len == 0) { /* an old server would read the next field as the date */
         if (notation->is_old && !is_number)
             verdict = bad(ret_value, "is empty", "this ClickHouse needs a value, or \\N for NULL");
+    } else if (memchr(at, '\0', len)) { /* a new spelling would end there */
+        verdict = bad(ret_value, "has a NUL byte", NULL);
     } else if (is_left_to_server(notation, at, len)) {
         verdict = LOAD_VALUE_GOOD;
     } else if (is_number) {

@@ -109,7 +109,19 @@ START_TEST(a_value_is_judged)
 }
 END_TEST
 
+/* Without its padding and cut at the NUL, it would be a good date. */
+START_TEST(a_value_is_not_cut_at_a_nul)
+{
+    static const char file[] = "1,31 Jan 2024\0 10:00 \n";
+    struct loader loader = {.columns = "n Int8;at DateTime", .format = "CSV"};
+    struct loaded loaded = loader_run(&loader, file, sizeof file - 1);
+    ck_assert_int_eq(loaded.fault.code, CHXA_ERR_CLICKHOUSE_REJECTED);
+    ck_assert_ptr_nonnull(strstr(loaded.fault.cause, "has a NUL byte"));
+}
+END_TEST
+
 int main(void)
 {
-    return suite_main(60, NULL, NULL, {a_value_is_judged, ROWS(values)});
+    return suite_main(60, NULL, NULL, {a_value_is_judged, ROWS(values)},
+                      {a_value_is_not_cut_at_a_nul, 1});
 }
