@@ -620,6 +620,20 @@ static int parse_insert(struct parse *parse)
     return syntax_error(parse, "FORMAT, VALUES or SELECT");
 }
 
+/* The tag of a $tag$ text may be anything. So a `$` that opens no text could open one once a
+ * setting behind it is left out. */
+static int check_dollars(const struct parse *parse)
+{
+    const struct insert_head *head = parse->head;
+    for (size_t i = 0; parse->lexer.heredoc_misses && i < head->n_settings; i++)
+        if (insert_setting_refused(head->settings[i].name))
+            return error_set(parse->error, CHXA_E_SETTING_REFUSED,
+                             "the setting %s cannot be applied inside a transaction, nor left out "
+                             "of a statement with $ outside quotes: remove it",
+                             head->settings[i].name);
+    return 0;
+}
+
 int insert_head_parse(const char *text, size_t len, struct insert_head *ret_head,
                       struct error *error)
 {
@@ -638,6 +652,8 @@ int insert_head_parse_with(const char *text, size_t len, insert_parameter *param
         .parameter_arg = arg,
     };
     int code = parse_insert(&parse);
+    if (code == 0)
+        code = check_dollars(&parse);
     if (code) {
         insert_head_clear(&head);
         return code;

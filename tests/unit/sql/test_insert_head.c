@@ -183,6 +183,8 @@ static const struct refused refused[] = {
      "the end of a"},
     {"INSERT INTO t (SELECT SETTINGS dialect = 'x') VALUES (1)", CHXA_E_INVALID_QUERY,
      "with columns"},
+    {"INSERT INTO t SELECT $a SETTINGS dialect = 'x', b = $b", CHXA_E_SETTING_REFUSED,
+     "$ outside quotes"},
     {"INSERT INTO t SELECT 1 #SETTINGS dialect = 'x'", CHXA_E_INVALID_QUERY, "no comment"},
     {"INSERT INTO t SELECT 1 SETTINGS async_insert = 1 + 1", CHXA_E_INVALID_QUERY, "the end of a"},
     {"INSERT INTO t SELECT 1 SETTINGS `async\\_insert`=1", CHXA_E_INVALID_QUERY, "escape"},
