@@ -620,18 +620,38 @@ static int parse_insert(struct parse *parse)
     return syntax_error(parse, "FORMAT, VALUES or SELECT");
 }
 
-/* The tag of a $tag$ text may be anything. So a `$` that opens no text could open one once a
- * setting behind it is left out. */
-static int check_dollars(const struct parse *parse)
+static const char *first_refused(const struct insert_head *head)
 {
-    const struct insert_head *head = parse->head;
-    for (size_t i = 0; parse->lexer.heredoc_misses && i < head->n_settings; i++)
+    for (size_t i = 0; i < head->n_settings; i++)
         if (insert_setting_refused(head->settings[i].name))
-            return error_set(parse->error, CHXA_E_SETTING_REFUSED,
-                             "the setting %s cannot be applied inside a transaction, nor left out "
-                             "of a statement with $ outside quotes: remove it",
-                             head->settings[i].name);
-    return 0;
+            return head->settings[i].name;
+    return NULL;
+}
+
+/* Leaving out a setting can change how the rest is read. For example, two stray `$` may then form a
+ * heredoc's tag. So we parse the statement once more, as ClickHouse would get it. */
+static int check_rewritten(const struct parse *parse)
+{
+    const char *name = first_refused(parse->head);
+    if (name == NULL)
+        return 0;
+    struct buf text = {0};
+    struct error error = {0};
+    insert_head_rewrite(parse->lexer.text, parse->lexer.len, parse->head, "d", "t", &text);
+    struct insert_head head = {.end = text.len};
+    struct parse again = {
+        .lexer = {.text = text.data, .len = text.len}, .head = &head, .error = &error};
+    bool is_same = parse_insert(&again) == 0 && head.source == parse->head->source &&
+                   first_refused(&head) == NULL;
+    insert_head_clear(&head);
+    error_clear(&error);
+    buf_clear(&text);
+    if (is_same)
+        return 0;
+    return error_set(parse->error, CHXA_E_SETTING_REFUSED,
+                     "the setting %s cannot be applied inside a transaction, and the statement "
+                     "would read differently without it: remove it",
+                     name);
 }
 
 int insert_head_parse(const char *text, size_t len, struct insert_head *ret_head,
@@ -653,7 +673,7 @@ int insert_head_parse_with(const char *text, size_t len, insert_parameter *param
     };
     int code = parse_insert(&parse);
     if (code == 0)
-        code = check_dollars(&parse);
+        code = check_rewritten(&parse);
     if (code) {
         insert_head_clear(&head);
         return code;
