@@ -197,3 +197,24 @@ def test_restored_rows_get_the_whole_retention(engine, store, home):
     with contextlib.closing(sqlite3.connect(store.split(":", 1)[1])) as db:
         ages = dict(db.execute("SELECT xid, json_extract(record, '$.finished_age_ms') FROM txns"))
     assert ages[f"{half.xid}:restored"] != ages[half.xid]
+
+
+@pytest.mark.parametrize("engine_name,store_name", [("26.7", "sqlite"), ("18.16", "zookeeper")])
+@pytest.mark.parametrize("place", ["create:before", "write:sent", "drop:after"])
+def test_killed_in_the_second_round_of_a_conversion(engine, store, home, place):
+    """The first round's rows are staged already. The next conversion neither doubles nor reorders them."""
+    name = f"rounds{next(_numbers)}"
+    table = engine.make(name, "k UInt8, n Int32", "ENGINE = ReplacingMergeTree ORDER BY k")
+    engine.query(f"SYSTEM STOP MERGES {table}")
+    life = Life(home / "chxad", store, engine)
+    life.client.begin(name).ok(201)
+    for n in (1, 2, 3):
+        life.client.write(name, f"INSERT INTO {table} FORMAT CSV", f"1,{n}\n".encode()).ok()
+    life.client.prepare(name).ok()
+    engine.query(f"ALTER TABLE {table} MODIFY COLUMN n Int64")
+    life.client.commit(name).fails("BLOCKED")
+    life.arm(f"convert.{place}:crash:2")
+    assert life.call(lambda client: convert(client, name)).ok()["state"] == "Committed"
+    assert life.fired()
+    assert engine.count(table) == 3 and engine.rows(f"SELECT n FROM {table} FINAL") == [["3"]]
+    life.stop()
