@@ -236,6 +236,8 @@ paths:
       tags: [transactions]
       operationId: prepare
       summary: Promise that a commit will succeed; after this answer the rows survive a crash and a power cut
+      parameters:
+        - {$ref: "#/components/parameters/Writes"}
       requestBody:
         required: false
         content: {application/json: {schema: {$ref: "#/components/schemas/Prepare"}}}
@@ -256,6 +258,7 @@ paths:
       operationId: commit
       summary: Publish the rows; from Initialized in one phase, from Prepared in the second
       parameters:
+        - {$ref: "#/components/parameters/Writes"}
         - name: quorum
           in: query
           description: As in Begin. The larger of the two holds. The answer is 202 until that many replicas have the rows.
@@ -721,6 +724,11 @@ components:
       in: query
       description: The `next` of the previous answer; absent for the first page.
       schema: {type: string}
+    Writes:
+      name: X-Chxa-Writes
+      in: header
+      description: How many different writes were answered. If the transaction has fewer, the answer is PARTS_LOST.
+      schema: {type: integer, minimum: 0}
     WaitMs:
       name: wait_ms
       in: query
@@ -825,6 +833,13 @@ components:
           description: >-
             Replaces the meta of the begin, in the same change that makes the transaction Prepared. Use it for values
             that are known only after the last write, such as source offsets. A repeated prepare changes nothing.
+        writes:
+          description: >-
+            The writes that were answered. A number is the same as the header X-Chxa-Writes. With a list of write ids, the
+            transaction keeps exactly these, and drops all others. If one is missing, the answer is PARTS_LOST.
+          oneOf:
+            - {type: integer, minimum: 0}
+            - {type: array, items: {type: string}}
     Resolve:
       type: object
       additionalProperties: false

@@ -140,6 +140,8 @@ static int parse_body(struct api_call *call, const char *text, size_t len, struc
 {
     struct chxa_json_shape shape = chxa_json_measure(text, len);
     size_t values_max = BODY_VALUES_MAX + meta_bytes_max(call);
+    if (chxa_has_word(call->route->fields, "writes", strncmp))
+        values_max += call->api->config->writes_per_transaction_max;
     json_error_t where = {0};
     if (shape.depth > 1 + META_DEPTH_MAX)
         return error_set(error, CHXA_E_INVALID_REQUEST,

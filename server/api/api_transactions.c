@@ -4,6 +4,8 @@
  */
 #include "api/api_private.h"
 
+#include "base/mem.h"
+
 #include <string.h>
 
 /* ---- begin ---- */
@@ -54,32 +56,66 @@ void api_begin(struct api_call *call)
 
 /* ---- prepare, commit, rollback ---- */
 
-static void finish(struct api_call *call, enum txn_event event)
+#define WRITES_HEADER "X-Chxa-Writes"
+
+/* Older nodes refuse a field that they do not know, but ignore this header. Returns false if it has
+ * answered with an error. */
+static bool read_count(struct api_call *call, uint64_t *ret_count)
 {
-    coord_finish(call->api->coord, call->caller, call->xid, event, call->reason, call->meta,
-                 call->wait_ms, api_answered, call);
+    const char *text = http_request_header(call->request, WRITES_HEADER);
+    if (text == NULL || chxa_number(text, 0, INT64_MAX, ret_count))
+        return true;
+    api_answer_error(call, CHXA_E_INVALID_REQUEST, WRITES_HEADER " must be a whole number");
+    return false;
+}
+
+/* Returns the ids as the keys of an object. NULL if it is not a list of ids. */
+static json_t *read_names(const json_t *list)
+{
+    json_t *names = json_is_array(list) ? mem_made(json_object()) : NULL;
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        const char *id = json_string_value(json_array_get(list, i));
+        if (!chxa_xid_valid(id)) {
+            json_decref(names);
+            return NULL;
+        }
+        json_object_set_new(names, id, json_true());
+    }
+    return names;
 }
 
 void api_prepare(struct api_call *call)
 {
-    finish(call, TXN_PREPARE);
+    const json_t *writes = json_object_get(call->body, "writes");
+    struct coord_stated stated = {0};
+    if (!read_count(call, &stated.count))
+        return;
+    if (json_is_integer(writes) && json_integer_value(writes) >= 0) {
+        if ((uint64_t)json_integer_value(writes) > stated.count)
+            stated.count = (uint64_t)json_integer_value(writes);
+    } else if (writes && (stated.names = read_names(writes)) == NULL) {
+        api_answer_error(call, CHXA_E_INVALID_REQUEST,
+                         "writes must be a list of write ids, or a whole number");
+        return;
+    }
+    coord_prepare(call->api->coord, call->caller, call->xid, stated, call->meta, call->wait_ms,
+                  api_answered, call);
+    json_decref(stated.names);
 }
 
 void api_commit(struct api_call *call)
 {
-    uint64_t quorum = 0;
-    if (!api_param_number(call, "quorum", 0, COORD_QUORUM_MAX, &quorum))
-        return;
-    if (quorum > 1)
-        coord_commit_quorum(call->api->coord, call->caller, call->xid, quorum, call->reason,
-                            call->meta, call->wait_ms, api_answered, call);
-    else
-        finish(call, TXN_COMMIT);
+    uint64_t quorum = 0, n_writes = 0;
+    if (api_param_number(call, "quorum", 0, COORD_QUORUM_MAX, &quorum) &&
+        read_count(call, &n_writes))
+        coord_commit_quorum(call->api->coord, call->caller, call->xid, quorum, n_writes,
+                            call->reason, call->meta, call->wait_ms, api_answered, call);
 }
 
 void api_rollback(struct api_call *call)
 {
-    finish(call, TXN_ROLLBACK);
+    coord_finish(call->api->coord, call->caller, call->xid, TXN_ROLLBACK, call->reason, call->meta,
+                 call->wait_ms, api_answered, call);
 }
 
 /* ---- get, forget ---- */

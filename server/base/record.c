@@ -764,6 +764,8 @@ static json_t *writes_to_json(const struct chxa_record *record)
 {
     json_t *writes = json_array();
     for (size_t i = 0; i < record->n_writes; i++) {
+        if (record->writes[i].dropped && !chxa_is_share(record, record->writes[i].write_id))
+            continue;
         json_t *write = json_object();
         put_shown(write, write_fields, &record->writes[i]);
         /* Clients take every entry without a view for a write of their own. */

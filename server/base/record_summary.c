@@ -35,13 +35,15 @@ static char *summarize(const struct chxa_write *write)
 char *chxa_summary_encode(const struct chxa_write *writes, size_t n_writes)
 {
     struct buf text = {.bytes_max = SUMMARY_BYTES_MAX};
-    bool fits = n_writes > 0;
+    bool fits = true;
     for (size_t i = 0; fits && i < n_writes; i++) {
+        if (writes[i].dropped)
+            continue;
         char *one = summarize(&writes[i]);
-        fits = one && buf_puts(&text, i ? "," : "[") && buf_puts(&text, one);
+        fits = one && buf_puts(&text, text.len ? "," : "[") && buf_puts(&text, one);
         free(one);
     }
-    char *summary = fits && buf_puts(&text, "]") ? buf_take(&text) : NULL;
+    char *summary = fits && text.len && buf_puts(&text, "]") ? buf_take(&text) : NULL;
     buf_clear(&text);
     return summary;
 }

@@ -249,6 +249,7 @@ static void insert_done(void *arg, const struct coord_reply *reply)
 {
     struct batch *batch = arg, *next;
     struct txn *txn = batch->txn;
+    txn->n_batch_inserts += reply->code == 0;
     if (reply->code)
         insert_failed(batch, reply);
     else if (batch->partitions_max && batch->n_taken && reply->write)
@@ -413,7 +414,7 @@ void batch_clear(struct txn *txn)
         batch_free(batch);
     tdestroy(txn->known, known_free);
     txn->known = NULL;
-    txn->n_known = 0;
+    txn->n_known = txn->n_batch_inserts = 0;
     free(txn->lost);
     txn->lost = NULL;
 }

@@ -6,6 +6,7 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
+#include "op/stated.h"
 #include "proto/member.h"
 #include "staging/part_files.h"
 
@@ -70,7 +71,11 @@ static int check_missing(const struct chxa_record *record, const json_t *keep, s
 
 int shares_choose(struct txn *txn, struct error *error)
 {
-    const struct chxa_record *record = &txn->record;
+    struct chxa_record *record = &txn->record;
+    if (txn->named)
+        stated_drop_others(txn, txn->named);
+    if (!shares_matter(txn))
+        return 0;
     if (record->token == NULL)
         return error_set(error, CHXA_E_PARTS_LOST,
                          "the store has lost the branches of transaction %s: roll back and write "
@@ -82,7 +87,12 @@ int shares_choose(struct txn *txn, struct error *error)
         txn->keep = shares_parse(text);
         free(text);
     }
-    return check_missing(record, txn->keep, error);
+    if (check_missing(record, txn->keep, error))
+        return error->code;
+    for (size_t i = 0; i < record->n_writes; i++)
+        if (is_to_drop(record, txn->keep, &record->writes[i]))
+            record->writes[i].dropped = true;
+    return 0;
 }
 
 int shares_compare(const struct chxa_record *record, const json_t *keep, struct error *error)
@@ -124,7 +134,7 @@ int shares_remove(const struct txn *txn, struct error *error)
     const struct chxa_record *record = &txn->record;
     int code = 0;
     for (size_t i = 0; code == 0 && i < record->n_writes; i++)
-        if (is_to_drop(record, txn->keep, &record->writes[i]))
+        if (record->writes[i].dropped)
             code = remove_parts(txn, &record->writes[i], error);
     return code;
 }
@@ -133,13 +143,12 @@ void shares_drop(struct txn *txn)
 {
     for (size_t i = 0; i < txn->record.n_writes; i++) {
         struct chxa_write *write = &txn->record.writes[i];
-        if (!is_to_drop(&txn->record, txn->keep, write))
+        if (!write->dropped)
             continue;
         txn->n_parts -= write->n_parts;
         while (write->n_parts)
             chxa_part_clear(&write->parts[--write->n_parts]);
         write->rows = write->bytes = write->quorum = 0;
-        write->dropped = true;
     }
 }
 

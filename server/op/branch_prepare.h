@@ -21,12 +21,13 @@
 bool shares_matter(const struct txn *txn);
 /* Turns write ids that are separated by spaces into a set: an object with them as its keys. */
 json_t *shares_parse(const char *keep);
-/* Sets a root's txn->keep from its writes; a branch got it with the request. PARTS_LOST: one of
- * these shares is missing. */
+/* Marks what does not count as dropped: the writes that are not in txn->named, if there is one, and
+ * the shares that are not in txn->keep. A root gets that from its writes; a branch got it with the
+ * request. PARTS_LOST: one of these shares is missing. */
 int shares_choose(struct txn *txn, struct error *error);
-/* Removes the parts of the other shares, durably. Worker thread. */
+/* Removes the parts of the dropped entries, durably. Worker thread. */
 int shares_remove(const struct txn *txn, struct error *error);
-/* Marks them as dropped, once that is done. */
+/* Forgets those parts, once that is done. */
 void shares_drop(struct txn *txn);
 /* PARTS_LOST unless the prepared branch holds exactly these shares. */
 int shares_compare(const struct chxa_record *record, const json_t *keep, struct error *error);

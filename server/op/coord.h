@@ -106,11 +106,20 @@ void coord_begin(struct coord *coord, const char *xid, const struct coord_begin 
 void coord_finish(struct coord *coord, struct access_caller *caller, const char *xid,
                   enum txn_event event, const char *reason, const char *meta, uint64_t wait_ms,
                   coord_cb *done, void *arg);
-/* coord_finish for a commit that succeeds only when `quorum` replicas have the rows.
- * SETTING_REFUSED: a table has too few replicas. */
+/* The writes that a client says were answered. PARTS_LOST: the transaction lacks some. */
+struct coord_stated {
+    uint64_t count; /* at least so many */
+    json_t *names;  /* or exactly these, as the keys of an object: the others are dropped */
+};
+/* coord_finish for such a prepare. It takes a reference to the names. */
+void coord_prepare(struct coord *coord, struct access_caller *caller, const char *xid,
+                   struct coord_stated stated, const char *meta, uint64_t wait_ms, coord_cb *done,
+                   void *arg);
+/* coord_finish for a commit of at least n_writes writes, which succeeds only when `quorum` replicas
+ * have the rows. SETTING_REFUSED: a table has too few replicas. */
 void coord_commit_quorum(struct coord *coord, struct access_caller *caller, const char *xid,
-                         uint64_t quorum, const char *reason, const char *meta, uint64_t wait_ms,
-                         coord_cb *done, void *arg);
+                         uint64_t quorum, uint64_t n_writes, const char *reason, const char *meta,
+                         uint64_t wait_ms, coord_cb *done, void *arg);
 /* An operator's action on a blocked commit. */
 enum coord_resolve {
     COORD_RESOLVE_NONE,

@@ -52,7 +52,7 @@ static op_step_run prepare_drain, prepare_keep, prepare_branches, prepare_check,
 
 static const struct op_step prepare_steps[] = {
     {"drain", prepare_drain}, /* refuse new writes, end batches, wait (bounded) for the rest */
-    {"keep", prepare_keep},   /* (drop the shares that do not count; a root asks its branches) */
+    {"keep", prepare_keep},   /* (drop writes that do not count; a root asks its branches) */
     {"check", prepare_check}, /* per target: check that schema and views fit the staged rows */
     {"limits",
      prepare_limits},       /* per target: wait or refuse if it is full, or has too many parts */
@@ -95,6 +95,8 @@ void prepare_start(struct txn *txn, bool one_phase)
         txn->new_meta = restore_meta(txn->noted); /* from the prepare that the store lost */
     if (txn->record.parent) /* the shares that count were answered before the root asked */
         write_cancel_all(txn);
+    else if (txn->named)
+        write_cancel_unlisted(txn);
     txn->op = &prepare->op;
     op_start(&prepare->op, &prepare_kind, txn->coord, txn, NULL);
 }
@@ -123,7 +125,7 @@ static void drained(struct prepare *prepare)
     if (unbind_delays(op))
         return;
     mem_replace(&op->txn->encoded, NULL); /* left by a failed prepare; may be outdated */
-    if (shares_matter(op->txn))
+    if (op->txn->named || shares_matter(op->txn))
         op_next(op);
     else
         start_targets(prepare);

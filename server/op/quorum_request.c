@@ -36,7 +36,7 @@ struct quorum_request {
     void *arg;
     struct access_caller *caller; /* a counted reference */
     char *reason, *meta;
-    uint64_t quorum, deadline_ms;
+    uint64_t quorum, n_writes, deadline_ms;
     struct chxa_record seen;     /* without writes; the state is UNKNOWN until it is read */
     struct chxa_target *targets; /* names only */
     size_t n_targets, at;
@@ -80,10 +80,16 @@ static struct quorum_request *start(struct coord *coord, const char *xid, uint64
 }
 
 void coord_commit_quorum(struct coord *coord, struct access_caller *caller, const char *xid,
-                         uint64_t quorum, const char *reason, const char *meta, uint64_t wait_ms,
-                         coord_cb *done, void *arg)
+                         uint64_t quorum, uint64_t n_writes, const char *reason, const char *meta,
+                         uint64_t wait_ms, coord_cb *done, void *arg)
 {
+    if (quorum <= 1) {
+        txn_request(coord, caller, xid, TXN_COMMIT, reason, meta, wait_ms, done, arg)
+            ->stated.count = n_writes;
+        return;
+    }
     struct quorum_request *request = start(coord, xid, quorum, wait_ms, done, arg);
+    request->n_writes = n_writes;
     request->caller = access_hold(caller);
     request->reason = mem_strdup(reason);
     request->meta = mem_strdup(meta);
@@ -336,6 +342,7 @@ static void quorum_request_commit(struct op *op)
                     request->reason, request->meta, time_left_ms(request), committed, request);
     waiter->role = request->checks ? WAITER_CHECKS : WAITER_ORDINARY;
     waiter->quorum = request->checks ? 0 : request->quorum;
+    waiter->stated.count = request->n_writes;
 }
 
 /* ---- the end ---- */

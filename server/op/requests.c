@@ -10,6 +10,7 @@
 #include "op/batch.h"
 #include "op/branch.h"
 #include "op/promise.h"
+#include "op/stated.h"
 #include "op/txn.h"
 #include "store/store_settle.h"
 
@@ -29,6 +30,7 @@ static void waiter_closed(uv_handle_t *handle)
     chxa_record_clear(&waiter->begin);
     free(waiter->meta);
     json_decref(waiter->keep);
+    json_decref(waiter->stated.names);
     free(waiter->given_reason);
     access_release(waiter->caller);
     free(waiter);
@@ -169,6 +171,8 @@ static void start_operation(struct waiter *waiter)
     mem_replace(&txn->given_reason, waiter->given_reason);
     txn_set_ender(txn, waiter->caller);
     txn->new_quorum = waiter->quorum;
+    json_decref(txn->named);
+    txn->named = json_incref(waiter->stated.names);
     if (waiter->event != TXN_BEGIN)
         mem_replace(&txn->new_meta, waiter->meta);
     switch (waiter->event) {
@@ -428,10 +432,10 @@ static bool refuse_other_user(struct waiter *waiter)
 }
 
 /* Does not wait for the request's turn: a 202 would promise what can never be done. */
-static bool refuse_for_branch(struct waiter *waiter)
+static bool refuse_at_once(struct waiter *waiter)
 {
     struct error error = {0};
-    if (branch_refuses(waiter, &error) == 0)
+    if (branch_refuses(waiter, &error) == 0 && stated_check(waiter, &error) == 0)
         return false;
     waiter_answer_error(waiter, error.code, "%s", error_message(&error));
     error_clear(&error);
@@ -511,7 +515,7 @@ static void answer_waiters(struct txn *txn)
     bool in_line = false;
     for (waiter = TAILQ_FIRST(&txn->waiters); waiter; waiter = next) {
         next = TAILQ_NEXT(waiter, link);
-        if (refuse_other_user(waiter) || refuse_for_branch(waiter))
+        if (refuse_other_user(waiter) || refuse_at_once(waiter))
             continue;
         overtake(waiter);
         if (!in_line || (waiter->read_only && !waiter->forget))
@@ -715,6 +719,14 @@ void coord_finish(struct coord *coord, struct access_caller *caller, const char 
                   coord_cb *done, void *arg)
 {
     txn_request(coord, caller, xid, event, reason, meta, wait_ms, done, arg);
+}
+
+void coord_prepare(struct coord *coord, struct access_caller *caller, const char *xid,
+                   struct coord_stated stated, const char *meta, uint64_t wait_ms, coord_cb *done,
+                   void *arg)
+{
+    json_incref(stated.names);
+    txn_request(coord, caller, xid, TXN_PREPARE, NULL, meta, wait_ms, done, arg)->stated = stated;
 }
 
 void coord_resolve(struct coord *coord, struct access_caller *caller, const char *xid,

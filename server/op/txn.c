@@ -92,6 +92,7 @@ void txn_free(struct txn *txn)
     free(txn->waiver);
     json_decref(txn->begun);
     json_decref(txn->keep);
+    json_decref(txn->named);
     quorum_wait_free(txn->quorum_wait);
     free(txn->given_reason);
     access_release(txn->ender);

@@ -45,6 +45,7 @@ struct waiter {
     bool forget;
     enum waiter_role role;
     json_t *keep;               /* WAITER_KEEPS: an object with the shares' write ids as its keys */
+    struct coord_stated stated; /* prepare, commit; see stated.h */
     enum coord_resolve resolve; /* the operator's action; event is then TXN_COMMIT */
     bool started;               /* it started the operation, so its answer is not a replay */
     bool joined;                /* it waits for an operation that another request started */
@@ -115,7 +116,9 @@ struct txn {
     /* The encoded writes, for the change that ends Initialized. Only txn->op and its worker threads
      * use them. */
     char *encoded;
-    json_t *members; /* by shard, see share_member.h; NULL until needed */
+    json_t *named;    /* the writes that the last prepare listed, see stated.h; or NULL */
+    bool has_dropped; /* a prepare has dropped writes of the client */
+    json_t *members;  /* by shard, see share_member.h; NULL until needed */
     /* Roots and branches, see branch.h */
     json_t *begun;    /* {node: xid} of the branches that this process has begun; or NULL */
     json_t *keep;     /* the last prepare's shares, as in struct waiter; or NULL */
@@ -125,6 +128,7 @@ struct txn {
     int64_t begun_ms; /* created_ms of the record that this process created, or 0 */
     void *known;      /* tsearch tree of struct batch_known */
     size_t n_known;
+    size_t n_batch_inserts; /* those of them that are the INSERT of a batch */
     uint64_t last_batch;
     TAILQ_HEAD(batch_list, batch) batches; /* in the order of their first write */
     char *note;         /* what the running operation waits for; shown as the reason, not stored */
@@ -374,6 +378,8 @@ void write_note_batch(struct coord_write *write, size_t n_writes, uint64_t parti
 void write_cancel(struct coord_write *write, int code, const char *message);
 /* Cancels every write of the transaction (a rollback does not wait for bodies). */
 void write_cancel_all(struct txn *txn);
+/* The same for a prepare that lists its writes: those were answered, so they do not run. */
+void write_cancel_unlisted(struct txn *txn);
 /* Fails the running writes because the sink has a newer epoch. */
 void write_fence_all(struct txn *txn);
 

@@ -286,6 +286,13 @@ void write_cancel_all(struct txn *txn)
         write_cancel(write, CHXA_E_WRONG_STATE, "the transaction is being rolled back");
 }
 
+void write_cancel_unlisted(struct txn *txn)
+{
+    struct coord_write *write;
+    TAILQ_FOREACH (write, &txn->writes, link)
+        write_cancel(write, CHXA_E_WRONG_STATE, "the prepare of the transaction has begun");
+}
+
 void write_fence_all(struct txn *txn)
 {
     struct coord_write *write;
@@ -368,7 +375,7 @@ static const struct chxa_write *find_write(const struct txn *txn, const char *wr
 {
     for (size_t i = txn->record.n_writes; i > 0; i--) {
         const struct chxa_write *write = &txn->record.writes[i - 1];
-        if (write->view == NULL && strcmp(write->write_id, write_id) == 0)
+        if (write->view == NULL && !write->dropped && strcmp(write->write_id, write_id) == 0)
             return write;
     }
     return NULL;
@@ -451,6 +458,9 @@ static void admit(struct coord_write *write, struct txn *txn)
                !(is_share && prepare_drains(txn))) {
         op_fail(op, CHXA_E_WRONG_STATE, "cannot write: the %s of transaction %s has begun",
                 txn->op->kind->name, op->xid);
+    } else if (txn->has_dropped) {
+        op_fail(op, CHXA_E_WRONG_STATE,
+                "cannot write: a prepare of transaction %s has listed its writes", op->xid);
     } else if (txn->fenced && !is_share) {
         op_fail(op, CHXA_E_FENCED,
                 "transaction %s was begun by epoch %llu of sink %s, which has a newer epoch now",
