@@ -170,6 +170,7 @@ static void client_free(struct chxa_client *client)
     struct chxa_client_options *options = &client->options;
     const char *const secrets[] = {options->password, options->bearer_token};
     cx_http_free_idle(client);
+    cx_answered_free(client);
     pthread_cond_destroy(&client->given_back);
     pthread_mutex_destroy(&client->lock);
     for (size_t i = 0; i < sizeof secrets / sizeof secrets[0]; i++)

@@ -30,6 +30,8 @@ static int decide(struct cx_call *call, const char *xid, const char *verb, const
     }
     call->waits = call->to_end = true;
     int code = body.failed ? cx_no_memory(error) : ask(call, "POST", xid, verb, error);
+    if (code == 0)
+        cx_answered_close(call->client, xid);
     cx_buf_clear(&body);
     return code;
 }
@@ -44,6 +46,7 @@ int cx_prepare(struct chxa_client *client, const char *xid, const char *owner_ur
         return code;
     struct cx_call call = {
         .client = client, .origin = owner_url, .deadline = cx_client_deadline(client, deadline_ms)};
+    call.n_writes = cx_answered_count(client, xid);
     code = decide(&call, xid, "/prepare", "meta", meta, error);
     /* Count parts, not rows: a table that stores no rows may still feed its views. */
     const json_t *parts = json_object_get(call.json, "parts");
@@ -94,6 +97,7 @@ int chxa_commit_quorum(struct chxa_client *client, const char *xid, const char *
             code = cx_fail(error, CHXA_ERR_WRONG_STATE,
                            "the transaction is Initialized: prepare it first");
     }
+    call.n_writes = cx_answered_count(client, xid);
     if (code == 0)
         code = decide(&call, xid, verb, NULL, NULL, error);
     if (code == 0)

@@ -214,6 +214,11 @@ static bool make_headers(const struct cx_call *call, struct curl_slist **ret_lis
         ok = ok && add_header(ret_list, "Content-Encoding: ", body->content_encoding);
     if (call->checkpointed)
         ok = ok && add_header(ret_list, "X-Chxa-Retention: ", "checkpoint");
+    if (call->n_writes) {
+        char count[sizeof "18446744073709551615"];
+        snprintf(count, sizeof count, "%llu", (unsigned long long)call->n_writes);
+        ok = ok && add_header(ret_list, "X-Chxa-Writes: ", count);
+    }
     if (bearer)
         ok = ok && add_header(ret_list, "Authorization: Bearer ", bearer);
     return ok;

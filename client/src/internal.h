@@ -88,6 +88,7 @@ struct chxa_client {
     void *idle;      /* curl handles: http.c */
     unsigned in_use; /* handles that are out of the pool */
     pthread_cond_t given_back;
+    struct cx_answered *answered; /* newest first: answered.c */
 };
 
 int cx_client_open(const struct chxa_client_options *options, struct chxa_client **ret_client,
@@ -158,6 +159,7 @@ struct cx_call {
     /* 0: the client's default. For a body with `read`, it restarts when the first upload ends */
     uint64_t deadline;
     const atomic_bool *cancel; /* stops the call within a second; may be NULL */
+    uint64_t n_writes;         /* a prepare or commit states that so many were answered */
     bool waits;                /* the endpoint accepts wait_ms */
     bool to_end;               /* retry a 202 until the deadline */
     bool only_here;            /* try only origin, or the owner that a 421 names */
@@ -233,6 +235,7 @@ struct cx_write {
     char *owner_url; /* CHXA_URL_BYTES_MAX + 1 bytes; updated if the owner has moved */
     struct cx_body body;
     bool views_skip;
+    bool is_named; /* the caller chose the write_id, and may send it again */
     uint64_t deadline;
     const atomic_bool *cancel;
 };
@@ -242,6 +245,17 @@ int cx_write_run(struct cx_write *write, struct chxa_written *ret_written,
                  struct chxa_error *error);
 /* INVALID_XID for a malformed id. */
 int cx_check_id(const char *what, const char *id, struct chxa_error *error);
+
+/* ---- answered.c ---- */
+
+/* Begins to count the transaction's writes, unless the client does so already. */
+void cx_answered_open(const struct chxa_txn *txn, uint64_t created_ms);
+void cx_answered_add(const struct cx_write *write);
+/* 0 if the client does not count them. */
+uint64_t cx_answered_count(struct chxa_client *client, const char *xid);
+/* Call it when the store has the transaction's writes, or it is rolled back. */
+void cx_answered_close(struct chxa_client *client, const char *xid);
+void cx_answered_free(struct chxa_client *client);
 
 /* ---- stream.c ---- */
 

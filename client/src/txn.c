@@ -85,6 +85,7 @@ static int give_txn(struct chxa_txn *txn, int code, const struct cx_call *call,
     if (owner[0] == '\0' || (txn->client->only_https && !cx_url_is_https(owner)))
         owner = call->answered_by;
     snprintf(txn->owner_url, sizeof txn->owner_url, "%s", owner);
+    cx_answered_open(txn, cx_json_number(call->json, "created_ms"));
     *ret_txn = txn;
     return cx_done(error);
 }
@@ -342,6 +343,8 @@ int cx_write_run(struct cx_write *write, struct chxa_written *ret_written, struc
     } else if (error->outcome == CHXA_OUTCOME_UNKNOWN && write->body.read) {
         code = clear_up(write, ret_written, error);
     }
+    if (code == 0)
+        cx_answered_add(write);
     cx_call_clear(&call);
     free(target);
     return code;
@@ -360,6 +363,7 @@ static int write_checked(struct chxa_txn *txn, struct cx_write *write,
         code = cx_check_id("write_id", write->write_id, error);
     if (code)
         return code;
+    write->is_named = write->write_id != NULL;
     if (write->write_id == NULL) {
         cx_random_id(made, sizeof made);
         write->write_id = made;

@@ -414,6 +414,8 @@ CHXA_API void chxa_txn_free(struct chxa_txn *txn);
  * transaction.
  * meta (JSON text, such as source offsets) replaces the meta of chxa_start in the same atomic step.
  * NULL keeps the old meta.
+ * The client tells the node how many of its writes were answered, as a one-phase commit does. A node
+ * that has fewer answers PARTS_LOST.
  * Errors: SCHEMA_CHANGED, TOO_MANY_PARTS, PARTS_LOST, ROLLBACK_ONLY, FENCED: roll back.
  * WRONG_STATE, TXN_NOT_FOUND. PENDING: the node is still preparing, so repeat. If the outcome is
  * unknown, the transaction may be Prepared: repeat, or roll back.

@@ -117,6 +117,7 @@ public final class RowStream extends OutputStream {
     public Json finish() throws IOException {
         flush();
         Json outcome = deliver(ByteBuffer.allocate(0), true);
+        transaction.countWrites(1);
         close();
         return outcome;
     }

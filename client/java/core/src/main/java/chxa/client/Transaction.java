@@ -6,6 +6,7 @@ import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.Collections;
 import java.util.Map;
+import java.util.concurrent.atomic.AtomicLong;
 
 /**
  * One transaction. The node that began it, its owner, has the staged rows.
@@ -20,6 +21,7 @@ public final class Transaction {
     private final String id;
     private String ownerUrl; // null: not known yet
     private final String options;
+    private final AtomicLong answered = new AtomicLong();
 
     Transaction(ChxaClient client, String id, String ownerUrl, String options) {
         this.client = client;
@@ -52,6 +54,14 @@ public final class Transaction {
      */
     public RowStream write(String insert, Map<String, String> parameters, String encoding) {
         return new RowStream(client, this, insert, parameters, encoding);
+    }
+
+    /**
+     * Counts writes that were answered, but not sent through this object. A prepare or a commit tells the node the sum, and a node that
+     * has fewer answers {@code PARTS_LOST}. Count a repeated write once.
+     */
+    public void countWrites(long more) {
+        answered.addAndGet(more);
     }
 
     /** Makes the rows durable. From this answer on they survive every crash, and no timer removes them. */
@@ -124,7 +134,11 @@ public final class Transaction {
 
     private Json post(String what, String body) throws ChxaException {
         String wait = client.impatient ? "?wait_ms=" + Math.min(client.deadlineMs, IMPATIENT_WAIT_MS) : "";
-        return client.call(ownerUrl, "POST", path() + "/" + what + wait, body);
+        Request request = client.request("POST", path() + "/" + what + wait, body);
+        if (answered.get() > 0) {
+            request.withHeader("X-Chxa-Writes: " + answered.get());
+        }
+        return ChxaClient.parse(request.send(ownerUrl));
     }
 
     String writePath(String writeId, String insert, Map<String, String> parameters) {

@@ -83,6 +83,7 @@ final class Upload {
         try {
             HttpExchange.Answer answer = request.sendTo(URI.create(transaction.ownerUrl()));
             client.nodes.markUp(answer.node);
+            transaction.countWrites(1);
             return ChxaClient.parse(answer);
         } finally {
             replays += Math.max(0, request.replays());
