@@ -16,6 +16,7 @@
 #include "proto/json_exact.h"
 #include "proto/text.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -83,7 +84,11 @@ static void answer_json_with(struct api_call *call, int status, const struct htt
 
 void api_answer_json(struct api_call *call, int status, json_t *value)
 {
-    answer_json_with(call, status, NULL, 0, value);
+    char idle_ms[24]; /* tells clients how often to keep a transaction alive */
+    snprintf(idle_ms, sizeof idle_ms, "%llu",
+             (unsigned long long)call->api->config->idle_timeout_ms);
+    const struct http_field header = {"X-Chxa-Idle-Timeout-Ms", idle_ms};
+    answer_json_with(call, status, &header, 1, value);
 }
 
 json_t *api_error_json(const struct error *error, const struct chxa_record *record)

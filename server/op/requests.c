@@ -141,13 +141,14 @@ void txn_answer_tried(struct txn *txn)
 static void refuse(struct waiter *waiter, struct txn_cell cell)
 {
     struct txn *txn = waiter->txn;
+    char *state = txn_state_text(txn);
     if (cell.error == CHXA_E_TXN_NOT_FOUND)
         waiter_answer_error(waiter, cell.error, "transaction %s does not exist", txn_xid(txn));
     else
         waiter_answer_error(waiter, cell.error, "%s is not possible: transaction %s is %s%s",
-                            txn_event_name(waiter->event), txn_xid(txn),
-                            chxa_state_name(txn->record.state),
+                            txn_event_name(waiter->event), txn_xid(txn), state,
                             waiter->event == TXN_BEGIN ? "; use a new id for new rows" : "");
+    free(state);
 }
 
 /* Checks for lost writes up front, so that even a request that does not wait gets the error. */

@@ -231,6 +231,15 @@ char *txn_reason(const struct txn *txn)
     return reason;
 }
 
+char *txn_state_text(const struct txn *txn)
+{
+    const struct chxa_record *record = &txn->record;
+    const char *name = chxa_state_name(record->state);
+    const char *reason = record->reason ? record->reason : record->given_reason;
+    bool rolled_back = record->state == CHXA_ABORTING || record->state == CHXA_ABORTED;
+    return rolled_back && reason ? mem_printf("%s (%s)", name, reason) : mem_strdup(name);
+}
+
 void coord_tell_reason(struct coord *coord, struct chxa_record *record)
 {
     struct txn *txn = txn_find(coord, record->xid);

@@ -271,6 +271,8 @@ void txn_note(struct txn *txn, const char *format, ...) __attribute__((format(pr
 /* Returns the reason that clients see: what the running operation waits for, else why the
  * transaction is rollback-only, else the stored reason, else NULL. The caller frees it. */
 char *txn_reason(const struct txn *txn);
+/* Returns the state for a refusal's message, with the reason of a rollback. The caller frees it. */
+char *txn_state_text(const struct txn *txn);
 /* Sends the error to the waiters that started or joined that event. The operation continues. */
 void txn_answer_error(struct txn *txn, enum txn_event event, const struct error *error);
 /* Sends the error to the waiters of a failed conversion. txn->convert must still be set. */

@@ -422,6 +422,13 @@ static void join(struct coord_write *write, struct txn *txn)
     TAILQ_INSERT_TAIL(&txn->writes, write, link);
 }
 
+static void refuse_for_state(struct op *op, const struct txn *txn, int code)
+{
+    char *state = txn_state_text(txn);
+    op_fail(op, code, "cannot write: transaction %s is %s", op->xid, state);
+    free(state);
+}
+
 /* The transaction is in memory and loaded. */
 static void admit(struct coord_write *write, struct txn *txn)
 {
@@ -449,8 +456,7 @@ static void admit(struct coord_write *write, struct txn *txn)
         join(write, txn);
         op_next(op);
     } else if (cell.verdict != TXN_GO) {
-        op_fail(op, cell.error, "cannot write: transaction %s is %s", op->xid,
-                chxa_state_name(txn->record.state));
+        refuse_for_state(op, txn, cell.error);
     } else if (txn->op && find_known(txn, write->write_id).body_hash) {
         op_fail(op, CHXA_E_BUSY, "the %s of transaction %s is running; try write %s again",
                 txn->op->kind->name, op->xid, write->write_id);
@@ -588,8 +594,7 @@ static void write_compare(struct op *op)
     hash_statement(write);
     struct known known = find_known(op->txn, write->write_id);
     if (known.body_hash == NULL && op->txn->record.state != CHXA_INITIALIZED) {
-        op_fail(op, CHXA_E_WRONG_STATE, "cannot write: transaction %s is %s", op->xid,
-                chxa_state_name(op->txn->record.state));
+        refuse_for_state(op, op->txn, CHXA_E_WRONG_STATE);
     } else if (known.body_hash == NULL) {
         name_target(write);
         op_next(op);
