@@ -1049,7 +1049,7 @@ components:
         part_count: {$ref: "#/components/schemas/Count"}
         parts:
           type: array
-          description: Empty once the transaction has finished normally; `part_count` stays.
+          description: Empty in a finished transaction that was begun with X-Chxa-Retention, or that 0.2.0 finished; `part_count` stays.
           items: {$ref: "#/components/schemas/Part"}
     View:
       type: string

@@ -229,6 +229,7 @@ void chxa_record_sum(struct chxa_record *record, const struct chxa_record *whole
     record->tables = json_dumps(tables, JSON_COMPACT);
     json_decref(tables);
     struct chxa_totals sum = chxa_record_totals(whole);
+    record->stopped_entries = 0;
     record->total_rows = sum.rows;
     record->total_bytes = sum.bytes;
     record->total_parts = sum.parts;
@@ -518,7 +519,8 @@ static char *dump(json_t *json)
 
 int chxa_record_encode(const struct chxa_record *record, char **ret_text)
 {
-    return chxa_record_encode_as(record, CHXA_RECORD_FORMAT, ret_text);
+    return chxa_record_encode_as(
+        record, record->stopped_entries ? CHXA_RECORD_FORMAT : CHXA_RECORD_FORMAT_PLAIN, ret_text);
 }
 
 int chxa_record_encode_as(const struct chxa_record *record, unsigned format, char **ret_text)
@@ -749,6 +751,8 @@ int chxa_writes_decode(const char *text, size_t text_bytes, struct chxa_write **
 
 static json_t *parts_to_json(const struct chxa_record *record, const struct chxa_write *write)
 {
+    if (write->n_parts == 0 && write->listed_parts)
+        return chxa_summary_show_parts(write->listed_parts);
     json_t *parts = json_array();
     for (size_t i = 0; i < write->n_parts; i++) {
         json_t *part = json_object();

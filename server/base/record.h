@@ -21,8 +21,9 @@
 #define CHXA_HASH_HEX_BYTES 64u
 
 /* The number in a stored record. deploy/install.md has the table of formats. */
-#define CHXA_RECORD_FORMAT     3u
-#define CHXA_RECORD_FORMAT_OLD 1u /* what older nodes read; they ignore the fields they lack */
+#define CHXA_RECORD_FORMAT       4u /* only if it has stopped_entries, or a summary with parts */
+#define CHXA_RECORD_FORMAT_PLAIN 3u /* all others, so that 0.2.0 can read them */
+#define CHXA_RECORD_FORMAT_OLD   1u /* what older nodes read; they ignore the fields they lack */
 
 /* The C type of each kind of record.def. */
 #define CHXA_FIELD_ID(name)        char *name
@@ -96,7 +97,7 @@ void chxa_record_clear(struct chxa_record *record);
 /* A deep copy, without the writes. */
 void chxa_record_copy(const struct chxa_record *from, struct chxa_record *ret);
 
-/* Also right for a write of a summary, which lists no parts. */
+/* Also right for a write of a summary, which has no `parts`. */
 static inline uint64_t chxa_write_part_count(const struct chxa_write *write)
 {
     return write->n_parts + write->parts_dropped;

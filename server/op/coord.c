@@ -13,6 +13,7 @@
 #include "op/batch.h"
 #include "op/branch.h"
 #include "op/peers.h"
+#include "op/stated.h"
 #include "op/txn.h"
 #include "store/store_settle.h"
 
@@ -343,12 +344,21 @@ static void pool_closed(void *arg)
     coord->on_stopped(coord->on_stopped_arg);
 }
 
-/* A failure is harmless: records are kept a little longer. */
-static void age_kept(void *arg, const struct store_result *result)
+/* The changes of the store that a stop waits for. */
+struct leaving {
+    struct coord *coord;
+    size_t n_changes;
+};
+
+/* A failure is harmless: records are kept a little longer, or a check is left to the client. */
+static void left_in_store(void *arg, const struct store_result *result)
 {
-    struct coord *coord = arg;
+    struct leaving *leaving = arg;
     (void)result;
-    scratch_pool_close(coord->pool, 1000, pool_closed, coord);
+    if (--leaving->n_changes)
+        return;
+    scratch_pool_close(leaving->coord->pool, 1000, pool_closed, leaving->coord);
+    free(leaving);
 }
 
 static bool anything_runs(const struct coord *coord)
@@ -369,13 +379,17 @@ static void stop_check(uv_timer_t *timer)
         return;
     uv_timer_stop(timer);
     struct txn *txn;
-    TAILQ_FOREACH (txn, &coord->txns, link)
+    struct leaving *leaving = mem_alloc(sizeof *leaving);
+    *leaving = (struct leaving){coord, 1};
+    TAILQ_FOREACH (txn, &coord->txns, link) {
         write_cancel_all(txn);
+        leaving->n_changes += stated_leave(txn, left_in_store, leaving);
+    }
     /* Save the age, so that records expire even if the node restarts between retention rounds. */
     if (store_is_ready(coord->store))
-        store_age_keep(coord->store, age_kept, coord);
+        store_age_keep(coord->store, left_in_store, leaving);
     else
-        age_kept(coord, NULL);
+        left_in_store(leaving, NULL);
 }
 
 void coord_stop(struct coord *coord, uint64_t deadline_ms, void (*on_stopped)(void *arg), void *arg)

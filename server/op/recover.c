@@ -14,6 +14,7 @@
  * with the reason.
  */
 #include "op/promise.h"
+#include "op/stated.h"
 #include "op/txn.h"
 #include "op/upgrade.h"
 
@@ -523,6 +524,8 @@ static void journal_taken(struct txn *txn, struct unread *unread)
     mem_replace(&txn->home, unread->home);
     for (size_t i = 0; i < unread->record.n_writes; i++)
         txn_add_write(txn, &unread->record.writes[i]);
+    if (unread->home)
+        stated_resume(txn);
     if (unread->home || txn->lost)
         return;
     txn->lost = mem_strdup("the journal that lists the transaction's writes is missing or damaged: "

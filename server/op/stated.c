@@ -4,6 +4,7 @@
  */
 #include "op/stated.h"
 
+#include "base/log.h"
 #include "base/mem.h"
 #include "base/record_branch.h"
 
@@ -102,4 +103,35 @@ void stated_drop_others(struct txn *txn, const json_t *names)
         write->dropped = txn->has_dropped = true;
         mem_replace(&write->shares, NULL);
     }
+}
+
+bool stated_leave(struct txn *txn, store_result_cb *done, void *arg)
+{
+    struct coord *coord = txn->coord;
+    const struct chxa_record *now = &txn->record;
+    if (now->state != CHXA_INITIALIZED || now->n_writes <= now->stopped_entries || now->batch ||
+        txn->op || txn->stale || !txn_is_ours(txn) || !store_is_ready(coord->store) ||
+        !store_writes_newest_records(coord->store))
+        return false;
+    struct chxa_record record;
+    chxa_record_copy(now, &record);
+    record.stopped_entries = now->n_writes;
+    free(record.op_id);
+    record.op_id = coord_op_id(coord);
+    store_cas(coord->store, &record, NULL, false, done, arg);
+    chxa_record_clear(&record);
+    txn->stale = true;
+    return true;
+}
+
+void stated_resume(struct txn *txn)
+{
+    const struct chxa_record *record = &txn->record;
+    if (txn->lost || record->n_writes >= record->stopped_entries)
+        return;
+    txn->lost = mem_strdup("the journal lists fewer writes than when the node was stopped, so its "
+                           "disk has gone back to an earlier state: " WRITE_AGAIN);
+    log_error("an open transaction has lost writes: the disk has gone back to an earlier state",
+              "xid=%s entries=%zu before=%llu", txn_xid(txn), record->n_writes,
+              (unsigned long long)record->stopped_entries);
 }

@@ -4,7 +4,8 @@
  * server/op.
  *
  * Until the prepare, only the owner's disk lists the writes. If that disk goes back in time, the
- * list is whole and shorter, and only the client knows better.
+ * list is whole and shorter. The client knows better, and so does the store if the node was stopped
+ * in order.
  *
  * A client that names its writes also disowns all others. The prepare drops those as it drops the
  * shares of failed writes (branch_prepare.h). The journal still lists them. So after a crash, a
@@ -21,5 +22,11 @@ int stated_check(const struct waiter *waiter, struct error *error);
 
 /* Marks the client's writes that are not in `names` as dropped, and forgets their shares. */
 void stated_drop_others(struct txn *txn, const json_t *names);
+
+/* For a node that stops: notes in the store how many entries the journal has. Returns false, without
+ * a callback, if there is nothing to note. */
+bool stated_leave(struct txn *txn, store_result_cb *done, void *arg);
+/* Call it when the journal was read. Makes the transaction rollback-only if that has fewer. */
+void stated_resume(struct txn *txn);
 
 #endif

@@ -61,8 +61,9 @@ static void list_again(struct upgrade_store *upgrade)
 /* An open record of today's format may have been begun by an older release. */
 static bool needs_it(const struct chxa_record *record)
 {
-    return chxa_state_kind(record->state) == CHXA_KIND_FINAL ? record->format < CHXA_RECORD_FORMAT
-                                                             : record->sink != NULL;
+    return chxa_state_kind(record->state) == CHXA_KIND_FINAL
+               ? record->format < CHXA_RECORD_FORMAT_PLAIN
+               : record->sink != NULL;
 }
 
 static void listed(void *arg, const struct store_result *result)

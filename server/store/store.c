@@ -308,6 +308,23 @@ bool store_writes_own_formats(const struct store *store)
     return clock_monotonic_ms() >= store->own_formats_ms;
 }
 
+bool store_writes_newest_records(const struct store *store)
+{
+    return store_writes_own_formats(store) && clock_monotonic_ms() >= store->newest_records_ms;
+}
+
+/* The oldest format that has all of the record, unless older nodes need their own. */
+static unsigned format_for(const struct store_op *op, const struct chxa_record *record)
+{
+    bool summarizes = op->writes && chxa_summary_is(op->writes);
+    bool has_listed =
+        record->format == CHXA_RECORD_FORMAT && !store_state_unfinished(record->state);
+    if (record->stopped_entries || (summarizes ? !record->checkpointed : has_listed))
+        return CHXA_RECORD_FORMAT;
+    return summarizes || store_writes_own_formats(op->store) ? CHXA_RECORD_FORMAT_PLAIN
+                                                             : CHXA_RECORD_FORMAT_OLD;
+}
+
 /* A checkpoint says that everything before it was committed. So it cannot answer for a transaction
  * that a client may hold as prepared, and that is not wholly in its tables. */
 static bool checkpoint_answers_for(const struct chxa_record *record)
@@ -329,10 +346,7 @@ static int op_encode(struct store_op *op, const struct chxa_record *record)
         stored.has_writes = false; /* they stay in their old entries */
     else
         op->old_writes = record->old_writes;
-    bool is_own =
-        store_writes_own_formats(op->store) || (op->writes && chxa_summary_is(op->writes));
-    int code = chxa_record_encode_as(&stored, is_own ? CHXA_RECORD_FORMAT : CHXA_RECORD_FORMAT_OLD,
-                                     &op->text);
+    int code = chxa_record_encode_as(&stored, format_for(op, record), &op->text);
     op->text_bytes = code ? 0 : strlen(op->text);
     return code;
 }
@@ -394,10 +408,12 @@ void store_cas(struct store *store, const struct chxa_record *record, const char
 char *store_summary(const struct store *store, const struct chxa_record *record,
                     const struct chxa_record *whole)
 {
-    if (!store_writes_own_formats(store) || !record->has_writes ||
-        !chxa_record_ended_normally(record))
+    bool with_parts = !record->checkpointed;
+    bool is_readable =
+        with_parts ? store_writes_newest_records(store) : store_writes_own_formats(store);
+    if (!is_readable || !record->has_writes || !chxa_record_ended_normally(record))
         return NULL;
-    return chxa_summary_encode(whole->writes, whole->n_writes);
+    return chxa_summary_encode(whole->writes, whole->n_writes, with_parts);
 }
 
 void store_abandon(struct store *store, const struct chxa_record *record, store_result_cb *done,

@@ -153,6 +153,8 @@ bool store_is_upgraded(const struct store *store);
 bool store_upgrade_due(const struct store *store);
 /* True in stages 2 and 3. Features that an older node would misread must wait for it. */
 bool store_writes_own_formats(const struct store *store);
+/* True if, besides, no node of 0.2.0 runs or may come back: it cannot read record format 4. */
+bool store_writes_newest_records(const struct store *store);
 /* Changes whenever an older node has run. */
 uint64_t store_upgrade_era(const struct store *store);
 /* Indexes a record from store_get, of any owner. A finished one is also rewritten in today's
@@ -267,7 +269,8 @@ struct store_node {
     char *version;   /* the release that it ran last; NULL: it did not say */
     char *addresses; /* of its ClickHouse, as last published; or NULL */
     uint64_t epoch;
-    bool live; /* its lock is held now */
+    unsigned record_format; /* the newest that this release reads; 0: it did not say */
+    bool live;              /* its lock is held now */
 };
 /* Every node the cluster has seen. */
 void store_nodes(struct store *store, store_result_cb *done, void *arg);

@@ -93,6 +93,7 @@ struct zk_store {
     int32_t format_version;   /* of the znode `format`, at the last survey */
     bool has_about;           /* our `about` existed then */
     uint64_t older_seen_ms;   /* monotonic: our start, or when an older node last ran */
+    uint64_t reader_seen_ms;  /* likewise, for one that cannot read the newest records */
     char *done_folders[2];    /* the last ones used, by `checkpointed` */
 
     uv_timer_t retry_timer; /* open or lock again */

@@ -56,6 +56,7 @@ void zk_about_read(const char *text, struct store_node *node)
     json_t *about = json_loads(text, 0, NULL);
     node->version = mem_strdup(json_string_value(json_object_get(about, "version")));
     node->addresses = mem_strdup(json_string_value(json_object_get(about, "addresses")));
+    node->record_format = (unsigned)json_integer_value(json_object_get(about, "record"));
     json_decref(about);
 }
 
@@ -123,6 +124,23 @@ static void set_stage(struct zk_store *zk, const char *running, const char *stop
     store->own_formats_ms = running ? UINT64_MAX : until_ms;
 }
 
+/* A release that publishes `about` says there which records it reads. */
+static void judge_readers(struct zk_store *zk)
+{
+    struct store *store = &zk->base;
+    bool runs = false, may_return = false;
+    for (size_t i = 0; i < store->n_directory; i++) {
+        const struct store_node *node = &store->directory[i];
+        if (node->record_format && node->record_format < CHXA_RECORD_FORMAT &&
+            strcmp(node->name, store->config->node) != 0)
+            *(node->live ? &runs : &may_return) = true;
+    }
+    if (store->newest_records_ms == UINT64_MAX)
+        zk->reader_seen_ms = clock_monotonic_ms();
+    uint64_t until_ms = may_return ? zk->reader_seen_ms + store->config->upgrade_wait_ms : 0;
+    store->newest_records_ms = runs ? UINT64_MAX : until_ms;
+}
+
 /* Returns true if an older release has run after `since_zxid`, or still runs. */
 static bool judge_nodes(struct zk_store *zk, int64_t since_zxid)
 {
@@ -167,6 +185,7 @@ static void format_got(struct zk_call *call)
     zk->survey->directory = NULL;
     bool is_ours = zk_tree_format(call) == ZK_TREE_FORMAT;
     bool older_ran = judge_nodes(zk, is_ours ? call->changed_zxid : 0);
+    judge_readers(zk);
     zk->format_version = call->version;
     zk->base.upgraded = is_ours && !older_ran;
     if (!is_ours || !older_ran) {

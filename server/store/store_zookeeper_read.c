@@ -78,7 +78,7 @@ static void writes_complete(struct zk_run *run)
     struct zk_get *get = run->get;
     size_t n_known = store_has_writes(&get->record) + get->piece;
     if (get->n_children > n_known &&
-        (!get->record.has_writes || get->record.format < CHXA_RECORD_FORMAT))
+        (!get->record.has_writes || get->record.format < CHXA_RECORD_FORMAT_PLAIN))
         zk_old_writes_read(run, &get->record, old_writes_got);
     else
         get_finish(run);

@@ -144,7 +144,7 @@ def check(node, engine, was_killed=False):
     with stored.opened(node.store) as store:
         xids = listed(client)
         assert len(xids) == 12
-        assert {stored.record(store, xid)["format"] for xid in xids} == {3}
+        assert {stored.record(store, xid)["format"] for xid in xids} <= {3, 4}
         for xid in xids if was_killed else ():
             client.forget(xid).ok()
         until(lambda: store.old_writes() == 0, store.dump)

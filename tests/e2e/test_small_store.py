@@ -26,26 +26,44 @@ def begin_checkpointed(client, xid, sink="job"):
     return client.request("PUT", client.path(xid), body, {"X-Chxa-Retention": "checkpoint"})
 
 
+@pytest.mark.parametrize("checkpointed", [False, True])
 @pytest.mark.parametrize("end", ["commit", "rollback"])
-def test_a_finished_record_is_small(end, engine, node, client):
+def test_a_finished_record_is_small(end, checkpointed, engine, node, client):
     columns = ", ".join(f"a_rather_long_name_{i} Nullable(String)" for i in range(105))
     table = engine.make("wide", f"n UInt64, {columns}", "ENGINE = MergeTree PARTITION BY n ORDER BY n")
     statement, rows = f"INSERT INTO {table} (n) FORMAT TSV", "".join(f"{n}\n" for n in range(10)).encode()
-    client.begin("job.3:42", sink="job.3", epoch=1).ok(201)
+    if checkpointed:
+        begin_checkpointed(client, "job.3:42", "job.3").ok(201)
+    else:
+        client.begin("job.3:42", sink="job.3", epoch=1).ok(201)
     client.write("job.3:42", statement, rows, "w").ok()
     before = client.prepare("job.3:42").ok().json
+    parts = client.get("job.3:42").ok()["writes"][0]["parts"]
     getattr(client, end)("job.3:42").ok()
     with stored.opened(node.store) as store:
-        assert store.bytes_of("job.3:42") <= 1024
+        assert store.bytes_of("job.3:42") <= 1024 + (0 if checkpointed else 20 * len(parts))
+        assert stored.record(store, "job.3:42")["format"] == (3 if checkpointed else 4)
     node.stop()
     node.start()
     after = client.get("job.3:42").ok()
     assert all(after[name] == before[name] for name in ("rows", "bytes", "parts", "tables"))
     assert [(write["write_id"], write["rows"], write["part_count"]) for write in after["writes"]] == [("w", 10, 10)]
+    assert len(parts) == 10 and after["writes"][0]["parts"] == ([] if checkpointed else parts)
     if end == "commit":
         replay = client.write("job.3:42", statement, rows, "w").ok()
         assert (replay["replay"], replay["parts"]) == (True, 10)
         client.write("job.3:42", statement, b"1\n", "w").fails("WRITE_ID_REUSED")
+
+
+@zookeeper
+def test_a_finished_record_lists_parts_with_dates_in_their_names(engine, start_node, xid):
+    table = engine.make("old", "d Date, n UInt8", "ENGINE = MergeTree(d, n, 8192)")
+    client = Client(start_node(engine, "sqlite").url)
+    client.prepared(xid, table, b"2024-01-02\t1\n2024-01-09\t2\n2024-03-01\t3\n")
+    writes = client.get(xid).ok()["writes"]
+    client.commit(xid).ok()
+    assert writes[0]["parts"][0]["name"].startswith("20240102_20240109_")
+    assert client.get(xid).ok()["writes"] == writes
 
 
 def test_a_sink_lets_go_of_what_its_checkpoint_answers_for(engine, table, store_name, start_node):

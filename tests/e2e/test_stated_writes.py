@@ -64,6 +64,24 @@ def test_a_disk_that_went_back_is_noticed(engine, table, node, client, xid):
     assert engine.count(table) == 0
 
 
+@pytest.mark.parametrize("goes_back", [False, True])
+def test_a_node_that_was_stopped_notices_it_by_itself(engine, table, node, client, xid, goes_back):
+    client.begin(xid).ok(201)
+    write(client, xid, table, 1)
+    journal = journal_of(engine, xid)
+    snapshot = journal.read_bytes()
+    write(client, xid, table, 2)
+    assert node.stop() == 0
+    if goes_back:
+        journal.write_bytes(snapshot)
+    node.start()
+    if goes_back:
+        assert "disk has gone back" in client.prepare(xid).fails("ROLLBACK_ONLY").error["message"]
+        assert "has lost writes" in node.log_tail()
+    getattr(client, "rollback" if goes_back else "commit")(xid).ok()
+    assert stored([engine], table) == ([] if goes_back else keys_of(1, 2))
+
+
 @pytest.mark.parametrize("batch", [False, True])
 def test_a_count_is_a_lower_bound_on_different_writes(engine, table, client, xid, batch):
     client.begin(xid, batch=batch).ok(201)

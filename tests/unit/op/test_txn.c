@@ -159,8 +159,12 @@ static void teardown(void)
 {
     clock_shift(0, 0);
     ck_assert_uint_eq(script.n_held, 0);
+    const struct txn *open = txn_find(coord, "x");
+    bool has_writes = open && open->record.state == CHXA_INITIALIZED && open->record.n_writes;
     coord_stop(coord, 0, set_closed, NULL);
-    run_until_held(1);
+    run_until_held(1 + has_writes);
+    if (has_writes)
+        answer_only(STORE_OP_CAS, CHXA_E_STORE_UNAVAILABLE);    /* their number */
     answer_only(STORE_OP_SINK_RAISE, CHXA_E_STORE_UNAVAILABLE); /* the store's age */
     run_until_closed();
     coord_halt(coord);
