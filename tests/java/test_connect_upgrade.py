@@ -10,8 +10,6 @@ from conftest import run
 from connect_driver import BY_N, Connect, connect  # noqa: F401
 from rest import Client
 
-RELEASE = "7a0c8d8"
-
 
 @pytest.fixture
 def released():
@@ -24,15 +22,16 @@ def released():
 
 @pytest.mark.slow
 @pytest.mark.big
-def test_released_offsets(engine, start_node, connect, released):
-    java = released.checkout(RELEASE) / "client" / "java"
-    jar = java / "connect" / "target" / "kafka-connect-chxa-0.1.0.jar"
+@pytest.mark.parametrize(("revision", "version"), [("7a0c8d8", "0.1.0"), ("7470137", "0.2.0")])
+def test_released_offsets(revision, version, engine, start_node, connect, released):
+    java = released.checkout(revision) / "client" / "java"
+    jar = java / "connect" / "target" / f"kafka-connect-chxa-{version}.jar"
     if not jar.exists():
         run(["mvn", "-B", "-q", "package", "-pl", "connect", "-am"], cwd=java)
     table = engine.make("t", "n Int64", BY_N)
     records = [{"n": n} for n in range(30)]
 
-    old, node = Connect(jar, engine.database), start_node(engine, "sqlite", kind=released.kind(RELEASE))
+    old, node = Connect(jar, engine.database), start_node(engine, "sqlite", kind=released.kind(revision))
     old.append(records[:10])
     task = old.start(node, {"sink.commit.interval.ms": 3_600_000})
     task.send("poll", records=100)

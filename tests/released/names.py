@@ -6,6 +6,7 @@
 
 A name is a pair: where it is offered, and what it is called there. A list has lines of "where: name | name …".
 """
+import ast
 import pathlib
 import re
 import subprocess
@@ -78,6 +79,33 @@ def java_names(root: pathlib.Path, is_release: bool) -> Names:
         for literal, constant in re.findall(rf'\b{call}\(\s*(?:"([^"]+)"|(\w+))', text):
             if literal or constant in constants:
                 yield where, literal or constants[constant]
+
+
+def python_members(name: str, node: ast.AST, known: dict[str, ast.AST]) -> Iterator[str]:
+    """A function with its arguments, or a class with its own and its inherited methods."""
+    yield name
+    if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
+        by_place = [argument.arg for argument in node.args.args if argument.arg != "self"]
+        yield from (f"{name}({place} {argument})" for place, argument in enumerate(by_place))
+        yield from (f"{name}({argument})" for argument in by_place + [each.arg for each in node.args.kwonlyargs])
+    elif isinstance(node, ast.ClassDef):
+        for base in map(ast.unparse, node.bases):
+            if inherited := known.get(re.sub(r"^\w+\.|\[.*", "", base)):
+                yield from python_members(name, inherited, known)
+        for member in node.body:
+            called = getattr(member, "name", "_")
+            # Only `transaction` and a sink make a Transaction.
+            if not called.startswith("_") or (called == "__init__" and name != "Transaction"):
+                yield from python_members(f"{name}.{called}", member, known)
+
+
+def python_names(root: pathlib.Path) -> Names:
+    trees = {path.stem: ast.parse(path.read_text()) for path in sorted(root.glob("client/python/chxa/*.py"))}
+    known: dict[str, ast.AST] = {node.name: node for tree in trees.values() for node in tree.body if hasattr(node, "name")}
+    exported = re.findall(r"__all__ = \[(.*?)\]", read(root, "client/python/chxa/__init__.py"), re.DOTALL)
+    for name in re.findall(r"\w+", "".join(exported)):
+        yield from (("Python", member) for member in python_members(name, known.get(name, ast.Pass()), known))
+    yield from each("Python error", r"^class (\w+)", read(root, "client/python/chxa/errors.py"))
 
 
 def resolve(document: Any, node: Any) -> Any:
@@ -171,7 +199,8 @@ def tool_names(root: pathlib.Path) -> Names:
 
 
 def offered(root: pathlib.Path, is_release: bool = False) -> set[tuple[str, str]]:
-    return {*c_names(root), *java_names(root, is_release), *http_names(root), *server_names(root), *tool_names(root)}
+    clients = {*c_names(root), *java_names(root, is_release), *python_names(root)}
+    return {*clients, *http_names(root), *server_names(root), *tool_names(root)}
 
 
 def parse(text: str) -> set[tuple[str, str]]:

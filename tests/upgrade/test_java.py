@@ -14,14 +14,13 @@ _spec = importlib.util.spec_from_file_location("java_fixtures", servers.ROOT / "
 java = importlib.util.module_from_spec(_spec)
 _spec.loader.exec_module(java)
 
-REVISION = "7a0c8d8"  # the first one with a Flink sink
 ROWS = 100_000
 
 
-def released_classes(flink):
+def released_classes(revision, flink):
     """The release's client and Flink sink, as a class path."""
-    modules = [released.checkout(REVISION) / "client" / "java" / name / "src" / "main" for name in ("core", "flink")]
-    classes = java.OUT / f"flink-{REVISION}"
+    modules = [released.checkout(revision) / "client" / "java" / name / "src" / "main" for name in ("core", "flink")]
+    classes = java.OUT / f"flink-{revision}"
     sources = [source for module in modules for source in module.rglob("*.java")]
     java.run(["javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-d", classes, "-cp", flink, *sources])
     return f"{classes}:{modules[1] / 'resources'}"
@@ -35,9 +34,10 @@ def todays_jar():
 
 @pytest.mark.big
 @pytest.mark.parametrize(("engine_name", "store_name"), [("26.7", "zookeeper")])
-def test_savepoint_with_pending_transactions(engine, store_name, start_node, tmp_path):
+@pytest.mark.parametrize("revision", released.REVISIONS[1:])  # the first one had no Flink sink
+def test_savepoint_with_pending_transactions(revision, engine, store_name, start_node, tmp_path):
     flink = java.resolve("flink.xml", f"flink-{java.NEWEST}", f"-Dflink.version={java.NEWEST}")
-    old = released_classes(flink)
+    old = released_classes(revision, flink)
     source = servers.ROOT / "tests" / "upgrade" / "Saved.java"
     program = java.compile_programs("saved", f"{old}:{flink}", source).split(":")[0]
     tables = [engine.make(name, "n Int64, s String", "ENGINE = MergeTree ORDER BY n") for name in ("stream", "sql")]
@@ -48,7 +48,7 @@ def test_savepoint_with_pending_transactions(engine, store_name, start_node, tmp
         return java.run([*java.JVM, *java.OPENS, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classpath,
                          "Saved", f"http://{address}", engine.database, ROWS, *arguments])
 
-    node = start_node(engine, store_name, kind=released.kind(REVISION), listen=address)
+    node = start_node(engine, store_name, kind=released.kind(revision), listen=address)
     savepoint = job(old, "save", tmp_path.as_uri()).split()[-1]
     pending = Client(node.url).list(state="Prepared").ok()["transactions"]
     assert {record["sink"] for record in pending} == {"stream.0", "stream.1", "sql.0", "sql.1"}

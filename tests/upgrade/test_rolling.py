@@ -77,8 +77,47 @@ def test_one_node_after_the_other(engine, other, node_of, tree):
     assert tree.get("format") == "2"
     assert [record["xid"] for record in one.sink("job").ok()["open"]] == ["job:4"]
     two.commit("job:4").ok()
-    assert {stored.record(tree, xid)["format"] for xid in old_data.listed(one)} == {3}
+    assert {stored.record(tree, xid)["format"] for xid in old_data.listed(one)} == {4}
     assert (keys(engine, "t"), keys(other, "t")) == ([1, 2, 5], [1, 2, 4])
+
+
+def test_beside_a_node_that_reads_no_lists_in_summaries(engine, other, node_of, tree):
+    n1, n2 = node_of(engine), node_of(other, "n2")
+    two, one = n2.run("7470137"), n1.run()
+    committed(one, engine, "beside", 1)
+    begun(one, engine, "open", [("t", [2])])
+    n1.stop()
+    one = n1.run()
+    n2.kill()
+    until(lambda: not one.request("GET", "/v1/nodes").ok()["nodes"][1]["live"])
+    committed(one, engine, "meanwhile", 3)
+    two = n2.run("7470137")
+    assert two.get("open").ok()["state"] == "Initialized"
+    for xid in ("beside", "meanwhile"):
+        assert len(two.get(xid).ok()["writes"][0]["parts"]) == 1
+
+    two = n2.run()
+    until(lambda: len(set(versions(one).values())) == 1)
+    one.commit("open").ok()
+    assert [stored.record(tree, xid)["format"] for xid in ("beside", "meanwhile", "open")] == [3, 3, 4]
+    assert len(two.get("open").ok()["writes"][0]["parts"]) == 1
+    assert keys(engine, "t") == [1, 2, 3]
+
+
+@pytest.mark.parametrize("revisions", [("7470137", None), (None, "7470137")], ids=["old-owner", "old-member"])
+def test_shards_of_two_releases(engine_name, store_name, start_shards, revisions):
+    shards = start_shards()
+    for place, revision in enumerate(revisions):
+        node = shards.nodes[place]
+        node.stop()
+        node.__class__ = released.kind(revision) if revision else type(node)
+        node.start()
+    client = old_data.PlainClient(shards.nodes[0].url)
+    insert = f"INSERT INTO {shards.make('t', 'k UInt32')} FORMAT TSV"
+    client.begin("x").ok(201)
+    until(lambda: client.write("x", insert, b"0\n1\n2\n").code != "MEMBER_UNAVAILABLE")
+    client.request("POST", client.path("x", "commit"), headers={"X-Chxa-Writes": "1"}).ok()
+    assert shards.counts("t_local") == [2, 1]
 
 
 def test_an_old_node_joins_an_upgraded_store(engine, other, node_of, tree):

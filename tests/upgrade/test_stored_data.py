@@ -17,6 +17,8 @@ from old_data import begun, keys
 from rest import Client, until
 
 each_release = pytest.mark.parametrize("revision", released.REVISIONS)
+# The store of a later one is used as it is.
+each_converted = pytest.mark.parametrize("revision", ["8f42924", "7a0c8d8"])
 
 
 def ended(client, xid):
@@ -266,7 +268,7 @@ def start_until_upgraded(node):
     return until(outcome, node.log_tail, seconds=60, pause=0.02) == "upgraded"
 
 
-@each_release
+@each_converted
 @pytest.mark.big
 @pytest.mark.parametrize("fault", ["crash", "lost", "error"])
 def test_a_fault_in_each_step(revision, fault, engine, node_of):
@@ -290,7 +292,7 @@ def test_a_fault_in_each_step(revision, fault, engine, node_of):
     old_data.check(node, engine, was_killed=fault == "crash")
 
 
-@each_release
+@each_converted
 @pytest.mark.big
 @pytest.mark.parametrize(("engine_name", "store_name"), [("26.7", "sqlite")])
 @pytest.mark.parametrize("calls", ["fsync,fdatasync", "renameat,renameat2"])
