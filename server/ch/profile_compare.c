@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "proto/text.h"
 #include "sql/insert_head.h"
+#include "sql/no_effect.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
@@ -100,21 +101,12 @@ static char *url_value(const struct row *row)
 /* True for settings that stay the node's, whatever the caller's profile says. */
 static bool stays(const struct row *row)
 {
-    static const char names[] =
-        /* These could drop rows of a view without an error. */
-        "limit offset additional_result_filter use_query_cache "
-        /* A scratch table has parts that the target does not have. */
-        "parts_to_delay_insert parts_to_throw_insert "
-        /* These concern the node's connection, or its rights. */
-        "send_timeout receive_timeout send_logs_level readonly allow_ddl";
     const char *name = row->name;
     /* A caller without a quorum gets that of the node's account. */
     if (strcmp(name, "insert_quorum") == 0)
         return strcmp(row->value, "0") == 0;
-    /* A limit for a user would count, and limit, all statements of the node. */
-    return insert_setting_refused(name) || chxa_has_word(names, name, strncmp) ||
-           chxa_has_prefix(name, "http_") || strstr(name, "_http_") || strstr(name, "_for_user") ||
-           strstr(name, "_for_all_users");
+    return insert_setting_refused(name) || no_effect(NO_EFFECT_PROFILE, name) ||
+           strcmp(name, "readonly") == 0;
 }
 
 /* True for settings that cannot change the rows: limits on resources, priorities, logging. */

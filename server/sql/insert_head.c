@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "sql/insert_lexer.h"
+#include "sql/no_effect.h"
 #include "sql/sql.h"
 
 #include <assert.h>
@@ -20,48 +21,9 @@
 /* Bytes of the text shown in an error. */
 #define EXCERPT_BYTES_MAX 24u
 
-/* A name ending in * is a prefix. */
-static const char *const settings_refused[] = {
-    /* The answer would come before the rows are in the table, or through another queue. */
-    "async_insert*",
-    "wait_for_async_insert",
-    "wait_end_of_query",
-    "buffer_size",
-    /* Rows could be dropped as duplicates. */
-    "insert_deduplication_token",
-    "insert_deduplicate",
-    "deduplicate_insert*",
-    /* The write would succeed although a view's rows are missing. */
-    "materialized_views_ignore_errors",
-    /* A timeout or a lost connection could end a block. Only the body's end may end the INSERT. */
-    "input_format_max_block_wait_ms",
-    "input_format_connection_handling",
-    /* The node decides how many parts a write makes. */
-    "max_insert_block_size*",
-    "min_insert_block_size_*",
-    /* Parts in an open ClickHouse transaction cannot be linked. */
-    "implicit_transaction",
-    /* ClickHouse would parse the statement with a different grammar than we did. */
-    "dialect",
-    /* These could set any of the above, indirectly or after FORMAT X. */
-    "profile",
-    "compatibility",
-    "allow_settings_after_format_in_insert",
-    NULL,
-};
-
 bool insert_setting_refused(const char *name)
 {
-    /* A limit could end the query early, and only some of the rows would be inserted. */
-    if (strstr(name, "_overflow_mode"))
-        return true;
-    for (const char *const *refused = settings_refused; *refused; refused++) {
-        size_t len = strlen(*refused);
-        bool prefix = (*refused)[len - 1] == '*';
-        if (prefix ? strncmp(name, *refused, len - 1) == 0 : strcmp(name, *refused) == 0)
-            return true;
-    }
-    return false;
+    return no_effect(NO_EFFECT_SETTING, name) || insert_setting_selects(name);
 }
 
 bool insert_setting_selects(const char *name)

@@ -103,8 +103,8 @@ void insert_head_rewrite(const char *text, size_t len, const struct insert_head 
  * a text, send [0, data_begin) in the URL and [rows, len) as the body. */
 size_t insert_head_rows(const char *text, size_t len, const struct insert_head *head);
 
-/* True for settings that must not reach a staged INSERT. They are left out of a client's URL, of
- * its SETTINGS and of its profile. */
+/* True for settings that must not reach a staged INSERT: those of no_effect.def, and those that
+ * could set them. They are left out of a client's URL, of its SETTINGS and of its profile. */
 bool insert_setting_refused(const char *name);
 /* True for `profile` and `compatibility`. They are refused, but the settings that they stand for
  * apply: see ch/caller_profile.h. */
