@@ -16,8 +16,8 @@ const node = process.env.CHXA ?? 'http://127.0.0.1:8124'
 const { CHXA_USER: username = 'default', CHXA_PASSWORD: password = '' } = process.env
 const [sink, table, format, folder] = process.argv.slice(2)
 
-async function call(method, path, body, expected = 200) {
-  const headers = { Authorization: `Basic ${btoa(`${username}:${password}`)}` }
+async function call(method, path, body, expected = 200, more = {}) {
+  const headers = { Authorization: `Basic ${btoa(`${username}:${password}`)}`, ...more }
   const answer = await fetch(`${node}/v1/${path}`, { method, headers, body: JSON.stringify(body) })
   if (answer.status !== expected) throw new Error(await answer.text()) // the next start continues after the last commit
   return answer.json()
@@ -84,6 +84,7 @@ for (const name of files) {
   const client = createClient({ url: node, username, password, http_headers: { 'X-Chxa-Transaction': xid } })
   await client.insert({ table, format, values: createReadStream(`${folder}/${name}`) })
   await client.close()
-  await call('POST', `transactions/${xid}/commit`) // publishes the rows and the file's name in one step
+  // Publishes the rows and the file's name in one step. With the header, a node that has lost the write refuses.
+  await call('POST', `transactions/${xid}/commit`, undefined, 200, { 'X-Chxa-Writes': '1' })
   console.log('loaded', name)
 }

@@ -59,7 +59,7 @@ def main(loader: str, table: str, file_format: str, folder: str) -> None:
                      user=os.environ.get("CHXA_USER", "default"), password=os.environ.get("CHXA_PASSWORD", ""))
     # This stops an older process of this loader, wherever it still runs, and rolls back what it left open.
     sink = chxa.Sink(node, loader)
-    checkpoint = node.get(f"sinks/{loader}")["checkpoint"]
+    checkpoint = node.get(f"sinks/{sink.name}")["checkpoint"]
     files = {entry.name: entry for entry in os.scandir(folder) if entry.is_file() and not entry.name.startswith(".")}
     offsets = {"file": "", "floor": "", "recent": [], **(sink.offsets or {})}
     guessed = set()

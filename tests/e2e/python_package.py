@@ -2,6 +2,7 @@
 """What the tests of client/python share. The package and its libraries are imported into the test's own process."""
 import importlib
 import multiprocessing
+import os
 import sys
 import threading
 
@@ -15,18 +16,21 @@ from servers import ROOT
 PACKAGE = ROOT / "client" / "python"
 sys.path.append(str(PACKAGE))
 chxa = importlib.import_module("chxa")
+PIP_OPTIONS = ["install", "--quiet", "--disable-pip-version-check", "--no-compile", "-r", "requirements.txt"]
 
 
 def environment():
-    """The virtual environment with clickhouse-connect, pandas and pyarrow."""
-    pip = ["venv/bin/pip", "install", "--quiet", "--disable-pip-version-check", "--no-compile"]
-    return install("python_package", [sys.executable, "-m", "venv", "venv"], [*pip, "-r", "requirements.txt"]) / "venv"
+    """The virtual environment with clickhouse-connect, pandas, Polars, pyarrow and aiohttp."""
+    return install("python_package", [sys.executable, "-m", "venv", "venv"], ["venv/bin/pip", *PIP_OPTIONS]) / "venv"
 
 
 def library(name):
-    folder = str(next(environment().glob("lib/*/site-packages")))
-    if folder not in sys.path:
-        sys.path.insert(0, folder)
+    """CHXA_CLICKHOUSE_CONNECT=oldest or newest chooses that version of clickhouse-connect."""
+    folders = [next(environment().glob("lib/*/site-packages"))]
+    if end := os.environ.get("CHXA_CLICKHOUSE_CONNECT"):
+        pip = [environment() / "bin" / "pip", *PIP_OPTIONS, "--no-deps", "--target", "lib"]
+        folders.append(install(f"python_package_{end}", pip) / "lib")
+    sys.path[:0] = [str(folder) for folder in reversed(folders) if str(folder) not in sys.path]
     return importlib.import_module(name)
 
 

@@ -227,7 +227,7 @@ def test_rows_that_an_operator_gave_up_are_reported(shop, engine, client):
 
 
 def test_wrong_use_is_explained(shop, engine, node, client):
-    for name in ("", "..", "a b", "a/b", "x" * 251, 7):
+    for name in ("", "..", " ", "a\nb", "x" * 1001, 7):
         with pytest.raises(errors.InvalidXid):
             chxa.transaction(shop.client, name)
     with pytest.raises(errors.BadAnswer, match="is not chxad"):

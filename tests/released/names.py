@@ -100,11 +100,12 @@ def python_members(name: str, node: ast.AST, known: dict[str, ast.AST]) -> Itera
 
 
 def python_names(root: pathlib.Path) -> Names:
-    trees = {path.stem: ast.parse(path.read_text()) for path in sorted(root.glob("client/python/chxa/*.py"))}
-    known: dict[str, ast.AST] = {node.name: node for tree in trees.values() for node in tree.body if hasattr(node, "name")}
-    exported = re.findall(r"__all__ = \[(.*?)\]", read(root, "client/python/chxa/__init__.py"), re.DOTALL)
-    for name in re.findall(r"\w+", "".join(exported)):
-        yield from (("Python", member) for member in python_members(name, known.get(name, ast.Pass()), known))
+    for prefix, exporter, definers in ("", "__init__.py", "_*.py"), ("aio.", "aio.py", "aio.py"):
+        trees = [ast.parse(path.read_text()) for path in sorted(root.glob(f"client/python/chxa/{definers}"))]
+        known: dict[str, ast.AST] = {node.name: node for tree in trees for node in tree.body if hasattr(node, "name")}
+        exported = re.findall(r"__all__ = \[(.*?)\]", read(root, f"client/python/chxa/{exporter}"), re.DOTALL)
+        for name in re.findall(r"\w+", "".join(exported)):
+            yield from (("Python", prefix + each) for each in python_members(name, known.get(name, ast.Pass()), known))
     yield from each("Python error", r"^class (\w+)", read(root, "client/python/chxa/errors.py"))
 
 

@@ -7,12 +7,14 @@ with chxa.transaction(client, "orders-2026-12-25") as txn:
     txn.insert_arrow("lines", lines)
 """
 
-from . import errors
+from . import aio, errors
 from ._error import Error
 from ._node import Node
 from ._once import transaction
 from ._sink import Sink
 from ._transaction import Transaction
+from ._worker import Worker, join
+from ._writer import RowCount
 
-__version__ = "0.2.0"
-__all__ = ["Error", "Node", "Sink", "Transaction", "errors", "transaction"]
+__version__ = "0.3.0"
+__all__ = ["Error", "Node", "RowCount", "Sink", "Transaction", "Worker", "aio", "errors", "join", "transaction"]

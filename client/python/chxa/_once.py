@@ -10,12 +10,12 @@ digest of the writes, with which a later run compares its own.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from . import _rows, errors
-from ._node import Json, Node, checked_id
-from ._sink import as_node, take_over
+from . import errors
+from ._names import as_id
+from ._node import Json, Node, as_node, log
+from ._sink import take_over
 from ._transaction import Phase, Transaction
 
 if TYPE_CHECKING:
@@ -24,14 +24,18 @@ if TYPE_CHECKING:
 NAME_LENGTH_MAX = 250  # leaves room for an epoch in an id
 
 
-def _sha256(digests: list[str]) -> str:
-    """Sorted, because threads write in any order."""
-    return hashlib.sha256("".join(sorted(digests)).encode()).hexdigest()
+def _sha256(writes: set[tuple[str, str]]) -> str:
+    """Sorted, because threads and workers write in any order."""
+    return hashlib.sha256("".join(sorted(digest for _, digest in writes)).encode()).hexdigest()
 
 
 class _Attempt(Transaction):
+    def __init__(self, node: Node, xid: str, sink: str, epoch: int, quorum: int, name: str) -> None:
+        super().__init__(node, xid, sink, epoch, quorum)
+        self._shown = {} if sink == f"once:{name}" else {"name": name}  # for people, where the id differs
+
     def _meta(self) -> Any:
-        return {"sha256": _sha256(self._digests)}
+        return {"sha256": _sha256(self._writes), **self._shown}
 
 
 class _Replay(Transaction):
@@ -42,19 +46,29 @@ class _Replay(Transaction):
         self.replay = self._prepared = True
         self._compare, self._state = compare, earlier.get("state", "Committed").lower()
         self._earlier_meta = earlier["meta"]
-
-    def _stage(self, rows: _rows.Rows, parameters: Mapping[str, object]) -> None:
-        for _ in rows.read() if self._compare else ():
-            pass
+        log.warning("an earlier run has %s %s, so this run is a replay and loads nothing", self._state, self.xid)
+        self._stay_alive()  # for the receipts of workers
 
     def _meta(self) -> Any:
-        if self._compare and self._digests and self._earlier_meta != {"sha256": _sha256(self._digests)}:
-            advice = "use a new name for new rows" if self._state == "committed" else "commit it or roll it back first"
-            raise errors.WriteIdReused(
-                f"an earlier run has {self._state} {self.xid} with other rows, and nothing of this "
-                f"run was loaded: {advice}, or pass compare=False to keep the earlier rows"
-            )
+        earlier = self._earlier_meta.get("sha256") if isinstance(self._earlier_meta, dict) else None
+        if self._compare and self._writes and earlier != _sha256(self._writes):
+            raise errors.WriteIdReused(self._explain(earlier == _sha256(set())))
         return self._earlier_meta
+
+    def _explain(self, without_writes: bool) -> str:
+        retire = f"`chxa retire {self._sink}`"
+        if self._state != "committed":
+            rows, advice = "other", "commit it or roll it back first, or pass compare=False to keep the earlier rows"
+        elif without_writes or (self._node.find(self.xid) or {}).get("rows") == 0:
+            rows, advice = "no", f"free the name with {retire}, and run again"
+        else:
+            rows = "other"
+            advice = (
+                f"use a new name for new rows, or pass compare=False to keep the earlier rows. To replace those, "
+                f"delete them from the tables, free the name with {retire}, and run again"
+            )
+        earlier = f"an earlier run has {self._state} {self.xid} with {rows} rows"
+        return f"{earlier}, and nothing of this run was loaded: {advice}"
 
     def prepare(self) -> None:
         self._expect("prepare", Phase.OPEN, Phase.PREPARED)
@@ -68,6 +82,8 @@ class _Replay(Transaction):
 
     def _clean_up(self) -> None:
         """This run's exception says nothing about what the earlier run has promised to others."""
+        if self._phase is Phase.OPEN:
+            self._drop_receipts()
 
 
 def transaction(
@@ -85,16 +101,17 @@ def transaction(
     The end of the block then raises WriteIdReused if this run's rows differ, unless `compare` is false.
     """
     node = as_node(client)
-    sink = f"once:{checked_id('the name', name, NAME_LENGTH_MAX)}"
+    xid = as_id("the name", name, NAME_LENGTH_MAX)
+    sink = f"once:{xid}"
     entry = node.get(f"sinks/{sink}")
     if entry["checkpoint"]:
         return _Replay(node, sink, entry["checkpoint"], quorum, compare)
     epoch, prepared = take_over(node, sink, entry["epoch"], quorum)
     if earlier := prepared[0] if prepared else node.get(f"sinks/{sink}")["checkpoint"]:
         return _Replay(node, sink, earlier, quorum, compare)
-    first = node.find(name)
+    first = node.find(xid)
     if first and first["sink"] != sink and first["state"] != "Aborted":
-        raise errors.WrongState(f"another client has a transaction {name}, which is {first['state']}: use another name")
-    txn = _Attempt(node, f"{name}:{epoch}" if first else name, sink, epoch, quorum)
+        raise errors.WrongState(f"another client has a transaction {xid}, which is {first['state']}: use another name")
+    txn = _Attempt(node, f"{xid}:{epoch}" if first else xid, sink, epoch, quorum, name)
     txn._begin(None, batch, timeout_seconds, {})
     return txn

@@ -7,6 +7,7 @@ import contextlib
 import dataclasses
 import hashlib
 import io
+import secrets
 import tempfile
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import IO, TYPE_CHECKING, Any
@@ -22,14 +23,23 @@ _CHUNK_BYTES = 1 << 20
 
 @dataclasses.dataclass
 class Rows:
+    table: str  # as in a statement
+    column_names: Sequence[str] | None
     query: str | None  # None: the statement is at the head of the body
     chunks: Callable[[], Iterator[bytes]]  # from the beginning, at each call
     encoding: str | None = None  # Content-Encoding
     compress: bool = False  # the chunks are not compressed yet
+    count: int | None = None  # of the rows, if the library or the node has told it
     context: str = ""  # what else decides their meaning
     sha256: str = ""  # of the context, the statement and the chunks, once all were read
     failure: Exception | None = None  # why they could not be read
     maybe_staged: bool = False  # the answer to an attempt was lost
+
+    def without_rows(self) -> Rows:
+        """An INSERT that needs the same grants as this one."""
+        return Rows(
+            self.table, self.column_names, _statement(self.table, self.column_names, "Native"), lambda: iter(())
+        )
 
     def read(self) -> Iterator[bytes]:
         digest = hashlib.sha256(f"{self.context}\n{self.query}\n".encode())
@@ -69,8 +79,12 @@ def native(client: HttpClient, table: str, data: Any, **options: Any) -> Rows | 
     from clickhouse_connect.driver.exceptions import OperationalError
     from clickhouse_connect.driver.transform import NativeTransform
 
+    # A session runs one query at a time, and other threads may use the client's.
+    session = {"session_id": f"chxa-{secrets.token_hex(12)}", "session_timeout": 1}
     try:
-        context = client.create_insert_context(table, data=data, **options)
+        context = client.create_insert_context(
+            table, data=data, settings=session if "session_id" in client.params else None, **options
+        )
     except OperationalError as error:
         raise errors.Unreachable(f"cannot describe {table}: {error}") from error
 
@@ -81,7 +95,37 @@ def native(client: HttpClient, table: str, data: Any, **options: Any) -> Rows | 
                 raise context.insert_exception
             yield chunk
 
-    return None if context.empty else Rows(None, chunks, client.write_compression, compress=True)
+    if context.empty:
+        return None
+    encoding, count = client.write_compression, context.row_count
+    return Rows(context.table, context.column_names, None, chunks, encoding, compress=True, count=count)
+
+
+def library_of(df: Any) -> str | None:
+    """ "pandas" or "polars" for their DataFrames. Imports neither."""
+    names = (kind.__module__.partition(".")[0] for kind in type(df).__mro__ if kind.__name__ == "DataFrame")
+    return next((name for name in names if name in ("pandas", "polars")), None)
+
+
+def arrow_table_of(df: Any) -> Any:
+    library = library_of(df)
+    if library is None:
+        raise errors.Misuse(f"expected a DataFrame of Polars or pandas, not {type(df).__name__}")
+    import pyarrow
+
+    if library == "polars":
+        table = df.rechunk().to_arrow()
+    else:
+        import pandas
+
+        if others := [str(name) for name, kind in df.dtypes.items() if not isinstance(kind, pandas.ArrowDtype)]:
+            raise errors.Misuse(f"use insert_df: these columns do not have Arrow's types: {', '.join(others)}")
+        table = pyarrow.Table.from_pandas(df, preserve_index=False)
+    # Chunks, padding and the bytes behind nulls depend on how a frame was read. In a copy, equal rows are equal bytes.
+    try:
+        return table.take(pyarrow.array(range(table.num_rows), pyarrow.int64()))
+    except (pyarrow.ArrowNotImplementedError, pyarrow.ArrowInvalid):  # a rare type, or too large for one chunk
+        return table
 
 
 def arrow(client: HttpClient, table: str, arrow_table: Any, database: str | None) -> Rows:
@@ -93,7 +137,7 @@ def arrow(client: HttpClient, table: str, arrow_table: Any, database: str | None
     # The metadata names the versions of libraries, which must not make equal rows differ.
     column_names, buffer = arrow_buffer(arrow_table.replace_schema_metadata(None))
     head = f"{_statement(table, column_names, 'Arrow')}\n".encode()
-    return Rows(None, lambda: _slices(head, buffer), client.write_compression, compress=True)
+    return Rows(table, column_names, None, lambda: _slices(head, buffer), client.write_compression, compress=True)
 
 
 def _slices(head: bytes, buffer: Any) -> Iterator[bytes]:
@@ -127,4 +171,4 @@ def raw(
             file.seek(start)
             yield from iter(lambda: file.read(_CHUNK_BYTES), b"")
 
-        yield Rows(_statement(table, column_names, fmt), chunks, compression)
+        yield Rows(table, column_names, _statement(table, column_names, fmt), chunks, compression)

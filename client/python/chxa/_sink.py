@@ -12,15 +12,12 @@ from typing import TYPE_CHECKING, Any
 
 from . import errors
 from ._error import Error
-from ._node import Json, Node, checked_id, log
+from ._names import as_id
+from ._node import Json, Node, as_node, log
 from ._transaction import Phase, Transaction, commit_record
 
 if TYPE_CHECKING:
     from clickhouse_connect.driver.client import Client
-
-
-def as_node(target: Client | Node) -> Node:
-    return target if isinstance(target, Node) else Node(target)
 
 
 def take_over(node: Node, sink: str, last_epoch: int, quorum: int) -> tuple[int, list[Json]]:
@@ -83,7 +80,7 @@ class Sink:
         self, client: Client | Node, name: str, *, quorum: int = 0, prepared: Callable[[str, Any], bool] | None = None
     ) -> None:
         self.node = as_node(client)
-        self.name = checked_id("the sink's name", name, 280)
+        self.name = name = as_id("the sink's name", name, 280)
         self.quorum = quorum
         self.epoch, in_doubt = take_over(self.node, name, self.node.get(f"sinks/{name}")["epoch"], quorum)
         for record in in_doubt:

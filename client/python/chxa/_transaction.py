@@ -7,24 +7,35 @@ subclasses in _once.py and _sink.py say what its meta is.
 
 from __future__ import annotations
 
+import contextlib
 import enum
 import itertools
 import json
-import threading
-from collections.abc import Mapping, Sequence
+import os
+from collections.abc import Callable, Mapping
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from . import _rows, errors
 from ._error import Error
+from ._keep_alive import KeepAlive
 from ._node import Json, Node, log
-
-if TYPE_CHECKING:
-    from clickhouse_connect.driver.httpclient import HttpClient
+from ._receipts import Receipts
+from ._worker import WRITE_ID_PREFIX, Worker, make_ticket
+from ._writer import GIVEN_ID_PREFIX, Settings, Writer
 
 Self = TypeVar("Self", bound="Transaction")
-Settings = Mapping[str, object] | None
 _CLEANUP_SECONDS = 3  # an unprepared transaction times out anyway
+_forks = 0  # of this process; each child may be a worker
+
+
+def _count_fork() -> None:
+    global _forks
+    _forks += 1
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(before=_count_fork)
 
 
 class Phase(enum.Enum):
@@ -36,10 +47,10 @@ class Phase(enum.Enum):
     ROLLED_BACK = "rolled back"
 
 
-def commit_record(node: Node, xid: str, sink: str, body: Json, quorum: int) -> Json | None:
+def commit_record(node: Node, xid: str, sink: str, body: Json, quorum: int, writes: int | None = None) -> Json | None:
     """Commits, or waits for a commit. None: it was committed, and the node has removed its record since."""
     try:
-        record = node.operate(f"transactions/{xid}/commit", body, decided=True, quorum=quorum or None)
+        record = node.operate(f"transactions/{xid}/commit", body, decided=True, writes=writes, quorum=quorum or None)
     except errors.TxnNotFound:
         if (node.get(f"sinks/{sink}")["checkpoint"] or {}).get("xid") == xid:
             return None
@@ -52,129 +63,104 @@ def commit_record(node: Node, xid: str, sink: str, body: Json, quorum: int) -> J
     return record
 
 
-class Transaction:
+class Transaction(Writer):
     """Commits at the end of its `with` block, and rolls back if the block raises.
 
-    The inserts take the arguments of clickhouse-connect's. Threads may insert at the same time;
-    join them before the end.
+    Other processes may insert too: a forked one through its copy, any other through the Worker that
+    a pickled transaction or its `ticket` becomes. Wait for all threads and workers before the end.
     """
 
     def __init__(self, node: Node, xid: str, sink: str, epoch: int, quorum: int) -> None:
-        self.xid = xid
-        self.replay = False  # an earlier run has written these rows; the inserts send nothing
+        super().__init__(node, xid, epoch)
         self.rows: int | None = None  # as the node counted them, from the prepare or the commit on
-        self._node, self._sink, self._epoch, self._quorum = node, sink, epoch, quorum
+        self._sink, self._quorum = sink, quorum
         self._phase = Phase.OPEN
-        self._prepared = False
-        self._lock = threading.Lock()
+        self._prepared = self._entered = False
         self._write_ids = itertools.count(1)
-        self._unsettled = 0  # writes that still run, or whose outcome is not known
-        self._digests: list[str] = []
+        self._writes: set[tuple[str, str]] = set()  # id and digest of each insert that has returned
+        self._begun: tuple[Json, Mapping[str, str]] | None = None  # body and headers; a replay has none
+        self._keep_alive: KeepAlive | None = None
+        self._receipts = Receipts(node, xid)
+        self._pid, self._forks_before, self._ticket_given = os.getpid(), _forks, False
+        self._forked_workers: dict[int, Worker] = {}  # by pid
 
     def _begin(self, meta: Any, batch: bool, timeout_seconds: float | None, headers: Mapping[str, str]) -> None:
-        body: Json = {"sink": self._sink, "epoch": self._epoch, "meta": meta}
+        body: Json = {"sink": self._sink, "epoch": self._epoch, "meta": json.loads(json.dumps(meta))}
         optional = {
             "batch": batch,
             "quorum": self._quorum,
             "timeout_ms": timeout_seconds and round(1000 * timeout_seconds),
         }
-        self._node.begin(self.xid, body | {name: value for name, value in optional.items() if value}, headers)
+        self._begun = body | {name: value for name, value in optional.items() if value}, headers
+        self._node.begin(self.xid, *self._begun)
+        self._stay_alive()
 
     def _meta(self) -> Any:
         raise NotImplementedError
 
+    # ---- the idle time-out ----
+
+    def _stay_alive(self) -> None:
+        self._keep_alive = KeepAlive(self._node, self.xid, self._touch)
+
+    def _touch(self) -> bool:
+        try:
+            is_open = self._begun is None or self._node.touch(self.xid, *self._begun)
+        except errors.PartsLost:
+            self._spoil()
+            return False
+        if self._may_have_workers():
+            self._receipts.touch()
+        return is_open
+
+    def _stop_keeping_alive(self) -> None:
+        if self._keep_alive is not None and os.getpid() == self._pid:
+            self._keep_alive.stop()
+
     # ---- writes ----
 
-    def insert(
-        self,
-        table: str,
-        data: Sequence[Sequence[Any]],
-        column_names: str | Sequence[str] = "*",
-        database: str | None = None,
-        *,
-        column_type_names: Sequence[str] | None = None,
-        column_oriented: bool = False,
-        settings: Settings = None,
-    ) -> None:
-        """Stages rows of Python values."""
-        client = self._client()
-        rows = self._node.retry(
-            lambda: _rows.native(
-                client,
-                table,
-                data,
-                column_names=column_names,
-                database=database,
-                column_type_names=column_type_names,
-                column_oriented=column_oriented,
-            ),
-            self._node.retry_seconds,
-        )
-        if rows:
-            self._write(rows, settings)
+    def _write(self, rows: _rows.Rows, settings: Settings, name: str | None) -> None:
+        if (pid := os.getpid()) == self._pid:
+            super()._write(rows, settings, name)
+        else:
+            self._expect("write into", Phase.OPEN)
+            self._forked_workers.setdefault(pid, Worker(self._node, self.ticket))._write(rows, settings, name)
 
-    def insert_df(
-        self,
-        table: str,
-        df: Any,
-        database: str | None = None,
-        settings: Settings = None,
-        column_names: Sequence[str] | None = None,
-        *,
-        column_type_names: Sequence[str] | None = None,
-    ) -> None:
-        """Stages a pandas DataFrame, without its index."""
-        names = list(df.columns if column_names is None else column_names)
-        if len(names) != len(df.columns):
-            raise errors.Misuse(f"{len(names)} column names for a DataFrame of {len(df.columns)} columns")
-        self.insert(table, df, names, database, column_type_names=column_type_names, settings=settings)
-
-    def insert_arrow(
-        self, table: str, arrow_table: Any, database: str | None = None, settings: Settings = None
-    ) -> None:
-        """Stages a pyarrow Table."""
-        self._write(_rows.arrow(self._client(), table, arrow_table, database), settings)
-
-    def raw_insert(
-        self,
-        table: str,
-        column_names: Sequence[str] | None = None,
-        insert_block: _rows.Block = b"",
-        settings: Settings = None,
-        fmt: str = "Native",
-        compression: str | None = None,
-    ) -> None:
-        """Stages text, bytes, a binary file or chunks in the format `fmt`, which may come with a `compression`."""
-        with _rows.raw(table, column_names, insert_block, fmt, compression) as rows:
-            self._write(rows, settings)
-
-    def _client(self) -> HttpClient:
-        if self._node.client is None:
-            raise errors.Misuse("this insert needs a clickhouse-connect client; with a URL, use raw_insert")
-        return self._node.client
-
-    def _write(self, rows: _rows.Rows, settings: Settings) -> None:
+    def _admit(self, given_id: str | None) -> str:
         with self._lock:
             self._expect("write into", Phase.OPEN)
-            self._unsettled += 1
-            write_id = next(self._write_ids)
-        # The same bytes are other rows in another database, or under other settings.
-        client = self._node.client
-        rows.context = repr((client and client.database, sorted((k, str(v)) for k, v in (settings or {}).items())))
-        try:
-            self._stage(rows, {**(settings or {}), "chxa_write_id": write_id})
-        except Exception as error:
-            # If the rows may be staged after all, the write stays unsettled.
-            if error is rows.failure or (isinstance(error, Error) and error.outcome_known):
-                with self._lock:
-                    self._unsettled -= not rows.maybe_staged
-            raise
-        with self._lock:
-            self._digests.append(rows.sha256)
-            self._unsettled -= 1
+            return given_id or str(next(self._write_ids))
 
-    def _stage(self, rows: _rows.Rows, parameters: Mapping[str, object]) -> None:
-        self._node.write(rows, {**parameters, "chxa_txn": self.xid, "chxa_epoch": self._epoch})
+    def _staged(self, write_id: str, rows: _rows.Rows, settings: Settings) -> None:
+        self._writes.add((write_id, rows.sha256))
+
+    # ---- workers ----
+
+    @property
+    def ticket(self) -> str:
+        """A short text with which a worker joins: `chxa.join(client, ticket)`. It holds no password."""
+        self._ticket_given = True
+        return make_ticket(self, self._receipts)
+
+    def __reduce__(self) -> tuple[Callable[..., Worker], tuple[Any, ...]]:
+        return Worker, (self._node, self.ticket)
+
+    def _may_have_workers(self) -> bool:
+        return self._compare and (self._ticket_given or _forks != self._forks_before)
+
+    def _collect_from_workers(self) -> None:
+        """Adds their writes to ours. A write without a receipt must not be committed: its task may have run again."""
+        self._writes |= self._receipts.collect()
+        record = None if self.replay else self._node.find(self.xid)
+        if record is None or record["state"] != "Initialized":
+            return
+        staged = {write["write_id"] for write in record.get("writes", ())}
+        unconfirmed = staged - {write_id for write_id, _ in self._writes}
+        if any(write_id.startswith((WRITE_ID_PREFIX, GIVEN_ID_PREFIX)) for write_id in unconfirmed):
+            raise errors.FailedBefore(
+                f"{self.xid} has rows of an insert that has not returned: a worker still runs, was killed, or got an "
+                f"error; roll it back. Wait for all workers, and give a write_id to inserts that may be repeated"
+            )
 
     # ---- the end ----
 
@@ -183,8 +169,9 @@ class Transaction:
         self._expect("prepare", Phase.OPEN, Phase.PREPARING, Phase.PREPARED)
         body = self._closing_body()
         self._phase = Phase.PREPARING
-        self.rows = self._node.operate(f"transactions/{self.xid}/prepare", body)["rows"]
+        self.rows = self._node.operate(f"transactions/{self.xid}/prepare", body, writes=len(self._writes))["rows"]
         self._phase, self._prepared = Phase.PREPARED, True
+        self._stop_keeping_alive()
 
     def commit(self) -> None:
         """Makes the rows visible. After an error whose outcome is not known, call it again."""
@@ -194,7 +181,8 @@ class Transaction:
         body, before = self._closing_body(), self._phase
         self._phase = Phase.COMMITTING
         try:
-            record = commit_record(self._node, self.xid, self._sink, body, self._quorum)
+            writes = None if self.replay else len(self._writes)
+            record = commit_record(self._node, self.xid, self._sink, body, self._quorum, writes)
         except errors.Heuristic:
             self._committed()
             raise
@@ -207,6 +195,7 @@ class Transaction:
 
     def _committed(self) -> None:
         self._phase = Phase.COMMITTED
+        self._stop_keeping_alive()
 
     def rollback(self) -> None:
         """Removes the rows. The `with` block then ends without a commit."""
@@ -216,19 +205,30 @@ class Transaction:
     def _rollback(self, seconds: float | None) -> None:
         if self._phase is not Phase.ROLLED_BACK:
             # Until the answer, nothing may commit it.
-            self._unsettled += self._phase is not Phase.COMMITTING
+            if self._phase is not Phase.COMMITTING:
+                self._spoil()
+            self._stop_keeping_alive()
             try:
                 self._node.operate(f"transactions/{self.xid}/rollback", {}, decided=self._prepared, seconds=seconds)
             except errors.TxnNotFound:
                 if self._phase is Phase.COMMITTING:
                     raise
-            self._phase = Phase.ROLLED_BACK
+            was_open, self._phase = self._phase is Phase.OPEN, Phase.ROLLED_BACK
+            if was_open:
+                self._drop_receipts()
+
+    def _drop_receipts(self) -> None:
+        if self._may_have_workers():
+            with contextlib.suppress(Error):  # they time out
+                self._receipts.close(_CLEANUP_SECONDS)
 
     def _closing_body(self) -> Json:
-        if self._unsettled:
+        if self._running or self._unsettled:
             raise errors.FailedBefore(
                 f"a write or a rollback of {self.xid} still runs, or its outcome is not known; roll it back"
             )
+        if self._phase is Phase.OPEN and self._may_have_workers():
+            self._collect_from_workers()
         return {"meta": json.loads(json.dumps(self._meta(), allow_nan=False))}
 
     def _expect(self, verb: str, *phases: Phase) -> None:
@@ -236,15 +236,21 @@ class Transaction:
             raise errors.Misuse(f"cannot {verb} {self.xid}: it is {self._phase.value}")
 
     def __enter__(self: Self) -> Self:
+        if self._entered and os.getpid() != self._pid:
+            raise errors.Misuse(f"the process that has begun {self.xid} will end it; a worker needs no `with`")
+        self._entered = True
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
+        if kind is not None and os.getpid() != self._pid:
+            return  # a forked worker is leaving, perhaps by sys.exit()
         try:
             if kind is None and self._phase is not Phase.ROLLED_BACK:
                 self.commit()
         finally:
+            self._stop_keeping_alive()
             self._clean_up()
 
     def _clean_up(self) -> None:

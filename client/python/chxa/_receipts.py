@@ -1,0 +1,48 @@
+# SPDX-License-Identifier: Apache-2.0
+"""How the process that ends a transaction learns which inserts of its workers have returned.
+
+Workers may share nothing with it but the node. So before its insert returns, a worker leaves a *receipt* there: a
+write without rows, whose id has the id and the digest of the real write. Receipts go into a transaction of their own,
+because a replay has no open one. The first worker begins it. It is rolled back before it is read, so the list is final.
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Mapping
+
+from . import _rows, errors
+from ._node import Json, Node
+
+_REASON = "it only held the receipts of workers"
+
+
+class Receipts:
+    def __init__(self, node: Node, of_xid: str, xid: str | None = None) -> None:
+        self.xid = xid or f"receipts.{secrets.token_hex(12)}"
+        self._node = node
+        self._begin: Json = {"meta": {"receipts_of": of_xid}}
+
+    def add(self, write_id: str, rows: _rows.Rows, settings: Mapping[str, object] | None) -> None:
+        parameters = {**(settings or {}), "chxa_txn": self.xid, "chxa_write_id": f"{write_id}:{rows.sha256}"}
+        try:
+            self._node.write(rows.without_rows(), parameters)
+        except errors.TxnNotFound:
+            self._node.begin(self.xid, self._begin, {}, alone=False)
+            self._node.write(rows.without_rows(), parameters)
+
+    def touch(self) -> None:
+        self._node.touch(self.xid, self._begin, {})
+
+    def close(self, seconds: float | None = None) -> bool:
+        """From now on the inserts of workers raise. False: there was none."""
+        try:
+            self._node.operate(f"transactions/{self.xid}/rollback", {"reason": _REASON}, seconds=seconds)
+        except errors.TxnNotFound:
+            return False
+        return True
+
+    def collect(self) -> set[tuple[str, str]]:
+        """Closes them, and returns the id and the digest of each write."""
+        writes = self._node.get(f"transactions/{self.xid}")["writes"] if self.close() else []
+        return {(write_id, digest) for write in writes for write_id, _, digest in [write["write_id"].rpartition(":")]}

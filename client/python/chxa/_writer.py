@@ -1,0 +1,194 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The inserts, which a transaction and its workers have in common."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from . import _rows, errors
+from ._error import Error
+from ._names import as_id
+from ._node import Node
+
+if TYPE_CHECKING:
+    from clickhouse_connect.driver.httpclient import HttpClient
+
+Settings = Mapping[str, object] | None
+GIVEN_ID_PREFIX = "id."
+_WRITE_ID_LENGTH_MAX = 200  # leaves room for a digest in a receipt
+
+
+class RowCount(int):
+    """The number of rows of an insert."""
+
+    @property
+    def written_rows(self) -> int:
+        """The same, under its name in the result of clickhouse-connect's inserts."""
+        return int(self)
+
+
+class Writer:
+    """The inserts take the arguments of clickhouse-connect's, and return the number of their rows.
+
+    Inserts with one `write_id` count once, so give one to a task that may run twice. Threads may
+    insert at the same time.
+    """
+
+    def __init__(self, node: Node, xid: str, epoch: int) -> None:
+        self.xid = xid
+        self.replay = False  # an earlier run has written these rows; the inserts send nothing
+        self._node, self._epoch = node, epoch
+        self._compare = True  # a replay needs the digests of its rows
+        self._lock = threading.Lock()
+        self._running = 0  # inserts
+        self._unsettled: set[str] = set()  # ids of the writes that have raised, and whose rows may be staged
+
+    def insert(
+        self,
+        table: str,
+        data: Sequence[Sequence[Any]],
+        column_names: str | Sequence[str] = "*",
+        database: str | None = None,
+        *,
+        column_type_names: Sequence[str] | None = None,
+        column_oriented: bool = False,
+        settings: Settings = None,
+        write_id: str | None = None,
+    ) -> RowCount:
+        """Stages rows of Python values."""
+        client = self._client()
+        rows = self._node.retry(
+            lambda: _rows.native(
+                client,
+                table,
+                data,
+                column_names=column_names,
+                database=database,
+                column_type_names=column_type_names,
+                column_oriented=column_oriented,
+            ),
+            self._node.retry_seconds,
+        )
+        if rows is None:
+            return RowCount(0)
+        self._write(rows, settings, write_id)
+        return RowCount(rows.count or 0)
+
+    def insert_df(
+        self,
+        table: str,
+        df: Any,
+        database: str | None = None,
+        settings: Settings = None,
+        column_names: Sequence[str] | None = None,
+        *,
+        column_type_names: Sequence[str] | None = None,
+        write_id: str | None = None,
+    ) -> RowCount:
+        """Stages a pandas DataFrame, without its index."""
+        if _rows.library_of(df) == "polars":
+            raise errors.Misuse("insert_df takes a DataFrame of pandas; for Polars, use insert_df_arrow")
+        names = list(df.columns if column_names is None else column_names)
+        if len(names) != len(df.columns):
+            raise errors.Misuse(f"{len(names)} column names for a DataFrame of {len(df.columns)} columns")
+        return self.insert(
+            table, df, names, database, column_type_names=column_type_names, settings=settings, write_id=write_id
+        )
+
+    def insert_arrow(
+        self,
+        table: str,
+        arrow_table: Any,
+        database: str | None = None,
+        settings: Settings = None,
+        *,
+        write_id: str | None = None,
+    ) -> RowCount:
+        """Stages a pyarrow Table."""
+        self._write(_rows.arrow(self._client(), table, arrow_table, database), settings, write_id)
+        return RowCount(arrow_table.num_rows)
+
+    def insert_df_arrow(
+        self,
+        table: str,
+        df: Any,
+        database: str | None = None,
+        settings: Settings = None,
+        *,
+        write_id: str | None = None,
+    ) -> RowCount:
+        """Stages a DataFrame of Polars, or one of pandas whose columns all have Arrow's types."""
+        return self.insert_arrow(table, _rows.arrow_table_of(df), database, settings, write_id=write_id)
+
+    def raw_insert(
+        self,
+        table: str,
+        column_names: Sequence[str] | None = None,
+        insert_block: _rows.Block = b"",
+        settings: Settings = None,
+        fmt: str = "Native",
+        compression: str | None = None,
+        *,
+        write_id: str | None = None,
+    ) -> RowCount | None:
+        """Stages text, bytes, a binary file or chunks in the format `fmt`, which may come with a `compression`.
+
+        Only ClickHouse can count these rows, so the result is None in a replay and for a batched write.
+        """
+        with _rows.raw(table, column_names, insert_block, fmt, compression) as rows:
+            self._write(rows, settings, write_id)
+        return None if rows.count is None else RowCount(rows.count)
+
+    def _client(self) -> HttpClient:
+        client = self._node.connect()
+        if client is None:
+            raise errors.Misuse("this insert needs a clickhouse-connect client; with a URL, use raw_insert")
+        return client
+
+    def _write(self, rows: _rows.Rows, settings: Settings, name: str | None) -> None:
+        given_id = None if name is None else GIVEN_ID_PREFIX + as_id("the write_id", name, _WRITE_ID_LENGTH_MAX)
+        # The same bytes are other rows in another database, or under other settings.
+        client = self._node.connect()
+        rows.context = repr((client and client.database, sorted((k, str(v)) for k, v in (settings or {}).items())))
+        with self._counted():
+            write_id = self._admit(given_id)
+            try:
+                self._stage(rows, {**(settings or {}), "chxa_write_id": write_id})
+            except BaseException as error:
+                refused = error is rows.failure or (isinstance(error, Error) and error.outcome_known)
+                if rows.maybe_staged or not refused:
+                    self._unsettled.add(write_id)
+                raise
+            self._staged(write_id, rows, settings)
+            self._unsettled.discard(write_id)
+
+    def _spoil(self) -> None:
+        """No repeated write can settle this."""
+        self._unsettled.add("")
+
+    @contextlib.contextmanager
+    def _counted(self) -> Iterator[None]:
+        with self._lock:
+            self._running += 1
+        try:
+            yield
+        finally:
+            with self._lock:
+                self._running -= 1
+
+    def _stage(self, rows: _rows.Rows, parameters: Mapping[str, object]) -> None:
+        if not self.replay:
+            self._node.write(rows, {**parameters, "chxa_txn": self.xid, "chxa_epoch": self._epoch})
+        elif self._compare:
+            for _ in rows.read():
+                pass
+
+    def _admit(self, given_id: str | None) -> str:
+        """Returns the id of the next write, or raises if there may be none."""
+        raise NotImplementedError
+
+    def _staged(self, write_id: str, rows: _rows.Rows, settings: Settings) -> None:
+        raise NotImplementedError

@@ -1,0 +1,41 @@
+# SPDX-License-Identifier: Apache-2.0
+"""client/python with the oldest and the newest clickhouse-connect that its page names."""
+import os
+import re
+import subprocess
+import sys
+
+import pytest
+
+from clients import CLIENTS
+from python_package import PACKAGE, library
+from servers import ROOT
+
+FILES = ("test_python.py", "test_python_aio.py", "test_python_jobs.py", "test_python_workers.py", __file__)
+CHOSEN = os.environ.get("CHXA_CLICKHOUSE_CONNECT")
+
+
+def pinned(end):
+    folder = f"python_package_{end}" if end else "python_package"
+    return re.search(r"clickhouse-connect==(\S+)", (CLIENTS / folder / "requirements.txt").read_text())[1]
+
+
+def test_the_stated_range_is_the_tested_one():
+    assert f"clickhouse-connect {pinned('oldest')} to {pinned('newest')}" in (PACKAGE / "README.md").read_text()
+    assert f'"clickhouse-connect>={pinned("oldest").removesuffix(".0")},' in (PACKAGE / "pyproject.toml").read_text()
+    assert library("clickhouse_connect.common").version() == pinned(CHOSEN)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("end", ["oldest", "newest"])
+def test_all_works_with(end):
+    folder = ROOT / "tests" / "e2e"
+    options = ["-p", "no:cacheprovider", "-c", folder / "pytest.ini", "--rootdir", folder.parent, "-m", "not slow"]
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
+    done = subprocess.run(
+        [sys.executable, "-B", "-m", "pytest", *options, *(folder / name for name in FILES)],
+        env={**environment, "CHXA_CLICKHOUSE_CONNECT": end},
+        capture_output=True,
+        text=True,
+    )
+    assert done.returncode == 0, done.stdout[-6000:] + done.stderr[-2000:]
