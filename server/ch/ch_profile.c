@@ -63,6 +63,9 @@ struct trial {
     uint64_t timeout_ms;
     ch_profile_cb *done;
     void *arg;
+    /* ClickHouse has refused a setting by another of its names. So we send only the first so many,
+     * and one more each time. 0: all. */
+    size_t n_sent;
 };
 
 static bool is_word(char c)
@@ -106,6 +109,15 @@ static void tried(void *arg, const struct ch_answer *answer)
     bool forbidden = answer->ch_code == CH_SETTING_CONSTRAINT_VIOLATION ||
                      answer->ch_code == CH_READONLY || answer->ch_code == CH_READONLY_SETTING;
     size_t i = unknown || forbidden ? first_named(trial, error_message(answer->error)) : SIZE_MAX;
+    if (forbidden && i == *trial->n_params && trial->n_sent)
+        i = trial->n_sent - 1;
+    bool searches = trial->n_sent ? code == 0 : forbidden && i == *trial->n_params;
+    if (searches && trial->n_sent < *trial->n_params) {
+        trial->n_sent++;
+        trial_send(trial);
+        return;
+    }
+    trial->n_sent = 0;
     if (forbidden && i < trial->n_needed) {
         code =
             error_set(answer->error, CHXA_E_SETTING_REFUSED,
@@ -125,7 +137,8 @@ static void trial_send(struct trial *trial)
 {
     const struct ch_statement statement = {.sql = "SELECT 1",
                                            .params = trial->params,
-                                           .n_params = *trial->n_params,
+                                           .n_params =
+                                               trial->n_sent ? trial->n_sent : *trial->n_params,
                                            .timeout_ms = trial->timeout_ms};
     ch_query(trial->client, &statement, tried, trial);
 }
@@ -134,7 +147,7 @@ void ch_profile_try(struct ch_client *client, struct ch_param *params, size_t *n
                     size_t n_needed, uint64_t timeout_ms, ch_profile_cb *done, void *arg)
 {
     struct trial *trial = mem_alloc(sizeof *trial);
-    *trial = (struct trial){client, params, NULL, n_needed, timeout_ms, done, arg};
+    *trial = (struct trial){client, params, NULL, n_needed, timeout_ms, done, arg, 0};
     trial->n_params = n_params;
     trial_send(trial);
 }
