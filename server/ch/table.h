@@ -211,16 +211,20 @@ void ch_table_scratch_ddl(const struct ch_table *table, const char *database, co
 /* Appends "(columns) ENGINE = …" for the same table. False if the columns are unknown. */
 bool ch_table_scratch_definition(const struct ch_table *table, struct buf *out);
 
-/*
- * Pure. True if parts of structure `staged` may be attached to a table of structure `now`. These
- * must match: UUID (if any), engine and arguments, keys, TTL, each staged column's type, default
- * and TTL, indexes of the same name, and the route. Added columns, indexes and projections, other settings,
- * and a longer sorting key are harmless. If false, *ret_why (malloc'd) names the difference.
- */
+/* Pure. True if parts of structure `staged` may be attached to a table of structure `now`: they differ
+ * only in what is known to be harmless on that version of ClickHouse (table_compare.c). If false,
+ * *ret_why (malloc'd) names the difference. */
+bool table_schema_compatible_on(const char *version, const char *staged, const char *now,
+                                char **ret_why);
+/* The same on every version. */
 bool table_schema_compatible(const char *staged, const char *now, char **ret_why);
 /* Pure. True if both describe the same table, even after ALTERs, or if staged is NULL. False:
  * another table has taken its name. */
 bool table_schema_same_table(const char *staged, const char *now);
+
+/* Pure. Returns a malloc'd copy that says to how many replicas of its shard a direct INSERT may send
+ * the rows (cluster_shard_copies). A conversion needs that: see table_schema_misplaced. */
+char *table_schema_add_copies(const char *schema, size_t copies);
 
 /* Pure. True if the table was tiered. */
 bool table_schema_is_tiered(const char *schema);

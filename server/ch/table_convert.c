@@ -14,7 +14,6 @@
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 
-#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -41,10 +40,13 @@ static char *widened(const char *narrow, const char *wide)
 
 static bool fits(const char *staged, const char *now)
 {
-    char *why = NULL;
-    bool is_compatible = table_schema_compatible(staged, now, &why);
+    json_t *before = json_loads(staged, 0, NULL), *after = json_loads(now, 0, NULL);
+    char *why = schema_compare_rows(before, after);
+    bool is_alike = why == NULL;
     free(why);
-    return is_compatible;
+    json_decref(before);
+    json_decref(after);
+    return is_alike;
 }
 
 char *table_schema_merge(const char *a, const char *b)
@@ -102,6 +104,35 @@ static void put_key(struct buf *sql, const char *clause, const char *key)
         buf_printf(sql, " %s (%s)", clause, key);
 }
 
+/* Lists the settings of `from` that `other` lacks or has otherwise. The disk is not ours to choose. */
+static char *differing_settings(const json_t *from, const json_t *other)
+{
+    json_t *pieces = json_object_get(from, "pieces"), *each;
+    struct buf list = {0};
+    const char *name;
+    json_object_foreach (pieces, name, each)
+        if (chxa_has_prefix(name, PIECE_SETTING) && strcmp(name, PIECE_SETTING "disk") != 0 &&
+            !json_equal(each, json_object_get(json_object_get(other, "pieces"), name)))
+            buf_printf(&list, "%s%s = %s", list.len ? ", " : "", name + strlen(PIECE_SETTING),
+                       json_string_value(each));
+    return buf_take(&list);
+}
+
+/* The current settings, except for those that the parts may depend on. */
+static void put_settings(struct buf *sql, const json_t *before, const json_t *after,
+                         const struct ch_table *now)
+{
+    char *old = differing_settings(before, after), *new = differing_settings(after, before);
+    char *engine =
+        table_engine_with_settings(now->engine_full, old, schema_is_old(before) ? "" : new);
+    const char *settings;
+    table_engine_clauses(engine, &settings);
+    buf_printf(sql, " %s", settings);
+    free(engine);
+    free(old);
+    free(new);
+}
+
 static void put_engine(struct buf *sql, const json_t *before, const struct ch_table *now)
 {
     const char *arguments = member_text(before, "arguments"),
@@ -116,10 +147,6 @@ static void put_engine(struct buf *sql, const json_t *before, const struct ch_ta
         put_key(sql, "ORDER BY", *sorting ? sorting : "tuple()");
         put_key(sql, "SAMPLE BY", member_text(before, "sampling_key"));
     }
-    /* Use the current settings: they cannot change the parts, but some are needed to read them. */
-    const char *settings = strstr(now->engine_full, " SETTINGS ");
-    if (settings)
-        buf_puts(sql, settings);
 }
 
 /* The length of a column's rule without its TTL. */
@@ -129,31 +156,20 @@ static size_t default_len(const char *rule)
     return (size_t)((ttl ? ttl - strlen(" TTL") : end) - rule);
 }
 
-static bool is_word(char c)
-{
-    return isalnum((unsigned char)c) || c == '_';
-}
-
-/* Errs towards "yes": the name counts in a string, too. */
 static bool names_ephemeral(const char *rule, json_t *columns)
 {
     const char *name;
     json_t *column;
-    json_object_foreach (columns, name, column) {
-        if (*name == '\0' || !chxa_has_prefix(member_at(column, COLUMN_RULE), "EPHEMERAL"))
-            continue;
-        if (strpbrk(name, "`\\"))
-            return true; /* the rule would have it escaped */
-        for (const char *at = strstr(rule + 1, name); at; at = strstr(at + 1, name))
-            if (!is_word(at[-1]) && !is_word(at[strlen(name)]))
-                return true;
-    }
+    json_object_foreach (columns, name, column)
+        if (chxa_has_prefix(member_at(column, COLUMN_RULE), "EPHEMERAL") &&
+            schema_names(rule, name))
+            return true;
     return false;
 }
 
-/* True for a MATERIALIZED column with a new expression, unless that needs values which no part
- * stores: those of an EPHEMERAL column, or of rows that the engine has added up. The others keep
- * their values: now() or a dictionary would give different ones. */
+/* True for a MATERIALIZED column with a new expression or a changed alias in it, unless that needs
+ * values which no part stores: those of an EPHEMERAL column, or of rows that the engine has added
+ * up. The others keep their values: now() or a dictionary would give different ones. */
 static bool is_computed_again(const json_t *before, const json_t *after, const char *name)
 {
     json_t *columns = json_object_get(after, "columns");
@@ -164,7 +180,8 @@ static bool is_computed_again(const json_t *before, const json_t *after, const c
                           strstr(engine, "Collapsing");
     return has_whole_rows && chxa_has_prefix(was, "MATERIALIZED ") &&
            chxa_has_prefix(is, "MATERIALIZED ") && !names_ephemeral(is, columns) &&
-           (default_len(was) != default_len(is) || strncmp(was, is, default_len(is)) != 0);
+           (default_len(was) != default_len(is) || strncmp(was, is, default_len(is)) != 0 ||
+            schema_redefined(before, after, was));
 }
 
 static void put_columns(struct buf *sql, struct buf *carried, const json_t *before,
@@ -205,6 +222,7 @@ bool table_schema_old_table(const char *staged, const struct ch_table *now, cons
         put_columns(ret_sql, &carried, before, after);
         buf_puts(ret_sql, ")");
         put_engine(ret_sql, before, now);
+        put_settings(ret_sql, before, after, now);
         if (carried.len)
             *ret_columns = mem_strdup(buf_str(&carried));
         else
@@ -214,4 +232,22 @@ bool table_schema_old_table(const char *staged, const struct ch_table *now, cons
     json_decref(before);
     json_decref(after);
     return *ret_why == NULL;
+}
+
+char *table_schema_misplaced(const char *staged, const struct ch_table *now)
+{
+    json_t *before = json_loads(staged, 0, NULL);
+    /* A released revision noted neither the copies nor the replication. */
+    bool may_be_copies = schema_is_old(before) && !table_schema_same_table(staged, now->schema);
+    bool has_copies = member_number(before, "copies") > 1;
+    bool was_replicated = member_true(before, "replicated");
+    json_decref(before);
+    if (now->replicated && !was_replicated && (has_copies || may_be_copies))
+        return mem_printf("it is a Replicated table, and each server of its shard %s staged the "
+                          "same rows, which would double them. Roll back and write them again",
+                          has_copies ? "has" : "may have");
+    if (!now->replicated && was_replicated && has_copies)
+        return mem_strdup("it is no longer a Replicated table, so the other servers of its shard "
+                          "would not get the rows. Roll back and write them again");
+    return NULL;
 }

@@ -1,13 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The columns of a schema's JSON, for table_schema.c and table_convert.c.
+ * A schema's JSON, for table_schema.c, table_pieces.c, table_compare.c and table_convert.c.
+ *
+ *   columns  {name: [type, stored, rule]}; a rule is like `DEFAULT a + 1 TTL day + 1`
+ *   indexes  {"INDEX i": definition, "PROJECTION p": definition}
+ *   pieces   {name: text}: all else that the CREATE says, unless any change of it is harmless
+ *              setting s                                            a setting of the table
+ *              CODEC of c, COMMENT of c, SETTINGS of c, STATISTICS of c   a clause of a column
+ *              CONSTRAINT c
+ *              rest of c, rest of ORDER BY, rest of the list …      text that we do not understand
+ *   format   2. Released revisions wrote no number, no `pieces`, no `replicated` and no `copies`.
  */
 #ifndef CHXA_CH_TABLE_SCHEMA_PRIVATE_H
 #define CHXA_CH_TABLE_SCHEMA_PRIVATE_H
 
 #include <jansson.h>
+#include <stdbool.h>
 
-enum column_cell { COLUMN_TYPE, COLUMN_STORED, COLUMN_RULE }; /* columns: {name: [these]} */
+#define SCHEMA_FORMAT 2
+#define PIECE_SETTING "setting "
+
+enum column_cell { COLUMN_TYPE, COLUMN_STORED, COLUMN_RULE };
 
 /* Returns the column if parts store it, else NULL. */
 static inline const json_t *find_column(const json_t *columns, const char *name)
@@ -15,5 +28,43 @@ static inline const json_t *find_column(const json_t *columns, const char *name)
     const json_t *column = json_object_get(columns, name);
     return json_is_true(json_array_get(column, COLUMN_STORED)) ? column : NULL;
 }
+
+static inline bool schema_is_old(const json_t *schema)
+{
+    return json_object_get(schema, "format") == NULL;
+}
+
+/* ---- table_schema.c ---- */
+
+/* Hex-escapes text that is not valid UTF-8; malloc'd. */
+char *schema_valid_text(const char *text);
+/* The same as a JSON string. */
+json_t *schema_text(const char *text);
+/* Sets a member whose key may be any bytes. Takes the value. */
+void schema_put(json_t *object, const char *key, json_t *value);
+
+/* ---- table_pieces.c ---- */
+
+struct table_schema;
+
+/* Adds `indexes`, `pieces` and the columns' TTLs to a schema that has all its other members. */
+void schema_read_pieces(const struct table_schema *told, json_t *schema);
+/* Finds the list in `CREATE TABLE name (…) ENGINE …`, without its parentheses. NULL: none. */
+const char *schema_find_list(const char *create, const char **ret_end);
+
+/* ---- table_compare.c ---- */
+
+enum piece_changes { PIECE_NONE, PIECE_ADDED, PIECE_ANY };
+
+/* The changes of this piece that table_harmless.def allows. */
+enum piece_changes schema_harmless_changes(const char *piece);
+/* Like table_schema_compatible, for what a SELECT from the parts depends on. Returns the difference,
+ * malloc'd, or NULL. */
+char *schema_compare_rows(const json_t *before, const json_t *after);
+/* True if the expression may name the column. */
+bool schema_names(const char *expression, const char *column);
+/* Returns the name of an ALIAS or EPHEMERAL column that the expression of `before` depends on, and
+ * that `after` defines differently; or NULL. It points into `before`. */
+const char *schema_redefined(const json_t *before, const json_t *after, const char *expression);
 
 #endif

@@ -28,6 +28,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/record_branch.h"
 #include "ch/table_convert.h"
 #include "proto/text.h"
 #include "sql/sql.h"
@@ -261,6 +262,27 @@ static void target_clear(struct convert *convert)
     convert->n_parts = convert->first = convert->end = 0;
 }
 
+/* Returns true if it failed the conversion: the shard's servers would get a row twice, or not all. */
+static bool is_misplaced(struct convert *convert, const struct chxa_target *target)
+{
+    const struct chxa_record *record = &convert->op.txn->record;
+    bool has_shares = false;
+    char *why = NULL;
+    for (size_t i = 0; i < record->n_writes; i++)
+        has_shares |= target_equal(&record->writes[i].target, target) &&
+                      chxa_is_share(record, record->writes[i].write_id);
+    for (size_t i = 0; has_shares && why == NULL && i < record->n_writes; i++) {
+        const struct chxa_target *staged = &record->writes[i].target;
+        if (staged->schema && target_equal(staged, target))
+            why = table_schema_misplaced(staged->schema, &convert->now);
+    }
+    if (why == NULL)
+        return false;
+    convert_failed(convert, "%s.%s: %s", target->database, target->table, why);
+    free(why);
+    return true;
+}
+
 static void target_loaded(void *arg, int code, struct error *error, struct ch_table *table)
 {
     struct convert *convert = arg;
@@ -360,7 +382,8 @@ static void looked(struct op *op)
         op_goto(op, convert_target);
         return;
     }
-    op_next(op);
+    if (!is_misplaced(convert, convert->targets[convert->at]))
+        op_next(op);
 }
 
 static void convert_look(struct op *op)
@@ -429,11 +452,10 @@ static void ran(void *arg, const struct ch_answer *answer)
 static void run(struct convert *convert, struct buf *sql, ch_answer_cb *done)
 {
     const struct ch_caps *caps = &convert->op.coord->caps;
-    bool creates = strncmp(buf_str(sql), "CREATE", 6) == 0;
     struct ch_statement statement = {
         .sql = buf_str(sql),
-        .params = creates ? caps->create_params : NULL,
-        .n_params = creates ? caps->n_create_params : 0,
+        .params = caps->create_params,
+        .n_params = caps->n_create_params,
         .timeout_ms = convert->op.coord->config->clickhouse_timeout_ms,
     };
     ch_query(convert->op.coord->client, &statement, done, convert);

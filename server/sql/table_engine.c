@@ -259,6 +259,14 @@ static const char *find_settings(const char *rest)
     return found ? found : rest + strlen(rest);
 }
 
+const char *table_engine_clauses(const char *engine_plain, const char **ret_settings)
+{
+    struct engine_text engine = {.rest = ""};
+    engine_read(engine_plain, &engine);
+    *ret_settings = find_settings(engine.rest);
+    return engine.rest;
+}
+
 char *table_engine_ttl(const char *engine_plain)
 {
     struct engine_text engine;

@@ -32,6 +32,10 @@ bool table_engine_split(const char *engine_full, char **ret_name, char **ret_arg
 /* True for MergeTree(date, key, granularity): arguments, and no clause after them. */
 bool table_engine_is_old_syntax(const char *engine_plain);
 
+/* Returns what follows the engine's arguments, and in *ret_settings the word SETTINGS, or the end.
+ * Both point into the text, which must be one that table_engine_split accepts. */
+const char *table_engine_clauses(const char *engine_plain, const char **ret_settings);
+
 /* The TTL clause without its first word, "" when there is none. malloc'd. */
 char *table_engine_ttl(const char *engine_plain);
 

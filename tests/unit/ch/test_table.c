@@ -193,11 +193,14 @@ START_TEST(test_compatible)
     expect(true, NULL);
     schema.create = CREATE(" CODEC(ZSTD(1))", ", INDEX j s TYPE minmax, `added` String TTL d + 1");
     expect(true, NULL);
-    schema.create = "CREATE TABLE a.t (`d` Date, `k` UInt64 DEFAULT 7) ENGINE = X"; /* no index */
+    schema.create =
+        CREATE(" COMMENT 'new' STATISTICS(uniq) SETTINGS (a = 1)", ", CONSTRAINT c CHECK k");
     expect(true, NULL);
     schema.sorting_key = "k, added";
+    schema.engine = "ReplacingMergeTree(v) PARTITION BY d PRIMARY KEY k ORDER BY (k, added)";
     expect(true, NULL);
-    schema.engine = "ReplacingMergeTree(v) PARTITION BY d ORDER BY k SETTINGS a = 1";
+    schema.engine =
+        "ReplacingMergeTree(v) PARTITION BY d ORDER BY k SETTINGS fsync_after_insert = 1";
     expect(true, NULL);
     schema.n_alters = 0; /* the server forgets old ones */
     expect(true, NULL);
@@ -251,6 +254,54 @@ START_TEST(test_incompatible)
     alters[1] = "(RENAME COLUMN s TO k), mutation_2.txt"; /* and k to s */
     schema.n_alters = 2;
     expect(false, "RENAME COLUMN s TO k");
+}
+
+START_TEST(what_is_not_listed_blocks)
+{
+    schema_reset();
+    schema.create = "CREATE TABLE a.t (`d` Date, PROJECTION p (SELECT k)) ENGINE = X";
+    expect(false, "the INDEX i is gone");
+    schema.create = "CREATE TABLE a.t (`d` Date, INDEX i k TYPE minmax GRANULARITY 1) ENGINE = X";
+    expect(false, "the PROJECTION p is gone");
+    schema.engine = "ReplacingMergeTree(v) PARTITION BY d ORDER BY k SETTINGS a = 'b, c = d'";
+    expect(false, "the setting a is new: \"'b, c = d'\"");
+    schema.engine = "ReplacingMergeTree(v) PARTITION BY d ORDER BY k FUTURE BY (d) SETTINGS a = 1";
+    expect(false, "FUTURE BY (d)");
+    schema.engine = "ReplacingMergeTree(v) FUTURE PARTITION BY d ORDER BY k";
+    expect(false, "FUTURE");
+    schema.create = CREATE(" FUTURE(1) CODEC(LZ4)", "");
+    expect(false, "rest of s` is new: \"FUTURE (1)\"");
+    schema.create = CREATE(" CODEC(LZ4) FUTURE", "");
+    expect(false, "FUTURE");
+    schema.create = CREATE("", ", FUTURE f (k)");
+    expect(false, "FUTURE f (k)");
+    schema.create = CREATE("", ") ENGINE = ReplicatedMergeTree('/a', 'b'");
+    expect(false, "has become a Replicated table");
+    schema.sorting_key = "k, d";
+    expect(false, "sorting key");
+}
+
+/* It says nothing about settings, so they may be as they were. */
+START_TEST(a_schema_of_a_released_revision)
+{
+    static const char staged[] =
+        "{\"alters\":{},\"arguments\":\"v\",\"columns\":{\"d\":[\"Date\",true,\"\"]},"
+        "\"engine\":\"ReplacingMergeTree\",\"indexes\":{\"PROJECTION p\":\"(SELECT k)\"},"
+        "\"partition_key\":\"d\",\"primary_key\":\"k\",\"sampling_key\":\"\","
+        "\"sorting_key\":\"k\",\"ttl\":\"\",\"uuid\":\"\"}";
+    schema_reset();
+    schema.n_alters = 0;
+    schema.engine = "ReplacingMergeTree(v) PARTITION BY d ORDER BY k SETTINGS a = 1";
+    schema.create = CREATE(" FUTURE", ") ENGINE = ReplicatedMergeTree('/a', 'b'");
+    char *now = table_schema_encode(&schema), *why = NULL;
+    ck_assert(table_schema_compatible(staged, now, &why));
+    free(now);
+    schema.create = "CREATE TABLE a.t (`d` Date) ENGINE = X";
+    now = table_schema_encode(&schema);
+    ck_assert(!table_schema_compatible(staged, now, &why));
+    ck_assert_str_eq(why, "the PROJECTION p is gone");
+    free(why);
+    free(now);
 }
 
 START_TEST(test_odd_names)
@@ -331,6 +382,7 @@ int main(void)
 {
     return suite_main(0, NULL, NULL, {test_plain, ROWS(plains)}, {test_old_syntax, 1},
                       {test_settings, ROWS(settings_cases)}, {test_ddl, 1}, {test_compatible, 1},
-                      {test_incompatible, 1}, {test_odd_names, 1}, {types_by_name, 1},
+                      {test_incompatible, 1}, {what_is_not_listed_blocks, 1},
+                      {a_schema_of_a_released_revision, 1}, {test_odd_names, 1}, {types_by_name, 1},
                       {another_folder_is_another_table, 1});
 }
