@@ -44,6 +44,7 @@
 #include "op/promise.h"
 #include "op/quorum.h"
 #include "sql/sql.h"
+#include "sql/table_engine.h"
 #include "staging/part_attached.h"
 #include "staging/part_mark.h"
 
@@ -245,6 +246,14 @@ static void table_found(struct commit *commit, const struct ch_table *found)
     table->altered = false;
 }
 
+/* Such a table would refuse the ATTACH. Sets the error if so. */
+static bool is_set_read_only(const struct ch_table *table, struct error *error)
+{
+    uint64_t is_set = 0;
+    table_engine_number(table->engine_plain, "table_readonly", &is_set);
+    return is_set && ch_table_check_writable(table, error) != 0;
+}
+
 static void commit_checked(void *arg, int code, struct error *error, struct ch_table *found)
 {
     struct commit *commit = arg;
@@ -277,7 +286,7 @@ static void commit_checked(void *arg, int code, struct error *error, struct ch_t
     if (commit->overtaken && table->refused)
         commit_tell_overtaken(commit);
     commit->overtaken = false;
-    if (table->refused && !commit_is_decided(commit))
+    if (!commit_is_decided(commit) && (table->refused || is_set_read_only(found, &op->error)))
         commit_trouble(commit, &op->error);
     else if (table->now.replicated && !table->refused && is_new && commit_is_decided(commit))
         op_goto(op, commit_check);
@@ -673,16 +682,25 @@ static void commit_attach(struct op *op)
         sql_put(&sql, i ? ", ATTACH PART %q" : " ATTACH PART %q",
                 table->parts[commit->chunk[i]].part.name);
     char *query_id = coord_query_id(op->coord, op->xid, "attach");
+    /* ClickHouse parses the parts' types, so it needs all that a CREATE needs. */
+    const struct ch_caps *caps = &op->coord->caps;
+    size_t n_params = caps->n_create_params;
+    struct ch_param *params = mem_array(n_params + 1, sizeof *params);
+    for (size_t i = 0; i < n_params; i++)
+        params[i] = caps->create_params[i];
+    /* The journal relies on the parts' ids, also if the account's profile has changed. */
+    if (table->now.replicated && caps->deduplicates)
+        params[n_params++] = (struct ch_param){"insert_deduplicate", "1"};
     struct ch_statement statement = {
         .sql = buf_str(&sql),
         .query_id = query_id,
-        /* The journal relies on the parts' ids, also if the account's profile has changed. */
-        .params = &(struct ch_param){"insert_deduplicate", "1"},
-        .n_params = table->now.replicated && op->coord->caps.deduplicates,
+        .params = params,
+        .n_params = n_params,
         .timeout_ms = op->coord->config->clickhouse_timeout_ms,
     };
     ch_query(op->coord->client, &statement, commit_attached, commit);
     op_sent(op);
+    free(params);
     free(query_id);
     buf_clear(&sql);
 }

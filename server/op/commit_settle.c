@@ -10,6 +10,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "ch/merge_wake.h"
 #include "staging/part_attached.h"
 
 #include <stdlib.h>
@@ -236,6 +237,7 @@ static void settled(struct op *op)
         op_goto(op, commit_check);
     } else if (!left) {
         table->done = true;
+        merge_wakes_add(op->coord->wakes, &table->now);
         error_clear(&commit->rejection);
         commit_next_table(commit);
     } else if (commit->rejection.code && !commit->passing) {

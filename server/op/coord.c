@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "base/record_branch.h"
+#include "ch/merge_wake.h"
 #include "op/batch.h"
 #include "op/branch.h"
 #include "op/peers.h"
@@ -146,6 +147,7 @@ static void sweep(uv_timer_t *timer)
     if (coord->stopping)
         return;
     ask_clickhouse(coord, now_ms);
+    merge_wakes_send(coord->wakes);
     /* While the store is down, nothing can be recorded and no client is served. Recovery resets the
      * idle times. */
     if (!coord->recovered || !coord->store_ready)
@@ -215,6 +217,8 @@ struct coord *coord_new(uv_loop_t *loop, const struct config *config, const char
     coord->client = client;
     coord->tables = table_cache_new(client);
     coord->profiles = caller_profiles_new(client, config, &coord->caps);
+    coord->wakes = merge_wakes_new(client, &coord->caps, config->clickhouse_timeout_ms);
+    coord->types = mem_made(json_object());
     TAILQ_INIT(&coord->txns);
     TAILQ_INIT(&coord->pumps);
     uv_timer_init(loop, &coord->pump_timer);
@@ -659,7 +663,8 @@ int txn_check_schema(const struct txn *txn, const struct chxa_target *target,
         if (staged->schema == NULL || !target_equal(staged, target))
             continue;
         char *why = NULL;
-        if (!table_schema_compatible(staged->schema, now->schema, &why)) {
+        if (!table_schema_compatible_on(txn->coord->caps.version, staged->schema, now->schema,
+                                        &why)) {
             error_set(error, CHXA_E_SCHEMA_CHANGED, "%s.%s was altered after rows were staged: %s",
                       target->database, target->table, why);
             free(why);

@@ -26,6 +26,7 @@
 #include "base/mem.h"
 #include "ch/table_room.h"
 #include "ch/table_size.h"
+#include "ch/table_types.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -51,12 +52,11 @@ static op_step_run prepare_drain, prepare_keep, prepare_branches, prepare_check,
     prepare_sync, prepare_record;
 
 static const struct op_step prepare_steps[] = {
-    {"drain", prepare_drain}, /* refuse new writes, end batches, wait (bounded) for the rest */
-    {"keep", prepare_keep},   /* (drop writes that do not count; a root asks its branches) */
-    {"check", prepare_check}, /* per target: check that schema and views fit the staged rows */
-    {"limits",
-     prepare_limits},       /* per target: wait or refuse if it is full, or has too many parts */
-    {"sync", prepare_sync}, /* per target: find and fsync every staged part; back to check */
+    {"drain", prepare_drain},   /* refuse new writes, end batches, wait (bounded) for the rest */
+    {"keep", prepare_keep},     /* (drop writes that do not count; a root asks its branches) */
+    {"check", prepare_check},   /* per target: check that schema and views fit the staged rows */
+    {"limits", prepare_limits}, /* per target: wait or refuse if it is full, or ATTACH would fail */
+    {"sync", prepare_sync},     /* per target: find and fsync every staged part; back to check */
     {"branches", prepare_branches}, /* (a root: wait until its branches are prepared) */
     {"record", prepare_record},     /* record Prepared (a one-phase commit decides next instead) */
 };
@@ -381,6 +381,17 @@ static void add_promised(const struct prepare *prepare, struct table_size *size)
     }
 }
 
+static void types_known(void *arg, int code, struct error *error)
+{
+    struct op *op = arg;
+    if (code == 0) {
+        op_retry(op, NULL, 0);
+        return;
+    }
+    error_move(&op->error, error);
+    prepare_failed(op, code);
+}
+
 /* The last chance to refuse or to slow down: once the rows are promised, they must be attached. */
 static void prepare_limits(struct op *op)
 {
@@ -390,6 +401,9 @@ static void prepare_limits(struct op *op)
         op_next(op);
         return;
     }
+    if (!table_types_check(coord->types, coord->client, &coord->caps, &prepare->table,
+                           coord->config->clickhouse_timeout_ms, types_known, op))
+        return;
     struct table_size *size = table_size_new(&coord->caps, &prepare->table);
     if (size == NULL) {
         check_room(prepare);

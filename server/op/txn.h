@@ -160,6 +160,8 @@ struct coord {
     struct scratch_pool *pool;
     struct table_cache *tables;
     struct caller_profiles *profiles;
+    struct merge_wakes *wakes;
+    json_t *types;               /* those that an ATTACH accepts, see table_types.h */
     struct table_rooms *rooms;   /* made by the first prepare */
     struct turn_line *turns;     /* made by the first write that has shares, see turn.h */
     struct share_grants *grants; /* likewise, see share_access.h */

@@ -87,6 +87,10 @@ def test_a_table_that_is_set_read_only(engine, client, xid):
     for answer in (client.prepare(xid), client.write(f"{xid}.new", f"INSERT INTO {table} FORMAT TSV", rows(2))):
         assert "table_readonly" in answer.fails("TARGET_UNSUPPORTED").error["message"]
     engine.query(f"ALTER TABLE {table} RESET SETTING table_readonly")
+    client.prepare(xid).ok()
+    engine.query(f"ALTER TABLE {table} MODIFY SETTING table_readonly = true")
+    assert "nothing of it is visible" in client.commit(xid).fails("BLOCKED").error["message"]
+    engine.query(f"ALTER TABLE {table} RESET SETTING table_readonly")
     client.commit(xid).ok()
     assert engine.count(table) == 1
 
