@@ -1075,6 +1075,12 @@ components:
       properties:
         bytes: {$ref: "#/components/schemas/Count"}
         parts: {$ref: "#/components/schemas/Count"}
+        rows_least:
+          allOf: [{$ref: "#/components/schemas/Count"}]
+          description: Its INSERT has read at least so many rows.
+        rows_most:
+          allOf: [{$ref: "#/components/schemas/Count"}]
+          description: And at most so many.
         shares:
           type: array
           description: The shares that these rows have caused in turn.

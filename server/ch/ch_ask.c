@@ -50,6 +50,17 @@ bool ch_is_overloaded(int ch_code, const char *message)
     return has_code(codes, sizeof codes / sizeof codes[0], ch_code);
 }
 
+/* X-ClickHouse-Summary: {"read_rows":"2",…,"written_rows":"2",…} */
+bool ch_answer_count(const struct ch_answer *answer, const char *name, uint64_t *ret_count)
+{
+    char *key = mem_printf("\"%s\":\"", name);
+    const char *at = strstr(answer->summary, key);
+    if (at)
+        *ret_count = strtoull(at + strlen(key), NULL, 10);
+    free(key);
+    return at != NULL;
+}
+
 static bool stumbled(int ch_code)
 {
     /* No such table, no such database, definition file missing (3), table being dropped. */

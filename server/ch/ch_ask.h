@@ -24,4 +24,7 @@ bool ch_is_overloaded(int ch_code, const char *message);
 void ch_ask_tables(struct ch_client *client, const char *sql, uint64_t timeout_ms,
                    ch_answer_cb *done, void *arg);
 
+/* Reads a counter, such as written_rows, from the answer's summary. False: the server sends none. */
+bool ch_answer_count(const struct ch_answer *answer, const char *name, uint64_t *ret_count);
+
 #endif

@@ -31,6 +31,7 @@ struct attempt {
     struct ch_request *download;
     size_t at;           /* the part that is being read */
     uint64_t part_bytes; /* of that part, so far */
+    uint64_t rows_read;  /* of the parts before, as ClickHouse says */
     bool wanted;         /* the member takes rows now */
     json_t *answer;
     struct error failure; /* the first */
@@ -249,14 +250,36 @@ static bool rows_came(void *arg, const void *data, size_t len)
 
 static void read_on(struct share *share);
 
-/* A SELECT sees a part whole or not at all, and no part is empty. */
-static int check_part(const struct share *share, const struct ch_answer *answer,
-                      struct error *error)
+/* A row policy or a limit of the node's account can shorten a SELECT without an error. */
+static int count_part(struct share *share, const struct ch_answer *answer, struct error *error)
+{
+    struct attempt *attempt = &share->attempt;
+    const struct share_rows *rows = share->rows;
+    uint64_t n = 0;
+    bool is_told = ch_answer_count(answer, "result_rows", &n);
+    attempt->rows_read += n;
+    bool is_last = attempt->at + 1 == rows->n_parts;
+    if (attempt->part_bytes == 0 && n) /* ClickHouse could not buffer its answer */
+        return error_set(error, CHXA_E_BUSY,
+                         "ClickHouse sent none of %llu rows: try again, and check that its "
+                         "tmp_path has room",
+                         (unsigned long long)n);
+    if (attempt->part_bytes && !(is_told && is_last && attempt->rows_read != rows->rows))
+        return 0;
+    if (!is_told)
+        return scratch_tampered(rows->outbox, "removed parts of", error);
+    return error_set(error, CHXA_E_CLICKHOUSE_REJECTED,
+                     "chxad's account sees only some of the %llu rows in the scratch table %s.%s: "
+                     "exempt it from row policies and limits on that database",
+                     (unsigned long long)rows->rows, rows->outbox->database, rows->outbox->name);
+}
+
+static int check_part(struct share *share, const struct ch_answer *answer, struct error *error)
 {
     const struct scratch *outbox = share->rows->outbox;
     const char *text = error_message(answer->error);
     if (answer->code == 0)
-        return share->attempt.part_bytes ? 0 : scratch_tampered(outbox, "removed parts of", error);
+        return count_part(share, answer, error);
     if (ch_is_overloaded(answer->ch_code, text))
         return error_set(error, CHXA_E_BUSY, "ClickHouse is overloaded: try again. %s", text);
     bool refused =
@@ -300,13 +323,19 @@ static void read_on(struct share *share)
     struct buf sql = {0};
     outbox_put_select(rows->table, &coord->caps, rows->outbox, rows->parts[attempt->at],
                       share->origin->has_settings, &sql);
-    const struct ch_param buffer = {"buffer_size", RESULT_BUFFER_BYTES};
+    /* The SELECT names types, as the outbox's CREATE does. */
+    size_t n = outbox_wraps(rows->table) ? coord->caps.n_create_params : 0;
+    struct ch_param *params = mem_array(n + 1, sizeof *params);
+    for (size_t i = 0; i < n; i++)
+        params[i] = coord->caps.create_params[i];
+    params[n++] = (struct ch_param){"buffer_size", RESULT_BUFFER_BYTES};
     const struct ch_statement statement = {.sql = buf_str(&sql),
-                                           .params = &buffer,
-                                           .n_params = 1,
+                                           .params = params,
+                                           .n_params = n,
                                            .timeout_ms = coord->config->clickhouse_timeout_ms};
     attempt->part_bytes = 0;
     attempt->download = ch_download(coord->client, &statement, rows_came, part_read, share);
+    free(params);
     buf_clear(&sql);
 }
 
@@ -337,6 +366,18 @@ static int code_for_client(int code)
     }
 }
 
+static void check_count(const struct share *share, const json_t *answer, struct error *error)
+{
+    uint64_t sent = share->rows->rows, least = (uint64_t)member_number(answer, "rows_least"),
+             most = (uint64_t)member_number(answer, "rows_most");
+    if (json_object_get(answer, "rows_most") && (sent < least || sent > most))
+        error_set(error, CHXA_E_CLICKHOUSE_REJECTED,
+                  "node %s has read %llu rows, but %llu were sent: look for a full disk, and for "
+                  "limits in the profile of chxad's account",
+                  share->attempt.node, (unsigned long long)(sent < least ? least : most),
+                  (unsigned long long)sent);
+}
+
 static void member_answered(struct share *share, struct error *error, json_t *answer)
 {
     struct attempt *attempt = &share->attempt;
@@ -347,6 +388,8 @@ static void member_answered(struct share *share, struct error *error, json_t *an
     if (error->code == 0 && !is_whole)
         error_set(error, CHXA_E_MEMBER_UNAVAILABLE, "node %s did not confirm the rows",
                   attempt->node);
+    if (error->code == 0)
+        check_count(share, answer, error);
     if (error->code)
         attempt_stop(attempt, error);
     else

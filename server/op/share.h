@@ -7,8 +7,13 @@
  * repeated. A share that fails, or whose answer is lost, may be staged all the same: no write names
  * it, so the prepare drops it (base/record_branch.h).
  *
+ * The rows are counted three times: in the outbox's parts, by the SELECTs that read them, and by the
+ * member's INSERT. A difference fails the share.
+ *
  * The member answers with an object:
  *   bytes, parts  what it has staged, for the table and its views
+ *   rows_least, rows_most
+ *                 bounds on the rows that it has read (write_count.h); 0.2.0 does not say
  *   shares        the shares that these rows have caused in turn
  *   room          the parts that still fit into the fullest partition (write_limits.h)
  *   joins         its views, and those of later hops, allow batches (batch_rules.h)

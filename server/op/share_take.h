@@ -7,6 +7,7 @@
 #define CHXA_OP_SHARE_TAKE_H
 
 #include "op/txn.h"
+#include "op/write_count.h"
 
 /* Checks every write. Only nodes send shares, and only under the ids of shares. No other write may
  * have such an id or go into a branch, because the prepare would drop it. */
@@ -15,6 +16,7 @@ int share_admit(const struct txn *txn, struct access_caller *caller, const char 
 
 /* Returns the answer to a share that is recorded in the transaction. */
 json_t *share_answer(const struct txn *txn, const struct txn_target *target,
-                     const struct view_graph *graph, const char *write_id, bool joins);
+                     const struct view_graph *graph, const char *write_id, bool joins,
+                     struct write_count read);
 
 #endif

@@ -30,6 +30,7 @@
 #include "op/share_take.h"
 #include "op/turn.h"
 #include "op/txn.h"
+#include "op/write_count.h"
 #include "op/write_forward.h"
 #include "op/write_limits.h"
 #include "op/write_settings.h"
@@ -98,8 +99,8 @@ struct coord_write {
     struct chxa_write *views; /* the same for the views' targets: graph->tables[1…] */
     bool replaying;           /* the write_id is known: only compare */
     bool recording;           /* it has passed the limits, and counts against them */
-    bool rows_told;           /* ClickHouse said how many rows it wrote */
-    uint64_t rows_written;
+    uint64_t rows_written;    /* as ClickHouse says; or WRITE_COUNT_UNKNOWN */
+    struct write_count rows_read;
     struct forward *forward; /* NULL: the graph has no outbox */
     struct turn turn;        /* for the outboxes */
     bool unready;            /* a shard may refuse its rows, so it is not batched */
@@ -1167,6 +1168,12 @@ static void write_announce(struct op *op)
 
 /* ---- turn, scratch ---- */
 
+/* How many tables the INSERT writes to. */
+static size_t n_filled(const struct coord_write *write)
+{
+    return write->graph ? write->graph->n_tables : 1;
+}
+
 static void write_turn(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
@@ -1174,12 +1181,37 @@ static void write_turn(struct op *op)
         op_next(op);
 }
 
+static void scratch_check_work(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    for (size_t i = 0; i < n_filled(write) && op->work_code == 0; i++)
+        if (!scratch_is_untouched(op->coord->pool, &write->scratch[i]))
+            op->work_code = scratch_tampered(&write->scratch[i], "changed", &op->work_error);
+}
+
+/* Nothing was sent yet, so other tables will do. A RESTORE may have spoiled the whole pool. */
+static void scratch_checked(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    if (op->work_code) {
+        scratch_retire(op->coord->pool, write->scratch, NULL);
+        write->scratch = NULL;
+    }
+    if (op->work_code && op->tries <= op->coord->config->scratch_tables_max)
+        op_retry(op, NULL, 0);
+    else
+        op_worked(op);
+}
+
 static void scratch_lent(void *arg, int code, struct error *error, struct scratch *scratch)
 {
     struct coord_write *write = arg;
-    if (code == 0)
-        write->scratch = scratch;
-    op_next_or_end(&write->op, code, error);
+    if (code) {
+        op_next_or_end(&write->op, code, error);
+        return;
+    }
+    write->scratch = scratch;
+    op_blocking(&write->op, scratch_check_work, scratch_checked);
 }
 
 static void write_scratch(struct op *op)
@@ -1191,12 +1223,6 @@ static void write_scratch(struct op *op)
 }
 
 /* ---- insert ---- */
-
-/* How many tables the INSERT writes to. */
-static size_t n_filled(const struct coord_write *write)
-{
-    return write->graph ? write->graph->n_tables : 1;
-}
 
 static void upload_drained(void *arg)
 {
@@ -1225,11 +1251,8 @@ static void inserted(void *arg, const struct ch_answer *answer)
     struct coord_write *write = arg;
     struct op *op = &write->op;
     write->upload = NULL;
-    /* X-ClickHouse-Summary of newer servers: {"read_rows":"2",…,"written_rows":"2",…}. */
-    static const char key[] = "\"written_rows\":\"";
-    const char *at = strstr(answer->summary, key);
-    write->rows_told = at != NULL;
-    write->rows_written = at ? strtoull(at + sizeof key - 1, NULL, 10) : 0;
+    if (!ch_answer_count(answer, "written_rows", &write->rows_written))
+        write->rows_written = WRITE_COUNT_UNKNOWN;
     bool missing = scratch_is_missing(write->scratch, answer);
     /* Retire the scratch table unless we learn what the INSERT left, or may still leave, in it. */
     write->retire = answer->code != CHXA_E_CLICKHOUSE_UNAVAILABLE;
@@ -1408,19 +1431,14 @@ static int link_table(struct coord_write *write, const struct filled *filled, st
     return code;
 }
 
-/* Compares our row count with ClickHouse's, which covers all tables of the INSERT. This only works
- * for plain MergeTree: other engines may collapse or drop rows. */
 static int check_rows(struct coord_write *write, struct error *error)
 {
-    uint64_t rows = 0;
-    bool exact = write->rows_told;
-    for (size_t i = 0; i < n_filled(write); i++) {
-        struct filled filled = filled_at(write, i);
-        exact = exact && strcmp(filled.table->engine, "MergeTree") == 0;
-        rows += filled.entry->rows;
-    }
-    return exact && rows != write->rows_written ? scratch_tampered(write->scratch, "changed", error)
-                                                : 0;
+    uint64_t *rows = mem_array(n_filled(write), sizeof *rows);
+    for (size_t i = 0; i < n_filled(write); i++)
+        rows[i] = filled_at(write, i).entry->rows;
+    bool fit = write_count_rows(write->graph, rows, write->rows_written, &write->rows_read);
+    free(rows);
+    return fit ? 0 : scratch_tampered(write->scratch, "changed", error);
 }
 
 /* On a worker thread: touches only this write and its own scratch tables' directories. */
@@ -1642,7 +1660,8 @@ static void reply_what(const struct coord_write *write, struct chxa_write *shown
                            ? json_object()
                            : share_answer(txn, write->target, write->graph, write->write_id,
                                           batch_rules_graph_joins(write->graph) &&
-                                              forward_joins(write->forward));
+                                              forward_joins(write->forward),
+                                          write->rows_read);
         return;
     }
     reply->write = find_write(txn, write->write_id);

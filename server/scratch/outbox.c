@@ -13,11 +13,12 @@
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
-#define SHARD_COLUMN "_chxa_shard"
+#define STATE "AggregateFunction"
 
 bool outbox_in(const struct view_graph *graph)
 {
@@ -63,20 +64,46 @@ static void put_shard(const struct ch_table *table, struct buf *sql)
 void outbox_put_shard_column(const struct ch_table *table, struct buf *sql)
 {
     put_shard(table, sql);
-    buf_puts(sql, " AS " SHARD_COLUMN);
+    buf_puts(sql, " AS " OUTBOX_SHARD_COLUMN);
+}
+
+/* A state's type names its version unless that is 0, but a CREATE without one takes the newest. */
+static void put_structure(const struct ch_table *table, const struct ch_caps *caps, struct buf *sql)
+{
+    const char *text = table->structure;
+    struct insert_lexer lexer = {.text = text, .len = strlen(text)};
+    size_t copied = 0, depth = 0, inner_until = 0;
+    for (struct token token = insert_lexer_next(&lexer);
+         caps->converts_native && token.kind != TOKEN_END && token.kind != TOKEN_ERROR;
+         token = insert_lexer_next(&lexer)) {
+        depth += token_is_char(&lexer, &token, '(');
+        depth -= token_is_char(&lexer, &token, ')');
+        if (token_is_char(&lexer, &token, ')') && depth < inner_until)
+            inner_until = 0;
+        if (inner_until || !token_is_word(&lexer, &token, STATE) || text[token.end] != '(')
+            continue;
+        inner_until = depth + 1; /* the types of its arguments store nothing */
+        if (!isdigit((unsigned char)text[token.end + 1])) {
+            buf_append(sql, text + copied, token.end + 1 - copied);
+            buf_puts(sql, "0, ");
+            copied = token.end + 1;
+        }
+    }
+    buf_puts(sql, text + copied);
 }
 
 void outbox_put_create(const struct ch_table *table, const struct ch_caps *caps,
                        const struct scratch *outbox, struct buf *sql)
 {
     bool splits = table->route->n_shards > 1;
-    sql_put(sql, "CREATE TABLE %t (%s", outbox->database, outbox->name, table->structure);
+    sql_put(sql, "CREATE TABLE %t (", outbox->database, outbox->name);
+    put_structure(table, caps, sql);
     if (splits) {
-        buf_puts(sql, ", " SHARD_COLUMN " UInt32 MATERIALIZED ");
+        buf_puts(sql, ", " OUTBOX_SHARD_COLUMN " UInt32 MATERIALIZED ");
         put_shard(table, sql);
     }
     sql_put(sql, ") ENGINE = MergeTree%s ORDER BY tuple() SETTINGS %s",
-            splits ? " PARTITION BY " SHARD_COLUMN : "", caps->scratch_settings);
+            splits ? " PARTITION BY " OUTBOX_SHARD_COLUMN : "", caps->scratch_settings);
     if (caps->has_disks) /* the server's default for new tables may be object storage */
         buf_puts(sql, ", storage_policy = 'default'");
 }
@@ -106,6 +133,20 @@ static const char *type_of(const json_t *columns, const char *name)
 static bool loses_zone(const char *type)
 {
     return strncmp(type, "DateTime(", strlen("DateTime(")) == 0;
+}
+
+/* It also writes every aggregate state in version 0, which for sumMap has narrower sums. */
+static bool loses_version(const char *type)
+{
+    for (const char *at = type; (at = strstr(at, STATE "(")) != NULL; at++)
+        if (isdigit((unsigned char)at[strlen(STATE "(")]))
+            return true;
+    return false;
+}
+
+bool outbox_wraps(const struct ch_table *table)
+{
+    return loses_version(table->schema);
 }
 
 /* True if the function may give another value when it is called again for the same row. */
@@ -142,7 +183,7 @@ static bool key_can_be_checked(const char *key)
  * made a difference. */
 static void put_key_check(const struct ch_table *table, struct buf *sql)
 {
-    buf_puts(sql, " AND NOT throwIf(" SHARD_COLUMN " != ");
+    buf_puts(sql, " AND NOT throwIf(" OUTBOX_SHARD_COLUMN " != ");
     put_shard(table, sql);
     buf_puts(sql, ", 'A setting of the write or of its user changes the shard of a row. Write "
                   "without that setting. If it is session_timezone, you can also name a time zone "
@@ -150,7 +191,8 @@ static void put_key_check(const struct ch_table *table, struct buf *sql)
 }
 
 /* As in a direct INSERT, each shard computes its own MATERIALIZED columns. A shard needs a time's
- * zone to convert it to a Date or a String, so we wrap it in a type that changes only its name. */
+ * zone to convert it to a Date or a String, so we wrap it in a type that changes only its name.
+ * States go within a Dynamic, whose values Native leaves alone. */
 void outbox_put_select(const struct ch_table *table, const struct ch_caps *caps,
                        const struct scratch *outbox, const char *part, bool has_settings,
                        struct buf *sql)
@@ -162,7 +204,9 @@ void outbox_put_select(const struct ch_table *table, const struct ch_caps *caps,
         const char *name = table->columns[i];
         const char *type = type_of(columns, name);
         buf_puts(sql, i ? ", " : "SELECT ");
-        if (loses_zone(type))
+        if (loses_version(type))
+            sql_put(sql, "CAST(%i AS Dynamic) AS ", name);
+        else if (loses_zone(type))
             sql_put(sql, "CAST(%i AS SimpleAggregateFunction(any, %s)) AS ", name, type);
         sql_identifier(sql, name);
     }

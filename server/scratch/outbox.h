@@ -16,6 +16,8 @@
 #include "scratch/view_graph.h"
 #include "sql/insert_head.h"
 
+#define OUTBOX_SHARD_COLUMN "_chxa_shard"
+
 /* True if any table of the graph is Distributed. */
 bool outbox_in(const struct view_graph *graph);
 
@@ -27,6 +29,8 @@ const struct cluster_shard *outbox_shard(const struct ch_table *table, const cha
 void outbox_put_select(const struct ch_table *table, const struct ch_caps *caps,
                        const struct scratch *outbox, const char *part, bool has_settings,
                        struct buf *sql);
+/* True if that SELECT needs caps->create_params. */
+bool outbox_wraps(const struct ch_table *table);
 /* Appends the INSERT that takes those rows on a shard. Run it with caps->share_params. */
 void outbox_put_insert(const struct ch_table *table, struct buf *sql);
 

@@ -12,7 +12,7 @@
  * unknown outcome always leads to entry_retire, so a statement that still runs can only affect a
  * table that is never lent again.
  *
- * Threads: the loop's; only scratch_list runs on a worker, on tables that are lent.
+ * Threads: the loop's; only scratch_is_untouched and scratch_list run on a worker, on tables that are lent.
  */
 #include "scratch/scratch.h"
 
@@ -101,6 +101,7 @@ struct scratch_pool {
     void (*on_closed)(void *arg);
     void *closed_arg;
     uint64_t created, dropped;
+    struct part_watcher *watcher;
 };
 
 /* Called after every step. Serves waiting borrowers, and frees a closing pool once it is idle. */
@@ -221,6 +222,7 @@ static void entry_free(struct entry *entry)
         free(table->name);
         mem_free_texts(table->paths, table->n_paths);
         free(table->last.name);
+        part_watch_remove(table->watch);
     }
     free(entry->tables);
     view_graph_release(entry->graph);
@@ -495,6 +497,8 @@ int scratch_list(struct scratch *scratch, struct part_list *ret_parts, struct er
                               &parts, error);
     if (code == 0 && part_list_is_merged(&parts))
         code = scratch_tampered(scratch, "merged parts of", error);
+    if (code == 0 && parts.n_entries && part_watch_is_foreign(scratch->watch, &parts))
+        code = scratch_tampered(scratch, "added parts to", error);
     /* If the last part is gone, ClickHouse may have restarted its block numbers. */
     if (code == 0 && scratch->last.name &&
         !part_remains(&scratch->last, scratch->paths, scratch->n_paths))
@@ -511,6 +515,19 @@ int scratch_list(struct scratch *scratch, struct part_list *ret_parts, struct er
     scratch->n_parts += parts.n_entries;
     *ret_parts = parts;
     return 0;
+}
+
+bool scratch_is_untouched(const struct scratch_pool *pool, struct scratch *scratch)
+{
+    struct part_list parts = {0};
+    struct error ignored = {0};
+    if (scratch->watch == NULL)
+        scratch->watch = part_watch_add(pool->watcher, scratch->paths, scratch->n_paths);
+    bool is_untouched = part_watch_is_quiet(scratch->watch) ||
+                        (scratch_list(scratch, &parts, &ignored) == 0 && parts.n_entries == 0);
+    part_list_clear(&parts);
+    error_clear(&ignored);
+    return is_untouched;
 }
 
 static struct entry *entry_lent(const struct scratch_pool *pool, const struct scratch *scratch)
@@ -719,6 +736,7 @@ int scratch_pool_new(uv_loop_t *loop, struct ch_client *client, const struct scr
     pool->config = *config;
     pool->database = mem_strdup(config->database);
     pool->config.database = pool->database;
+    pool->watcher = part_watcher_new();
     if (getrandom(&pool->name_token, sizeof pool->name_token, 0) != sizeof pool->name_token)
         abort();
     TAILQ_INIT(&pool->entries);
@@ -740,6 +758,7 @@ static void handle_closed(uv_handle_t *handle)
         return;
     void (*on_closed)(void *arg) = pool->on_closed;
     void *arg = pool->closed_arg;
+    part_watcher_free(pool->watcher);
     free(pool->database);
     free(pool);
     if (on_closed)

@@ -75,6 +75,9 @@ typedef void scratch_cb(void *arg, int code, struct error *error, struct scratch
 void scratch_acquire(struct scratch_pool *pool, struct view_graph *graph, scratch_cb *done,
                      void *arg);
 
+/* Call it on a worker thread before each INSERT, for each lent table. False: it has parts that no
+ * write has listed, as after a RESTORE, or cannot be read. Retire the tables then. */
+bool scratch_is_untouched(const struct scratch_pool *pool, struct scratch *scratch);
 /* Lists the parts that the last INSERT left in one lent table, sorted by block; the next call
  * starts after them. Call it on a worker thread, after the INSERT definitely succeeded or failed.
  * IO_FAILED: the parts cannot be determined, so retire the tables. */

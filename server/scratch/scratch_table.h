@@ -6,6 +6,7 @@
 #define CHXA_SCRATCH_SCRATCH_TABLE_H
 
 #include "staging/part_files.h"
+#include "staging/part_watch.h"
 
 /* One scratch table. The pool lends an array of them, in the order of the graph's tables. The write
  * inserts into the first, and the views insert into the others. */
@@ -20,6 +21,7 @@ struct scratch {
     int64_t metadata_version; /* the target's, when it had this structure */
     struct part_entry last;   /* the part with the highest block; no name: no parts yet */
     size_t n_parts;           /* created so far */
+    struct part_watch *watch; /* NULL until its first write */
 };
 
 /* True if any pool, past or present, may have made a table of that name. Pure. */

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Compares the rows in an INSERT's parts with the number that ClickHouse reports, and finds out how
+ * many rows the INSERT has read. Private to server/op. Pure.
+ *
+ * ClickHouse reports one number for all tables of the INSERT. It counts before an engine combines
+ * rows, and also those for a Null table. So parts never have more, and often have as many.
+ */
+#ifndef CHXA_OP_WRITE_COUNT_H
+#define CHXA_OP_WRITE_COUNT_H
+
+#include "scratch/view_graph.h"
+
+#define WRITE_COUNT_UNKNOWN ((uint64_t)INT64_MAX)
+
+/* Bounds on the rows that an INSERT has read. */
+struct write_count {
+    uint64_t least, most;
+};
+
+/* rows: those in the parts, for each table of the graph. written: ClickHouse's number, or
+ * WRITE_COUNT_UNKNOWN. False: they do not fit. */
+bool write_count_rows(const struct view_graph *graph, const uint64_t *rows, uint64_t written,
+                      struct write_count *ret_read);
+
+#endif
