@@ -15,10 +15,12 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_bytes.h"
 #include "ch/table_disks.h"
 #include "ch/table_file.h"
 #include "ch/table_schema.h"
 #include "proto/member.h"
+#include "proto/text.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 
@@ -64,6 +66,7 @@ struct loading {
     bool skips_volumes;
     /* Only a replica needs the metadata version, which adds half to the query's time. */
     bool asks_version;
+    bool in_hex;     /* the first answer has lost bytes, see ch_bytes.h */
     bool woken;      /* we have made ClickHouse load the table */
     bool has_secret; /* ClickHouse has hidden a piece of the definition */
     /* UUID of the table that rows were staged for, or else of the cached table. "": the table had
@@ -217,6 +220,8 @@ static char *load_sql(const struct ch_caps *caps, struct loading *const *loading
     const char *database = loadings[0]->table.database, *name = loadings[0]->table.table;
     bool with_version = caps->has_metadata_version && n == 1 && loadings[0]->asks_version;
     struct buf sql = {0};
+    if (loadings[0]->in_hex)
+        buf_puts(&sql, "SELECT kind, arrayMap(x -> hex(x), texts), database, name FROM (");
     /* Read system.tables only once: it is the slow part. */
     sql_put(&sql,
             "SELECT row.1 AS kind, row.2 AS texts, database, name FROM (SELECT database, name,"
@@ -250,7 +255,7 @@ static char *load_sql(const struct ch_caps *caps, struct loading *const *loading
         put_which(&sql, loadings, n, "table");
         buf_puts(&sql, " AND match(command, '^[(]?RENAME COLUMN ')");
     }
-    buf_puts(&sql, " FORMAT JSONCompact");
+    buf_puts(&sql, loadings[0]->in_hex ? ") FORMAT JSONCompact" : " FORMAT JSONCompact");
     return buf_take(&sql);
 }
 
@@ -507,6 +512,10 @@ static int read_rows(struct loading *loading, const json_t *rows)
 {
     struct ch_table *table = &loading->table;
     const json_t *texts = row_of(rows, "table");
+    if (!chxa_utf8_valid(table->database) || !chxa_utf8_valid(table->table))
+        return error_set(&loading->error, CHXA_E_TARGET_UNSUPPORTED,
+                         "rows for %s.%s cannot be staged, that name is not UTF-8: rename it",
+                         table->database, table->table);
     if (texts == NULL)
         return refuse_missing(loading);
     table->n_views = strtoul(member_at(row_of(rows, "views"), 0), NULL, 10);
@@ -915,8 +924,15 @@ static void table_answered(void *arg, const struct ch_answer *answer)
         loaded(loading);
         return;
     }
+    if (!loading->in_hex && ch_bytes_are_lost(answer)) {
+        loading->in_hex = true;
+        load_alone(loading);
+        return;
+    }
     json_t *root = json_loadb(answer->body, answer->body_bytes, JSON_ALLOW_NUL, NULL);
     const json_t *rows = json_object_get(root, "data");
+    if (loading->in_hex)
+        ch_bytes_decode(rows, 1, CH_BYTES_ESCAPED);
     if (!loading->asks_version && needs_version(loading, rows))
         load_with_version(loading);
     else
@@ -959,6 +975,8 @@ static void several_answered(void *arg, const struct ch_answer *answer)
             loading->code =
                 error_set(&loading->error, answer->code, "%s", error_message(answer->error));
             loaded(loading);
+        } else if (ch_bytes_are_lost(answer)) {
+            load_alone(loading);
         } else if (needs_version(loading, own)) {
             load_with_version(loading);
         } else {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See mirror.h. All statements are built first, then run in sequence. Next the graph is reloaded,
- * because a copy is useless if its original was altered meanwhile. That check is reliable:
+ * See mirror.h. All statements are built first, then run in sequence, and the copies are compared
+ * with their originals (mirror_compare.h). Next the graph is reloaded, because a copy is useless if its original was altered meanwhile. That check is reliable:
  * ClickHouse changes a table's structure and its ALTER count together, and the count only grows.
  * Finally a query fetches the directories of the copies, and a worker thread syncs them.
  *
@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "proto/member.h"
+#include "scratch/mirror_compare.h"
 #include "scratch/outbox.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
@@ -45,6 +46,8 @@ struct making {
     size_t n_statements, at, n_sent;
     struct error refusal; /* why ClickHouse refused a copy; the cause may be an ALTER */
     int refusal_number;
+    char *difference;      /* between a copy and its original; the cause may be an ALTER, too */
+    char **view_databases; /* of the views' copies */
     uv_work_t work;
     struct error sync_error;
 };
@@ -273,7 +276,9 @@ static void add_grant_checks(struct making *making)
 
 static void making_end(struct making *making, int code, struct error *error, struct view_graph *now)
 {
+    mem_free_texts(making->view_databases, making->params.graph->n_views);
     making->done(making->arg, code, error, now);
+    free(making->difference);
     for (size_t i = 0; i < making->n_statements; i++) {
         free(making->statements[i].sql);
         free(making->statements[i].fallback);
@@ -498,11 +503,17 @@ static void graph_loaded(void *arg, int code, struct error *error, struct view_g
     struct making *making = arg;
     const struct view_graph *graph = making->params.graph;
     bool same = code == 0 && strcmp(now->shape, graph->shape) == 0;
-    if (same && making->refusal.code == 0) {
+    if (same && making->refusal.code == 0 && making->difference == NULL) {
         ask_paths(making);
         return;
     }
-    if (same)
+    if (same && making->difference)
+        error_set(error, graph->n_views ? CHXA_E_TARGET_HAS_VIEWS : CHXA_E_TARGET_UNSUPPORTED,
+                  "rows for %s.%s cannot be staged: %s, so they could differ from an INSERT's. "
+                  "Look for a name that is not UTF-8, and for settings of chxad's account that "
+                  "change a CREATE",
+                  graph->tables[0].database, graph->tables[0].table, making->difference);
+    else if (same)
         tell_refusal(making, error);
     if (code == 0 && !same && check_altered(graph, now, error) == 0)
         making_end(making, 0, error, now);
@@ -524,6 +535,55 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
         view_graph_load(params->client, params->tables, params->caps, table, params->graph,
                         params->timeout_ms, graph_loaded, making);
     }
+}
+
+static void load_again(struct making *making)
+{
+    const struct mirror_params *params = &making->params;
+    const struct ch_table *root = &params->graph->tables[0];
+    bool failed = making->refusal.code || making->difference;
+    table_cache_load(params->tables, params->caps, failed ? TABLE_ANEW : TABLE_KNOWN,
+                     root->database, root->table, root->schema, params->timeout_ms, table_loaded,
+                     making);
+}
+
+/* ---- comparing the copies with their originals ---- */
+
+static struct mirror_copies copies_of(const struct making *making)
+{
+    const struct view_graph *graph = making->params.graph;
+    /* The first database's name begins all others. */
+    return (struct mirror_copies){making->params.caps, graph, making->copies,
+                                  making->view_databases,
+                                  graph->n_views ? making->copies[0].database : NULL};
+}
+
+static void compare_answered(void *arg, const struct ch_answer *answer)
+{
+    struct making *making = arg;
+    json_t *root = answer->code ? NULL : json_loadb(answer->body, answer->body_bytes, 0, NULL);
+    const json_t *rows = json_object_get(root, "data");
+    const struct mirror_copies copies = copies_of(making);
+    if (answer->code == 0 && !json_is_array(rows))
+        error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "ClickHouse's answer about the scratch tables is not the JSON asked for");
+    if (json_is_array(rows)) {
+        making->difference = mirror_compare(&copies, rows);
+        load_again(making);
+    } else {
+        making_end(making, answer->error->code, answer->error, NULL);
+    }
+    json_decref(root);
+}
+
+static void compare(struct making *making)
+{
+    const struct mirror_copies copies = copies_of(making);
+    struct buf sql = {0};
+    mirror_compare_put_sql(&copies, &sql);
+    ch_ask_tables(making->params.client, buf_str(&sql), making->params.timeout_ms, compare_answered,
+                  making);
+    buf_clear(&sql);
 }
 
 /* ---- running ---- */
@@ -566,7 +626,6 @@ static void answered(void *arg, const struct ch_answer *answer)
 {
     struct making *making = arg;
     const struct mirror_params *params = &making->params;
-    const struct ch_table *root = &params->graph->tables[0];
     bool rejected = answer->code == CHXA_E_CLICKHOUSE_REJECTED;
     bool no_database = answer->ch_code == CH_UNKNOWN_DATABASE;
     *params->running = NULL;
@@ -598,13 +657,12 @@ static void answered(void *arg, const struct ch_answer *answer)
     }
     if (rejected && falls_back(making))
         return;
-    if (!rejected && ++making->at < making->n_statements) {
+    if (rejected)
+        load_again(making);
+    else if (++making->at < making->n_statements)
         run_statement(making);
-        return;
-    }
-    table_cache_load(params->tables, params->caps, rejected ? TABLE_ANEW : TABLE_KNOWN,
-                     root->database, root->table, root->schema, params->timeout_ms, table_loaded,
-                     making);
+    else
+        compare(making);
 }
 
 static void run_statement(struct making *making)
@@ -648,6 +706,9 @@ void mirror_make(const struct mirror_params *params, struct scratch *ret_copies,
     }
     for (size_t i = 0; i < graph->n_tables; i++)
         add_table(making, i);
+    making->view_databases = mem_array(graph->n_views, sizeof *making->view_databases);
+    for (size_t i = 0; i < graph->n_views; i++)
+        making->view_databases[i] = copy_of(making, graph->views[i].database);
     add_views(making);
     add_grant_checks(making);
     making->at = graph->n_views == 0; /* skip CREATE DATABASE for the scratch database */

@@ -9,6 +9,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_bytes.h"
 #include "ch/table_file.h"
 #include "proto/member.h"
 #include "sql/sql.h"
@@ -45,7 +46,8 @@ struct graph_load {
     struct slot *slots;
     size_t n_loading;
     uv_work_t work;
-    bool anew; /* the walk was restarted, because a view may be dropped between two queries */
+    bool anew;   /* the walk was restarted, because a view may be dropped between two queries */
+    bool in_hex; /* an answer has lost bytes, see ch_bytes.h */
     int code;
     struct error error;
 };
@@ -275,6 +277,8 @@ static bool source_at(const struct graph_load *load, size_t i, const char **ret_
 /* Handles a view that is listed as a dependency, but is missing from system.tables. */
 static int view_hidden(struct graph_load *load, const char *database, const char *name)
 {
+    if (load->anew && (ch_bytes_may_lack(database) || ch_bytes_may_lack(name)))
+        return refuse(load, database, name, "whose name is not UTF-8", "");
     if (load->anew)
         return refuse(load, database, name,
                       "which chxad's ClickHouse account cannot see: GRANT SHOW TABLES ON *.* to it",
@@ -495,6 +499,7 @@ static void load_secrets(struct graph_load *load)
 /* ---- queries ---- */
 
 static void step(struct graph_load *load);
+static void ask(struct graph_load *load);
 
 static void note_missing(struct graph_load *load)
 {
@@ -515,7 +520,14 @@ static void definitions_answered(void *arg, const struct ch_answer *answer)
         load_end(load);
         return;
     }
+    if (!load->in_hex && ch_bytes_are_lost(answer)) {
+        load->in_hex = true;
+        ask(load);
+        return;
+    }
     json_t *root = json_loadb(answer->body, answer->body_bytes, JSON_ALLOW_NUL, NULL);
+    if (load->in_hex)
+        ch_bytes_decode(json_object_get(root, "data"), CREATE, CH_BYTES_ESCAPED);
     /* If two rows have the same name, the first one wins. */
     if (json_array_extend(load->definitions, json_object_get(root, "data")))
         load->code = error_set(&load->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
@@ -547,10 +559,11 @@ static void ask(struct graph_load *load)
     const char *made = "toString(metadata_modification_time)";
     sql_put(&sql,
             "SELECT database, name, %s, if(match(%s, '[1-9a-f]'), %s, %s),"
-            " create_table_query, arraySort(arrayMap((d, t) -> [d, t], dependencies_database,"
+            " %s, arraySort(arrayMap((d, t) -> [d, t], dependencies_database,"
             " dependencies_table))"
             " FROM system.tables WHERE database IN (",
-            uuid, uuid, uuid, made);
+            uuid, uuid, uuid, made,
+            load->in_hex ? "hex(create_table_query)" : "create_table_query");
     put_names(&sql, load, 0);
     buf_puts(&sql, ") AND name IN (");
     put_names(&sql, load, 1);

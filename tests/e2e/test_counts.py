@@ -89,7 +89,7 @@ def test_statements_after_an_alter(engine, client, xid, warm_table):
     transaction(client, warm_table, xid, 2)
     sent = counters(client, "clickhouse_statements_total") - before
     # The definition at the first write, the new scratch table's folder, and the views at the prepare.
-    assert sent == {"select": 3, "insert": 2, "alter": 1, "create": 1}
+    assert sent == {"select": 4, "insert": 2, "alter": 1, "create": 1}  # one compares the copy with the table
 
 
 def store_costs(client, work):
@@ -157,7 +157,8 @@ KINDS = {
     # A file is looked at for its size; of the scratch table's parts the new one and one other; and the table's definition
     # at each later write, before the decision, before the parts are moved, right before the ATTACH and behind it.
     "stat": (("stat", "lstat", "fstat", "newfstatat", "statx"), 58, 36.5),
-    "all": (None, 610, 180),
+    # Among them the reads that tell which parts have come into the scratch table, before and after the INSERT.
+    "all": (None, 610, 187),
 }
 # Not among all: how often a thread waits, or asks in vain whether something has come, is up to the machine's load.
 WAITS = ("futex", "epoll_wait", "epoll_pwait", "epoll_ctl", "poll", "recvfrom", "sched_yield", "restart_syscall")

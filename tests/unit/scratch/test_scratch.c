@@ -18,7 +18,8 @@
 
 #define TIMEOUT_MS 400u
 /* Where a copy is, the pool asks so. */
-#define COPY "database IN ('chxa') AND name IN ('"
+#define COPY     "database IN ('chxa') AND name IN ('"
+#define COMPARED "database IN ('d', 'chxa') AND name IN ('t', '"
 
 /* ---- the fake ---- */
 
@@ -114,6 +115,14 @@ static void serve(struct connection *connection, const char *statement)
         copy += strlen(COPY);
         snprintf(paths, sizeof paths, "{\"data\": [[\"chxa\", \"%.*s\", [\"%s/data/copy/\"]]]}",
                  (int)strcspn(copy, "'"), copy, folder);
+        act.body = paths;
+    }
+    if (strstr(statement, COMPARED)) {
+        const char *name = strstr(statement, COMPARED) + strlen(COMPARED);
+        snprintf(paths, sizeof paths,
+                 "{\"data\": [[\"column\", \"d\", \"t\", [\"6B\"]], [\"column\", \"chxa\", "
+                 "\"%.*s\", [\"6B\"]]]}",
+                 (int)strcspn(name, "'"), name);
         act.body = paths;
     }
     if (strstr(statement, "system.processes"))

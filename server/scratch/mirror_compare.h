@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Compares the copies of a graph with their originals, once, before they get any rows. ClickHouse
+ * prints both in one answer, as hex. So whatever went wrong between reading a definition and
+ * creating its copy shows here, also if chxad has misread it.
+ *
+ *   a table  its columns with their defaults and TTLs, indexes, projections and constraints, and its
+ *            engine clause without replication and the settings that a scratch table overrides
+ *   a view   its SELECT
+ *
+ * Pure; any thread.
+ */
+#ifndef CHXA_SCRATCH_MIRROR_COMPARE_H
+#define CHXA_SCRATCH_MIRROR_COMPARE_H
+
+#include "scratch/scratch_table.h"
+#include "scratch/view_graph.h"
+
+#include <jansson.h>
+
+struct mirror_copies {
+    const struct ch_caps *caps;
+    const struct view_graph *graph;
+    const struct scratch *tables;
+    char *const *view_databases; /* of each view's copy */
+    const char *mirror;          /* how the names of the mirror's databases begin; or NULL */
+};
+
+/* Appends the query. Its format is JSONCompact. */
+void mirror_compare_put_sql(const struct mirror_copies *copies, struct buf *sql);
+
+/* rows: the answer's, which are changed. Returns NULL if all are equal, or else a malloc'd sentence.
+ * It quotes no definition, because the caller may not be allowed to see it. */
+char *mirror_compare(const struct mirror_copies *copies, const json_t *rows);
+
+#endif
