@@ -125,6 +125,8 @@ static void grant_database(struct exam *exam, const char *database)
 {
     finding_grant(exam->finding, "GRANT SELECT, INSERT, dictGet ON %i.* TO %i", database,
                   exam->coord->config->clickhouse_user);
+    finding_grant(exam->finding, "GRANT OPTIMIZE, SYSTEM MERGES ON %i.* TO %i", database,
+                  exam->coord->config->clickhouse_user);
 }
 
 /* ---- the table and its views ---- */
