@@ -5,6 +5,8 @@
 #include "load_csv.h"
 
 #include "load_dialect.h"
+#include "load_frame.h"
+#include "load_gap.h"
 #include "load_skim.h"
 
 #include <ctype.h>
@@ -17,8 +19,7 @@
 #define PAUSE_ROWS_MAX   4096U
 #define WORTHWHILE_BYTES 2048U
 
-/* A new spelling, with its delimiter, adds at most so much to a field. */
-#define GROWTH_BYTES 16U
+#define NULL_BYTES_MAX 15U
 
 /* ---- opening ---- */
 
@@ -36,6 +37,20 @@ static bool looks_binary(const struct load_field *field)
     return false;
 }
 
+/* False if arrays and maps have other quotes than in TSV. */
+static bool reads_brackets(const struct load_csv *csv)
+{
+    return csv->layout.dialect.quoting != LOAD_BOTH_QUOTES &&
+           !load_setting_is_on(
+               load_table_setting(&csv->reading->table, "input_format_csv_arrays_as_nested_csv"));
+}
+
+static void allow_bytes(struct load_column *column)
+{
+    column->is_binary = true;
+    column->kind = column->kind == LOAD_TEXT ? LOAD_BYTES : column->kind;
+}
+
 static void describe_fields(struct load_csv *csv)
 {
     const struct load_layout *layout = &csv->layout;
@@ -46,8 +61,10 @@ static void describe_fields(struct load_csv *csv)
         struct load_column *column = &csv->fields[i].column;
         if (layout->columns[i] != LOAD_NO_COLUMN)
             *column = csv->reading->table.columns[layout->columns[i]];
-        if (layout->columns[i] == LOAD_NO_COLUMN || (is_binary && column->kind == LOAD_TEXT))
-            column->kind = LOAD_BYTES;
+        if (column->kind == LOAD_NESTED && !reads_brackets(csv))
+            column->kind = LOAD_TEXT;
+        if (layout->columns[i] == LOAD_NO_COLUMN || is_binary)
+            allow_bytes(column);
     }
     struct load_sample sample = load_sample_start(csv->text, layout->dialect);
     /* Bytes that are no table at all could fit a detected delimiter by chance. */
@@ -56,8 +73,9 @@ static void describe_fields(struct load_csv *csv)
                     delimiter == (csv->format.family == LOAD_CSV ? ',' : '\t');
     while (encoding == NULL && is_table && load_sample_next(&sample, SIZE_MAX))
         for (size_t i = 0; i < layout->width && i < sample.record.n; i++)
-            if (csv->fields[i].column.kind == LOAD_TEXT && looks_binary(&sample.record.fields[i]))
-                csv->fields[i].column.kind = LOAD_BYTES;
+            if (load_column_needs_utf8(&csv->fields[i].column) &&
+                looks_binary(&sample.record.fields[i]))
+                allow_bytes(&csv->fields[i].column);
     load_sample_end(&sample);
 }
 
@@ -116,19 +134,35 @@ static bool is_format_setting_on(const struct load_csv *csv, const char *name)
         load_table_setting(&csv->reading->table, tool_printf("input_format_%s_%s", format, name)));
 }
 
+static void plan_gaps(struct load_csv *csv)
+{
+    const struct load_table *table = &csv->reading->table;
+    struct load_notation *notation = &csv->notation;
+    const char *format = notation->syntax == LOAD_IN_TSV ? "tsv" : "csv";
+    const char *name = tool_printf("format_%s_null_representation", format);
+    const char *null = load_table_setting(table, name);
+    const char *sent = null && !table->is_old ? null : "\\N";
+    name = tool_printf("input_format_%s_empty_as_default", format);
+    const char *empty = load_table_setting(table, name);
+    notation->sent_null = strlen(sent) <= NULL_BYTES_MAX ? sent : NULL;
+    notation->reads_empty =
+        empty ? load_setting_is_on(empty) : notation->syntax == LOAD_IN_CSV && !table->is_old;
+    notation->ignores_defaults = load_table_given(table, name) && !notation->reads_empty;
+    if (notation->is_earlier)
+        return;
+    notation->null = null && strcmp(null, "\\N") != 0 ? null : NULL;
+    csv->own_null = table->is_old ? notation->null : NULL;
+}
+
 static void plan_checks(struct load_csv *csv)
 {
     const struct load_reading *reading = csv->reading;
     const struct load_text *text = csv->text;
     bool is_tsv = load_dialect_is_tsv(&csv->layout.dialect);
-    const char *null =
-        load_table_setting(&reading->table, is_tsv ? "format_tsv_null_representation"
-                                                   : "format_csv_null_representation");
-    null = null ? null : "\\N";
     csv->notation = reading->notation;
-    csv->notation.sent_null = strlen(null) < GROWTH_BYTES ? null : NULL;
-    csv->notation.empty_is_null =
-        (is_tsv || reading->table.is_old) && !is_format_setting_on(csv, "empty_as_default");
+    csv->notation.syntax = is_tsv ? LOAD_IN_TSV : LOAD_IN_CSV;
+    csv->notation.needs_plain_digits = is_tsv;
+    plan_gaps(csv);
     csv->allows_widths = is_format_setting_on(csv, "allow_variable_number_of_columns");
     csv->defaults_bad_values = is_format_setting_on(csv, "use_default_on_bad_values");
     csv->doubts_points = reading->notation.decimal_comma && reading->has_several &&
@@ -147,13 +181,19 @@ bool load_csv_open(struct load_csv *csv, const struct load_reading *reading,
     plan_output(csv);
     plan_checks(csv);
     load_strays_init(&csv->strays, reading, &csv->layout);
-    bool may_skim = !csv->rewrites_all && !csv->doubts_escapes && !reading->is_thorough;
+    bool may_skim =
+        !csv->rewrites_all && !csv->doubts_escapes && !csv->own_null && !reading->is_thorough;
     csv->skims_at = may_skim ? LOAD_SUMMED_ROWS : UINT64_MAX;
     return true;
 }
 
 void load_csv_close(struct load_csv *csv)
 {
+    for (size_t i = 0; csv->fields && i < csv->layout.width; i++) {
+        load_bytes_free(&csv->fields[i].unescaped);
+        load_bytes_free(&csv->fields[i].room);
+    }
+    load_nested_free(&csv->nested);
     free(csv->record.fields);
     *csv = (struct load_csv){0};
 }
@@ -237,22 +277,83 @@ static enum outcome check_tsv(struct load_csv *csv, const struct load_field *fie
     return has_stray ? REWRITE : COPY;
 }
 
-static enum outcome refuse_value(struct load_csv *csv, size_t i, struct load_fault *fault)
+/* Shows a value in quotes as it is meant, with each doubled quote once. */
+static void undouble(struct load_value *value, char quote)
+{
+    char *text = tool_alloc(value->len + 1);
+    size_t n = 0;
+    for (size_t i = 0; i < value->len; i += value->at[i] == quote ? 2 : 1)
+        text[n++] = value->at[i];
+    value->at = text;
+    value->len = n;
+}
+
+static enum outcome refuse_value(struct load_csv *csv, size_t i, uint64_t line,
+                                 struct load_fault *fault)
 {
     struct load_field *field = &csv->record.fields[i];
     struct load_value *value = &csv->fields[i].value;
-    if (csv->defaults_bad_values && !value->is_ambiguous && !memchr(field->at, ',', field->len)) {
+    const struct load_column *column = &csv->fields[i].column;
+    if (csv->defaults_bad_values && !value->is_ambiguous && !memchr(field->at, ',', field->len) &&
+        (!column->lacks_zero || column->has_default)) {
         *field = (struct load_field){.at = ""};
         return REWRITE;
     }
+    const char *advice = load_gap_advice(&csv->notation, column, field->at, field->len);
     if (csv->strays.rows == 1 && csv->layout.header_line == 0 && value->advice == NULL)
-        value->advice = "if the line is a header, its names must be the table's. To load by "
-                        "position, pass over it with --skip-lines";
+        value->advice = tool_printf("if the line is a header, its names must be the table's. To "
+                                    "load by position, pass over it with --skip-lines%s%s",
+                                    advice ? ". Or, " : "", advice ? advice : "");
+    else if (advice)
+        value->advice = value->advice ? tool_printf("%s. Or, %s", value->advice, advice) : advice;
     if (csv->strays.totals_line == csv->text->line)
         value->problem = tool_printf("%s; the line looks like totals", value->problem);
-    load_value_refuse(&csv->fields[i].column, field->at, field->len, value,
-                      load_text_line_of(csv->text, field->at), fault);
+    if (field->quote)
+        undouble(value, field->quote);
+    load_value_refuse(column, value, line, fault);
     return value->is_ambiguous ? REFUSE : BAD_ROW;
+}
+
+/* Writes "a \"b\"" as "a ""b""". */
+static bool unescape(struct load_csv *csv, size_t i, struct load_fault *fault)
+{
+    struct load_field *field = &csv->record.fields[i];
+    struct load_bytes *text = &csv->fields[i].unescaped;
+    text->len = 0;
+    char *to = load_bytes_reserve(text, field->len);
+    for (const char *at = field->at, *end = at + field->len; at < end; at++) {
+        bool is_escaped = *at == '\\';
+        at += is_escaped;
+        if (is_escaped && *at != '\r' && *at != '\n' && *at != '"' && *at != '\\' && *at != '0')
+            return load_refuse(fault, load_text_line_of(csv->text, at),
+                               "in a file with \\\" for a quote, write a backslash as \\\\",
+                               "\"%s\" has an unknown escape", load_excerpt(field->at, field->len));
+        if (is_escaped && *at == '"')
+            *to++ = '"';
+        *to++ = (char)(is_escaped && *at == '0' ? 0 : *at);
+    }
+    text->len = (size_t)(to - text->data);
+    load_bytes_seal(text);
+    field->at = text->data;
+    field->len = (uint32_t)text->len;
+    return true;
+}
+
+static enum outcome respell(struct load_csv *csv, struct load_field *field,
+                            const struct load_value *value)
+{
+    bool is_tsv = csv->notation.syntax == LOAD_IN_TSV;
+    bool may_quote = !is_tsv && csv->layout.dialect.quoting != LOAD_NO_QUOTES;
+    if (value->form != LOAD_QUOTED)
+        field->quote = 0;
+    if (may_quote && !field->quote &&
+        (value->form == LOAD_QUOTED || memchr(value->at, csv->delimiter, value->len)))
+        field->quote = '"';
+    field->at = value->at;
+    field->len = (uint32_t)value->len;
+    field->has_escapes = false;
+    csv->is_mended = csv->is_mended || value->is_mended;
+    return REWRITE;
 }
 
 static enum outcome check_field(struct load_csv *csv, size_t i, struct load_fault *fault)
@@ -260,31 +361,46 @@ static enum outcome check_field(struct load_csv *csv, size_t i, struct load_faul
     struct load_field *field = &csv->record.fields[i];
     const struct load_column *column = &csv->fields[i].column;
     struct load_value *value = &csv->fields[i].value;
-    if (column->kind == LOAD_TEXT && field->is_high &&
+    const char *begin = field->at;
+    enum load_quoting quoting = csv->layout.dialect.quoting;
+    if (field->is_high && load_column_needs_utf8(column) &&
         !load_text_check(csv->text, field->at, field->len, fault))
         return REFUSE;
-    if (column->kind <= LOAD_BYTES) {
-        bool is_text = column->is_string && column->kind == LOAD_TEXT;
-        return is_text && csv->layout.dialect.quoting == LOAD_ESCAPES ? check_tsv(csv, field, fault)
-                                                                      : COPY;
-    }
+    bool is_escaped = quoting == LOAD_BACKSLASHES && field->has_escapes;
+    if (is_escaped && !unescape(csv, i, fault))
+        return REFUSE;
+    if (column->is_string && column->kind == LOAD_TEXT && quoting == LOAD_ESCAPES)
+        return check_tsv(csv, field, fault);
     enum load_verdict verdict =
-        load_value_check(&csv->notation, column, field->at, field->len, false, value);
+        load_nested_check(&csv->nested, &csv->notation, column, field->at, field->len,
+                          field->quote ? LOAD_QUOTED : LOAD_BARE, &csv->fields[i].room, value);
     if (csv->doubts_points && column->kind == LOAD_REAL && memchr(field->at, '.', field->len) &&
         !memchr(field->at, ',', field->len)) {
-        *value = (struct load_value){.problem = "has a point, and the file shows no decimal comma",
+        *value = (struct load_value){.at = field->at,
+                                     .len = field->len,
+                                     .problem = "has a point, and the file shows no decimal comma",
                                      .advice = "load this file by itself: with --decimal-comma "
                                                "only if its points stand between thousands",
                                      .is_ambiguous = true};
         verdict = LOAD_VALUE_BAD;
     }
-    if (verdict != LOAD_VALUE_RESPELLED)
-        return verdict == LOAD_VALUE_GOOD ? COPY : refuse_value(csv, i, fault);
-    if (csv->notation.sent_null && strcmp(value->text, csv->notation.sent_null) == 0)
-        *field = (struct load_field){0}; /* in quotes, it would be text */
-    field->at = value->text;
-    field->len = (uint32_t)strlen(value->text);
-    return REWRITE;
+    if (verdict == LOAD_VALUE_BAD)
+        return refuse_value(csv, i, load_text_line_of(csv->text, begin), fault);
+    if (verdict == LOAD_VALUE_RESPELLED)
+        return respell(csv, field, value);
+    return is_escaped ? REWRITE : COPY;
+}
+
+/* Does for strings what the user's setting does on newer servers. */
+static bool takes_own_null(const struct load_csv *csv, size_t i)
+{
+    const struct load_column *column = &csv->fields[i].column;
+    struct load_field *field = &csv->record.fields[i];
+    if (!load_kind_is_free(column->kind) || field->quote || field->len != strlen(csv->own_null) ||
+        memcmp(field->at, csv->own_null, field->len) != 0)
+        return false;
+    *field = (struct load_field){.at = "\\N", .len = column->is_nullable ? 2 : 0};
+    return true;
 }
 
 static enum outcome refuse_width(struct load_csv *csv, struct load_fault *fault)
@@ -348,12 +464,37 @@ static bool swallows_rows(const struct load_csv *csv)
     return true;
 }
 
+/* The NUL bytes of a damaged file, or NULL. A few may be a string's own, and exports put the padding
+ * of a FixedString in quotes. */
+static const char *find_hole(const struct load_csv *csv)
+{
+    static const char nuls[256];
+    for (size_t i = 0; i < csv->record.n; i++) {
+        const struct load_field *field = &csv->record.fields[i];
+        const char *end = field->at + field->len;
+        if (i < csv->layout.width && csv->fields[i].column.is_binary &&
+            csv->layout.columns[i] != LOAD_NO_COLUMN)
+            continue;
+        const char *hole = memmem(field->at, field->len, nuls, field->quote ? sizeof nuls : 4);
+        if (hole || (field->len && end == load_text_end(csv->text) && end[-1] == '\0'))
+            return hole ? hole : end - 1;
+    }
+    return NULL;
+}
+
 static enum outcome check_record(struct load_csv *csv, struct load_fault *fault)
 {
     const struct load_record *record = &csv->record;
     const struct load_field *fields = record->fields;
     const size_t width = csv->layout.width;
     enum outcome outcome = COPY;
+    const char *hole = csv->has_nuls ? find_hole(csv) : NULL;
+    if (hole) {
+        load_text_refuse_nuls(csv->text, hole, fault);
+        return BAD_ROW;
+    }
+    if (csv->layout.has_rule && load_frame_is_end(record, csv->strays.rows))
+        return SKIP;
     if (record->n != width || fields[0].len == 0 || (unsigned char)*fields[0].at <= ' ')
         outcome = check_shape(csv, fault);
     if (outcome >= SKIP)
@@ -371,7 +512,9 @@ static enum outcome check_record(struct load_csv *csv, struct load_fault *fault)
         return REFUSE;
     for (size_t i = 0; i < width && i < record->n; i++) {
         const struct load_field *field = &fields[i];
-        if (!field->is_high && !field->has_escapes && *field->at != '"' &&
+        if (csv->own_null && takes_own_null(csv, i))
+            outcome = REWRITE;
+        if (!field->is_high && !field->has_escapes && *field->at != '"' && field->quote != '\'' &&
             load_value_is_plain(&csv->notation, &csv->fields[i].column, field->at, field->len))
             continue;
         enum outcome own = check_field(csv, i, fault);
@@ -407,6 +550,14 @@ static bool refuse_split(struct load_csv *csv, enum load_split result, struct lo
     const char *excerpt = load_excerpt(record->quote, strcspn(record->quote, "\r\n"));
     const char *advice = "close the quote, and double those within a value. If quotes are plain "
                          "characters, say --setting format_csv_allow_double_quotes=0";
+    const char *end = result == LOAD_SPLIT_OPEN_QUOTE ? load_text_end(csv->text) : record->next;
+    if (csv->has_nuls && (result == LOAD_SPLIT_OPEN_QUOTE ? end[-1] : *end) == '\0')
+        return load_text_refuse_nuls(csv->text, end - 1, fault);
+    if (csv->layout.dialect.quoting == LOAD_BACKSLASHES)
+        advice = "close the quote, and put a backslash before those within a value";
+    else if (memmem(record->quote, (size_t)(end - record->quote), "\\\"", 2))
+        advice = "if \\\" is a quote within a value, as Spark and MySQL write it, say "
+                 "--backslash-quotes";
     if (result == LOAD_SPLIT_OPEN_QUOTE)
         return load_refuse(fault, line, advice, "a quote never ends: %s", excerpt);
     uint64_t last = load_text_line_of(csv->text, record->next);
@@ -455,8 +606,10 @@ static char *put_csv(char *to, const struct load_field *field, char delimiter)
 static void rewrite(const struct load_csv *csv, struct load_bytes *out)
 {
     const struct load_record *record = &csv->record;
-    size_t len = (size_t)(record->next - load_text_begin(csv->text));
-    char *to = load_bytes_reserve(out, 2 * len + csv->n_sent * GROWTH_BYTES);
+    size_t most = 0;
+    for (size_t i = 0; i < record->n; i++)
+        most += 2 * (size_t)record->fields[i].len + 3;
+    char *to = load_bytes_reserve(out, most);
     bool is_tsv = load_dialect_is_tsv(&csv->layout.dialect);
     for (size_t i = 0; i < csv->n_sent && i < record->n; i++) {
         const struct load_field *field = &record->fields[csv->order[i]];
@@ -483,7 +636,7 @@ static bool skim(struct load_csv *csv, struct load_rows *rows)
 {
     struct load_text *text = csv->text;
     size_t bytes = 0;
-    if (csv->strays.rows < csv->skims_at || rows->most)
+    if (csv->strays.rows < csv->skims_at || rows->most || csv->has_nuls)
         return false;
     size_t n = load_skim(csv, &bytes);
     bool is_wasted = bytes < WORTHWHILE_BYTES && text->window.len - text->at > 2 * WORTHWHILE_BYTES;
@@ -504,6 +657,8 @@ bool load_csv_read(struct load_csv *csv, struct load_rows *rows, struct load_fau
     struct load_record *record = &csv->record;
     const char *end = load_text_end(text);
     size_t run = text->at;
+    csv->has_nuls = !csv->notation.is_earlier &&
+                    memchr(load_text_begin(text), '\0', text->window.len - text->at);
     while (text->at < text->window.len && !load_rows_are_enough(rows)) {
         if (skim(csv, rows))
             continue;

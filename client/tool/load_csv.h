@@ -6,6 +6,7 @@
 #ifndef CHXA_TOOL_LOAD_CSV_H
 #define CHXA_TOOL_LOAD_CSV_H
 
+#include "load_nested.h"
 #include "load_rows.h"
 #include "load_skips.h"
 #include "load_strays.h"
@@ -13,6 +14,7 @@
 struct load_csv_field {
     struct load_column column; /* of kind LOAD_BYTES if it is spare, or holds binary strings */
     struct load_value value;
+    struct load_bytes unescaped, room; /* for values that are spelled anew */
 };
 
 struct load_csv {
@@ -23,10 +25,14 @@ struct load_csv {
     struct load_layout layout;
     struct load_record record;
     struct load_strays strays;
+    struct load_nested nested;
     struct load_skips skips;
     uint64_t good_rows;
-    bool doubts_points;                      /* --decimal-comma may be meant for other files */
-    bool doubts_escapes;                     /* TSV in an encoding that no database exports */
+    bool doubts_points;   /* --decimal-comma may be meant for other files */
+    bool doubts_escapes;  /* TSV in an encoding that no database exports */
+    const char *own_null; /* the user's text for NULL, if ClickHouse has no such setting */
+    bool has_nuls;        /* in the window */
+    bool is_mended;       /* ClickHouse might have misread a value */
     bool allows_widths, defaults_bad_values; /* by the user's settings */
     struct load_csv_field *fields;           /* kept (tool.h), like `order` */
     uint64_t skims_at, pause;                /* in rows: see load_skim.h */

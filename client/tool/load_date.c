@@ -4,6 +4,8 @@
  */
 #include "load_date.h"
 
+#include "load_time.h"
+
 #include <ctype.h>
 #include <stdio.h>
 
@@ -76,7 +78,7 @@ static enum load_verdict check_day(struct check *check, uint64_t year, uint64_t 
     return LOAD_VALUE_GOOD;
 }
 
-/* Checks what follows the day. Fractions and zones are left to ClickHouse. */
+/* Checks what follows the day, if load_time.h does not know it. The rest is left to ClickHouse. */
 static enum load_verdict check_clock(struct check *check)
 {
     bool is_strict = check->notation->is_old && !check->notation->reads_freely;
@@ -100,6 +102,35 @@ static enum load_verdict check_clock(struct check *check)
     return is_strict && (!is_full || len != 9) ? malformed(check) : LOAD_VALUE_GOOD;
 }
 
+/* Judges a day with all that follows it. False if that has no known form, but ClickHouse may read it. */
+static bool check_time(struct check *check, struct load_time time, enum load_verdict *ret_verdict)
+{
+    if (check->notation->is_earlier)
+        return false;
+    bool is_known = load_time_read_clock(check->at, check->end, &time);
+    if (check_day(check, time.year, time.month, time.day))
+        *ret_verdict = LOAD_VALUE_BAD;
+    else if (is_known && time.month)
+        *ret_verdict = load_time_send(check->notation, check->column, &time, check->value);
+    else if (check->notation->reads_freely && time.month)
+        return false;
+    else if (time.has_clock && check->column->kind == LOAD_TIME &&
+             isalpha((unsigned char)check->end[-1]))
+        *ret_verdict = bad(check, "has a zone that is no offset",
+                           "names have several meanings. Write Z, UTC or an offset such as +02:00");
+    else
+        *ret_verdict = malformed(check);
+    return true;
+}
+
+static struct load_time day_of(uint64_t year, uint64_t month, uint64_t day, bool is_exotic)
+{
+    return (struct load_time){.year = (unsigned)year,
+                              .month = (unsigned)month,
+                              .day = (unsigned)day,
+                              .is_exotic = is_exotic};
+}
+
 /* 31/01/2024 or 01/31/2024, which becomes 2024-01-31. */
 static enum load_verdict check_year_last(struct check *check, const struct part parts[3])
 {
@@ -113,6 +144,9 @@ static enum load_verdict check_year_last(struct check *check, const struct part 
     bool is_day_first = order == LOAD_ORDER_UNKNOWN ? first > 12 : order == LOAD_DAY_FIRST;
     uint64_t day = is_day_first ? first : second, month = is_day_first ? second : first;
     const char *rest = check->at;
+    enum load_verdict verdict;
+    if (check_time(check, day_of(parts[2].number, month, day, true), &verdict))
+        return verdict;
     if (check->end - rest > 64)
         return malformed(check);
     if (check_day(check, parts[2].number, month, day) || check_clock(check))
@@ -164,6 +198,10 @@ static enum load_verdict check_count(struct check *check, struct part part, bool
     bool is_compact = !is_json_number && part.digits == 8 && check->at == check->end;
     if (is_compact && (is_date ? !check->notation->is_old : is_free))
         return check_day(check, n / 10000, n / 100 % 100, n % 100);
+    enum load_verdict verdict;
+    if (is_compact && is_year(n / 10000) && is_month_and_day(n / 100 % 100, n % 100) &&
+        check_time(check, day_of(n / 10000, n / 100 % 100, n % 100, true), &verdict))
+        return verdict;
     if (is_date || (!is_json_number && !is_free && check->at == check->end && looks_like_day(part)))
         return malformed(check);
     if (column->is_wide || (is_free && !is_json_number && part.digits > 10))
@@ -195,6 +233,11 @@ enum load_verdict load_date_check(const struct load_notation *notation,
                                   bool is_json_number, struct load_value *ret_value)
 {
     struct check check = {notation, column, at, at + len, ret_value};
+    enum load_verdict verdict;
+    if (column->kind == LOAD_TIME && !notation->is_earlier &&
+        load_time_is_count(at, len,
+                           is_json_number && !notation->counts_seconds ? LOAD_TOKEN : LOAD_BARE))
+        return load_time_check_count(notation, column, at, len, ret_value);
     if (*at == '-' && column->is_wide && len > 1 && load_is_digit(at[1])) /* before 1970 */
         return LOAD_VALUE_GOOD;
     struct part parts[3] = {read_part(&check)};
@@ -202,13 +245,20 @@ enum load_verdict load_date_check(const struct load_notation *notation,
         return check_count(&check, parts[0], is_json_number);
     for (size_t i = 1; i < 3 && parts[i - 1].digits && read_mark(&check, "-/."); i++)
         parts[i] = read_part(&check);
-    if (parts[2].digits == 0 || parts[1].digits > 2)
-        return check_words(&check, at);
+    if (parts[2].digits == 0 || parts[1].digits > 2) {
+        struct load_time time = {0};
+        check.at = load_time_read_day(at, check.end, &time);
+        return check.at && check_time(&check, time, &verdict) ? verdict : check_words(&check, at);
+    }
     if (parts[0].digits <= 2 && parts[2].digits == 4)
         return check_year_last(&check, parts);
     if (parts[0].digits != 4 || parts[2].digits > 2)
         return bad(&check, "has no year of four digits", "write it as 2024-01-31");
     bool is_padded = parts[1].digits == 2 && parts[2].digits == 2;
+    bool is_exotic = (column->kind == LOAD_TIME && !is_padded) || at[4] == '\\';
+    if (check_time(&check, day_of(parts[0].number, parts[1].number, parts[2].number, is_exotic),
+                   &verdict))
+        return verdict;
     if (column->kind == LOAD_TIME && !notation->reads_freely && !is_padded)
         return malformed(&check);
     if (check_day(&check, parts[0].number, parts[1].number, parts[2].number))

@@ -59,7 +59,7 @@ static struct survey survey_of(const struct search *search, struct load_dialect 
             survey.doubled += record->fields[i].quote == quote && record->fields[i].has_escapes;
         }
         if (widest < 2 && quoted >= filled)
-            survey.quotes_header = load_record_names(&search->reading->table, record) > 0 ||
+            survey.quotes_header = load_record_names(search->reading, record) > 0 ||
                                    (filled > 1 && !search->format.is_given);
         widest = filled > widest ? filled : widest;
         survey.uneven += width && record->n != width;
@@ -83,6 +83,22 @@ static bool has_csv_quotes(const struct search *search, struct load_dialect tsv)
            (csv.uneven == plain.uneven && (csv.doubled || csv.quotes_header));
 }
 
+/* True if \" within quotes makes sense only as an escape. */
+static bool has_backslash_quotes(const struct search *search, char delimiter)
+{
+    const char *begin = load_text_begin(search->text);
+    if (search->reading->notation.is_earlier ||
+        memmem(begin, (size_t)(load_text_end(search->text) - begin), "\\\"", 2) == NULL)
+        return false;
+    struct survey with =
+        survey_of(search, (struct load_dialect){delimiter, LOAD_BACKSLASHES, false}, '"');
+    struct survey without =
+        survey_of(search, (struct load_dialect){delimiter, LOAD_QUOTES, false}, '"');
+    return with.broken == 0 && with.doubled &&
+           (without.broken || without.uneven > with.uneven ||
+            (!search->text->ended && without.records * 2 < with.records));
+}
+
 /* Old servers take single quotes for quotes. That is kept only for files that evidently use them,
  * because it would make 's-Hertogenbosch swallow the following lines. */
 static enum load_quoting csv_quoting(const struct search *search, char delimiter)
@@ -91,6 +107,8 @@ static enum load_quoting csv_quoting(const struct search *search, char delimiter
     const char *doubles = load_table_given(table, "format_csv_allow_double_quotes");
     if (doubles && !load_setting_is_on(doubles))
         return LOAD_NO_QUOTES;
+    if (search->reading->backslash_quotes || has_backslash_quotes(search, delimiter))
+        return LOAD_BACKSLASHES;
     const char *given = load_table_given(table, "format_csv_allow_single_quotes");
     if (given)
         return load_setting_is_on(given) ? LOAD_BOTH_QUOTES : LOAD_QUOTES;
@@ -111,7 +129,7 @@ static enum load_quoting csv_quoting(const struct search *search, char delimiter
 static struct load_dialect dialect_with(const struct search *search, char delimiter)
 {
     enum load_family family = search->format.family;
-    if (delimiter != '\t' || family == LOAD_CSV)
+    if (delimiter != '\t' || family == LOAD_CSV || search->reading->backslash_quotes)
         return (struct load_dialect){delimiter, csv_quoting(search, delimiter), false};
     const char *begin = load_text_begin(search->text);
     size_t len = (size_t)(load_text_end(search->text) - begin);
@@ -146,7 +164,7 @@ static void look_for_header(const struct search *search, struct load_dialect dia
     struct load_sample sample = load_sample_start(search->text, dialect);
     while (best->names < search->reading->table.n_expected &&
            load_sample_next(&sample, HEADER_RECORDS_MAX)) {
-        size_t names = load_record_names(&search->reading->table, &sample.record);
+        size_t names = load_record_names(search->reading, &sample.record);
         if (names > best->names && may_be_header(search, &sample, names))
             *best = (struct load_guess){dialect, sample.begin, names};
     }

@@ -9,8 +9,9 @@
 
 #include <string.h>
 
-#define DEPTH_MAX 32U
-#define SCALE_MAX 76U
+#define DEPTH_MAX      32U
+#define SCALE_MAX      76U
+#define TEXT_BYTES_MAX 60U /* writers shorten an extreme, from 64 bytes on */
 
 enum thrift_type {
     THRIFT_STOP,
@@ -29,13 +30,23 @@ enum thrift_type {
 };
 
 /* Numbers from parquet.thrift: ids of fields, then values of enums. */
-enum { FOOTER_SCHEMA = 2, FOOTER_GROUPS = 4, GROUP_CHUNKS = 1, GROUP_ROWS = 3 };
+enum { FOOTER_SCHEMA = 2, FOOTER_GROUPS = 4, FOOTER_NOTES, GROUP_CHUNKS = 1, GROUP_ROWS = 3 };
+enum { NOTE_KEY = 1, NOTE_VALUE };
 enum { CHUNK_META = 3, META_STATISTICS = 12 };
-enum { OLD_MAX = 1, OLD_MIN = 2, NEW_MAX = 5, NEW_MIN = 6 };
+enum { OLD_MAX = 1, OLD_MIN = 2, NULL_COUNT, NEW_MAX = 5, NEW_MIN = 6 };
 enum { NODE_TYPE = 1, NODE_REPETITION = 3, NODE_NAME, NODE_CHILDREN, NODE_CONVERTED, NODE_SCALE };
 enum { NODE_LOGICAL = 10, LOGICAL_TIME = 7, LOGICAL_TIMESTAMP = 8, TIMESTAMP_UNIT = 2 };
-enum { TYPE_INT32 = 1, TYPE_INT64, TYPE_INT96, TYPE_FLOAT, TYPE_DOUBLE };
-enum { AS_DECIMAL = 5, AS_DATE, AS_MILLIS = 9, AS_MICROS, AS_UINT8, AS_UINT64 = 14, AS_INT64 = 18 };
+enum { TYPE_INT32 = 1, TYPE_INT64, TYPE_INT96, TYPE_FLOAT, TYPE_DOUBLE, TYPE_BYTES };
+enum {
+    AS_UTF8,
+    AS_DECIMAL = 5,
+    AS_DATE,
+    AS_MILLIS = 9,
+    AS_MICROS,
+    AS_UINT8,
+    AS_UINT64 = 14,
+    AS_INT64 = 18
+};
 enum { REPEATED = 2 };
 
 /* After an error, every read gives 0. */
@@ -146,6 +157,7 @@ static void set_converted(struct load_field *field, uint64_t converted)
     field->kind = is_time                ? LOAD_FIELD_TIME
                   : converted == AS_DATE ? LOAD_FIELD_DATE
                   : is_number            ? LOAD_FIELD_NUMBER
+                  : converted == AS_UTF8 ? field->kind
                                          : LOAD_FIELD_OTHER;
     field->is_unsigned = converted >= AS_UINT8 && converted <= AS_UINT64;
     if (is_time)
@@ -157,6 +169,7 @@ static void set_physical(struct load_field *field, uint64_t type)
     field->physical = (unsigned)type;
     field->kind = type == TYPE_INT96                          ? LOAD_FIELD_TIME
                   : type >= TYPE_INT32 && type <= TYPE_DOUBLE ? LOAD_FIELD_NUMBER
+                  : type == TYPE_BYTES                        ? LOAD_FIELD_TEXT
                                                               : LOAD_FIELD_OTHER;
 }
 
@@ -165,7 +178,6 @@ static uint64_t read_node(struct thrift *thrift, const unsigned char *footer,
                           struct load_field *field)
 {
     uint64_t id = 0, children = 0;
-    bool is_repeated = false;
     for (unsigned type; (type = read_field(thrift, &id)) != THRIFT_STOP;) {
         if (id == NODE_NAME && type == THRIFT_BINARY) {
             field->name_at = (size_t)(thrift->at - footer);
@@ -176,7 +188,7 @@ static uint64_t read_node(struct thrift *thrift, const unsigned char *footer,
         } else if (type == THRIFT_I32) {
             uint64_t number = read_varint(thrift) >> 1 & UINT32_MAX;
             children = id == NODE_CHILDREN ? number : children;
-            is_repeated = is_repeated || (id == NODE_REPETITION && number == REPEATED);
+            field->is_repeated |= (id == NODE_REPETITION && number == REPEATED);
             if (id == NODE_TYPE)
                 set_physical(field, number);
             else if (id == NODE_CONVERTED)
@@ -189,32 +201,71 @@ static uint64_t read_node(struct thrift *thrift, const unsigned char *footer,
             skip(thrift, type, 0);
         }
     }
-    if (children || is_repeated || field->scale > SCALE_MAX)
+    if (children || field->scale > SCALE_MAX)
         field->kind = LOAD_FIELD_OTHER;
     return children;
+}
+
+/* From the last field back, so that the children of each are known. False if some are missing. */
+static bool link_fields(struct load_footer *footer)
+{
+    for (size_t i = footer->n_fields; i > 0; i--) {
+        struct load_field *field = &footer->fields[i - 1];
+        field->next = i;
+        for (size_t n = field->n_children; n > 0; n--) {
+            if (field->next == footer->n_fields)
+                return false;
+            field->next = footer->fields[field->next].next;
+        }
+    }
+    return true;
 }
 
 bool load_footer_read(const unsigned char *bytes, size_t len, struct load_footer *ret_footer)
 {
     struct thrift thrift = {bytes, bytes + len, false};
     struct load_footer footer = {.bytes = bytes, .len = len};
-    uint64_t id = 0, leaves = 0, below = 0; /* nodes still to come below the last top-level one */
+    uint64_t id = 0;
     unsigned type = THRIFT_STOP;
     uint64_t n =
         find_field(&thrift, &id, FOOTER_SCHEMA, THRIFT_LIST) ? read_list(&thrift, &type) : 0;
     for (uint64_t i = 0; i < n && type == THRIFT_STRUCT && !thrift.is_bad; i++) {
-        struct load_field field = {.name = "", .leaf = leaves};
-        uint64_t children = read_node(&thrift, bytes, &field);
-        if (i > 0 && below == 0) {
+        struct load_field field = {.name = ""};
+        field.n_children = (size_t)read_node(&thrift, bytes, &field);
+        if (i > 0) {
             footer.fields = tool_grow(footer.fields, footer.n_fields, sizeof field);
             footer.fields[footer.n_fields++] = field;
         }
-        leaves += i > 0 && children == 0;
-        below = i == 0 ? 0 : below - (below > 0) + children;
     }
     footer.schema_end = (size_t)(thrift.at - bytes);
     *ret_footer = footer;
-    return !thrift.is_bad && type == THRIFT_STRUCT;
+    return !thrift.is_bad && type == THRIFT_STRUCT && link_fields(ret_footer);
+}
+
+/* Reads on to a struct's string of this id. The result is kept; NULL if there is none. */
+static const char *find_string(struct thrift thrift, uint64_t wanted)
+{
+    if (!find_field(&thrift, &(uint64_t){0}, wanted, THRIFT_BINARY))
+        return NULL;
+    uint64_t len = read_varint(&thrift);
+    const unsigned char *at = take(&thrift, len);
+    return at ? tool_printf("%.*s", (int)len, (const char *)at) : NULL;
+}
+
+const char *load_footer_note(const struct load_footer *footer, const char *key)
+{
+    struct thrift thrift = {footer->bytes + footer->schema_end, footer->bytes + footer->len, false};
+    uint64_t id = FOOTER_SCHEMA;
+    unsigned type = THRIFT_STOP;
+    uint64_t n =
+        find_field(&thrift, &id, FOOTER_NOTES, THRIFT_LIST) ? read_list(&thrift, &type) : 0;
+    for (; n > 0 && type == THRIFT_STRUCT && !thrift.is_bad; n--) {
+        const char *own = find_string(thrift, NOTE_KEY);
+        if (own && strcmp(own, key) == 0)
+            return find_string(thrift, NOTE_VALUE);
+        skip(&thrift, type, 0);
+    }
+    return NULL;
 }
 
 /* ---- statistics ---- */
@@ -249,6 +300,10 @@ static bool decode(const struct load_field *field, const unsigned char *at, size
     static const unsigned char sizes[] = {
         [TYPE_INT32] = 4, [TYPE_INT64] = 8, [TYPE_FLOAT] = 4, [TYPE_DOUBLE] = 8};
     long double value = 0, unit = 1;
+    extreme->text = field->kind == LOAD_FIELD_TEXT ? (const char *)at : NULL;
+    extreme->text_len = len;
+    if (extreme->text)
+        return len <= TEXT_BYTES_MAX;
     if (len == 0 || len > 32 || (field->physical <= TYPE_DOUBLE && len != sizes[field->physical]))
         return false;
     if (field->physical <= TYPE_DOUBLE)
@@ -273,6 +328,12 @@ static bool visit_chunk(struct thrift thrift, struct visitor *visitor)
         !find_field(&thrift, &(uint64_t){0}, META_STATISTICS, THRIFT_STRUCT))
         return true;
     for (unsigned type; (type = read_field(&thrift, &id)) != THRIFT_STOP;) {
+        visitor->extreme.is_null = id == NULL_COUNT && type == THRIFT_I64;
+        if (visitor->extreme.is_null) {
+            if (read_varint(&thrift) && !visitor->visit(visitor->context, &visitor->extreme))
+                return false;
+            continue;
+        }
         if (type != THRIFT_BINARY ||
             (id != OLD_MAX && id != OLD_MIN && id != NEW_MAX && id != NEW_MIN)) {
             skip(&thrift, type, 0);
@@ -300,13 +361,13 @@ static bool visit_group(struct thrift thrift, struct visitor *visitor)
         !find_field(&thrift, &(uint64_t){0}, GROUP_CHUNKS, THRIFT_LIST))
         return true;
     uint64_t n = read_list(&thrift, &type);
-    extreme->field = 0;
-    for (uint64_t leaf = 0; leaf < n && type == THRIFT_STRUCT && !thrift.is_bad; leaf++) {
-        if (extreme->field < footer->n_fields && footer->fields[extreme->field].leaf == leaf) {
-            if (!visit_chunk(thrift, visitor))
-                return false;
-            extreme->field++;
-        }
+    for (size_t i = 0; i < footer->n_fields && n > 0 && type == THRIFT_STRUCT; i++) {
+        if (footer->fields[i].n_children)
+            continue;
+        extreme->field = i;
+        if (!visit_chunk(thrift, visitor))
+            return false;
+        n--;
         skip(&thrift, type, 0);
     }
     return true;

@@ -131,7 +131,7 @@ WIDE static void make(struct load_index *index, const struct load_dialect *diale
     const char delimiter = dialect->delimiter;
     struct carry carry = {.starts = 1};
     size_t n = 0, lines = 0;
-    len = quoting == LOAD_BOTH_QUOTES || quoting == LOAD_NO_QUOTES ? 0 : len;
+    len = quoting == LOAD_QUOTES || load_dialect_is_tsv(dialect) ? len : 0;
     for (size_t base = 0; base + 64 <= len && base < LOAD_INDEX_BYTES; base += 64) {
         const __m256i *halves = (const __m256i *)(const void *)(at + base);
         const struct block block = {at + base, _mm256_loadu_si256(halves),

@@ -82,6 +82,14 @@ static bool has_spread_tuple(const struct load_input *input)
     return false;
 }
 
+static bool has_defaults(const struct load_table *table)
+{
+    for (size_t i = 0; i < table->n_expected; i++)
+        if (table->columns[i].has_default)
+            return true;
+    return false;
+}
+
 static void plan_csv(struct load_input *input, json_t *settings)
 {
     static const char *const done_here[] = {
@@ -102,6 +110,10 @@ static void plan_csv(struct load_input *input, json_t *settings)
     for (size_t i = 0; i < sizeof done_here / sizeof done_here[0]; i++)
         insist(input, settings, done_here[i], "0");
     json_object_del(settings, "input_format_with_names_use_header");
+    if (table->is_old) {
+        json_object_del(settings, "format_csv_null_representation");
+        json_object_del(settings, "format_tsv_null_representation");
+    }
     input->format = quoting == LOAD_ESCAPES      ? "TabSeparated"
                     : quoting == LOAD_NO_ESCAPES ? "TabSeparatedRaw"
                                                  : "CSV";
@@ -122,6 +134,9 @@ static void plan_write(struct load_input *input)
         input->format = "JSONEachRow";
         input->columns = reading->query.columns;
         insist(input, settings, "input_format_skip_unknown_fields", "1");
+        if (reading->table.is_old &&
+            has_defaults(&reading->table)) /* or a missing key would be 0 */
+            json_object_set_new(settings, "insert_sample_with_metadata", json_string("1"));
         for (size_t i = 0; i < reading->table.n_expected; i++)
             if (strchr(reading->table.columns[i].name,
                        '.')) /* or {"a": {"b": …}} would be dropped */
@@ -140,7 +155,10 @@ static void plan_write(struct load_input *input)
     if (reading->is_joining)
         prefer(input, settings, "max_partitions_per_insert_block", "0");
     struct load_query query = reading->query;
+    /* A reading that sends other bytes needs another statement: see load_reading_earlier. */
     query.format = input->file->format.name;
+    if (input->format && !reading->table.is_earlier)
+        query.format = tool_printf("%s, reading 2", query.format);
     input->statement = input->format ? load_query_make(&query, &input->columns, input->format)
                                      : input->file->query;
     const char *name;
@@ -256,6 +274,12 @@ static bool has_other_spelling(const struct load_input *input)
     return input->parquet.ignores_case || input->parquet.n_patches || input->json.keys.is_loose;
 }
 
+static void describe_missing(size_t n, struct tool_list *facts)
+{
+    if (n)
+        tool_list_add(facts, tool_printf("%zu column%s left to the default", n, n == 1 ? "" : "s"));
+}
+
 static void describe_csv(const struct load_input *input, struct tool_list *facts)
 {
     const struct load_csv *csv = &input->csv;
@@ -270,8 +294,12 @@ static void describe_csv(const struct load_input *input, struct tool_list *facts
         tool_list_add(facts, "CR line ends");
     if (layout->dialect.quoting == LOAD_BOTH_QUOTES)
         tool_list_add(facts, "single quotes");
+    if (layout->dialect.quoting == LOAD_BACKSLASHES)
+        tool_list_add(facts, "quotes escaped by backslashes");
     if (layout->header_line && (layout->title_lines || !input->file->format.header))
         tool_list_add(facts, tool_printf("a header in line %" PRIu64, layout->header_line));
+    if (layout->has_rule)
+        tool_list_add(facts, "a rule under the header");
     size_t spare = 0, missing = table->n_expected;
     const char *first_spare = NULL;
     for (size_t i = layout->width; i > 0; i--) {
@@ -285,9 +313,7 @@ static void describe_csv(const struct load_input *input, struct tool_list *facts
         tool_list_add(facts, tool_printf("spare column \"%s\"%s (not loaded)",
                                          load_excerpt(first_spare, strlen(first_spare)),
                                          spare > 1 ? tool_printf(" and %zu more", spare - 1) : ""));
-    if (missing)
-        tool_list_add(facts, tool_printf("%zu column%s left to the default", missing,
-                                         missing == 1 ? "" : "s"));
+    describe_missing(missing, facts);
     if (layout->is_reordered && csv->n_sent == layout->width && !missing)
         tool_list_add(facts, "columns in another order");
     if (layout->is_loose)
@@ -311,6 +337,7 @@ const char *load_input_describe(const struct load_input *input)
         tool_list_add(&facts, "a byte order mark");
     if (input->csv.reading)
         describe_csv(input, &facts);
+    describe_missing(input->parquet.n_missing, &facts);
     if (has_other_spelling(input))
         tool_list_add(&facts, "names spelled differently");
     const char *key = json_object_iter_key(json_object_iter(keys->unknown));
@@ -326,11 +353,16 @@ const char *load_input_describe(const struct load_input *input)
     return text;
 }
 
+bool load_input_is_mended(const struct load_input *input)
+{
+    return input->csv.is_mended || input->json.is_mended || input->parquet.is_mended;
+}
+
 bool load_input_needs_help(const struct load_input *input)
 {
     const struct load_table *table = &input->reading->table;
     const struct load_layout *layout = &input->csv.layout;
-    if (input->text.encoding || has_other_spelling(input))
+    if (input->text.encoding || has_other_spelling(input) || load_input_is_mended(input))
         return true;
     if (input->csv.reading == NULL)
         return false;

@@ -58,6 +58,8 @@ static inline const struct load_skips *load_input_skips(const struct load_input 
 
 /* What is unusual about the file: "UTF-16LE, semicolons". NULL if nothing is. */
 const char *load_input_describe(const struct load_input *input);
+/* True if ClickHouse might misread what load_reading_earlier makes of the file. */
+bool load_input_is_mended(const struct load_input *input);
 /* True if ClickHouse would misread the file if it were sent as it is. */
 bool load_input_needs_help(const struct load_input *input);
 

@@ -5,7 +5,6 @@
 #include "load_json.h"
 
 #include "load_document.h"
-#include "load_stamp.h"
 
 #include <stdlib.h>
 #include <strings.h>
@@ -34,10 +33,15 @@ void load_json_open(struct load_json *json, const struct load_reading *reading,
                     struct load_text *text)
 {
     *json = (struct load_json){.reading = reading,
+                               .notation = reading->notation,
                                .text = text,
                                .keys.table = &reading->table,
                                .is_binary = reading->encoding &&
                                             strcasecmp(reading->encoding, "binary") == 0};
+    json->notation.syntax = LOAD_IN_JSON;
+    json->notation.sent_null = "null";
+    if (!json->notation.is_earlier)
+        json->notation.null = NULL;
     enter_document(json);
 }
 
@@ -45,6 +49,8 @@ void load_json_close(struct load_json *json)
 {
     free(json->object.members);
     load_keys_free(&json->keys);
+    load_nested_free(&json->nested);
+    load_bytes_free(&json->room);
     load_pattern_free(&json->pattern);
     *json = (struct load_json){0};
 }
@@ -67,22 +73,26 @@ static enum outcome check_value(struct load_json *json, const struct load_column
                                 struct load_rows *rows, struct load_fault *fault)
 {
     struct load_value value;
-    if (column->kind == LOAD_TEXT)
-        return json->is_binary ||
-                       load_text_check(json->text, member->value, member->value_len, fault)
-                   ? GOOD
-                   : REFUSE;
+    if (load_column_needs_utf8(column) && member->is_high && !json->is_binary &&
+        !load_text_check(json->text, member->value, member->value_len, fault))
+        return REFUSE;
     size_t mark = tool_mark();
-    switch (load_stamp_check(&json->reading->notation, column, member->value, member->value_len,
-                             !member->is_string, &value)) {
+    json->nested.line = json->text->line;
+    switch (load_nested_check(&json->nested, &json->notation, column, member->value,
+                              member->value_len, member->is_string ? LOAD_QUOTED : LOAD_TOKEN,
+                              &json->room, &value)) {
     case LOAD_VALUE_GOOD:
         return GOOD;
     case LOAD_VALUE_RESPELLED:
-        replace(copied, member->value, member->value_len, value.text, rows);
+        json->is_mended = json->is_mended || value.is_mended;
+        replace(copied, member->value - member->is_string,
+                member->value_len + (member->is_string ? 2 : 0),
+                value.form == LOAD_QUOTED ? "\"" : "", rows);
+        load_bytes_add(&rows->out, value.at, value.len);
+        load_bytes_add(&rows->out, "\"", value.form == LOAD_QUOTED);
         return GOOD;
     default:
-        load_value_refuse(column, member->value, member->value_len, &value,
-                          load_text_line_of(json->text, member->value), fault);
+        load_value_refuse(column, &value, load_text_line_of(json->text, value.at), fault);
         tool_release(mark); /* the words about each bad row must not pile up */
         return !value.is_ambiguous && load_skips_take(&json->skips, json->reading, fault) ? SKIP
                                                                                           : REFUSE;
@@ -114,8 +124,8 @@ static bool take_object(struct load_json *json, struct load_rows *rows, struct l
         if (key->spelling)
             replace(&copied, member->key, member->key_len, key->spelling, rows);
         if (key->column == NULL ||
-            (!member->is_high && load_value_is_plain(&json->reading->notation, key->column,
-                                                     member->value, member->value_len)))
+            (!member->is_high &&
+             load_value_is_plain(&json->notation, key->column, member->value, member->value_len)))
             continue;
         enum outcome outcome = check_value(json, key->column, member, &copied, rows, fault);
         if (outcome == SKIP) {
@@ -144,8 +154,9 @@ static bool take_clean_lines(struct load_json *json, struct load_rows *rows)
     size_t n = 0;
     if (rows->most || json->reading->is_thorough)
         return false;
-    const char *next =
-        load_pattern_follow(&json->pattern, &json->reading->notation, at, load_text_end(text), &n);
+    json->nested.line = text->line;
+    const char *next = load_pattern_follow(&json->pattern, &json->nested, &json->notation, at,
+                                           load_text_end(text), &n);
     if (n == 0)
         return false;
     load_bytes_add(&rows->out, at, (size_t)(next - at));
@@ -167,6 +178,8 @@ static bool refuse_at(struct load_json *json, const char *at, const char *expect
                                                       : "--format names another format, and "
                                                         "--skip-lines passes over a title";
     uint64_t line = load_text_line_of(json->text, at);
+    if (*at == '\0')
+        return load_text_refuse_nuls(json->text, at, fault);
     const char *excerpt = load_excerpt(at, strcspn(at, "\r\n"));
     if (line == json->text->line)
         return load_refuse(fault, line, advice, "expected %s, not: %s", expected, excerpt);
@@ -203,7 +216,7 @@ static bool end_file(struct load_json *json, struct load_fault *fault)
         return load_refuse(fault, json->doubt.line, json->doubt.advice, "%s", json->doubt.cause);
     if (json->objects && !json->keys.any_key)
         return load_refuse(fault, 1, NULL, "the objects have no keys");
-    return load_keys_end(&json->keys, fault) &&
+    return load_keys_end(&json->keys, fault) && load_nested_end(&json->nested, fault) &&
            load_skips_end(&json->skips, json->reading, json->objects - json->skips.n, fault);
 }
 
@@ -262,6 +275,8 @@ bool load_json_read(struct load_json *json, struct load_rows *rows, struct load_
         if (result != LOAD_SCAN_DONE && json->reading->is_lenient) {
             if (!pass_bad_line(json, rows))
                 return true;
+        } else if (result == LOAD_SCAN_MORE && end[-1] == '\0') {
+            return load_text_refuse_nuls(text, end - 1, fault);
         } else if (result == LOAD_SCAN_MORE) {
             return load_refuse(fault, text->line,
                                "the file may be cut short, or a quote is not closed",

@@ -21,15 +21,19 @@ enum load_json_place {
 
 struct load_json {
     const struct load_reading *reading;
+    struct load_notation notation; /* the reading's, with what holds for JSON */
     struct load_text *text;
     struct load_object object;
     struct load_keys keys;
+    struct load_nested nested;
+    struct load_bytes room; /* for a long spelling */
     struct load_pattern pattern;
     enum load_json_place place;
     uint64_t opened_line; /* of the array */
     uint64_t objects;     /* with the skipped ones */
     struct load_skips skips;
     bool is_binary;
+    bool is_mended;          /* ClickHouse might have misread a value */
     struct load_fault doubt; /* about the first object; it counts if there is no other */
 };
 

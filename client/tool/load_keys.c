@@ -133,7 +133,9 @@ static void assign(struct load_keys *keys, const struct load_object *object,
             best[meanings[i].column] = meanings[i].match;
     for (size_t i = 0; i < object->n; i++) {
         const struct meaning *meaning = &meanings[i];
-        keys->keys[i] = (struct load_key){0};
+        keys->keys[i] = (struct load_key){
+            meaning->has_parts ? load_table_group(table, name_of(&object->members[i])) : NULL,
+            NULL};
         for (size_t j = 0; meaning->has_parts && j < table->n_expected; j++)
             if (load_column_is_within(&table->columns[j], name_of(&object->members[i])))
                 present[j] = '1';
@@ -157,7 +159,7 @@ static bool match_anew(struct load_keys *keys, const struct load_object *object,
     for (size_t i = 0; i < object->n; i++)
         meanings[i] = meaning_of(keys, &object->members[i]);
     assign(keys, object, meanings, present);
-    if (object->n && strchr(present, '1') == NULL &&
+    if (object->n && !keys->is_inner && strchr(present, '1') == NULL &&
         (!keys->any_key || !load_table_given(table, "input_format_skip_unknown_fields")))
         return load_table_refuse_names(table, "the keys name", name_of(&object->members[0]), line,
                                        "Rename the keys", fault);
@@ -196,6 +198,7 @@ bool load_keys_match(struct load_keys *keys, const struct load_object *object, u
     size_t mark = tool_mark();
     bool is_good = match_anew(keys, object, line, fault);
     tool_release(mark);
+    keys->n = is_good ? keys->n : 0;
     keys->any_key = keys->any_key || object->n;
     return is_good;
 }

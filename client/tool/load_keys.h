@@ -14,16 +14,17 @@
 /* What one key means. */
 struct load_key {
     const struct load_column
-        *column;          /* NULL: ClickHouse passes over the value, or takes it apart */
+        *column;          /* or a group of columns; NULL: ClickHouse passes over the value */
     const char *spelling; /* the column's name as a JSON key; NULL: the key is right */
 };
 
-/* Starts with only `table` set. */
+/* Starts with only `table` and `is_inner` set. */
 struct load_keys {
     const struct load_table *table;
     struct load_key *keys;   /* of the last object, in its order */
     struct load_bytes shape; /* that object's keys, each with its length before it */
     size_t n, room;
+    bool is_inner;   /* the table is a tuple, which may be all defaults */
     bool any_key;    /* an object had a key */
     bool is_loose;   /* a key differed from its column's name in more than case */
     json_t *columns; /* remembers load_table_find, by key */

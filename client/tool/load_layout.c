@@ -5,6 +5,7 @@
 #include "load_layout.h"
 
 #include "load_dialect.h"
+#include "load_frame.h"
 
 #include <inttypes.h>
 #include <strings.h>
@@ -171,6 +172,41 @@ static void skip_types(struct detection *detection)
     load_sample_end(&sample);
 }
 
+static bool looks_for_rules(const struct load_reading *reading)
+{
+    return !reading->all_rows && !reading->no_header && !reading->notation.is_earlier;
+}
+
+static void skip_rule(struct detection *detection, const struct load_record *header)
+{
+    struct load_sample sample = load_sample_start(detection->text, detection->layout->dialect);
+    detection->layout->has_rule = looks_for_rules(detection->reading) &&
+                                  load_sample_next(&sample, 1) &&
+                                  load_frame_is_rule(&sample.record, header);
+    if (detection->layout->has_rule)
+        load_text_skip_to(detection->text, sample.next);
+    load_sample_end(&sample);
+}
+
+/* A rule gives away a header whose names are not the table's. */
+static bool check_no_rule(struct detection *detection)
+{
+    struct load_sample sample = load_sample_start(detection->text, detection->layout->dialect);
+    bool has_rule = looks_for_rules(detection->reading) && load_sample_next(&sample, 1) &&
+                    load_record_fit(detection->reading, &sample.record, NULL,
+                                    detection->layout->width) != LOAD_FITS_TYPES &&
+                    load_sample_next(&sample, 2) && load_frame_is_rule(&sample.record, NULL);
+    load_sample_end(&sample);
+    if (!has_rule)
+        return true;
+    uint64_t line = load_text_line_of(detection->text, sample.begin);
+    return load_refuse(detection->fault, line,
+                       tool_printf("use the table's names, or load by position: --no-header "
+                                   "--skip-lines %" PRIu64 ". If both are rows, say --all-rows",
+                                   line),
+                       "this line is a rule, but the line above it names no column");
+}
+
 /* True if the header's names do not count: by the user's setting, or for an old server, which
  * always ignored them, when --query lists the columns in their place. */
 static bool goes_by_position(const struct detection *detection, const struct load_record *header)
@@ -208,11 +244,13 @@ static bool read_header(struct detection *detection, const struct load_sample *s
         skip_types(detection);
         return true;
     }
+    bool is_qualified = load_record_is_qualified(detection->reading, record);
     layout->width = load_record_width(record);
     layout->width = record->n - layout->width > 1 ? layout->width + 1 : record->n;
     layout->columns = tool_alloc(layout->width * sizeof *layout->columns);
     for (size_t i = 0; i < layout->width; i++)
-        tool_list_add(&layout->names, load_field_name(&record->fields[i]));
+        tool_list_add(&layout->names, load_field_meaning(&record->fields[i], is_qualified));
+    layout->is_loose = is_qualified;
     bool *taken = tool_alloc(table->n_columns);
     if (!match_names(detection, taken))
         return false;
@@ -232,6 +270,7 @@ static bool read_header(struct detection *detection, const struct load_sample *s
         return false;
     load_text_skip_to(text, record->next);
     skip_types(detection);
+    skip_rule(detection, record);
     layout->is_reordered = layout->width != table->n_expected;
     for (size_t i = 0; i < layout->width; i++)
         layout->is_reordered = layout->is_reordered || layout->columns[i] != i;
@@ -250,7 +289,7 @@ bool load_layout_detect(const struct load_reading *reading, struct load_format f
     ret_layout->dialect = guess.dialect;
     if (guess.header == NULL && format.header == LOAD_HEADER_POSSIBLE) {
         use_table_order(&detection);
-        return true;
+        return check_no_rule(&detection);
     }
     struct load_sample sample = load_sample_start(text, guess.dialect);
     sample.next = guess.header ? guess.header : sample.next;

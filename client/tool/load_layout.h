@@ -14,6 +14,7 @@ struct load_layout {
     uint64_t header_line;   /* 0: there is no header */
     struct tool_list names; /* the header's */
     uint64_t title_lines;   /* above the header */
+    bool has_rule;          /* a line of dashes stands under it */
     bool is_reordered;      /* the header differs from the table in order or number */
     bool is_loose;          /* a name differs from its column's in more than case */
 };

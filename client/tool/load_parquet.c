@@ -5,18 +5,14 @@
  */
 #include "load_parquet.h"
 
-#include "load_footer.h"
-#include "load_stamp.h"
+#include "load_extreme.h"
 #include "tool.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 #include <unistd.h>
 
 #define FOOTER_BYTES_MAX ((size_t)16 << 20) /* the schema is at its start */
-#define DAY_SECONDS      86400
 
 /* `with` is sent in the place of the file's bytes from `at` to `end`. */
 struct load_patch {
@@ -25,38 +21,61 @@ struct load_patch {
     size_t with_len;
 };
 
+/* Where a field goes. */
+struct binding {
+    const struct load_column *column; /* NULL: nowhere, or it is not known */
+    enum load_match match;            /* of its name, if it was found by that */
+    const struct load_column *named;  /* by that name; for a list, `column` is its element */
+    const char *path;                 /* for messages */
+    bool is_inner;
+};
+
 struct check {
     const struct load_table *table;
     struct load_footer footer;
-    const struct load_column **columns; /* for each field; NULL: no column takes it whole */
-    const struct load_column *twice;    /* two fields name it loosely */
+    struct binding *bindings; /* of each field */
+    struct load_parquet *parquet;
     struct load_fault *fault;
 };
+
+/* Fields with one parent, and the columns, or the elements of a tuple, that they may name. */
+struct level {
+    const struct load_table *table;
+    size_t first, end;
+    const char *path;                /* of the parent; NULL at the top */
+    bool is_in_list;                 /* a list of structures gives an array to each column */
+    enum load_match *best;           /* for each column */
+    const struct load_column *twice; /* two fields name it loosely */
+};
+
+static bool bind_level(struct check *check, struct level level);
 
 /* ---- names ---- */
 
 /* Gives each column to the field that names it best. Returns a name that is no column, or NULL. */
-static const char *assign(struct check *check, enum load_match *best)
+static const char *assign(struct check *check, struct level *level)
 {
-    const struct load_table *table = check->table;
+    const struct load_table *table = level->table;
+    enum load_match *best = level->best;
     size_t *owners = tool_alloc(table->n_columns * sizeof *owners);
     const char *unknown = NULL;
-    for (size_t i = 0; i < check->footer.n_fields; i++) {
+    for (size_t i = level->first; i < level->end; i = check->footer.fields[i].next) {
         const char *name = check->footer.fields[i].name;
         enum load_match match;
         size_t column = load_table_find(table, name, &match);
         bool is_known = match != LOAD_MATCH_NONE;
         if (match == LOAD_MATCH_LOOSE && best[column] == match)
-            check->twice = check->twice ? check->twice : &table->columns[column];
+            level->twice = level->twice ? level->twice : &table->columns[column];
         if (is_known && match > best[column] && column < table->n_expected) {
-            if (check->columns[owners[column]] == &table->columns[column])
-                check->columns[owners[column]] = NULL;
+            if (check->bindings[owners[column]].named == &table->columns[column])
+                check->bindings[owners[column]] = (struct binding){0};
             best[column] = match;
             owners[column] = i;
-            check->columns[i] = &table->columns[column];
+            check->bindings[i] = (struct binding){.match = match, .named = &table->columns[column]};
         }
         for (size_t j = 0; j < table->n_expected && match == LOAD_MATCH_NONE; j++)
             if (load_column_is_within(&table->columns[j], name)) {
+                check->bindings[i].named = load_table_group(table, name);
                 best[j] = LOAD_MATCH_EXACT;
                 is_known = true;
             }
@@ -66,25 +85,122 @@ static const char *assign(struct check *check, enum load_match *best)
     return unknown;
 }
 
-static bool check_names(struct check *check, enum load_match *best)
+/* pandas stores no column for an index that counts up, only a note about its range. */
+static bool check_index(struct check *check, const struct level *level)
 {
-    const struct load_table *table = check->table;
-    const char *unknown = assign(check, best);
-    const struct load_column *missing = NULL;
-    bool any = false;
-    for (size_t i = table->n_expected; i > 0; i--) {
-        missing = best[i - 1] ? missing : &table->columns[i - 1];
-        any = any || best[i - 1];
+    const char *note = load_footer_note(&check->footer, "pandas");
+    const json_t *pandas = note ? tool_keep_json(json_loads(note, 0, NULL)) : NULL, *index;
+    size_t i;
+    json_array_foreach (json_object_get(pandas, "index_columns"), i, index) {
+        enum load_match match;
+        size_t column = load_table_find(level->table, member_text(index, "name"), &match);
+        if (column < level->table->n_expected && level->best[column] == LOAD_MATCH_NONE)
+            return load_refuse(check->fault, 0,
+                               "write the file with to_parquet(…, index=True), or after "
+                               "reset_index()",
+                               "column %.80s is pandas' range index, and the file has no values "
+                               "for it",
+                               level->table->columns[column].name);
     }
-    if (check->twice && best[check->twice - table->columns] == LOAD_MATCH_LOOSE)
+    return true;
+}
+
+static bool check_names(struct check *check, struct level *level)
+{
+    const struct load_table *table = level->table;
+    const char *unknown = assign(check, level);
+    const struct load_column *missing = NULL;
+    size_t n_missing = 0;
+    for (size_t i = table->n_expected; i > 0; i--) {
+        if (level->best[i - 1])
+            continue;
+        missing = &table->columns[i - 1];
+        n_missing++;
+        if (level->path && missing->lacks_zero)
+            return load_refuse(
+                check->fault, 0, "ClickHouse would store 0, and could not read the table any more",
+                "column %.80s has no value for the Enum %.60s", level->path, missing->name);
+    }
+    if (level->twice && level->best[level->twice - table->columns] == LOAD_MATCH_LOOSE)
         return load_refuse(check->fault, 0, "rename one of them",
-                           "two of the file's columns could be column %.80s", check->twice->name);
-    if (!any)
-        return load_table_refuse_names(table, "the file has",
-                                       check->footer.n_fields ? check->footer.fields[0].name : "",
-                                       0, "Rename the file's columns", check->fault);
+                           "two of the file's columns could be column %.80s", level->twice->name);
+    if (level->path == NULL) {
+        check->parquet->n_missing = n_missing;
+        if (!table->is_earlier && !check_index(check, level))
+            return false;
+        if (n_missing == table->n_expected)
+            return load_table_refuse_names(
+                table, "the file has", check->footer.n_fields ? check->footer.fields[0].name : "",
+                0, "Rename the file's columns", check->fault);
+    }
     return unknown == NULL ||
            load_table_allow_unknown(table, unknown, missing, 0, "", check->fault);
+}
+
+/* ---- the tree of fields; the column's type limits how deep this goes ---- */
+
+/* A list is a field around a repeated one, which is the element, or has that as its only child.
+ * Returns i if the field is no list, or is itself repeated. */
+static size_t element_of(const struct load_footer *footer, size_t i)
+{
+    const struct load_field *field = &footer->fields[i];
+    if (field->n_children != 1 || !field[1].is_repeated)
+        return i;
+    return field[1].n_children == 1 && strcmp(field[1].name, "array") != 0 ? i + 2 : i + 1;
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion) */
+static bool bind_field(struct check *check, size_t i, const struct load_column *column,
+                       const char *path, bool is_inner)
+{
+    const struct load_field *fields = check->footer.fields;
+    if (column->kind != LOAD_NESTED) {
+        check->bindings[i].column = fields[i].is_repeated && !is_inner ? NULL : column;
+        check->bindings[i].path = path;
+        check->bindings[i].is_inner = is_inner;
+        return true;
+    }
+    const struct load_table *parts = column->parts;
+    size_t element = element_of(&check->footer, i);
+    bool is_list = element != i || fields[i].is_repeated;
+    if (column->shape == LOAD_ARRAY)
+        return !is_list || bind_field(check, element, parts->columns, path, true);
+    if (column->shape == LOAD_GROUP || column->shape == LOAD_RECORD) {
+        i = column->shape == LOAD_GROUP ? element : i;
+        return fields[i].n_children == 0 ||
+               bind_level(check,
+                          (struct level){parts, i + 1, fields[i].next, path,
+                                         .is_in_list = is_list && column->shape == LOAD_GROUP});
+    }
+    i = column->shape == LOAD_MAP ? element : i;
+    for (size_t j = 0, child = i + 1;
+         j < parts->n_columns && fields[i].n_children == parts->n_columns;
+         j++, child = fields[child].next)
+        if (!bind_field(check, child, &parts->columns[j], path, true))
+            return false;
+    return true;
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion) */
+static bool bind_level(struct check *check, struct level level)
+{
+    level.best = tool_alloc(level.table->n_columns * sizeof *level.best);
+    if (!check_names(check, &level))
+        return false;
+    for (size_t i = level.first; i < level.end; i = check->footer.fields[i].next) {
+        const struct load_column *column = check->bindings[i].named;
+        if (column == NULL)
+            continue;
+        const char *path =
+            level.path ? tool_printf("%s.%s", level.path, column->name) : column->name;
+        enum load_match match = check->bindings[i].match;
+        check->parquet->is_mended |= level.path && match && match != LOAD_MATCH_EXACT;
+        if (level.is_in_list && column->kind == LOAD_NESTED && column->shape == LOAD_ARRAY)
+            column = column->parts->columns;
+        if (!bind_field(check, i, column, path, level.path != NULL))
+            return false;
+    }
+    return true;
 }
 
 static void add_patch(struct load_parquet *parquet, struct load_patch patch)
@@ -94,14 +210,14 @@ static void add_patch(struct load_parquet *parquet, struct load_patch patch)
 }
 
 /* ClickHouse can ignore the case of a name, and no more. `whole` is the footer's length. */
-static void plan_names(struct load_parquet *parquet, const struct check *check,
-                       const enum load_match *best, uint64_t size, uint64_t whole)
+static void plan_names(struct load_parquet *parquet, const struct check *check, uint64_t size,
+                       uint64_t whole)
 {
     const uint64_t footer_at = size - 8 - whole;
     for (size_t i = 0; i < check->footer.n_fields; i++) {
         const struct load_field *field = &check->footer.fields[i];
-        const struct load_column *column = check->columns[i];
-        enum load_match match = column ? best[column - check->table->columns] : LOAD_MATCH_NONE;
+        const struct load_column *column = check->bindings[i].named;
+        enum load_match match = check->bindings[i].match;
         parquet->ignores_case = parquet->ignores_case || match == LOAD_MATCH_CASE;
         if (match != LOAD_MATCH_LOOSE)
             continue;
@@ -122,85 +238,22 @@ static void plan_names(struct load_parquet *parquet, const struct check *check,
     }
 }
 
-/* ---- values: each judge returns NULL, or what is wrong ---- */
-
-static const char *judge_integer(const struct load_column *column,
-                                 const struct load_extreme *extreme)
-{
-    if (column->bits == 0 || column->bits > 64)
-        return NULL;
-    long double value = extreme->value;
-    long double most = (long double)(UINT64_MAX >> (64 - column->bits + column->is_signed));
-    if (value > most || value < (column->is_signed ? -most - 1 : 0))
-        return "is out of range";
-    value = value < 0 ? -value : value;
-    return value > (long double)(uint64_t)value && !extreme->is_rounded ? "is not a whole number"
-                                                                        : NULL;
-}
-
-static const char *judge_time(const struct load_column *column, long double seconds,
-                              const char **shown)
-{
-    struct tm day;
-    if (seconds < -1e15L || seconds > 1e15L || !gmtime_r(&(time_t){(time_t)seconds}, &day))
-        return "is out of range";
-    int64_t whole =
-        (day.tm_year + INT64_C(1900)) * 10000 + (day.tm_mon + 1) * INT64_C(100) + day.tm_mday;
-    bool is_narrow = column->kind == LOAD_TIME && !column->is_wide;
-    if (is_narrow ? seconds >= 0 && seconds < 0x1p32L
-                  : whole >= column->first_day && whole <= column->last_day)
-        return NULL;
-    *shown = tool_printf("%04d-%02d-%02d", day.tm_year + 1900, day.tm_mon + 1, day.tm_mday);
-    return "is out of range";
-}
-
-/* A plain number for a date: days, or a Unix time in seconds. */
-static const char *judge_count(const struct load_column *column, long double count)
-{
-    struct load_value value;
-    if (column->is_wide || (column->kind == LOAD_DATE && count >= 1e8L && count < 0x1p32L))
-        return NULL;
-    if (count < 0 || count >= 0x1p32L)
-        return "is out of range";
-    char text[16];
-    int len = snprintf(text, sizeof text, "%" PRIu32, (uint32_t)count);
-    enum load_verdict verdict =
-        load_stamp_check(&(struct load_notation){0}, column, text, (size_t)len, true, &value);
-    return verdict == LOAD_VALUE_BAD ? value.problem : NULL;
-}
-
-/* "throw" does not count: ClickHouse's reader of Parquet ignores it. */
-static bool may_overflow(const struct load_table *table)
-{
-    const char *given = load_table_given(table, "date_time_overflow_behavior");
-    return given && strcmp(given, "throw") != 0;
-}
+/* ---- values ---- */
 
 static bool check_extreme(void *context, const struct load_extreme *extreme)
 {
     const struct check *check = context;
-    const struct load_column *column = check->columns[extreme->field];
-    enum load_field_kind kind = check->footer.fields[extreme->field].kind;
-    const char *problem = NULL, *shown = NULL;
-    long double value = extreme->value;
-    if (column == NULL)
+    const struct binding *binding = &check->bindings[extreme->field];
+    struct load_flaw flaw;
+    /* Within a list, the count of NULLs includes the empty lists. */
+    if (binding->column == NULL || (extreme->is_null && binding->is_inner) ||
+        load_extreme_check(check->table, binding->column, check->footer.fields[extreme->field].kind,
+                           extreme, &flaw))
         return true;
-    if (column->kind == LOAD_INTEGER && kind == LOAD_FIELD_NUMBER)
-        problem = judge_integer(column, extreme);
-    if ((column->kind == LOAD_DATE || column->kind == LOAD_TIME) && !may_overflow(check->table))
-        problem =
-            kind == LOAD_FIELD_NUMBER
-                ? judge_count(column, value)
-                : judge_time(column, kind == LOAD_FIELD_DATE ? value * DAY_SECONDS : value, &shown);
-    if (problem == NULL)
-        return true;
-    bool is_long = (value >= 1e15L && value < 1e20L) || (value <= -1e15L && value > -1e20L);
-    shown = shown ? shown : tool_printf("%.*Lg", is_long ? 20 : 15, value);
-    return load_refuse(check->fault, 0,
-                       "ClickHouse would store another value. Mend it, or change the column's type",
+    return load_refuse(check->fault, 0, flaw.advice,
                        "rows %" PRIu64 " to %" PRIu64 ": column %.80s (%.60s): %s %s",
-                       extreme->first_row, extreme->last_row, column->name, column->type, shown,
-                       problem);
+                       extreme->first_row, extreme->last_row, binding->path, binding->column->type,
+                       flaw.shown, flaw.problem);
 }
 
 /* ---- the file ---- */
@@ -223,7 +276,7 @@ static bool measure_footer(const struct load_source *source, size_t *ret_len,
 bool load_parquet_check(struct load_parquet *parquet, const struct load_table *table,
                         const struct load_source *source, struct load_fault *fault)
 {
-    struct check check = {.table = table, .fault = fault};
+    struct check check = {.table = table, .parquet = parquet, .fault = fault};
     size_t whole = 0;
     if (!measure_footer(source, &whole, fault))
         return false;
@@ -235,12 +288,11 @@ bool load_parquet_check(struct load_parquet *parquet, const struct load_table *t
                    load_footer_read(bytes, len, &check.footer);
     if (!is_good)
         load_refuse(fault, 0, NULL, "the footer of the Parquet file is damaged");
-    enum load_match *best = tool_alloc(table->n_columns * sizeof *best);
-    check.columns = (const struct load_column **)tool_alloc(check.footer.n_fields * sizeof(void *));
-    is_good = is_good && check_names(&check, best) &&
-              load_footer_visit(&check.footer, check_extreme, &check);
+    check.bindings = tool_alloc((check.footer.n_fields + 1) * sizeof *check.bindings);
+    is_good = is_good && bind_level(&check, (struct level){table, .end = check.footer.n_fields}) &&
+              (table->is_earlier || load_footer_visit(&check.footer, check_extreme, &check));
     if (is_good)
-        plan_names(parquet, &check, best, source->size, whole);
+        plan_names(parquet, &check, source->size, whole);
     free(bytes);
     return is_good;
 }

@@ -13,6 +13,8 @@
 /* Starts zeroed. Its memory is kept (tool.h). */
 struct load_parquet {
     bool ignores_case;          /* some names match only if ClickHouse ignores their case */
+    bool is_mended;             /* names within a column differ */
+    size_t n_missing;           /* columns that get their default */
     struct load_patch *patches; /* in the file's order */
     size_t n_patches, n_done;
 };

@@ -4,8 +4,6 @@
  */
 #include "load_pattern.h"
 
-#include "load_stamp.h"
-
 struct step {
     size_t gap;
     const struct load_column *column; /* NULL: the value is not checked */
@@ -49,7 +47,8 @@ static inline bool has_gap(const char *at, const char *gap, size_t len)
 }
 
 /* Returns what follows a clean value, or NULL. */
-static inline const char *pass_value(const struct load_notation *notation,
+static inline const char *pass_value(struct load_nested *nested,
+                                     const struct load_notation *notation,
                                      const struct load_column *column, const char *at,
                                      const char *end)
 {
@@ -73,18 +72,19 @@ static inline const char *pass_value(const struct load_notation *notation,
     if (high && load_utf8_prefix(begin, len) < len)
         return NULL;
     if (column && !load_value_is_plain(notation, column, begin, len) &&
-        load_stamp_check(notation, column, begin, len, !is_string, &value) != LOAD_VALUE_GOOD)
+        load_nested_check(nested, notation, column, begin, len,
+                          is_string ? LOAD_QUOTED : LOAD_TOKEN, NULL, &value) != LOAD_VALUE_GOOD)
         return NULL;
     return at + is_string;
 }
 
-const char *load_pattern_follow(const struct load_pattern *pattern,
+const char *load_pattern_follow(const struct load_pattern *pattern, struct load_nested *nested,
                                 const struct load_notation *notation, const char *at,
                                 const char *end, size_t *ret_n)
 {
     const struct step *first = (const struct step *)(const void *)pattern->steps.data;
     size_t n_steps = pattern->steps.len / sizeof *first;
-    for (*ret_n = 0; n_steps; ++*ret_n) {
+    for (*ret_n = 0; n_steps; ++*ret_n, nested->line++) {
         const char *next = at, *gap = pattern->text.data;
         for (const struct step *step = first;; step++) {
             if (!has_gap(next, gap, step->gap))
@@ -93,7 +93,7 @@ const char *load_pattern_follow(const struct load_pattern *pattern,
             gap += step->gap;
             if (step + 1 == first + n_steps)
                 break;
-            next = pass_value(notation, step->column, next, end);
+            next = pass_value(nested, notation, step->column, next, end);
             if (next == NULL)
                 return at;
         }

@@ -8,8 +8,7 @@
 #ifndef CHXA_TOOL_LOAD_PATTERN_H
 #define CHXA_TOOL_LOAD_PATTERN_H
 
-#include "load_keys.h"
-#include "load_value.h"
+#include "load_nested.h"
 
 /* Starts zeroed. */
 struct load_pattern {
@@ -21,8 +20,8 @@ struct load_pattern {
 void load_pattern_learn(struct load_pattern *pattern, const char *at,
                         const struct load_object *object, const struct load_key *keys);
 /* Returns the end of the clean lines that [at, end) begins with, and their number. The text is
- * sealed (load_bytes.h). */
-const char *load_pattern_follow(const struct load_pattern *pattern,
+ * sealed (load_bytes.h). nested->line is that of `at`, and advances. */
+const char *load_pattern_follow(const struct load_pattern *pattern, struct load_nested *nested,
                                 const struct load_notation *notation, const char *at,
                                 const char *end, size_t *ret_n);
 void load_pattern_free(struct load_pattern *pattern);

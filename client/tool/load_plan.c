@@ -156,7 +156,8 @@ const char *load_plan_make(const struct tool_options *options, const char *const
         .files = tool_alloc(n_operands * sizeof *ret_plan->files),
         .n_files = n_operands,
         .needs_reading = options->delimiter || options->encoding || options->skip_lines.value ||
-                         options->no_header || options->decimal_comma || options->date_order};
+                         options->no_header || options->decimal_comma || options->date_order ||
+                         options->backslash_quotes};
     json_t *seen = tool_keep_json(json_object()); /* number of files per write id */
     for (size_t i = 0; i < n_operands; i++) {
         struct load_file *file = &ret_plan->files[i];

@@ -62,6 +62,7 @@ const char *load_reading_init(struct load_reading *reading, const struct tool_op
                                      .skip_lines = options->skip_lines.value,
                                      .no_header = options->no_header,
                                      .all_rows = options->all_rows,
+                                     .backslash_quotes = options->backslash_quotes,
                                      .notation.decimal_comma = options->decimal_comma,
                                      .table.given = tool_keep_json(json_object())};
     if (options->delimiter) {
@@ -119,12 +120,34 @@ void load_reading_settle(struct load_reading *reading)
     const char *overflow = load_table_given(table, "date_time_overflow_behavior");
     notation->may_overflow = overflow && strcmp(overflow, "throw") != 0;
     notation->is_old = table->is_old;
+    const char *nulls = load_table_setting(table, "input_format_null_as_default");
+    notation->reads_null = nulls ? load_setting_is_on(nulls) : !table->is_old;
     notation->null = load_table_setting(table, "format_csv_null_representation");
     if (notation->null == NULL || strcmp(notation->null, "\\N") == 0)
         notation->null = load_table_setting(table, "format_tsv_null_representation");
     const char *times = load_table_setting(table, "date_time_input_format");
     notation->reads_freely = times && strncmp(times, "best_effort", 11) == 0;
+    notation->mirrors_fractions = table->mirrors_fractions && notation->reads_freely;
+    const char *ticks = load_table_setting(table, "input_format_read_datetime_number_as_raw_value");
+    notation->counts_seconds = ticks && !load_setting_is_on(ticks);
     if (notation->reads_freely && notation->date_order == LOAD_ORDER_UNKNOWN &&
         strcmp(times, "best_effort_us") == 0)
         notation->date_order = LOAD_MONTH_FIRST;
+}
+
+const struct load_reading *load_reading_earlier(const struct load_reading *reading)
+{
+    struct load_reading *earlier = memcpy(tool_alloc(sizeof *earlier), reading, sizeof *earlier);
+    struct load_table *table = &earlier->table;
+    table->is_earlier = earlier->notation.is_earlier = true;
+    earlier->notation.counts_seconds = false;
+    table->n_groups = 0;
+    table->columns = tool_alloc(table->n_columns * sizeof *table->columns);
+    for (size_t i = 0; i < table->n_columns; i++) {
+        struct load_column *column = &table->columns[i];
+        *column = reading->table.columns[i];
+        if (column->kind > LOAD_UUID || (column->kind == LOAD_UUID && !table->is_old))
+            column->kind = column->is_binary ? LOAD_BYTES : LOAD_TEXT;
+    }
+    return earlier;
 }

@@ -36,12 +36,13 @@ struct load_reading {
     uint64_t errors_max; /* bad rows that a file may have: so many, */
     double errors_ratio; /* or this share */
     bool no_header;
-    bool all_rows;    /* no line is taken for totals or for a stray header */
-    bool is_lenient;  /* the user's settings allow bad rows, or rows of another width */
-    bool is_thorough; /* for tests: without the fast paths */
-    bool has_options; /* --delimiter or the like is given */
-    bool has_several; /* there is more than one file */
-    bool is_joining;  /* files share writes, so their rows must have one shape */
+    bool backslash_quotes; /* within CSV's quotes, a backslash escapes */
+    bool all_rows;         /* no line is taken for totals or for a stray header */
+    bool is_lenient;       /* the user's settings allow bad rows, or rows of another width */
+    bool is_thorough;      /* for tests: without the fast paths */
+    bool has_options;      /* --delimiter or the like is given */
+    bool has_several;      /* there is more than one file */
+    bool is_joining;       /* files share writes, so their rows must have one shape */
 };
 
 /* What the tool makes of one of ClickHouse's format names. */
@@ -51,6 +52,13 @@ struct load_format load_format_named(const char *name, bool is_given);
 const char *load_reading_init(struct load_reading *reading, const struct tool_options *options);
 /* Applies the settings that the tool must know, once reading->table is filled. */
 void load_reading_settle(struct load_reading *reading);
+
+/*
+ * The reading of revision 7470137. A node knows a staged write by its bytes, so a load that it began
+ * can be resumed only with the bytes that it sent. This reading must therefore never change: a new
+ * rule must look at notation.is_earlier. The copy is kept (tool.h).
+ */
+const struct load_reading *load_reading_earlier(const struct load_reading *reading);
 
 static inline bool load_reading_allows_errors(const struct load_reading *reading)
 {

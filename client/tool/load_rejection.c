@@ -33,6 +33,25 @@ static const char *until(const char *text, const char *const *words)
     return tool_printf("%.*s", (int)len, text);
 }
 
+/* ClickHouse shows the next ten bytes, with names for some. This is the text up to its line end. */
+static const char *plain_text(const char *shown)
+{
+    static const struct {
+        const char *name;
+        char byte;
+    } names[] = {{"<DOUBLE QUOTE>", '"'}, {"<SINGLE QUOTE>", '\''}, {"<BACKSLASH>", '\\'},
+                 {"<LINE FEED>", 0},      {"<CARRIAGE RETURN>", 0}, {"<TAB>", 0}};
+    char *text = tool_alloc(strlen(shown) + 1);
+    for (char *to = text; *shown; to++) {
+        size_t i = 0, n = sizeof names / sizeof names[0];
+        while (i < n && strncmp(shown, names[i].name, strlen(names[i].name)) != 0)
+            i++;
+        *to = *(i < n ? &names[i].byte : shown);
+        shown += i < n ? strlen(names[i].name) : 1;
+    }
+    return text;
+}
+
 /* "column v (UInt8): ", perhaps with the value; or "". */
 static const char *find_column(const char *message)
 {
@@ -47,7 +66,7 @@ static const char *find_column(const char *message)
         return "";
     const char *line = until(type, (const char *[]){NULL}), *value = after(line, " text");
     value = value ? strchr(value, '"') : NULL;
-    value = value ? until(value + 1, (const char *[]){"\"", NULL}) : NULL;
+    value = value ? plain_text(until(value + 1, (const char *[]){"\"", NULL})) : NULL;
     return tool_printf("column %.80s (%.40s): %s", until(name, (const char *[]){", ", NULL}),
                        until(type, (const char *[]){",  ", ", parsed", ", ERROR", NULL}),
                        value ? tool_printf("\"%s\": ", load_excerpt(value, strlen(value))) : "");

@@ -35,7 +35,11 @@ enum load_fit {
  * fields; NULL: the table's order. A value that only lacks an option fits. */
 enum load_fit load_record_fit(const struct load_reading *reading, const struct load_record *record,
                               const size_t *columns, size_t width);
+/* The name that a field of a header stands for: `name` for p.name, [name] or People[name], if the
+ * whole header is written so. `is_qualified` is from the next function. The result is kept (tool.h). */
+const char *load_field_meaning(const struct load_field *field, bool is_qualified);
+bool load_record_is_qualified(const struct load_reading *reading, const struct load_record *record);
 /* The number of fields that name a column. */
-size_t load_record_names(const struct load_table *table, const struct load_record *record);
+size_t load_record_names(const struct load_reading *reading, const struct load_record *record);
 
 #endif

@@ -10,7 +10,7 @@
 #define TAIL_BYTES 256U
 
 struct skim {
-    const struct load_csv *csv;
+    struct load_csv *csv;
     const char *text;
     const uint16_t *ends;
     size_t width;
@@ -75,7 +75,9 @@ check_values(const struct skim *skim, size_t field, size_t n, enum load_kind kin
         size_t len;
         const char *at = field_at(&own, number, &len);
         if (!load_kind_is_plain(kind, notation, column, at, len) &&
-            load_value_check(notation, column, at, len, false, &value) != LOAD_VALUE_GOOD)
+            load_nested_check(&skim->csv->nested, notation, column, at, len,
+                              at[len] == '"' ? LOAD_QUOTED : LOAD_BARE, NULL,
+                              &value) != LOAD_VALUE_GOOD)
             return row;
     }
     return n;
@@ -94,6 +96,13 @@ static size_t check_column(const struct skim *skim, size_t field, size_t n)
         return check_values(skim, field, n, LOAD_TIME);
     case LOAD_UUID:
         return check_values(skim, field, n, LOAD_UUID);
+    case LOAD_ENUM:
+        return check_values(skim, field, n, LOAD_ENUM);
+    case LOAD_BOOL:
+        return check_values(skim, field, n, LOAD_BOOL);
+    case LOAD_NESTED:
+    case LOAD_OTHER:
+        return check_values(skim, field, n, LOAD_OTHER);
     default:
         return n;
     }
@@ -103,7 +112,8 @@ static size_t check_column(const struct skim *skim, size_t field, size_t n)
 static bool refuses_names(const struct load_csv *csv)
 {
     for (size_t i = 0; i < csv->layout.width; i++)
-        if (csv->fields[i].column.kind > LOAD_BYTES && !load_is_digit(*csv->fields[i].column.name))
+        if (load_kind_is_telling(csv->fields[i].column.kind) &&
+            !load_is_digit(*csv->fields[i].column.name))
             return true;
     return false;
 }

@@ -16,16 +16,19 @@ static const char *skip_padding(const char *at, char delimiter)
 }
 
 /* Returns the closing quote, or NULL if the text ends before it. */
-static const char *read_quoted(const char *at, const char *end, struct load_field *field,
-                               struct load_record *record)
+static const char *read_quoted(const struct load_dialect *dialect, const char *at, const char *end,
+                               struct load_field *field, struct load_record *record)
 {
-    char quote = *at++;
+    const char quote = *at++, escape = (char)(dialect->quoting == LOAD_BACKSLASHES ? '\\' : quote);
     *field = (struct load_field){.at = at, .quote = quote};
     for (;;) {
-        at = load_find(at, quote, quote, &field->is_high);
+        at = load_find(at, quote, escape, &field->is_high);
         if (at >= end)
             return NULL;
-        if (*at != quote) {
+        if (*at == '\\') {
+            field->has_escapes = true;
+            at += at[1] == quote || at[1] == '\\' ? 2 : 1;
+        } else if (*at != quote) {
             record->lines += *at == '\n' || at[1] != '\n';
             at++;
         } else if (at[1] == quote) {
@@ -100,7 +103,7 @@ enum load_split load_split(const struct load_dialect *dialect, const char *at, c
         /* Spaces, tabs and both quotes sort before digits and letters. */
         if ((unsigned char)*at <= '\'' && opens(dialect, *skip_padding(at, delimiter))) {
             record->quote = skip_padding(at, delimiter);
-            at = read_quoted(record->quote, end, field, record);
+            at = read_quoted(dialect, record->quote, end, field, record);
             if (at == NULL)
                 return ended ? LOAD_SPLIT_OPEN_QUOTE : LOAD_SPLIT_MORE;
             at = skip_padding(at + 1, delimiter);

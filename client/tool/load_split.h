@@ -11,6 +11,7 @@
 
 enum load_quoting {
     LOAD_QUOTES,      /* CSV: "a ""b""" */
+    LOAD_BACKSLASHES, /* CSV as from Spark and MySQL: "a \"b\"" */
     LOAD_BOTH_QUOTES, /* CSV: also 'a' */
     LOAD_NO_QUOTES,   /* CSV in which a quote is a character like others */
     LOAD_ESCAPES,     /* TSV: a\tb */
@@ -28,7 +29,7 @@ struct load_field {
     uint32_t len;
     char quote;       /* or 0 */
     bool is_high;     /* it has bytes that are not ASCII */
-    bool has_escapes; /* a backslash in TSV, a doubled quote in CSV */
+    bool has_escapes; /* a backslash in TSV, a doubled or escaped quote in CSV */
 };
 
 /* Starts zeroed, and is used again for each record. Free `fields`. */

@@ -15,17 +15,10 @@ static bool begins_with_day(const char *at)
            load_two_digits(at + 6) - 1 < 31;
 }
 
-/* The digits that a DateTime64 has after the second. */
-static unsigned scale_of(const struct load_column *column)
-{
-    const char *at = strstr(column->type, "DateTime64(");
-    return at && load_is_digit(at[11]) ? (unsigned)(at[11] - '0') : 3;
-}
-
 static const char *doubt_ticks(const struct load_notation *notation,
                                const struct load_column *column, uint64_t n, size_t digits)
 {
-    unsigned scale = scale_of(column);
+    unsigned scale = column->scale;
     uint64_t second = 1;
     for (unsigned i = 0; i < scale; i++)
         second *= 10;
@@ -51,20 +44,23 @@ static const char *doubt(const struct load_notation *notation, const struct load
         return "looks like a spreadsheet's day number";
     if (column->kind != LOAD_TIME || digits < len)
         return NULL;
-    bool is_compact = digits == 8 || (digits == 14 && scale_of(column) < 5);
+    bool is_compact = digits == 8 || (digits == 14 && column->scale < 5);
     if (is_compact && begins_with_day(at))
         return "looks like a date, but would be read as a Unix time";
-    return column->is_wide ? doubt_ticks(notation, column, n, digits) : NULL;
+    return column->is_wide && !notation->counts_seconds ? doubt_ticks(notation, column, n, digits)
+                                                        : NULL;
 }
 
 enum load_verdict load_stamp_check(const struct load_notation *notation,
                                    const struct load_column *column, const char *at, size_t len,
-                                   bool is_json_number, struct load_value *ret_value)
+                                   enum load_form form, struct load_value *ret_value)
 {
-    bool is_stamp = is_json_number && (column->kind == LOAD_DATE || column->kind == LOAD_TIME);
+    bool is_stamp = form == LOAD_TOKEN && (column->kind == LOAD_DATE || column->kind == LOAD_TIME);
     const char *problem = is_stamp ? doubt(notation, column, at, len) : NULL;
     if (problem == NULL)
-        return load_value_check(notation, column, at, len, is_json_number, ret_value);
+        return load_value_check(notation, column, at, len, form, ret_value);
+    ret_value->at = at;
+    ret_value->len = len;
     ret_value->is_ambiguous = true;
     ret_value->problem = problem;
     ret_value->advice = "write it as text, such as \"2024-01-31\" or \"2024-01-31 23:59:00\". If "

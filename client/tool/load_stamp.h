@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Checks a value of a JSON object, where a number without quotes may stand for a date.
+ * Checks a value in JSON or in brackets, where a number without quotes may stand for a date.
  *
  * ClickHouse takes such a number for days, seconds or the ticks of a DateTime64, whatever it looks
  * like. One that was probably meant in another way is refused.
@@ -13,6 +13,6 @@
 /* Like load_value_check. */
 enum load_verdict load_stamp_check(const struct load_notation *notation,
                                    const struct load_column *column, const char *at, size_t len,
-                                   bool is_json_number, struct load_value *ret_value);
+                                   enum load_form form, struct load_value *ret_value);
 
 #endif

@@ -13,6 +13,12 @@ static const char *const labels[] = {"total",  "totals", "grand total", "sum",
                                      "total:", "sum:",   "subtotal",    NULL};
 /* These are also ordinary values, so they count only beside sums. */
 static const char *const weak_labels[] = {"all", "overall", "gesamtergebnis", "gesamtsumme", NULL};
+/* Labels that begin or end the text of a subtotal: "North Total", "Summe Nord". */
+static const char *const group_labels[] = {
+    "total",        "totals",        "subtotal",  "sub-total", "sub total", "sous-total",
+    "sum",          "sum of",        "summe",     "gesamt",    "ergebnis",  "totale",
+    "totaal",       "zwischensumme", "subtotale", "subtotaal", "total for", "totals for",
+    "subtotal for", "all",           NULL};
 static const char *const statistics[] = {"average", "avg", "mean", "median",
                                          "count",   "min", "max",  NULL};
 static const char *const placeholders[] = {"", "-", "--", "–", "—", NULL};
@@ -61,10 +67,12 @@ bool load_strays_is_name(const struct load_strays *strays, const struct load_fie
 static bool is_header(const struct load_strays *strays, const struct load_record *record)
 {
     size_t width = strays->layout->width;
+    if (strays->layout->is_loose && load_record_is_qualified(strays->reading, record))
+        return width > 1;
     for (size_t i = 0; i < width; i++)
         if (!load_strays_is_name(strays, &record->fields[i], i))
             return false;
-    return width > 1 && load_record_names(&strays->reading->table, record) > 1;
+    return width > 1 && load_record_names(strays->reading, record) > 1;
 }
 
 /* ---- totals ---- */
@@ -93,8 +101,8 @@ static double number_of(const struct load_notation *notation, const struct load_
                         const struct load_field *field)
 {
     struct load_value value;
-    if (notation->decimal_comma && load_value_check(notation, column, field->at, field->len, false,
-                                                    &value) == LOAD_VALUE_RESPELLED)
+    if (notation->decimal_comma && load_value_check(notation, column, field->at, field->len,
+                                                    LOAD_BARE, &value) == LOAD_VALUE_RESPELLED)
         return strtod(value.text, NULL);
     char text[40] = "";
     memcpy(text, field->at, field->len < sizeof text ? field->len : 0);
@@ -110,12 +118,18 @@ struct signs {
     bool opens_oddly; /* with a label, or with a gap where all rows have a value */
 };
 
+static bool is_near(double number, double sum)
+{
+    double off = number > sum ? number - sum : sum - number;
+    return off < 0.011 && off * 100 < (number < 0 ? -number : number);
+}
+
 static void add_number(struct load_tally *tally, double number, struct signs *signs)
 {
-    double off = number > tally->sum ? number - tally->sum : tally->sum - number;
-    bool is_sum = off < 0.011 && off * 100 < (number < 0 ? -number : number);
+    bool is_sum = is_near(number, tally->sum);
     signs->sums += is_sum;
     signs->true_sums += is_sum && tally->terms > 1;
+    tally->number = number;
     tally->sum += number;
     tally->terms += number != 0;
 }
@@ -130,6 +144,7 @@ static struct signs signs_of(struct load_strays *strays, const struct load_recor
         const struct load_column *column =
             index == LOAD_NO_COLUMN ? NULL : &strays->reading->table.columns[index];
         bool is_number = column && (column->kind == LOAD_INTEGER || column->kind == LOAD_REAL);
+        tally->number = 0;
         bool has_digit = field->len && load_is_digit(*field->at);
         if (!has_digit && is_one_of(field, placeholders)) {
             signs.gaps += column && !is_number;
@@ -187,6 +202,138 @@ static void look_for_totals(struct load_strays *strays, const struct load_record
     }
 }
 
+/* ---- subtotals ---- */
+
+static uint64_t hash_of(const char *at, size_t len)
+{
+    uint64_t hash = UINT64_C(0xcbf29ce484222325); /* FNV-1a */
+    load_trim(&at, &len);
+    for (size_t i = 0; i < len; i++)
+        hash = (hash ^ (unsigned char)at[i]) * UINT64_C(0x100000001b3);
+    return hash;
+}
+
+/* Leaves "North" of "North Total" or "Total (North)". False if the text has no label. */
+static bool cut_label(struct load_field *field)
+{
+    static const char marks[] = " :()-";
+    const char *at = field->at, *end = at + field->len, *best = NULL, *best_end = NULL;
+    while (at < end && strchr(marks, *at))
+        at++;
+    while (end > at && strchr(marks, end[-1]))
+        end--;
+    size_t longest = 0, whole = (size_t)(end - at);
+    for (const char *const *label = group_labels; *label; label++) {
+        size_t len = strlen(*label);
+        if (len > whole || len < longest)
+            continue;
+        if (strncasecmp(at, *label, len) == 0 && (len == whole || strchr(marks, at[len])))
+            longest = len, best = at + len, best_end = end;
+        else if (strncasecmp(end - len, *label, len) == 0 && strchr(marks, *(end - len - 1)))
+            longest = len, best = at, best_end = end - len;
+    }
+    while (best && best < best_end && strchr(marks, *best))
+        best++;
+    while (best && best_end > best && strchr(marks, best_end[-1]))
+        best_end--;
+    if (best)
+        *field = (struct load_field){.at = best, .len = (uint32_t)(best_end - best)};
+    return best != NULL;
+}
+
+/* The fields of one record, counted by what they have to do with the rows above. */
+struct ties {
+    size_t labels, own_labels;         /* the latter name the group above them */
+    size_t gaps, repeats, news;        /* other texts */
+    size_t sums, true_sums, strangers; /* numbers; a stranger is no sum and no repeat */
+};
+
+static void tie_text(const struct load_strays *strays, struct load_field field, bool repeats,
+                     struct ties *ties)
+{
+    if (is_one_of(&field, placeholders)) {
+        ties->gaps++;
+    } else if (repeats) {
+        ties->repeats++;
+    } else if (!cut_label(&field)) {
+        ties->news++;
+    } else {
+        bool is_own = false;
+        for (size_t i = 0; i < strays->layout->width && field.len; i++)
+            is_own = is_own || strays->tallies[i].above == hash_of(field.at, field.len);
+        ties->own_labels += is_own;
+        ties->labels++;
+    }
+}
+
+static bool is_number_field(const struct load_strays *strays, size_t i)
+{
+    size_t index = strays->layout->columns[i];
+    enum load_kind kind =
+        index == LOAD_NO_COLUMN ? LOAD_TEXT : strays->reading->table.columns[index].kind;
+    return kind == LOAD_INTEGER || kind == LOAD_REAL;
+}
+
+static struct ties ties_of(const struct load_strays *strays, const struct load_record *record)
+{
+    struct ties ties = {0};
+    for (size_t i = 0; i < strays->layout->width && ties.news == 0; i++) {
+        const struct load_field *field = &record->fields[i];
+        const struct load_tally *tally = &strays->tallies[i];
+        bool repeats = tally->above == hash_of(field->at, field->len);
+        if (!is_number_field(strays, i)) {
+            tie_text(strays, *field, repeats, &ties);
+        } else if (!load_field_is_blank(field)) {
+            bool is_sum = is_near(tally->number, tally->group_sum);
+            ties.sums += is_sum;
+            ties.true_sums += is_sum && tally->group_terms > 1;
+            ties.strangers += !is_sum && !repeats;
+        }
+    }
+    return ties;
+}
+
+/* A subtotal has no text of its own but a label, and its numbers are the sums of its group. */
+static bool is_subtotal(struct load_strays *strays, const struct load_record *record, uint64_t line)
+{
+    struct ties ties = ties_of(strays, record);
+    bool may_be = ties.news == 0 && (ties.labels || ties.gaps);
+    for (size_t i = 0; i < strays->layout->width; i++) {
+        struct load_tally *tally = &strays->tallies[i];
+        double number = tally->number;
+        tally->group_sum = may_be && ties.sums ? 0 : tally->group_sum + number;
+        tally->group_terms = may_be && ties.sums ? 0 : tally->group_terms + (number != 0);
+        tally->above = hash_of(record->fields[i].at, record->fields[i].len);
+    }
+    if (may_be && ties.own_labels && ties.sums &&
+        (ties.true_sums || ties.gaps || ties.strangers == 0))
+        return true;
+    if (may_be && ties.labels && ties.true_sums && ties.strangers == 0 && ties.repeats)
+        return true;
+    if (may_be && strays->gap_lines++ == 0)
+        strays->first_gap_line = line;
+    if (may_be && ties.sums && ties.strangers == 0) {
+        strays->gap_sums++;
+        strays->true_gap_sums += ties.true_sums > 0;
+    }
+    return false;
+}
+
+/* Beyond the rows that are added up, a subtotal shows as the last line, by its label and a gap. */
+static bool ends_group(const struct load_strays *strays, const struct load_record *record)
+{
+    struct load_field first = record->fields[0];
+    struct ties ties = ties_of(strays, record);
+    return ties.news == 0 && ties.gaps && cut_label(&first) && first.at == record->fields[0].at;
+}
+
+static bool refuse_totals(uint64_t line, struct load_fault *fault)
+{
+    return load_refuse(fault, line,
+                       "remove it, with all others and any footer. If it is a row, say --all-rows",
+                       "this line looks like totals, not like a row");
+}
+
 bool load_strays_inspect(struct load_strays *strays, const struct load_record *record,
                          uint64_t line, struct load_fault *fault)
 {
@@ -198,6 +345,14 @@ bool load_strays_inspect(struct load_strays *strays, const struct load_record *r
                            "say --all-rows",
                            "this line is a header, in the middle of the rows");
     look_for_totals(strays, record, line);
+    if (strays->reading->notation.is_earlier || strays->is_certain)
+        return true;
+    bool is_summed = strays->rows <= LOAD_SUMMED_ROWS;
+    if (is_summed ? is_subtotal(strays, record, line) : ends_group(strays, record)) {
+        strays->totals_line = line;
+        strays->footer_row = strays->rows;
+        strays->is_certain = is_summed;
+    }
     return true;
 }
 
@@ -213,9 +368,9 @@ void load_strays_drop(struct load_strays *strays, uint64_t line)
 
 bool load_strays_end(const struct load_strays *strays, struct load_fault *fault)
 {
+    if (strays->true_gap_sums > 1 && strays->gap_sums == strays->gap_lines)
+        return refuse_totals(strays->first_gap_line, fault);
     if (strays->totals_line == 0 || (!strays->is_certain && strays->footer_row != strays->rows))
         return true;
-    return load_refuse(fault, strays->totals_line,
-                       "remove it, and any footer. If it is a row, say --all-rows",
-                       "this line looks like totals, not like a row");
+    return refuse_totals(strays->totals_line, fault);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Finds lines among the rows of a CSV or TSV file that are no rows, although ClickHouse would store
- * them: a second header, as `cat` leaves it, and a spreadsheet's totals below the rows.
+ * them: a second header, as `cat` leaves it, and a spreadsheet's totals and subtotals.
  */
 #ifndef CHXA_TOOL_LOAD_STRAYS_H
 #define CHXA_TOOL_LOAD_STRAYS_H
@@ -13,9 +13,13 @@
 
 /* What the rows so far have in one field. */
 struct load_tally {
+    double number; /* in the current row; 0 if it has none */
     double sum;
     uint64_t terms; /* numbers other than 0 */
     bool has_gaps;
+    double group_sum; /* since the last line that could be a subtotal */
+    uint64_t group_terms;
+    uint64_t above; /* a hash of the value in the row above */
 };
 
 struct load_strays {
@@ -29,6 +33,9 @@ struct load_strays {
     uint64_t footer_row;        /* its row, or the last of the footer that follows it */
     bool may_have_footer;
     bool is_certain; /* it is refused even if rows follow */
+    /* Lines with a gap, and no text of their own. They may be subtotals without a label. */
+    uint64_t gap_lines, first_gap_line;
+    uint64_t gap_sums, true_gap_sums; /* those that add up; the latter from several rows */
 };
 
 void load_strays_init(struct load_strays *strays, const struct load_reading *reading,
@@ -47,7 +54,8 @@ bool load_strays_is_name(const struct load_strays *strays, const struct load_fie
 /* False if a record that begins with this field is certainly a row. */
 static inline bool load_strays_suspect(const struct load_strays *strays, const char *at, size_t len)
 {
-    return len == 0 || (strays->suspects[(unsigned char)*at] >> (len < 31 ? len : 31) & 1);
+    return len == 0 || (len > 6 && at[len - 6] == ' ' && (at[len - 5] | 0x20) == 't') /* Total */ ||
+           (strays->suspects[(unsigned char)*at] >> (len < 31 ? len : 31) & 1);
 }
 
 /* Call it for each row, before its values are checked. The record has the layout's width. */

@@ -5,10 +5,9 @@
 #include "load_table.h"
 
 #include "load_bytes.h"
+#include "load_type.h"
 #include "tool.h"
 
-#include <inttypes.h>
-#include <stdlib.h>
 #include <strings.h>
 #include <wctype.h>
 
@@ -16,55 +15,6 @@
 #define NAMES_SHOWN    8U
 
 /* ---- columns ---- */
-
-static bool take(const char **text, const char *prefix)
-{
-    size_t len = strlen(prefix);
-    bool is_there = strncmp(*text, prefix, len) == 0;
-    *text += is_there ? len : 0;
-    return is_there;
-}
-
-static void set_days(struct load_column *column, enum load_kind kind, bool is_wide, bool is_old)
-{
-    column->kind = kind;
-    column->is_wide = is_wide;
-    /* West of Greenwich, the time 0 is on the last day of 1969. */
-    column->first_day = is_wide ? 19000101 : kind == LOAD_TIME ? 19691231 : 19700101;
-    column->last_day = is_wide             ? 22991231
-                       : is_old            ? 21051231
-                       : kind == LOAD_TIME ? 21060207
-                                           : 21490606;
-}
-
-static void read_type(struct load_column *column, bool is_old)
-{
-    const char *type = column->type;
-    if (take(&type, "SimpleAggregateFunction(") && strstr(type, ", "))
-        type = strstr(type, ", ") + 2;
-    take(&type, "LowCardinality(");
-    column->is_nullable = take(&type, "Nullable(");
-    column->is_signed = type[0] == 'I';
-    if ((take(&type, "UInt") || take(&type, "Int")) && load_is_digit(*type)) {
-        column->kind = LOAD_INTEGER;
-        column->bits = (unsigned)strtoul(type, NULL, 10);
-        unsigned unused = column->bits >= 8 && column->bits < 64 ? 64 - column->bits : 0;
-        column->most = tool_printf("%" PRIu64, UINT64_MAX >> (unused + column->is_signed));
-        column->most_digits = strlen(column->most);
-    } else if (take(&type, "Float") || take(&type, "BFloat") || take(&type, "Decimal")) {
-        column->kind = LOAD_REAL;
-    } else if (take(&type, "DateTime")) {
-        set_days(column, LOAD_TIME, take(&type, "64"), is_old);
-    } else if (take(&type, "Date")) {
-        set_days(column, LOAD_DATE, take(&type, "32"), is_old);
-    } else if (take(&type, "UUID")) {
-        column->kind = is_old ? LOAD_UUID : LOAD_TEXT; /* newer servers check it themselves */
-    } else if (strstr(type, "FixedString") || take(&type, "AggregateFunction")) {
-        column->kind = LOAD_BYTES;
-    } else {
-        column->is_string = take(&type, "String");
-    }
-}
 
 static bool is_filler(uint32_t point)
 {
@@ -96,6 +46,29 @@ static void expect(struct load_table *table, size_t i)
     to->role = LOAD_EXPECTED;
 }
 
+const struct load_column *load_table_group(const struct load_table *table, const char *name)
+{
+    for (size_t i = 0; i < table->n_groups; i++)
+        if (strcmp(table->groups[i].name, name) == 0)
+            return &table->groups[i];
+    return NULL;
+}
+
+/* Finds or makes the group, and returns its parts. */
+static struct load_table *parts_of_group(struct load_table *table, const char *name)
+{
+    const struct load_column *group = load_table_group(table, name);
+    if (group)
+        return group->parts;
+    table->groups = tool_grow(table->groups, table->n_groups, sizeof *table->groups);
+    table->groups[table->n_groups] = (struct load_column){.name = name,
+                                                          .type = "Nested",
+                                                          .kind = LOAD_NESTED,
+                                                          .shape = LOAD_GROUP,
+                                                          .parts = load_type_parts(table, name)};
+    return table->groups[table->n_groups++].parts;
+}
+
 void load_table_add(struct load_table *table, const char *name, const char *type,
                     const char *default_kind, const char *default_expression)
 {
@@ -111,13 +84,14 @@ void load_table_add(struct load_table *table, const char *name, const char *type
             tool_printf("%s%s%s", default_kind, *default_expression ? " " : "", default_expression),
         .role = strcmp(default_kind, "EPHEMERAL") == 0 ? LOAD_OPTIONAL : LOAD_IGNORED,
         .folded = tool_strdup(folded)};
-    read_type(column, table->is_old);
-    if (column->kind == LOAD_TIME && column->is_wide && table->has_all_years) {
-        column->first_day = 0;
-        column->last_day = 99991231;
-    }
-    if (*default_kind == '\0' || strcmp(default_kind, "DEFAULT") == 0)
-        expect(table, table->n_columns - 1);
+    load_type_read(column, table);
+    if (*default_kind && strcmp(default_kind, "DEFAULT") != 0)
+        return;
+    expect(table, table->n_columns - 1);
+    const char *dot = strchr(name, '.');
+    if (dot)
+        load_table_add(parts_of_group(table, tool_printf("%.*s", (int)(dot - name), name)), dot + 1,
+                       type, default_kind, default_expression);
 }
 
 const char *load_table_restrict(struct load_table *table, const char *const *names, size_t n)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What a load knows about its target: the columns, and the settings that ClickHouse reads with.
- * Pure, except that it allocates kept memory (tool.h). load_server.h fills it.
+ * Pure, except that it allocates kept memory (tool.h). load_target.c fills it.
  */
 #ifndef CHXA_TOOL_LOAD_TABLE_H
 #define CHXA_TOOL_LOAD_TABLE_H
@@ -15,13 +15,37 @@
 
 /* Types, as far as they are checked differently. */
 enum load_kind {
-    LOAD_TEXT,  /* must be UTF-8, and nothing else: String, Enum, Array … */
+    LOAD_TEXT,  /* must be UTF-8, and nothing else: String, JSON … */
     LOAD_BYTES, /* anything: FixedString, AggregateFunction */
     LOAD_INTEGER,
     LOAD_REAL,
     LOAD_DATE,
     LOAD_TIME,
-    LOAD_UUID
+    LOAD_UUID,
+    LOAD_BOOL,
+    LOAD_ENUM,
+    LOAD_NESTED, /* it has parts */
+    LOAD_OTHER   /* IPv4, Time …: ClickHouse refuses what is wrong */
+};
+
+/* Any string is a value, even an empty one. */
+static inline bool load_kind_is_free(enum load_kind kind)
+{
+    return kind <= LOAD_BYTES;
+}
+
+/* No name is a value, so such a column tells a row from a header. */
+static inline bool load_kind_is_telling(enum load_kind kind)
+{
+    return kind >= LOAD_INTEGER && kind <= LOAD_UUID;
+}
+
+enum load_shape {
+    LOAD_ARRAY,
+    LOAD_MAP,
+    LOAD_TUPLE,
+    LOAD_RECORD, /* a tuple whose elements have names */
+    LOAD_GROUP   /* no column itself: `a` for the columns `a.b` and `a.c` */
 };
 
 /* How an INSERT treats a column. */
@@ -38,13 +62,28 @@ struct load_column {
     enum load_role role;
     enum load_kind kind;
     bool is_nullable, is_string, is_signed;
+    bool is_binary;   /* it need not be UTF-8 */
+    bool has_default; /* of its own */
+    bool lacks_zero;  /* it is, or has, an Enum that cannot be read if ClickHouse fills in a 0 */
+    bool is_opaque;   /* no part needs a check */
     bool is_wide;     /* Date32, DateTime64 */
+    unsigned scale;   /* digits after the second */
     unsigned bits;    /* of an integer */
     const char *most; /* its largest value, or that of 64 bits */
     size_t most_digits;
     uint32_t first_day, last_day; /* as in 19700101 */
     const char *folded;           /* the name as load_table_find compares it */
+    const char *constant;         /* its default, if that is a plain number or string; or NULL */
+    struct load_label *labels;    /* of an Enum */
+    size_t n_labels;
+    enum load_shape shape;
+    struct load_table *parts; /* the elements' names and types */
 };
+
+static inline bool load_column_needs_utf8(const struct load_column *column)
+{
+    return !column->is_binary && column->kind != LOAD_BYTES && !load_kind_is_telling(column->kind);
+}
 
 enum load_date_order { LOAD_ORDER_UNKNOWN, LOAD_DAY_FIRST, LOAD_MONTH_FIRST };
 
@@ -53,10 +92,15 @@ struct load_table {
     /* The expected columns come first, in the order of a file without a header. */
     struct load_column *columns;
     size_t n_columns, n_expected;
+    struct load_column *groups;
+    size_t n_groups;
     bool is_old;        /* ClickHouse 18: it reads dates without looking at their characters */
+    bool is_earlier;    /* see load_reading_earlier */
     bool has_all_years; /* from 26.7 on, a DateTime64 holds the years 0 to 9999 */
-    json_t *settings;   /* the server's, by name */
-    json_t *given;      /* the user's, by name */
+    /* Before 26.3, best_effort reads 1969-12-31 23:59:58.25 as 23:59:57.75. */
+    bool mirrors_fractions;
+    json_t *settings; /* the server's, by name */
+    json_t *given;    /* the user's, by name */
 };
 
 /* Adds a column, in the terms of system.columns. Set is_old first. */
@@ -84,6 +128,8 @@ enum load_match {
 /* Finds the one column that a name means best, or returns LOAD_NO_COLUMN. */
 size_t load_table_find(const struct load_table *table, const char *name,
                        enum load_match *ret_match);
+/* The group of the columns `name.…`, or NULL. */
+const struct load_column *load_table_group(const struct load_table *table, const char *name);
 /* True if the column is a part of this field: `a.b` of a. */
 bool load_column_is_within(const struct load_column *column, const char *name);
 

@@ -22,6 +22,7 @@ static void take_answer(struct load *load, json_t *answer)
     size_t i;
     table->is_old = strtoul(member_text(answer, "clickhouse"), NULL, 10) < 19;
     table->has_all_years = strverscmp(member_text(answer, "clickhouse"), "26.7") >= 0;
+    table->mirrors_fractions = strverscmp(member_text(answer, "clickhouse"), "26.3") < 0;
     table->settings = json_object_get(answer, "settings");
     json_array_foreach (json_object_get(answer, "columns"), i, column)
         load_table_add(table, member_text(column, "name"), member_text(column, "type"),

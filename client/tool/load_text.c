@@ -256,6 +256,13 @@ bool load_text_check(const struct load_text *text, const char *value, size_t len
                        (unsigned char)value[valid]);
 }
 
+bool load_text_refuse_nuls(const struct load_text *text, const char *nul, struct load_fault *fault)
+{
+    return load_refuse(fault, load_text_line_of(text, nul),
+                       "get the file again. If they belong to a value, say --encoding binary",
+                       "the text has NUL bytes, as a crash leaves them");
+}
+
 void load_text_close(struct load_text *text)
 {
     if (text->converter)

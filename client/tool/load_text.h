@@ -52,6 +52,9 @@ void load_text_close(struct load_text *text);
 bool load_text_check(const struct load_text *text, const char *value, size_t len,
                      struct load_fault *fault);
 
+/* Refuses the NUL bytes at this place in the window. Returns false. */
+bool load_text_refuse_nuls(const struct load_text *text, const char *nul, struct load_fault *fault);
+
 static inline const char *load_text_begin(const struct load_text *text)
 {
     return text->window.data + text->at;

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See load_value.h. Dates and times are in load_date.c.
+ * See load_value.h. Dates and times are in load_date.c, and gaps in load_gap.c.
  */
 #include "load_value.h"
 
 #include "load_date.h"
+#include "load_gap.h"
+#include "load_integer.h"
 #include "tool.h"
 
 #include <ctype.h>
@@ -13,13 +15,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
-
-static enum load_verdict bad(struct load_value *value, const char *problem, const char *advice)
-{
-    value->problem = problem;
-    value->advice = advice;
-    return LOAD_VALUE_BAD;
-}
 
 static bool is_word(const char *at, size_t len, const char *word)
 {
@@ -89,27 +84,32 @@ static bool from_decimal_comma(const char *at, size_t len, struct load_value *va
     return true;
 }
 
-static enum load_verdict check_integer(const struct load_column *column, const char *at, size_t len,
+static enum load_verdict check_integer(const struct load_notation *notation,
+                                       const struct load_column *column, const char *at, size_t len,
                                        struct load_value *value)
 {
     const char *end = at + len;
     bool is_negative = *at == '-';
     at += is_negative || *at == '+';
     if (at == end || skip_digits(at, end) != end)
-        return bad(value, is_real(at, end, '.') ? "is not a whole number" : "is not a number",
-                   NULL);
+        return load_value_bad(
+            value, is_real(at, end, '.') ? "is not a whole number" : "is not a number", NULL);
+    if (column->bits > 64 && !notation->is_earlier &&
+        !load_integer_fits_wide(column, at, end, is_negative))
+        return load_value_bad(value, "is out of range", NULL);
     uint64_t number = 0;
     bool overflows = false;
     for (; at < end && !overflows; at++)
         overflows = __builtin_mul_overflow(number, 10, &number) ||
                     __builtin_add_overflow(number, *at - '0', &number);
     if (is_negative && !column->is_signed && (number || overflows))
-        return bad(value, "is out of range", NULL);
+        return load_value_bad(value, "is out of range", NULL);
     if (column->bits > 64 || column->bits == 0)
         return LOAD_VALUE_GOOD;
     uint64_t most = (UINT64_MAX >> (64 - column->bits + column->is_signed)) +
                     (is_negative && column->is_signed);
-    return overflows || number > most ? bad(value, "is out of range", NULL) : LOAD_VALUE_GOOD;
+    return overflows || number > most ? load_value_bad(value, "is out of range", NULL)
+                                      : LOAD_VALUE_GOOD;
 }
 
 /* pandas writes 1.0 for 1 if the column has gaps. But 1.000 may be a thousand, and a number of
@@ -149,103 +149,183 @@ static bool is_special_real(const char *at, size_t len)
            is_word(at + sign, len - sign, "infinity");
 }
 
+/* The range of an integer that is spelled anew in value->text, if it is not plain digits yet. */
+static enum load_verdict check_respelled(const struct load_notation *notation,
+                                         const struct load_column *column, struct load_value *value)
+{
+    if (!notation->is_earlier &&
+        load_integer_respell(notation, value->text, strlen(value->text), value) == LOAD_VALUE_BAD)
+        return LOAD_VALUE_BAD;
+    return check_integer(notation, column, value->text, strlen(value->text), value)
+               ? LOAD_VALUE_BAD
+               : LOAD_VALUE_RESPELLED;
+}
+
 static enum load_verdict check_number(const struct load_notation *notation,
                                       const struct load_column *column, const char *at, size_t len,
-                                      bool is_json_number, struct load_value *value)
+                                      bool is_token, struct load_value *value)
 {
     bool is_integer = column->kind == LOAD_INTEGER;
     if (!is_integer && is_special_real(at, len))
         return LOAD_VALUE_GOOD;
-    if (notation->decimal_comma && !is_json_number) {
+    if (notation->decimal_comma && !is_token) {
         if (!from_decimal_comma(at, len, value))
-            return bad(value, "is not a number with a decimal comma", NULL);
-        if (is_integer && check_integer(column, value->text, strlen(value->text), value))
-            return LOAD_VALUE_BAD;
+            return load_value_bad(value, "is not a number with a decimal comma", NULL);
+        if (is_integer)
+            return check_respelled(notation, column, value);
         return overflows_float(column, value->text, strlen(value->text))
-                   ? bad(value, "is out of range", NULL)
+                   ? load_value_bad(value, "is out of range", NULL)
                    : LOAD_VALUE_RESPELLED;
     }
     if (!is_integer && is_real(at, at + len, '.'))
-        return overflows_float(column, at, len) ? bad(value, "is out of range", NULL)
+        return overflows_float(column, at, len) ? load_value_bad(value, "is out of range", NULL)
                                                 : LOAD_VALUE_GOOD;
     if (is_integer && drop_zero_fraction(at, len, value))
-        return check_integer(column, value->text, strlen(value->text), value)
-                   ? LOAD_VALUE_BAD
-                   : LOAD_VALUE_RESPELLED;
+        return check_respelled(notation, column, value);
+    enum load_verdict verdict = is_integer && !notation->is_earlier
+                                    ? load_integer_respell(notation, at, len, value)
+                                    : LOAD_VALUE_GOOD;
+    if (verdict != LOAD_VALUE_GOOD)
+        return verdict == LOAD_VALUE_BAD ? verdict : check_respelled(notation, column, value);
     if (memchr(at, ',', len) && load_is_digit(at[len - 1]) &&
         (load_is_digit(*at) || strchr("-+,", *at)))
-        return bad(value, "has a comma",
-                   "if it is a decimal comma, load with --decimal-comma. Remove commas between "
-                   "thousands");
-    return is_integer ? check_integer(column, at, len, value) : bad(value, "is not a number", NULL);
+        return load_value_bad(
+            value, "has a comma",
+            "if it is a decimal comma, load with --decimal-comma. Remove commas between "
+            "thousands");
+    return is_integer ? check_integer(notation, column, at, len, value)
+                      : load_value_bad(value, "is not a number", NULL);
 }
 
-static enum load_verdict check_uuid(const char *at, size_t len, struct load_value *value)
+static enum load_verdict check_uuid(const struct load_notation *notation, const char *at,
+                                    size_t len, struct load_value *value)
 {
-    bool is_good = len == 36;
-    for (size_t i = 0; i < len && is_good; i++)
-        is_good = i == 8 || i == 13 || i == 18 || i == 23 ? at[i] == '-'
-                                                          : isxdigit((unsigned char)at[i]) != 0;
-    return is_good ? LOAD_VALUE_GOOD : bad(value, "is not a UUID", NULL);
+    if (len == 32 && !notation->is_earlier) {
+        snprintf(value->text, sizeof value->text, "%.8s-%.4s-%.4s-%.4s-%.12s", at, at + 8, at + 12,
+                 at + 16, at + 20);
+        if (load_uuid_is_plain(value->text))
+            return notation->is_old ? LOAD_VALUE_RESPELLED : LOAD_VALUE_GOOD;
+    }
+    return len == 36 && load_uuid_is_plain(at) ? LOAD_VALUE_GOOD
+                                               : load_value_bad(value, "is not a UUID", NULL);
 }
 
-/* Words that ClickHouse either understands or refuses, depending on format and version. */
-static bool is_left_to_server(const struct load_notation *notation, const char *at, size_t len)
+static bool is_truth(const char *at, size_t len)
 {
-    if (notation->null && len == strlen(notation->null) && memcmp(at, notation->null, len) == 0)
-        return true;
-    return !load_is_digit(*at) && (is_word(at, len, "\\N") || is_word(at, len, "null") ||
-                                   is_word(at, len, "true") || is_word(at, len, "false"));
+    return is_word(at, len, "true") || is_word(at, len, "false");
 }
 
-/* True if the value means NULL, but ClickHouse would not read it so. */
-static bool is_other_null(const struct load_notation *notation, const char *at, size_t len)
+/* ClickHouse reads no Bool in quotes. Other words may be the user's bool_true_representation. */
+static enum load_verdict check_bool(const char *at, size_t len, struct load_value *value)
 {
-    const char *null = notation->sent_null;
-    if (null == NULL || (len == strlen(null) && memcmp(at, null, len) == 0))
-        return false;
-    return len ? is_word(at, len, "null") : notation->empty_is_null;
+    static const char *const words[] = {"false", "true", "0", "1", "f", "t", "no", "yes", "n", "y"};
+    for (size_t i = 0; i < sizeof words / sizeof words[0] && value->form == LOAD_QUOTED; i++)
+        if (is_word(at, len, words[i])) {
+            value->form = LOAD_BARE;
+            return load_value_spell(value, words[i % 2], strlen(words[i % 2]));
+        }
+    return LOAD_VALUE_GOOD;
+}
+
+/* A name with escapes or quotes is left to ClickHouse. */
+static enum load_verdict check_enum(const struct load_column *column, const char *at, size_t len,
+                                    struct load_value *value)
+{
+    const char *digits = at + (*at == '-' || *at == '+');
+    bool is_number = digits < at + len && len < 8 && skip_digits(digits, at + len) == at + len;
+    if (is_number)
+        load_value_spell(value, at, len);
+    if (load_type_has_label(column, at, len) ||
+        (is_number && load_type_has_number(column, strtol(value->text, NULL, 10))) ||
+        memchr(at, '\\', len) || memmem(at, len, "\"\"", 2) || memmem(at, len, "''", 2))
+        return LOAD_VALUE_GOOD;
+    return load_value_bad(value, "is none of the Enum's values", NULL);
+}
+
+/* The value is trimmed, and no gap. */
+static enum load_verdict check_kind(const struct load_notation *notation,
+                                    const struct load_column *column, const char *at, size_t len,
+                                    struct load_value *value)
+{
+    bool is_token = value->form == LOAD_TOKEN;
+    if (column->kind == LOAD_ENUM)
+        return check_enum(column, at, len, value);
+    if (!load_kind_is_telling(column->kind))
+        return column->kind == LOAD_BOOL ? check_bool(at, len, value) : LOAD_VALUE_GOOD;
+    if (memchr(at, '\0', len)) /* a new spelling would end there */
+        return load_value_bad(value, "has a NUL byte", NULL);
+    if (column->kind == LOAD_UUID)
+        return check_uuid(notation, at, len, value);
+    if (column->kind == LOAD_DATE || column->kind == LOAD_TIME)
+        return load_date_check(notation, column, at, len, is_token, value);
+    if (load_is_digit(*at) || !is_truth(at, len))
+        return check_number(notation, column, at, len, is_token, value);
+    return notation->syntax == LOAD_IN_JSON && islower((unsigned char)*at)
+               ? LOAD_VALUE_GOOD
+               : load_value_bad(value, "is not a number",
+                                "write 1 or 0, or make the column a Bool");
+}
+
+static bool is_text(const char *at, size_t len, const char *text)
+{
+    return text && len == strlen(text) && memcmp(at, text, len) == 0;
+}
+
+/* The earlier reading knew gaps only in Nullable columns of CSV and TSV. It left some words to
+ * ClickHouse. */
+static enum load_verdict check_earlier(const struct load_notation *notation,
+                                       const struct load_column *column, const char *at, size_t len,
+                                       struct load_value *value)
+{
+    const char *null = notation->syntax == LOAD_IN_JSON ? NULL : notation->sent_null;
+    bool is_empty_null =
+        (notation->syntax == LOAD_IN_TSV || notation->is_old) && !notation->reads_empty;
+    if (column->is_nullable && null && !is_text(at, len, null) &&
+        (len ? is_word(at, len, "null") : is_empty_null)) {
+        value->form = LOAD_BARE;
+        return load_value_spell(value, null, strlen(null));
+    }
+    if (len == 0)
+        return notation->is_old && column->kind > LOAD_REAL
+                   ? load_value_bad(value, "is empty", NULL)
+                   : LOAD_VALUE_GOOD;
+    if (is_text(at, len, notation->null) || is_word(at, len, "\\N") || is_word(at, len, "null") ||
+        is_truth(at, len))
+        return LOAD_VALUE_GOOD;
+    return check_kind(notation, column, at, len, value);
 }
 
 enum load_verdict load_value_check(const struct load_notation *notation,
                                    const struct load_column *column, const char *at, size_t len,
-                                   bool is_json_number, struct load_value *ret_value)
+                                   enum load_form form, struct load_value *ret_value)
 {
-    if (column->kind <= LOAD_BYTES || (len == 2 && memcmp(at, "\\N", 2) == 0))
+    ret_value->at = at;
+    ret_value->len = len;
+    ret_value->form = form;
+    ret_value->is_ambiguous = ret_value->is_mended = false;
+    if (load_kind_is_free(column->kind))
         return LOAD_VALUE_GOOD;
     size_t whole = len;
-    bool is_number = column->kind == LOAD_INTEGER || column->kind == LOAD_REAL;
-    enum load_verdict verdict = LOAD_VALUE_GOOD;
-    load_trim(&at, &len);
-    ret_value->is_ambiguous = false;
-    if (column->is_nullable && is_other_null(notation, at, len)) {
-        snprintf(ret_value->text, sizeof ret_value->text, "%s", notation->sent_null);
-        return LOAD_VALUE_RESPELLED;
-    }
-    if (len == 0) { /* an old server would read the next field as the date */
-        if (notation->is_old && !is_number)
-            verdict = bad(ret_value, "is empty", "this ClickHouse needs a value, or \\N for NULL");
-    } else if (memchr(at, '\0', len)) { /* a new spelling would end there */
-        verdict = bad(ret_value, "has a NUL byte", NULL);
-    } else if (is_left_to_server(notation, at, len)) {
-        verdict = LOAD_VALUE_GOOD;
-    } else if (is_number) {
-        verdict = check_number(notation, column, at, len, is_json_number, ret_value);
-    } else if (column->kind == LOAD_UUID) {
-        verdict = check_uuid(at, len, ret_value);
-    } else {
-        verdict = load_date_check(notation, column, at, len, is_json_number, ret_value);
-    }
-    if (verdict == LOAD_VALUE_GOOD && len < whole && len < sizeof ret_value->text) {
-        snprintf(ret_value->text, sizeof ret_value->text, "%.*s", (int)len, at);
-        return LOAD_VALUE_RESPELLED;
+    if (column->kind != LOAD_ENUM || !load_type_has_label(column, at, len))
+        load_trim(&at, &len);
+    enum load_gap gap = load_gap_of(notation, column, at, len, form);
+    enum load_verdict verdict = notation->is_earlier
+                                    ? check_earlier(notation, column, at, len, ret_value)
+                                : gap ? load_gap_fill(notation, column, gap, at, len, ret_value)
+                                      : check_kind(notation, column, at, len, ret_value);
+    if (verdict == LOAD_VALUE_GOOD && len < whole && len < sizeof ret_value->text &&
+        (gap || column->kind != LOAD_NESTED) && memchr(at, '\0', len) == NULL)
+        verdict = load_value_spell(ret_value, at, len);
+    if (verdict == LOAD_VALUE_RESPELLED) {
+        ret_value->at = ret_value->text;
+        ret_value->len = strlen(ret_value->text);
     }
     return verdict;
 }
 
-bool load_value_refuse(const struct load_column *column, const char *at, size_t len,
-                       const struct load_value *value, uint64_t line, struct load_fault *fault)
+bool load_value_refuse(const struct load_column *column, const struct load_value *value,
+                       uint64_t line, struct load_fault *fault)
 {
     return load_refuse(fault, line, value->advice, "column %.80s (%.60s): \"%s\" %s", column->name,
-                       column->type, load_excerpt(at, len), value->problem);
+                       column->type, load_excerpt(value->at, value->len), value->problem);
 }

@@ -24,12 +24,14 @@ struct share {
 
 struct body {
     struct load *load;
-    const struct load_file *files; /* those that it may take, in a row */
+    const struct load_reading *reading; /* the load's, or its earlier form */
+    const struct load_file *files;      /* those that it may take, in a row */
     size_t n_most;
     size_t n; /* those that it has taken; the last one is being read */
     struct share *shares;
     const char *write_id;
     bool as_is;
+    bool is_mended;    /* see load_input_is_mended */
     bool is_counted;   /* the tool knows its rows */
     const char *shape; /* the statement and the settings, which all files must have in common */
     struct load_input input;
@@ -55,9 +57,10 @@ static bool start_file(struct body *body, size_t i)
     body->shares[i] = (struct share){.rows_before = body->rows.n};
     if (body->input.file != file) {
         load_input_close(&body->input);
-        if (!load_input_open(&body->input, &body->load->reading, file, &body->fault))
+        if (!load_input_open(&body->input, body->reading, file, &body->fault))
             return false;
     }
+    body->input.reading = body->reading;
     bool is_started =
         load_input_start(&body->input, body->as_is, &body->fault) &&
         load_siblings_check(body->load->headers, (size_t)(file - body->load->plan.files),
@@ -75,7 +78,7 @@ static bool start_body(struct body *body)
     load_rows_free(&body->rows);
     body->handed = 0;
     body->sent = 0;
-    body->ended = false;
+    body->ended = body->is_mended = false;
     body->fault = (struct load_fault){0};
     bool is_started = start_file(body, 0);
     body->is_counted = body->input.family != LOAD_AS_IS && body->input.family != LOAD_PARQUET;
@@ -99,6 +102,7 @@ static bool end_file(struct body *body)
     body->shares[n - 1].detected = load_input_describe(&body->input);
     body->shares[n - 1].skipped = load_input_skips(&body->input)->n;
     body->shares[n - 1].skips = load_skips_describe(load_input_skips(&body->input));
+    body->is_mended = body->is_mended || load_input_is_mended(&body->input);
     body->ended = n == body->n_most || !body->is_counted;
     if (body->ended)
         return true;
@@ -272,49 +276,74 @@ static int check_stored(struct body *body, const struct chxa_written *written)
 /* ---- a write ---- */
 
 /*
- * The transaction has the file as it is: an earlier version of the tool staged it, unchecked. Reads
- * it again, so that rows which ClickHouse misread are not committed now.
+ * An earlier version of the tool staged the write: as it is, or with fewer checks. Reads it again, so
+ * that rows which ClickHouse misread are not committed now.
  */
 static int check_staged(struct body *body, const struct chxa_written *written)
 {
     struct load *load = body->load;
     char buffer[16384];
+    bool was_as_is = body->as_is;
     body->as_is = false;
+    body->reading = &load->reading;
+    body->n_most = body->n;
     if (strncmp(load->state, "Commit", 6) == 0 || (!start_body(body) && body->fault.code == 0))
         return TOOL_OK;
+    body->shape = body->fault.code ? "" : shape_of(&body->input);
     while (body->fault.code == 0 && read_body(body, buffer, sizeof buffer) > 0)
         continue;
     progress_end(&load->progress);
     if (load_interrupted)
         return TOOL_INTERRUPTED;
     bool has_other_rows = body->is_counted && written->rows > body->rows.n;
+    bool is_misread = was_as_is ? load_input_needs_help(&body->input) : body->is_mended;
     if (body->fault.code)
-        load_report_fault(load, &body->files[0], &body->fault, NULL);
-    else if (!has_other_rows && !load_input_needs_help(&body->input))
+        load_report_fault(load, &body->files[body->n - 1], &body->fault, NULL);
+    else if (!has_other_rows && !is_misread)
         return TOOL_OK;
     return load_resume_refuse(
-        load, tool_printf("%s has %s unchecked, and ClickHouse may have misread it (--as-is "
-                          "accepts that). Roll it back",
-                          load->xid, load_name_of(&body->files[0])));
+        load, tool_printf("%s has %s %s, and ClickHouse may have misread it%s. Roll it back",
+                          load->xid, name_of(body, body->n_most),
+                          was_as_is ? "unchecked" : "from an earlier release",
+                          was_as_is ? " (--as-is accepts that)" : ""));
+}
+
+/* Has the node compare a staged write with what earlier versions of the tool would send. It refuses
+ * another statement before it reads the body, so this costs little. */
+static int send_as_earlier(struct body *body, struct chxa_written *ret_written,
+                           struct chxa_error *error)
+{
+    const struct load_file *file = &body->files[0];
+    bool is_staged = file->is_staged || json_object_get(body->load->unmatched, body->write_id);
+    if (!is_staged || file->format.family == LOAD_AS_IS)
+        return CHXA_ERR_WRITE_ID_REUSED;
+    body->as_is = file->is_staged;
+    int code = body->as_is ? send_body(body, ret_written, error) : CHXA_ERR_WRITE_ID_REUSED;
+    if (code != CHXA_ERR_WRITE_ID_REUSED && code != CHXA_ERR_UNSUPPORTED_ENCODING)
+        return code;
+    body->as_is = false;
+    body->reading = load_reading_earlier(body->reading);
+    code = send_body(body, ret_written, error);
+    if (body->fault.code != CHXA_ERR_CLICKHOUSE_REJECTED)
+        return code;
+    body->fault = (struct load_fault){0}; /* that version would not have staged it */
+    return error->code = CHXA_ERR_WRITE_ID_REUSED;
 }
 
 static int write_body(struct body *body)
 {
     struct chxa_written written;
     struct chxa_error error = {.code = CHXA_ERR_WRITE_ID_REUSED};
-    const struct load_file *file = &body->files[0];
-    /* The node refuses another statement before it reads the body, so this costs little. */
-    body->as_is = file->is_staged && file->format.family != LOAD_AS_IS;
-    int code = body->as_is ? send_body(body, &written, &error) : CHXA_ERR_WRITE_ID_REUSED;
-    bool is_unchecked = code == CHXA_OK;
-    if (code == CHXA_ERR_WRITE_ID_REUSED || code == CHXA_ERR_UNSUPPORTED_ENCODING) {
-        body->as_is = false;
+    int code = send_as_earlier(body, &written, &error);
+    bool is_earlier = code == CHXA_OK;
+    if (code == CHXA_ERR_WRITE_ID_REUSED) {
+        body->reading = &body->load->reading;
         code = send_body(body, &written, &error);
     }
     progress_end(&body->load->progress);
     if (code != CHXA_OK)
         return report_failure(body, &error);
-    int rc = is_unchecked ? check_staged(body, &written) : TOOL_OK;
+    int rc = is_earlier ? check_staged(body, &written) : TOOL_OK;
     if (rc == TOOL_OK)
         rc = check_stored(body, &written);
     if (rc == TOOL_OK)
@@ -334,6 +363,7 @@ int load_write_files(struct load *load)
             n++;
         load->reading.is_joining = n > 0;
         struct body body = {.load = load,
+                            .reading = &load->reading,
                             .files = &plan->files[i],
                             .n_most = n ? n : 1,
                             .shares = tool_alloc((n + 1) * sizeof *body.shares),

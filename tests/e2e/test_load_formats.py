@@ -84,6 +84,7 @@ def test_a_fault_deep_in_a_file(make):
         ("-", b'"Bo,3,[]\nCy,4,[]\n', "quote never ends"),
         ("a.csv", b"name,id,tags\n", "is a header"),
         ("-", b"Bo,3,[x]\n", "array"),
+        ("-", b"Bo,3,[1 2]\n", "array"),
     ):
         lists.refuses(name, start.encode() + last, 60_004, cause, *NAMED)
     lists.refuses("a.csv.gz", gzip.compress(start.encode() + b"Bo,3"), 60_004, "2 fields")

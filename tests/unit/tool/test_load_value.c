@@ -70,13 +70,13 @@ static const struct {
     {"Date", "1700000000000", "out of range", JSON_NUMBER},
     {"DateTime", "1700000000", NULL, OLD},
     {"DateTime", "1700000000000", "out of range", JSON_NUMBER},
-    {"DateTime", "20240131", "not a date", OLD},
+    {"DateTime", "20240131", "=2024-01-31 00:00:00", OLD},
     {"DateTime('UTC')", "2024-01-31T10:00:00.5+02:00", NULL, USUAL},
-    {"DateTime", "2024-01-31 10:00", "not a date", OLD},
+    {"DateTime", "2024-01-31 10:00", "=2024-01-31 10:00:00", OLD},
     {"DateTime", "2024-01-31 25:00:00", "not a time", USUAL},
     {"DateTime", "31 Jan 2024 10:00", NULL, USUAL},
     {"DateTime", "10:30", "not a date", USUAL},
-    {"DateTime64(3)", "3/4/2024 1:00 PM", "=2024-04-03 1:00 PM", DAY_FIRST},
+    {"DateTime64(3)", "3/4/2024 1:00 PM", "=2024-04-03 13:00:00", DAY_FIRST},
     {"UUID", "zzzzzzzz-0000-0000-0000-000000000000", "not a UUID", OLD},
 };
 

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Checks that a column can hold a value from the statistics of a Parquet file. The tool sends the
+ * file's data unchanged, so nothing can be spelled anew.
+ */
+#ifndef CHXA_TOOL_LOAD_EXTREME_H
+#define CHXA_TOOL_LOAD_EXTREME_H
+
+#include "load_footer.h"
+#include "load_table.h"
+
+/* Its strings are kept (tool.h). */
+struct load_flaw {
+    const char *shown, *problem, *advice;
+};
+
+/* `kind` is that of the file's field. False if the value would be misread. */
+bool load_extreme_check(const struct load_table *table, const struct load_column *column,
+                        enum load_field_kind kind, const struct load_extreme *extreme,
+                        struct load_flaw *ret_flaw);
+
+#endif

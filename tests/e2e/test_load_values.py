@@ -1,0 +1,375 @@
+# SPDX-License-Identifier: Apache-2.0
+"""chxa load with values that ClickHouse misreads or refuses, each version in its own way; as an ordinary user."""
+
+import datetime
+import io
+import json
+import random
+
+import pytest
+
+import servers
+import versions
+from loading import PEOPLE, Loader
+from python_package import library
+from rest import Client
+from tables import Engine
+
+pytestmark = pytest.mark.versions
+modern = pytest.mark.parametrize("engine_name", ["26.7"])
+
+USER = """<ann><password>pw</password><networks><ip>::/0</ip></networks>
+<profile>default</profile><quota>default</quota>{}</ann>"""
+LEVEL = "Enum8('low' = 1, 'high' = 2)"
+PERSON = "Tuple(name String, age UInt8)"
+BASIC = ("--setting", "date_time_input_format=basic")
+FREELY = ("--setting", "date_time_input_format=best_effort")
+UUID = "01234567-89ab-cdef-0123-456789abcdef"
+
+
+@pytest.fixture(scope="module")
+def guarded(folder):
+    """Servers on which ann may only insert."""
+    started = {}
+
+    def get(name):
+        if name not in started:
+            is_old = name == "18.16"
+            server = (servers.ClickHouse18 if is_old else servers.ClickHouse26)(folder / f"values-{name}")
+            rights = "<allow_databases><database>dbvalues</database></allow_databases>"
+            server.users = USER.format(
+                rights if is_old else "<grants><query>GRANT INSERT ON dbvalues.*</query></grants>"
+            )
+            started[name] = server.start()
+        return started[name]
+
+    yield get
+    for server in started.values():
+        server.stop()
+
+
+@pytest.fixture
+def engine(guarded, engine_name):
+    engine = Engine(guarded(engine_name), "dbvalues")
+    engine.clean_staged()
+    engine.create()
+    yield engine
+    engine.drop()
+
+
+@pytest.fixture
+def make(engine, start_node, tmp_path):
+    version = versions.VERSIONS.get(engine.server.version)
+    has_users = version is None or version.mode != "front"
+    (tmp_path / "password").write_text("secret")
+    account = {"clickhouse_user": "chxa", "clickhouse_password_file": tmp_path / "password"}
+    node = start_node(engine, "sqlite", **(account if has_users and not engine.is_old else {}))
+
+    def make(name, columns=None):
+        loader = Loader(engine, node, tmp_path, name, columns)
+        if has_users:
+            loader.tool.environment.update(CHXA_USER="ann", CHXA_PASSWORD="pw")
+        return loader
+
+    return make
+
+
+def in_all_formats(values):
+    """Files with the columns id and v, by name."""
+    rows = list(enumerate(values))
+    return {
+        "a.csv": "".join(f'{i},"{value}"\n' if "," in value else f"{i},{value}\n" for i, value in rows),
+        "quoted.csv": "".join(f'"{i}","{value}"\n' for i, value in rows),
+        "a.tsv": "".join(f"{i}\t{value}\n" for i, value in rows),
+        "a.json": "".join(json.dumps({"id": i, "v": value}) + "\n" for i, value in rows),
+    }
+
+
+def stores(loader, cases, *options):
+    """Each text in `cases` becomes its value, in every format."""
+    files = in_all_formats(cases)
+    paths = [loader.file(name, content) for name, content in files.items()]
+    loader.tool(*loader.words, "--all-rows", *options, *paths)
+    texts, rows = list(cases), loader.take_rows()
+    assert len(rows) == len(files) * len(cases)
+    assert {(texts[i], str(value)) for i, value in rows if value != cases[texts[i]]} == set()
+
+
+def refuses(loader, good, bad, cause, advice=""):
+    for name, content in in_all_formats([good, bad]).items():
+        loader.refuses(name, content, 2, cause, advice=advice)
+
+
+def parquet(**columns):
+    data = io.BytesIO()
+    library("pyarrow.parquet").write_table(library("pyarrow").table(columns), data)
+    return data.getvalue()
+
+
+def test_an_enum_never_gets_a_value_that_it_does_not_have(make, engine):
+    levels = make("levels", f"id UInt8, v {LEVEL}")
+    for bad in ("", "medium", "257"):
+        refuses(levels, "high", bad, "column v (Enum8")
+    levels.refuses("a.tsv", "1\thigh\n2\t\\N\n", 2, "is no value", advice="DEFAULT")
+    levels.refuses("a.json", '{"id": 1, "v": "high"}\n{"id": 2, "v": null}\n', 2, "is no value")
+    levels.loads("a.json", '{"id": 1}', [[1, "low"]])
+    stores(make("defaults", f"id UInt8, v {LEVEL} DEFAULT 'high'"), {"low": "low", "": "high"})
+    stores(make("nulls", f"id UInt8, v Nullable({LEVEL})"), {"low": "low", "": None, "NULL": None})
+    stores(make("blanks", "id UInt8, v Enum8('' = 1, 'NULL' = 2, 'a,b' = 3)"), {"": "", "NULL": "NULL", "a,b": "a,b"})
+    lists = make("lists", f"id UInt8, v Array({LEVEL})")
+    lists.refuses("a.json", '{"id": 1, "v": ["low", null]}', 1, "is no value")
+    lists.refuses("a.tsv", "1\t['low',NULL]\n", 1, "is no value")
+    if not engine.is_old:
+        levels.refuses(
+            "a.csv", "1,high\n2,x\n", 2, "none of", "--setting", "input_format_csv_use_default_on_bad_values=1"
+        )
+        pairs = make("pairs", f"id UInt8, v Tuple(e {LEVEL}, n UInt8)")
+        pairs.refuses("a.json", '{"id": 1, "v": {"n": 1}}', 1, "no value for the Enum")
+        pairs.refuses("a.json", '{"id": 1, "v": null}', 1, "is no value")
+
+
+def test_an_empty_value_is_null_or_the_default(make, engine):
+    types = ["Int32", "Float64", "Decimal(9, 2)", "Date", "DateTime", "UUID"] + (
+        [] if engine.is_old else ["Bool", "IPv4"]
+    )
+    columns = [f"Nullable({name})" for name in types] + [
+        "Int32 DEFAULT 7",
+        "Float64 DEFAULT -1.5",
+        "Date DEFAULT '2020-01-02'",
+    ]
+    columns += ["Int32", "Float64", "String"]
+    gaps = make("gaps", "id UInt8, " + ", ".join(f"c{i} {column}" for i, column in enumerate(columns)))
+    stored = [[1, *[None] * len(types), 7, -1.5, "2020-01-02", 0, 0, ""]]
+    gaps.loads("quoted.csv", '"1"' + ',""' * len(columns) + "\n", stored)
+    gaps.loads("a.csv", "1" + "," * len(columns) + "\n", stored)
+    gaps.loads("a.tsv", "1" + "\t" * len(columns) + "\n", stored)
+    gaps.loads("a.json", json.dumps({"id": 1, **{f"c{i}": "" for i in range(len(columns))}}), stored)
+    gaps.loads("left-out.json", '{"id": 1}', stored)
+    sums = make("sums", "id UInt8, v UInt32 DEFAULT id + 1")
+    if engine.is_old:
+        refuses(sums, "5", "", "would not use the default")
+    else:
+        stores(sums, {"": 1})
+        stores(make("truths", "id UInt8, v Bool DEFAULT true"), {"False": False, "1": True, "": True})
+
+
+def test_the_zero_date_of_mysql(make, engine):
+    zeros = {"0000-00-00 00:00:00": None, "0000-00-00": None, "0000-00-00 00:00:00.000000": None}
+    for i, name in enumerate(["Date", "DateTime"] + ([] if engine.is_old else ["DateTime64(3)"])):
+        stores(make(f"t{i}", f"id UInt8, v Nullable({name})"), zeros)
+    first = "0000-00-00 00:00:00" if engine.is_old else "1970-01-01 00:00:00"
+    stores(make("times", "id UInt8, v DateTime"), dict.fromkeys(zeros, first))
+
+
+TIMES = {
+    "2024-03-04T10:00:00Z": "11:00:00",
+    "2024-03-04T10:00:00+02": "09:00:00",
+    "2024-03-04 10:00:00-0330": "14:30:00",
+    "2024-03-04 10:00:00+00:00": "11:00:00",
+    "2024-03-04T10:00:00.000000+0000": "11:00:00",
+    "2024-03-04T10:00:00.000000000": "10:00:00",
+    "2024-03-04 10:00:00 UTC": "11:00:00",
+    "2024-03-04 10:00:00 +0300 MSK": "08:00:00",
+    "2024-03-04T10:00+01:00[Europe/Paris]": "10:00:00",
+    "2024-03-04t10:00:00,0z": "11:00:00",
+    "20240304T100500Z": "11:05:00",
+    "2024-W10-1T10Z": "11:00:00",
+    "2024-064T10:05": "10:05:00",
+    "2024-03-04 01:05:00 PM": "13:05:00",
+    "2024-03-04 12:05 am": "00:05:00",
+    "2024-03-04 10:05": "10:05:00",
+    "2024/3/4 9:05": "09:05:00",
+    "2024-03-04": "00:00:00",
+    "20240304100500": "10:05:00",
+    "1709546400": "11:00:00",
+    "1709546400000": "11:00:00",
+    "1709546400000000": "11:00:00",
+    "1709546400000000000": "11:00:00",
+}
+
+
+def test_times_keep_their_instant(make, engine):
+    for scale in (0,) if engine.is_old else (0, 3, 6, 9):
+        name = f"DateTime64({scale}, 'Europe/Berlin')" if scale else "DateTime('Europe/Berlin')"
+        zeros = "." + "0" * scale if scale else ""
+        times = make(f"t{scale}", f"id UInt8, v {name}")
+        for options in (BASIC, FREELY):
+            stores(times, {text: f"2024-03-04 {clock}{zeros}" for text, clock in TIMES.items()}, *options)
+
+
+def test_times_without_options(make):
+    times = make("times", "id UInt8, v DateTime('Europe/Berlin')")
+    stores(times, {text: f"2024-03-04 {clock}" for text, clock in TIMES.items()})
+    refuses(times, "2024-03-04 10:05", "1970-01-01T00:00:00+02:00", "out of range")
+    refuses(times, "2024-03-04 10:05", "253402300799", "several units")
+    times.refuses("a.csv", "1,2024-03-04 10:00:00 CST\n", 1, '"2024-03-04 10:00:00 CST"')
+    times.refuses("a.csv", "1,2024-03-04 10:00:00 CST\n", 1, "zone that is no offset", *BASIC)
+    days = make("days", "id UInt8, v Date")
+    stores(
+        days, dict.fromkeys(["2024-03-04 00:00:00", "2024-03-04T00:00:00.000Z", "20240304", "2024-W10-1"], "2024-03-04")
+    )
+    refuses(days, "2024-03-04", "2024-03-04 10:05:00", "has a time of day")
+
+
+@modern
+def test_random_instants(make):
+    chance, cases = random.Random(1), {"1969-12-31T23:59:58.5Z": "1969-12-31 23:59:58.500000"}
+    for _ in range(200):
+        offset = datetime.timezone(datetime.timedelta(minutes=15 * chance.randint(-48, 56)))
+        time = datetime.datetime(1901, 1, 1, tzinfo=datetime.timezone.utc) + datetime.timedelta(
+            microseconds=chance.randrange(125 * 10**14)
+        )
+        cases[time.astimezone(offset).isoformat(chance.choice("T "))] = time.strftime("%Y-%m-%d %H:%M:%S.%f")
+    times = make("times", "id UInt8, v DateTime64(6, 'UTC')")
+    stores(times, cases, *BASIC)
+    if versions.numbers(versions.CHOSEN) >= (26, 3):
+        stores(times, cases, *FREELY)
+    else:
+        times.refuses("a.csv", "1,1969-12-31 23:59:58.25\n", 1, "before 1970", *FREELY, advice="=basic")
+
+
+@modern
+def test_a_number_without_quotes_is_the_same_time_on_every_version(make):
+    times = make("times", "at DateTime64(3, 'UTC'), more Array(DateTime64(3, 'UTC'))")
+    stored = [["2024-03-04 10:00:00.500", ["2024-03-04 10:00:00.500"]]]
+    times.loads("a.json", '{"at": 1709546400500, "more": [1709546400.5]}', stored)
+    times.loads("a.tsv", "1709546400.5\t[1709546400500]\n", stored)
+
+
+def test_numbers_and_identifiers(make):
+    numbers = make("numbers", "id UInt8, v Nullable(Int32)")
+    stores(
+        numbers, {"03242": 3242, "-007": -7, "+7": 7, "1e+05": 100000, "1.5e+07": 15000000, "1.0E7": 10000000, "00": 0}
+    )
+    for bad, cause in (
+        ("1.23457E+08", "may have lost digits"),
+        ("1e+10", "out of range"),
+        ("1.55e1", "not a whole"),
+        ("True", '"True" is not'),
+    ):
+        refuses(numbers, "1", bad, cause)
+    texts = make("texts", "id UInt8, v Nullable(Float64), s Nullable(String)")
+    for suffix, rows in (("csv", "id,v,s\n1,NA,NA\n"), ("tsv", "id\tv\ts\n1\tNA\tNA\n")):
+        setting = f"format_{suffix}_null_representation=NA"
+        texts.refuses(f"r.{suffix}", rows, 2, '"NA" is not a number', advice=f"--setting {setting}")
+        texts.loads(f"r.{suffix}", rows, [[1, None, None]], "--setting", setting)
+    ids = make("ids", "id UInt8, v UUID")
+    stores(ids, dict.fromkeys([UUID, UUID.upper(), UUID.replace("-", "")], UUID))
+    for bad in ("xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx", "g" * 32):
+        refuses(ids, UUID, bad, "is not a UUID")
+
+
+def test_elements_are_checked_like_columns(make):
+    lists = make("lists", "n Array(Array(Nullable(UInt8))), at Array(DateTime('UTC')), s Array(String)")
+    stored = [[[[1, None], [7]], ["2024-03-04 08:00:00"], ["a'],\"b"]]]
+    lists.loads("a.tsv", "[[1.0, NULL], [007]]\t['2024-03-04T10:00:00+02']\t['a\\'],\"b']\n", stored)
+    lists.loads("a.csv", '"[[1,NULL],[7]]",[\'2024-03-04T08:00Z\'],"[\'a\\\'],""b\']"\n', stored)
+    lists.loads("a.json", json.dumps({"n": [[1.0, ""], [7]], "at": ["1709539200000"], "s": ["a'],\"b"]}), stored)
+    lists.refuses("a.json", '{"n": [[1]]}\n{"n": [[1], [256]]}\n', 2, '"256" in the array is out of range')
+    lists.refuses("a.tsv", "[]\t['2024-02-30 10:00:00']\t[]\n", 1, "not a day of the calendar")
+    lists.refuses("a.csv", 'n,s\n[],"[""a"",""b""]"\n', 2, '["a","b"]" has double quotes', advice="['a','b']")
+
+
+@modern
+def test_keys_within_a_value(make):
+    users = make("users", f"u {PERSON}, more Array({PERSON}), m Map(UInt8, UInt8), n Nested(x UInt8)")
+
+    def stored():
+        text = users.engine.query(f"SELECT toString((u, more, m, n.x)) FROM {users.table} FORMAT TSVRaw")
+        users.take_rows()
+        return text
+
+    row = '{"u": {"Name": "Ann", "AGE": 3}, "more": [{"age": 4, "Name": "Bo", "spare": 1}], '
+    row += '"m": {"1": 2}, "n": {"X": [5]}}\n'
+    users.run("a.json", row * 2, (), 0)
+    assert stored() == "(('Ann',3),[('Bo',4)],{1:2},[5])\n" * 2
+    users.run("a.json", '{"u": {"name": "Ann", "x": 1}}\n{"u": {"age": 3, "x": 1}}\n', (), 0)
+    assert stored() == "(('Ann',0),[],{},[])\n(('',3),[],{},[])\n"
+    renamed = '{"u": {"name": "Ann", "age": 3}}\n{"u": {"name": "Bo", "years": 3}}\n'
+    users.refuses("a.json", renamed, 2, '"years" is no column of u, and column age is missing')
+    for bad in ('{"u": {"age": 256}}', '{"u": ["Ann", 256]}', '{"m": {"256": 1}}', '{"n": {"x": [256]}}'):
+        users.refuses("a.json", bad, 1, "is out of range")
+    data = parquet(u=[{"Name": "Ann", "_age": 3}], more=[[{"NAME": "Bo", "age": 4}]], n=[[{"X": 5}]])
+    users.run("a.parquet", data, (), 0)
+    assert stored() == "(('Ann',3),[('Bo',4)],{},[5])\n"
+    users.refuses("a.parquet", parquet(u=[{"name": "Ann", "years": 3}]), 0, '"years" is no column of u')
+    users.refuses("a.parquet", parquet(more=[[{"name": "Bo", "age": 256}]]), 0, "more.age (UInt8): 256 is out of range")
+
+
+@modern
+def test_values_in_parquet(make):
+    facts = make("facts", f"e {LEVEL}, id UUID, at Nullable(DateTime64(6, 'UTC')), n UInt8")
+    for columns, cause in (
+        ({"e": [2, 7]}, "7 is none of the Enum's values"),
+        ({"e": [2, None]}, "NULL is no value"),
+        ({"id": [UUID, UUID.replace("0", "x")]}, "is not a UUID"),
+        ({"at": ["0000-00-00 00:00:00"]}, "does not convert"),
+        ({"at": ["2024-03-04T10:00:00+02:00"]}, "does not convert"),
+        ({"at": ["1709546400000"]}, "does not convert"),
+        ({"at": [1709546400000]}, "takes it for seconds"),
+        ({"n": ["1", "256"]}, "out of range"),
+    ):
+        facts.refuses("a.parquet", parquet(**columns), 0, cause)
+    good = parquet(e=["high"], id=[UUID], at=["2024-03-04 10:00:00.5"], n=["007"])
+    facts.loads("a.parquet", good, [["high", UUID, "2024-03-04 10:00:00.500000", 7]], says="")
+
+
+@modern
+def test_the_range_index_of_pandas(make):
+    pandas = library("pandas")
+    frame = pandas.DataFrame({"s": ["a", "b"]}, index=pandas.RangeIndex(1, 3, name="k"))
+    keyed = make("keyed", "k Int32, s String")
+    keyed.refuses("a.parquet", frame.to_parquet(), 0, "column k is pandas' range index", advice="index=True")
+    keyed.loads("a.parquet", frame.to_parquet(index=True), [[1, "a"], [2, "b"]])
+    unnamed = frame.reset_index(drop=True).to_parquet()
+    keyed.loads("a.parquet", unnamed, [[0, "a"], [0, "b"]], says="1 column left to the default")
+
+
+def test_lines_that_are_no_rows(make):
+    people, sums = make("people"), make("sums", "region String, shop String, n UInt32")
+    sums.refuses(
+        "a.csv", "region,shop,n\nN,a,1\nN,b,2\nN Total,,3\nS,c,4\nS,d,1\nS Total,,5\n", 4, "totals", advice="--all-rows"
+    )
+    people.loads(
+        "sqlcmd.csv",
+        "name,city\n----,----\nAnn,Oslo\nBo,Rome\n\n(2 rows affected)\n",
+        PEOPLE,
+        says="a rule under the header",
+    )
+    people.loads("markdown.csv", "| name | city |\n|:-----|------|\n| Ann  | Oslo |\n| Bo   | Rome |\n", PEOPLE)
+    people.loads("hive.tsv", "p.city\tp.name\nOslo\tAnn\nRome\tBo\n", PEOPLE, says="a header in line 1")
+    people.refuses("crash.csv", b"name,city\nAnn,Oslo\nBo,Ro" + bytes(8), 3, "NUL bytes")
+
+
+def test_quotes_with_backslashes(make):
+    people = make("people")
+    rows = '"he said \\"hi\\"",Oslo\n"a\\\\b, \\"c\\"",Rome\n'
+    stored = [['a\\b, "c"', "Rome"], ['he said "hi"', "Oslo"]]
+    people.loads("spark.csv", "name,city\n" + rows, stored, says="backslashes")
+    late = "Ann,Oslo\n" * 10_000 + rows
+    assert (
+        "allow_double_quotes"
+        not in people.refuses("late.csv", late, 10_001, "closing quote", advice="--backslash-quotes").err
+    )
+    people.loads("late.csv", late, [PEOPLE[0]] * 10_000 + stored, "--backslash-quotes")
+    people.loads("path.csv", '"C:\\dir\\",Oslo\n', [["C:\\dir\\", "Oslo"]])
+
+
+@pytest.mark.parametrize("state", ["Initialized", "Prepared", "Committed"])
+@modern
+def test_a_load_of_the_earlier_reading_is_resumed(make, engine, state):
+    """That release sent the rows unchanged, without their header, and with this statement."""
+    table = make("t", "id UInt8, at DateTime('UTC'), n Nullable(Int32)")
+    environment = table.tool.environment
+    login = {"X-ClickHouse-User": "ann", "X-ClickHouse-Key": "pw"} if "CHXA_USER" in environment else {}
+    client = Client(environment["CHXA_URL"], headers=login)
+    statement = f"INSERT INTO {table.table} /* chxa load of CSV */ FORMAT CSV"
+    for xid, row in (("right", "1,999999999,1\n"), ("wrong", '2,2024-03-04 10:00:00,""\n')):
+        client.begin(xid).ok(201)
+        client.write(xid, statement, row.encode(), write_id="a.csv").ok()
+        if state != "Initialized":
+            (client.prepare if state == "Prepared" else client.commit)(xid).ok()
+        is_refused = xid == "wrong" and state != "Committed"
+        done = table.run("a.csv", "id,at,n\n" + row, ("--txn", xid), 5 if is_refused else 0)
+        assert ("may have misread" in done.err) == is_refused
+    assert [row[0] for row in table.take_rows()] == ([1, 2] if state == "Committed" else [1])
