@@ -28,6 +28,12 @@ def test_transactions(engine, node, table, classpath):
     assert engine.staged() == []
 
 
+@pytest.mark.any_pair
+def test_lost_writes(engine, node, table, classpath):
+    run([*JVM, "-cp", classpath, "Core", "lostWrites", node.url, table])
+    assert engine.count(table) == 1
+
+
 def test_tls(engine, start_node, table, classpath, tmp_path):
     """Whom it trusts is the JVM's. A node behind TLS may give out a plain address: nothing goes there."""
     authority = Authority(tmp_path)

@@ -61,6 +61,20 @@ public final class Core {
         }
     }
 
+    /** The node has a transaction of that id again, with fewer writes than it has answered. */
+    static void lostWrites() throws Exception {
+        Transaction first = chxa.begin("core-1");
+        rows(first, 0, 1).finish();
+        rows(first, 1, 2).finish();
+        first.rollback();
+        first.forget();
+        Transaction second = chxa.begin("core-1");
+        rows(second, 0, 1).finish();
+        expectError(ErrorCode.PARTS_LOST, first::prepare);
+        expectError(ErrorCode.PARTS_LOST, first::commit);
+        second.commit();
+    }
+
     static void transactions() throws Exception {
         Transaction one = chxa.begin("core-1", "{\"meta\": {\"text\": " + Json.quote("Grüße, \"\\\n\u0001 😀") + "}}");
         RowStream stream = rows(one, 0, 500_000);

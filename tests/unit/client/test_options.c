@@ -61,6 +61,35 @@ START_TEST(a_sink_begins_with_its_quorum_and_a_short_retention)
     fake_stop(fake);
 }
 
+START_TEST(a_prepare_and_a_commit_state_the_answered_writes)
+{
+    static const struct fake_step steps[] = {
+        ANSWERS(201, TXN("Initialized")),
+        ANSWERS(200, "{}"),
+        ANSWERS(200, "{}"),
+        ANSWERS(200, "{}"),
+        ANSWERS(422, FAILS("CLICKHOUSE_REJECTED", "false", "known")),
+        ANSWERS(409, FAILS("PARTS_LOST", "false", "known")),
+        ANSWERS(200, TXN("Committed"))};
+    static const char *const ids[] = {"a", "a", NULL, "refused"};
+    struct fake *fake = fake_start(steps);
+    struct chxa_client *client = fake_client(fake->url, NULL, 20000);
+    struct chxa_txn *txn;
+    ck_assert_int_eq(chxa_start(client, "x", NULL, &txn, &error), 0);
+    for (size_t i = 0; i < 4; i++)
+        ck_assert((chxa_write(txn, "INSERT", "1\n", 2, ids[i], false, NULL, &error) == 0) ==
+                  (i < 3));
+    chxa_txn_free(txn);
+    ck_assert_int_eq(chxa_prepare(client, "x", NULL, NULL, 0, &error), CHXA_ERR_PARTS_LOST);
+    for (size_t i = 0; i < 2; i++)
+        ck_assert_int_eq(chxa_commit(client, "x", NULL, true, 0, &error), 0);
+    for (unsigned i = 5; i <= 6; i++)
+        ck_assert_ptr_nonnull(strstr(fake_request(fake, i).head, "\r\nX-Chxa-Writes: 2\r\n"));
+    ck_assert_ptr_null(strstr(fake_request(fake, 7).head, "X-Chxa-Writes"));
+    chxa_client_close(client);
+    fake_stop(fake);
+}
+
 START_TEST(settings_go_with_each_write)
 {
     static const struct fake_step steps[] = {ANSWERS(201, TXN("Initialized")),
@@ -218,7 +247,8 @@ int main(void)
 {
     return suite_main(
         60, NULL, NULL, {quorum_is_sent_only_if_set, 1},
-        {a_sink_begins_with_its_quorum_and_a_short_retention, 1}, {settings_go_with_each_write, 1},
+        {a_sink_begins_with_its_quorum_and_a_short_retention, 1},
+        {a_prepare_and_a_commit_state_the_answered_writes, 1}, {settings_go_with_each_write, 1},
         {a_meta_keeps_its_numbers, 1}, {retry_after_holds_for_its_node, 2},
         {retry_after_does_not_hold_for_other_nodes, 1}, {a_call_waits_for_a_connection, 1},
         {a_longer_struct_is_taken_unless_it_sets_more, 1}, {a_long_message_keeps_both_ends, 3});
