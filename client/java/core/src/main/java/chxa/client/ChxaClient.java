@@ -204,7 +204,8 @@ public final class ChxaClient {
 
     /** This node is asked first; null: by the write mode. */
     Transaction beginAt(String node, String id, String options) throws ChxaException {
-        return new Transaction(this, id, ownerUrl(request("PUT", "/v1/transactions/" + segment(id), options).send(node)), options);
+        HttpExchange.Answer answer = request("PUT", "/v1/transactions/" + segment(id), options).send(node);
+        return new Transaction(this, id, ownerUrl(answer), options).begun(answer);
     }
 
     /** Begins a transaction whose record chxad may remove soon after its end, and returns the address of its owner. */

@@ -6,6 +6,7 @@ import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.Collections;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
@@ -22,6 +23,7 @@ public final class Transaction {
     private String ownerUrl; // null: not known yet
     private final String options;
     private final AtomicLong answered = new AtomicLong();
+    private volatile Duration idleTimeout; // null: not known
 
     Transaction(ChxaClient client, String id, String ownerUrl, String options) {
         this.client = client;
@@ -116,7 +118,22 @@ public final class Transaction {
 
     /** Repeats the begin, which starts the idle time anew. */
     public void keepAlive() throws ChxaException {
-        client.call(ownerUrl, "PUT", path(), options);
+        HttpExchange.Answer answer = client.request("PUT", path(), options).send(ownerUrl);
+        ChxaClient.parse(answer);
+        begun(answer);
+    }
+
+    /** How long the owner keeps it without a request. Empty before a begin or a {@link #keepAlive}, and if the node does not say. */
+    public Optional<Duration> idleTimeout() {
+        return Optional.ofNullable(idleTimeout);
+    }
+
+    Transaction begun(HttpExchange.Answer answer) {
+        String ms = answer.header("X-Chxa-Idle-Timeout-Ms");
+        if (ms != null && ms.matches("[0-9]{1,15}")) {
+            idleTimeout = Duration.ofMillis(Long.parseLong(ms));
+        }
+        return this;
     }
 
     /** Rolls back what was never prepared, if the node can do that now. Otherwise a time-out does it. */
