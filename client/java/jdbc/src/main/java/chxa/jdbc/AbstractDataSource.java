@@ -1,12 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.jdbc;
 
-import chxa.client.ChxaClient;
 import chxa.client.WriteMode;
 import java.io.PrintWriter;
 import java.io.Serializable;
-import java.sql.Connection;
-import java.sql.SQLException;
 import java.util.Locale;
 import java.util.Properties;
 import java.util.logging.Logger;
@@ -23,6 +20,8 @@ public abstract class AbstractDataSource implements CommonDataSource, Serializab
     private WriteMode writeMode = WriteMode.RANDOM;
     private String txnPrefix = "";
     private Properties driverProperties = new Properties();
+    private boolean strict;
+    private boolean strictIsSet;
 
     AbstractDataSource() {
     }
@@ -31,7 +30,7 @@ public abstract class AbstractDataSource implements CommonDataSource, Serializab
         return url;
     }
 
-    /** The addresses of the nodes, with commas between them. */
+    /** The addresses of the nodes, with commas between them; or a URL of {@link ChxaDriver}. */
     public void setUrl(String url) {
         this.url = url;
     }
@@ -79,24 +78,31 @@ public abstract class AbstractDataSource implements CommonDataSource, Serializab
         driverProperties = (Properties) properties.clone();
     }
 
-    final ChxaClient client() {
-        return ChxaClient.builder(url).writeMode(writeMode).user(user, password).build();
+    public boolean isStrict() {
+        return strictIsSet ? strict : Configuration.isJdbcUrl(url);
     }
 
-    /** A connection of clickhouse-jdbc whose every request has this header, if it is not null. */
-    final Connection connect(String node, String header, String value) throws SQLException {
-        Properties properties = new Properties();
-        properties.putAll(driverProperties);
-        properties.setProperty("user", user);
-        properties.setProperty("password", password);
-        if (header != null) {
-            properties.setProperty("http_header_" + header, value);
+    /**
+     * Whether a connection refuses what it cannot do in a transaction: statements that a rollback would not undo, and isolation above
+     * READ COMMITTED. Otherwise it warns. The default is false, or true with a {@code jdbc:chxa:} URL.
+     */
+    public void setStrict(boolean strict) {
+        this.strict = strict;
+        strictIsSet = true;
+    }
+
+    final Configuration configuration() {
+        Properties all = new Properties();
+        all.putAll(driverProperties);
+        all.setProperty("database", database);
+        all.setProperty("user", user == null ? "default" : user);
+        all.setProperty("password", password == null ? "" : password);
+        all.setProperty("writeMode", writeMode.name());
+        all.setProperty("txnPrefix", txnPrefix);
+        if (strictIsSet) {
+            all.setProperty("strict", String.valueOf(strict));
         }
-        return new com.clickhouse.jdbc.Driver().connect("jdbc:clickhouse:" + node + "/" + database, properties);
-    }
-
-    final String firstNode() {
-        return url.split(",")[0].trim();
+        return new Configuration(url, all);
     }
 
     @Override

@@ -3,7 +3,6 @@ package chxa.jdbc;
 
 import java.sql.Connection;
 import java.sql.SQLException;
-import java.sql.SQLFeatureNotSupportedException;
 import javax.sql.DataSource;
 
 /**
@@ -15,23 +14,35 @@ import javax.sql.DataSource;
 public final class ChxaDataSource extends AbstractDataSource implements DataSource {
     private static final long serialVersionUID = 1;
 
+    /**
+     * A connection that reaches a node at its first use.
+     *
+     * @throws IllegalArgumentException if a property cannot be used
+     */
     @Override
     public Connection getConnection() {
-        return new Session(this, false, () -> { }).open();
+        try {
+            return new ChxaConnection(configuration(), null);
+        } catch (SQLException e) {
+            throw new IllegalArgumentException(e.getMessage() + (e.getCause() == null ? "" : ": " + e.getCause().getMessage()), e);
+        }
     }
 
     @Override
     public Connection getConnection(String user, String password) throws SQLException {
-        throw new SQLFeatureNotSupportedException("set user and password on the data source");
+        return ChxaConnection.connected(() -> configuration().withLogin(user, password));
     }
 
     @Override
     public <T> T unwrap(Class<T> type) throws SQLException {
+        if (isWrapperFor(type)) {
+            return type.cast(this);
+        }
         throw new SQLException("there is no " + type.getName() + " in it");
     }
 
     @Override
     public boolean isWrapperFor(Class<?> type) {
-        return false;
+        return type.isInstance(this);
     }
 }

@@ -3,7 +3,6 @@ package chxa.jdbc;
 
 import java.sql.Connection;
 import java.sql.SQLException;
-import java.sql.SQLFeatureNotSupportedException;
 import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
 import javax.sql.ConnectionEvent;
@@ -23,18 +22,24 @@ public final class ChxaXADataSource extends AbstractDataSource implements XAData
 
     @Override
     public XAConnection getXAConnection() {
-        return new PhysicalConnection();
+        return new PhysicalConnection(configuration());
     }
 
     @Override
     public XAConnection getXAConnection(String user, String password) throws SQLException {
-        throw new SQLFeatureNotSupportedException("set user and password on the data source");
+        return new PhysicalConnection(configuration().withLogin(user, password));
     }
 
-    private final class PhysicalConnection implements XAConnection {
+    private static final class PhysicalConnection implements XAConnection {
         private final List<ConnectionEventListener> listeners = new CopyOnWriteArrayList<>();
-        private final Session session = new Session(ChxaXADataSource.this, true, this::released);
-        private final XAResource resource = new Branches(session, getTxnPrefix());
+        private final Configuration configuration;
+        private final Branches resource;
+        private ChxaConnection handle; // null: none yet
+
+        PhysicalConnection(Configuration configuration) {
+            this.configuration = configuration;
+            resource = new Branches(configuration);
+        }
 
         private void released() {
             listeners.forEach(listener -> listener.connectionClosed(new ConnectionEvent(this)));
@@ -46,13 +51,21 @@ public final class ChxaXADataSource extends AbstractDataSource implements XAData
         }
 
         @Override
-        public Connection getConnection() {
-            return session.open();
+        public synchronized Connection getConnection() throws SQLException {
+            if (handle == null || handle.isClosed()) {
+                handle = new ChxaConnection(configuration, resource);
+                handle.onClose(this::released);
+            }
+            return handle;
         }
 
         @Override
-        public void close() throws SQLException {
-            session.enter(null);
+        public synchronized void close() throws SQLException {
+            resource.close();
+            if (handle != null) {
+                handle.onClose(() -> { }); // a pool must not take this connection back
+                handle.close();
+            }
         }
 
         @Override

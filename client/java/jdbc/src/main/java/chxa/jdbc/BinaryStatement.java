@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.jdbc;
+
+import com.clickhouse.client.api.Client;
+import com.clickhouse.client.api.metadata.TableSchema;
+import com.clickhouse.jdbc.WriterStatementImpl;
+import com.clickhouse.jdbc.internal.ParsedPreparedStatement;
+import java.sql.SQLException;
+
+/** The official driver's INSERT in RowBinary, for {@code beta.row_binary_for_simple_insert}. */
+final class BinaryStatement extends WriterStatementImpl {
+    private final ChxaConnection owner;
+
+    BinaryStatement(ChxaConnection owner, String sql, ParsedPreparedStatement parsed, TableSchema table)
+        throws SQLException {
+        super(owner, sql, table, parsed);
+        this.owner = owner;
+    }
+
+    /** Every way to execute ends here. The write's id is that of its query. */
+    @Override
+    public long executeLargeUpdate() throws SQLException {
+        ensureOpen();
+        Work work = owner.work();
+        if (work == null) {
+            owner.router.requireAutoCommit();
+            return owner.atHome(Repeat.NEVER, super::executeLargeUpdate); // a failure drops the rows
+        }
+        Client client = owner.clientOf(work);
+        lastQueryId = null;
+        try {
+            long rows = owner.through(() -> client, super::executeLargeUpdate);
+            work.wrote();
+            return rows;
+        } catch (SQLException e) {
+            throw lastQueryId == null ? e : work.writeFailed(lastQueryId, e);
+        }
+    }
+
+    @Override
+    public void setQueryTimeout(int seconds) throws SQLException {
+        owner.offline(() -> {
+            super.setQueryTimeout(seconds);
+            return null;
+        });
+    }
+}

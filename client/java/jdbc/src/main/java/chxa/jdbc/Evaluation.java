@@ -1,0 +1,254 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.jdbc;
+
+import chxa.client.ChxaClient;
+import chxa.client.Json;
+import com.clickhouse.client.api.Client;
+import com.clickhouse.client.api.insert.InsertResponse;
+import com.clickhouse.client.api.insert.InsertSettings;
+import com.clickhouse.client.api.query.QueryResponse;
+import com.clickhouse.client.api.query.QuerySettings;
+import com.clickhouse.data.ClickHouseFormat;
+import com.clickhouse.jdbc.internal.ExceptionUtils;
+import java.io.ByteArrayInputStream;
+import java.io.ByteArrayOutputStream;
+import java.nio.ByteBuffer;
+import java.nio.charset.StandardCharsets;
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import java.util.concurrent.ExecutionException;
+import java.util.stream.Collectors;
+import java.util.stream.IntStream;
+
+/**
+ * Writes VALUES whose expressions the node refuses.
+ *
+ * <p>The official driver binds times and bytes as expressions. A node stages rows with its own account, so it evaluates
+ * few expressions for other users, and older nodes none. We send such rows to ClickHouse as the external data of a
+ * SELECT. That takes no grant, and reads them with the parser, the rights and the settings of the user's own INSERT.
+ * The answer is the rows in RowBinaryWithDefaults, which we then write.
+ */
+final class Evaluation {
+    private static final String ORDINARY = "";
+    /** Calls that the official driver makes of a bound value. They are never NULL. */
+    private static final List<String> BOUND_CALLS = List.of("fromUnixTimestamp64Nano(", "unhex(");
+
+    private final Client client;
+    private final QuerySettings settings;
+    private final ValuesInsert insert;
+    private List<Json> columns;
+    private byte[] binary;
+
+    Evaluation(Client client, QuerySettings settings, ValuesInsert insert) {
+        this.client = client;
+        this.settings = settings;
+        this.insert = insert;
+    }
+
+    /** Only reads. */
+    void evaluate() throws SQLException {
+        List<List<String>> rows = insert.rows();
+        if (rows == null) {
+            throw new SQLException("cannot parse VALUES: expected rows in brackets, and nothing after them", "42000");
+        }
+        columns = columns();
+        List<String> structure = new ArrayList<>();
+        List<String> flags = new ArrayList<>();
+        List<String> pieces = new ArrayList<>();
+        for (int i = 0; i < columns.size(); i++) {
+            structure.add("c" + i + " " + columns.get(i).text("type"));
+            String value = "'\\0', formatRow('RowBinary', c" + i + ")";
+            if (hasDefault(columns.get(i))) {
+                flags.add("d" + i + " UInt8");
+                value = "if(d" + i + ", '\\x01', concat(" + value + "))";
+            }
+            pieces.add(value);
+        }
+        structure.addAll(flags);
+        StringBuilder values = new StringBuilder();
+        for (List<String> row : rows) {
+            append(row, values);
+        }
+        binary = joined(select("concat(" + String.join(", ", pieces) + ")", structure, values), rows.size());
+    }
+
+    /** Returns the number of written rows. */
+    long write() throws SQLException {
+        InsertSettings with = new InsertSettings(withCommonForm(copy()).getAllSettings());
+        ByteArrayInputStream body = new ByteArrayInputStream(binary);
+        try (InsertResponse answer = client.insert(insert.target, body, ClickHouseFormat.RowBinaryWithDefaults, with)
+            .get()) {
+            return answer.getWrittenRows();
+        } catch (InterruptedException | ExecutionException | RuntimeException e) {
+            throw failure(e);
+        }
+    }
+
+    /** RowBinary names no types, so it is misread if an ALTER has come between the two steps. */
+    boolean tableIsUnchanged() throws SQLException {
+        return columns().toString().equals(columns.toString());
+    }
+
+    // ---- columns ----
+
+    /** Those that the statement writes, in its order. Unlike DESCRIBE, this works with a grant on single columns. */
+    private List<Json> columns() throws SQLException {
+        List<Json> all = lines("SELECT name, type, default_kind FROM system.columns WHERE database = "
+            + (insert.database.isEmpty() ? "currentDatabase()" : literal(insert.database)) + " AND table = "
+            + literal(insert.table) + " ORDER BY position");
+        List<Json> found = new ArrayList<>();
+        for (String name : names(all)) {
+            found.add(all.stream().filter(column -> column.text("name").equals(name)).findFirst().orElseThrow(
+                () -> new SQLException("the table " + insert.table + " has no column " + name, "42S22")));
+        }
+        if (found.isEmpty()) {
+            throw new SQLException("the table " + insert.table + " does not exist", "42S02");
+        }
+        return found;
+    }
+
+    private List<String> names(List<Json> all) throws SQLException {
+        List<String> ordinary = all.stream()
+            .filter(column -> List.of(ORDINARY, "DEFAULT").contains(column.text("default_kind")))
+            .map(column -> column.text("name")).collect(Collectors.toList());
+        if (insert.columnList == null || all.isEmpty()) {
+            return ordinary;
+        }
+        List<String> names = new ArrayList<>();
+        Tokens tokens = new Tokens(insert.columnList, 0);
+        do {
+            String name = tokens.takeUnquoted();
+            names.add(tokens.skip(".") ? name + "." + tokens.takeUnquoted() : name);
+        } while (tokens.skip(","));
+        if (tokens.atEnd() && !names.contains("*")) {
+            return names;
+        }
+        // A list such as (* EXCEPT id)
+        String row = ordinary.stream().map(name -> "0 AS " + ChxaClient.quote(name)).collect(Collectors.joining(", "));
+        return lines("DESCRIBE (SELECT " + insert.columnList + " FROM (SELECT " + row + "))").stream()
+            .map(column -> column.text("name")).collect(Collectors.toList());
+    }
+
+    private static String literal(String text) {
+        return "'" + text.replace("\\", "\\\\").replace("'", "\\'") + "'";
+    }
+
+    private static boolean hasDefault(Json column) {
+        return !column.text("default_kind").equals(ORDINARY);
+    }
+
+    // ---- rows ----
+
+    /** External data has no defaults. So the row gets a flag for each column that has one: whether it applies. */
+    private void append(List<String> row, StringBuilder values) throws SQLException {
+        if (row.size() != columns.size()) {
+            throw new SQLException("a row has " + row.size() + " values for " + columns.size() + " columns", "21S01");
+        }
+        values.append('(').append(String.join(",", row));
+        IntStream.range(0, row.size()).filter(i -> hasDefault(columns.get(i)))
+            .forEach(i -> values.append(',').append(asksForDefault(row.get(i), columns.get(i).text("type"))));
+        values.append(")\n");
+    }
+
+    /** As an expression. A NULL does, in a column that cannot hold it. */
+    private static String asksForDefault(String value, String type) {
+        if (value.equalsIgnoreCase("DEFAULT")) {
+            return "1";
+        }
+        if (type.matches("(?s)(LowCardinality\\(|SimpleAggregateFunction\\(\\w+, )?(Nullable|Variant|Dynamic).*")) {
+            return "0";
+        }
+        if (value.equalsIgnoreCase("NULL")) {
+            return "1";
+        }
+        Tokens tokens = new Tokens(value, 0);
+        while (!tokens.atEnd() && !tokens.isWord()) {
+            tokens.next();
+        }
+        boolean isNeverNull = tokens.atEnd() || value.startsWith("[") || value.startsWith("{")
+            || type.startsWith("Tuple") && value.startsWith("(")
+            || BOUND_CALLS.stream().anyMatch(value::startsWith) && value.matches("\\w+\\(['\\w-]*\\)");
+        return isNeverNull ? "0" : "isNull(" + value + ")";
+    }
+
+    /** The strings of a RowBinary answer, one after the other. A limit in the user's settings must not lose any. */
+    private static byte[] joined(byte[] answer, int rows) throws SQLException {
+        ByteBuffer in = ByteBuffer.wrap(answer);
+        ByteArrayOutputStream out = new ByteArrayOutputStream(answer.length);
+        int found = 0;
+        for (; in.hasRemaining(); found++) {
+            int length = 0;
+            byte next = -1;
+            for (int shift = 0; next < 0; shift += 7) {
+                next = in.get();
+                length |= (next & 0x7f) << shift;
+            }
+            out.write(answer, in.position(), length);
+            in.position(in.position() + length);
+        }
+        if (found != rows) {
+            throw new SQLException("ClickHouse returned " + found + " of the " + rows + " rows in VALUES. "
+                + "Remove limits on results from this statement's settings", "HY000");
+        }
+        return out.toByteArray();
+    }
+
+    // ---- requests ----
+
+    private byte[] select(String expression, List<String> structure, CharSequence values) throws SQLException {
+        String table = "rows_" + UUID.randomUUID().toString().replace("-", ""); // new, so no query cache has it
+        String part = "--" + table + "\r\nContent-Disposition: form-data; name=\"";
+        String form = part + "query\"\r\n\r\nSELECT " + expression + " FROM " + table + " FORMAT RowBinary\r\n"
+            + part + table + "_format\"\r\n\r\nValues\r\n"
+            + part + table + "_structure\"\r\n\r\n" + String.join(", ", structure) + "\r\n"
+            + part + table + "\"; filename=\"rows\"\r\n\r\n" + values + "\r\n--" + table + "--\r\n";
+        QuerySettings with = withCommonForm(forReading(ClickHouseFormat.RowBinary));
+        insert.settings.forEach(with::serverSetting);
+        with.serverSetting("max_threads", "1"); // keeps the order
+        with.setOption("decompress", false).httpHeader("Content-Type", "multipart/form-data; boundary=" + table);
+        return read(form, with);
+    }
+
+    private List<Json> lines(String query) throws SQLException {
+        byte[] answer = read(query, forReading(ClickHouseFormat.JSONEachRow));
+        return new String(answer, StandardCharsets.UTF_8).lines().map(Json::parse).collect(Collectors.toList());
+    }
+
+    @SuppressWarnings("try") // failure() keeps an interrupt
+    private byte[] read(String body, QuerySettings with) throws SQLException {
+        try (QueryResponse answer = client.query(body, with).get()) {
+            return answer.getInputStream().readAllBytes();
+        } catch (Exception e) {
+            throw failure(e);
+        }
+    }
+
+    private QuerySettings copy() {
+        return new QuerySettings(settings.getAllSettings());
+    }
+
+    private QuerySettings forReading(ClickHouseFormat format) {
+        QuerySettings with = copy().setFormat(format).setQueryId(UUID.randomUUID().toString()).waitEndOfQuery(true);
+        with.resetOption("clickhouse_setting_max_result_rows"); // of setMaxRows
+        return with.resetOption(Work.WRITE_ID);
+    }
+
+    /** RowBinary has two forms of JSON. A server without the type lacks these settings. */
+    private QuerySettings withCommonForm(QuerySettings with) {
+        if (columns.stream().anyMatch(column -> column.text("type").matches("(?s)(.*[( ])?JSON\\b.*"))) {
+            Map.of("output_format_binary_write_json_as_string", "0", "input_format_binary_read_json_as_string", "0")
+                .forEach(with::serverSetting);
+        }
+        return with;
+    }
+
+    private static SQLException failure(Exception cause) {
+        if (cause instanceof InterruptedException) {
+            Thread.currentThread().interrupt();
+        }
+        return ExceptionUtils.toSqlState(cause);
+    }
+}

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.jdbc;
+
+import chxa.client.ChxaClient;
+import chxa.client.ChxaException;
+import chxa.client.ErrorCode;
+import chxa.client.Json;
+import java.sql.SQLException;
+import java.sql.SQLNonTransientException;
+import java.sql.SQLTransactionRollbackException;
+import java.time.Duration;
+import java.util.UUID;
+
+/** The transactions of a connection without a manager, one after the other. */
+final class LocalTransaction {
+    private static final Duration ROLLBACK_DEADLINE = Duration.ofSeconds(10);
+
+    private final ChxaClient client;
+    private final String prefix;
+    private Work work; // null: nothing was done since the last end
+
+    LocalTransaction(Configuration configuration) {
+        client = configuration.client();
+        prefix = configuration.txnPrefix;
+    }
+
+    synchronized Work work() {
+        if (work == null) {
+            work = new Work(client, prefix + "jdbc-" + UUID.randomUUID());
+        }
+        return work;
+    }
+
+    private synchronized Work take() {
+        Work ended = work;
+        work = null;
+        if (ended != null) {
+            ended.letIdle();
+        }
+        return ended;
+    }
+
+    void commit() throws SQLException {
+        Work ended = take();
+        if (ended == null || !ended.hasBegun()) {
+            return;
+        }
+        String objection;
+        try {
+            objection = ended.objection();
+        } catch (ChxaException e) {
+            throw rolledBack(ended, e.getMessage(), e);
+        }
+        if (objection != null) {
+            throw rolledBack(ended, objection, null);
+        }
+        try {
+            Json record = ended.transaction().commit();
+            if (record.text("heuristic") != null) {
+                throw new SQLException("an operator gave up rows of transaction " + ended.id + ": "
+                    + record.text("given_reason") + ". Check with: chxa show " + ended.id, "08007");
+            }
+        } catch (ChxaException e) {
+            throw failedCommit(ended, e);
+        }
+    }
+
+    private SQLException failedCommit(Work ended, ChxaException error) {
+        if (error.code() == ErrorCode.WRONG_STATE && Work.isAborted(error.answer())) {
+            try {
+                return rolledBack(ended, ended.whyAborted(ended.record()), error);
+            } catch (ChxaException e) {
+                error.addSuppressed(e);
+            }
+        } else if (!error.isOutcomeKnown()) {
+            return new SQLException("transaction " + ended.id + ": " + error.getMessage()
+                + ". It may be committed. Check with: chxa show " + ended.id, "08007", error);
+        }
+        return rolledBack(ended, error.getMessage(), error);
+    }
+
+    private SQLException rolledBack(Work ended, String why, Exception cause) {
+        discard(ended);
+        String notUndone = ended.notUndone();
+        return new SQLTransactionRollbackException((why.contains(ended.id) ? "" : "transaction " + ended.id + ": ")
+            + why + (notUndone == null ? "" : ". " + notUndone), "40000", cause);
+    }
+
+    /** Throws if the transaction has run a statement that stays in effect. Its rows are gone all the same. */
+    void rollback() throws SQLException {
+        Work ended = take();
+        if (ended == null) {
+            return;
+        }
+        discard(ended);
+        if (ended.notUndone() != null) {
+            throw new SQLNonTransientException(ended.notUndone(), "25000");
+        }
+    }
+
+    private void discard(Work ended) {
+        try {
+            if (ended.hasBegun()) {
+                ended.transaction(client.impatient(ROLLBACK_DEADLINE)).rollback();
+            }
+        } catch (ChxaException e) { // nobody will commit it
+            ChxaConnection.LOG.log(System.Logger.Level.INFO, "cannot roll back " + ended.id + ": " + e.getMessage());
+        }
+    }
+}

@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.jdbc;
+
+import com.clickhouse.client.api.Client;
+import com.clickhouse.client.api.query.QuerySettings;
+import java.sql.SQLException;
+import java.sql.SQLNonTransientException;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.LongFunction;
+
+/** Sends each statement of a connection where its {@link Effect} belongs: into the transaction, or to the home node. */
+final class Router {
+    private static final int TARGETS_REMEMBERED = 100;
+
+    /** The official driver's way to send the statement. */
+    interface Sender<T> {
+        T send(QuerySettings settings) throws SQLException;
+    }
+
+    private final ChxaConnection connection;
+    /** Those whose VALUES the node has refused. It would refuse the next batch too. */
+    private final Set<String> evaluatedTargets = ConcurrentHashMap.newKeySet();
+
+    Router(ChxaConnection connection) {
+        this.connection = connection;
+    }
+
+    /**
+     * Runs one statement.
+     *
+     * @param ofRows makes the result from the number of written rows, if the official driver was not the one to send
+     */
+    <T> T run(String sql, QuerySettings own, Warnings warnings, Sender<T> official, LongFunction<T> ofRows)
+        throws SQLException {
+        warnings.clear();
+        Effect effect = Effect.of(sql);
+        Work work = connection.work();
+        if (work == null) {
+            if (effect == Effect.STAGED) {
+                requireAutoCommit();
+            }
+            return connection.atHome(effect == Effect.NONE ? Repeat.ALWAYS : Repeat.IF_NOT_SENT,
+                () -> official.send(own));
+        }
+        QuerySettings settings = new QuerySettings(own.getAllSettings());
+        if (effect == Effect.STAGED) {
+            return insert(work, sql, settings, official, ofRows);
+        }
+        settings.setOption(Links.TRANSACTION_REQUIRED, "1"); // in case the node sees an INSERT where we see none
+        if (effect == Effect.NONE) {
+            return connection.atHome(Repeat.ALWAYS, () -> official.send(settings));
+        }
+        return irreversible(work, sql, warnings, () -> official.send(settings));
+    }
+
+    /** For an INSERT while there is no transaction. */
+    void requireAutoCommit() throws SQLException {
+        if (connection.hasManager()) {
+            throw new SQLNonTransientException("an XA connection takes an INSERT only in a transaction of its manager. "
+                + "Begin one and enlist this connection, or use ChxaDataSource for autocommit", "25000");
+        }
+    }
+
+    private <T> T irreversible(Work work, String sql, Warnings warnings, ChxaConnection.Call<T> call)
+        throws SQLException {
+        String message = "a rollback cannot undo this statement, because only INSERT is part of a transaction: "
+            + Work.shortened(sql);
+        if (connection.strict) {
+            throw new SQLNonTransientException(message + ". Run it outside of the transaction, or set strict=false to "
+                + "let it take effect at once", "25001");
+        }
+        T result;
+        try {
+            result = connection.atHome(Repeat.IF_NOT_SENT, call);
+        } catch (SQLException e) {
+            if (!Failures.isRefusal(e) && !Failures.wasNotSent(e)) {
+                work.ranIrreversible(sql);
+            }
+            throw e;
+        }
+        work.ranIrreversible(sql);
+        warnings.add(message);
+        connection.warn(message);
+        return result;
+    }
+
+    private <T> T insert(Work work, String sql, QuerySettings settings, Sender<T> official, LongFunction<T> ofRows)
+        throws SQLException {
+        Client client = connection.clientOf(work);
+        ValuesInsert values = evaluatedTargets.isEmpty() ? null : ValuesInsert.parse(sql);
+        if (values != null && evaluatedTargets.contains(values.target)) {
+            return ofRows.apply(evaluated(work, client, sql, settings));
+        }
+        try {
+            return write(work, settings, () -> connection.through(() -> client, () -> official.send(settings)));
+        } catch (SQLException e) {
+            if (!Failures.refusesExpression(e) || ValuesInsert.parse(sql) == null) {
+                throw e;
+            }
+            try {
+                return ofRows.apply(evaluated(work, client, sql, settings));
+            } catch (SQLException second) {
+                second.addSuppressed(e);
+                throw second;
+            }
+        }
+    }
+
+    private long evaluated(Work work, Client client, String sql, QuerySettings own) throws SQLException {
+        ValuesInsert values = ValuesInsert.parse(connection.nativeSQL(sql));
+        QuerySettings settings = QuerySettings.merge(connection.getDefaultQuerySettings(), own);
+        Evaluation evaluation = new Evaluation(client, settings, values);
+        evaluation.evaluate();
+        long rows = write(work, settings, evaluation::write);
+        try {
+            if (!evaluation.tableIsUnchanged()) {
+                throw new SQLException("the table " + values.table + " was altered during an INSERT", "40001");
+            }
+        } catch (SQLException e) {
+            work.fail(e.getMessage());
+            throw e;
+        }
+        if (evaluatedTargets.size() >= TARGETS_REMEMBERED) {
+            evaluatedTargets.clear();
+        }
+        evaluatedTargets.add(values.target);
+        return rows;
+    }
+
+    /** The write gets an id of its own. Otherwise it would be the query's, which a program may use for many. */
+    private static <T> T write(Work work, QuerySettings settings, ChxaConnection.Call<T> call) throws SQLException {
+        String writeId = UUID.randomUUID().toString();
+        settings.setOption(Work.WRITE_ID, writeId);
+        try {
+            T result = call.run();
+            work.wrote();
+            return result;
+        } catch (SQLException e) {
+            throw work.writeFailed(writeId, e);
+        }
+    }
+}
