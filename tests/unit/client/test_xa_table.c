@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The table of answers, cell by cell, written down once more: what each state of a record, and each error, is to each call.
+ * tests/java/test_jdbc_calls.py reads both tables from this file, and holds the JDBC driver to them.
  */
 #include "client/src/xa_table.h"
 #include "lib/suite.h"

@@ -1,0 +1,280 @@
+// SPDX-License-Identifier: Apache-2.0
+import chxa.client.ChxaClient;
+import chxa.jdbc.ChxaDataSource;
+import com.clickhouse.data.ClickHouseFormat;
+import com.clickhouse.jdbc.ConnectionImpl;
+import com.clickhouse.jdbc.StatementImpl;
+import java.io.ByteArrayInputStream;
+import java.net.URLEncoder;
+import java.nio.charset.StandardCharsets;
+import java.sql.Connection;
+import java.sql.DriverManager;
+import java.sql.PreparedStatement;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.sql.SQLTransactionRollbackException;
+import java.sql.Statement;
+import java.sql.Timestamp;
+import java.util.List;
+
+/** Transactions without a manager. The arguments name methods; each begins with empty tables a and b. */
+public final class Local {
+    private static Connection administrator;
+
+    public static void main(String[] args) throws Exception {
+        administrator = Setup.administrator();
+        for (String method : args) {
+            Setup.run(administrator, "TRUNCATE a");
+            Setup.run(administrator, "TRUNCATE b");
+            Local.class.getDeclaredMethod(method).invoke(null);
+        }
+    }
+
+    private static void expectRows(String numbers, String table) throws SQLException {
+        Setup.expect(numbers, Setup.value(administrator, "SELECT toString(arraySort(groupArray(n))) FROM " + table));
+    }
+
+    private static Connection manual(String parameters) throws SQLException {
+        Connection connection = Setup.ours(parameters);
+        connection.setAutoCommit(false);
+        return connection;
+    }
+
+    private static int openTransactions() throws Exception {
+        return ChxaClient.connect(Setup.NODES).list("unfinished=1").size();
+    }
+
+    static void stateLasts() throws Exception {
+        try (Connection connection = Setup.ours("")) {
+            PreparedStatement a = connection.prepareStatement("INSERT INTO a VALUES (?, ?)");
+            PreparedStatement b = connection.prepareStatement("INSERT INTO b VALUES (?, ?)");
+            a.setString(2, "bound once");
+            b.setString(2, "bound once");
+            for (int round = 1; round <= 4; round++) {
+                for (PreparedStatement statement : List.of(a, b)) {
+                    statement.setInt(1, round);
+                    statement.addBatch();
+                }
+                connection.setAutoCommit(false);
+                if (round == 2) {
+                    Setup.expect(2, a.executeBatch().length);
+                    connection.commit();
+                }
+            }
+            Setup.expect(List.of(2, 4), List.of(a.executeBatch().length, b.executeBatch().length));
+            connection.setSchema(Setup.DATABASE + "_other");
+            connection.commit();
+            Setup.run(connection, "INSERT INTO a VALUES (5, '')");
+            connection.commit();
+            expectRows("[1,2,3,4]", "a");
+            expectRows("[1,2,3,4]", "b");
+            expectRows("[5]", Setup.DATABASE + "_other.a");
+
+            int read = 0;
+            ResultSet rows = connection.createStatement().executeQuery("SELECT rand64() FROM numbers(300000)");
+            while (rows.next()) {
+                if (++read % 100_000 == 1) {
+                    Setup.run(connection, "INSERT INTO b VALUES (1, '')");
+                    connection.commit();
+                }
+            }
+            Setup.expect(300_000, read);
+            Setup.expect(connection, rows.getStatement().getConnection());
+        }
+    }
+
+    static void beginsWithTheFirstWrite() throws Exception {
+        try (Connection connection = manual("")) {
+            Setup.expect(true, connection.isValid(60));
+            connection.setNetworkTimeout(Runnable::run, 60_000);
+            Setup.expect(Setup.USER, connection.getMetaData().getUserName());
+            connection.getMetaData().getDatabaseProductVersion();
+            connection.getMetaData().getTables(null, Setup.DATABASE, "a", null).close();
+            Setup.run(connection, "SET ROLE NONE");
+            connection.prepareStatement("SELECT 1").getMetaData();
+            Setup.column(connection, "WITH 'INSERT INTO' AS x SELECT x");
+            PreparedStatement insert = connection.prepareStatement("INSERT INTO a VALUES (1, '')");
+            insert.setQueryTimeout(60);
+            Setup.expect(0, openTransactions());
+            insert.unwrap(StatementImpl.class).getLocalSettings().setQueryId("the-same");
+            insert.execute();
+            insert.execute();
+            connection.unwrap(ConnectionImpl.class).getClient()
+                .insert("a", new ByteArrayInputStream(new byte[] {'2', ',', '\n'}), ClickHouseFormat.CSV).get().close();
+            Setup.expect(1, openTransactions());
+            expectRows("[]", "a");
+            connection.commit();
+            Setup.expect(0, openTransactions());
+            expectRows("[1,1,2]", "a");
+            insert.execute();
+            connection.abort(Runnable::run);
+            Setup.fails(SQLException.class, "closed", connection::commit);
+            Setup.fails(SQLException.class, "closed", insert::execute);
+            expectRows("[1,1,2]", "a");
+        }
+    }
+
+    static void irreversibleStatements() throws Exception {
+        for (String sql : List.of("DELETE FROM a WHERE n < 100", "-- why\n truncate a",
+            "ALTER TABLE a DROP PARTITION 0", "ALTER TABLE a UPDATE s = 'new' WHERE 1")) {
+            String named = sql.replace("-- why\n ", "");
+            Setup.run(administrator, "INSERT INTO a VALUES (1, 'old')");
+            try (Connection strict = manual("")) {
+                Setup.fails(SQLException.class, "strict=false", () -> Setup.run(strict, sql));
+                Setup.fails(SQLException.class, named, () -> strict.prepareStatement(sql).executeUpdate());
+                strict.rollback();
+            }
+            Setup.expect("old", Setup.value(administrator, "SELECT s FROM a"));
+            try (Connection connection = Setup.configured(new ChxaDataSource()).getConnection()) {
+                connection.setAutoCommit(false);
+                Statement statement = connection.createStatement();
+                statement.execute(sql);
+                Setup.expect(true, statement.getWarnings().getMessage().endsWith(named));
+                Setup.expect(true, connection.getWarnings().getMessage().endsWith(named));
+                statement.execute("INSERT INTO b VALUES (1, '')");
+                Setup.expect(null, statement.getWarnings());
+                Setup.fails(SQLException.class, named, connection::rollback);
+                expectRows("[]", "b");
+                statement.execute(sql);
+                connection.commit();
+                connection.rollback();
+            }
+        }
+        try (Connection strict = Setup.ours(""); Connection lenient = Setup.ours("?strict=false")) {
+            Setup.run(strict, "TRUNCATE a"); // with autocommit
+            Setup.fails(SQLException.class, "READ COMMITTED",
+                () -> strict.setTransactionIsolation(Connection.TRANSACTION_SERIALIZABLE));
+            lenient.setTransactionIsolation(Connection.TRANSACTION_SERIALIZABLE);
+            Setup.expect(true, lenient.getWarnings().getMessage().contains("READ COMMITTED"));
+        }
+    }
+
+    static void logins() throws Exception {
+        ChxaDataSource source = new ChxaDataSource();
+        source.setUrl("jdbc:chxa:" + Setup.NODES + "/" + Setup.DATABASE + "?txnPrefix=shop.");
+        Setup.fails(SQLException.class, "Authentication failed", () -> source.getConnection(Setup.USER, "wrong"));
+        Setup.run(administrator, "CREATE TABLE times (n Int32, at DateTime, s String) ENGINE = MergeTree ORDER BY n");
+        try (Connection connection = source.getConnection("narrow", Setup.PASSWORD)) { // may not even SELECT
+            connection.setAutoCommit(false);
+            PreparedStatement insert = connection.prepareStatement("INSERT INTO times (at, n) VALUES (?, identity(1))");
+            insert.setTimestamp(1, new Timestamp(1_700_000_000_000L));
+            insert.execute();
+            Setup.expect(1, ChxaClient.connect(Setup.NODES).list("unfinished=1&prefix=shop.").size());
+            connection.commit();
+        }
+        Setup.expect("1700000000", Setup.value(administrator, "SELECT toUnixTimestamp(at) FROM times"));
+        String url = "jdbc:chxa:" + Setup.NODES.substring("http:".length()) + "?user=" + Setup.USER + "&password="
+            + URLEncoder.encode(Setup.PASSWORD, StandardCharsets.UTF_8) + "&clickhouse_setting_max_threads=3";
+        try (Connection connection = DriverManager.getConnection(url)) {
+            Setup.expect("app default 3", Setup.value(connection,
+                "SELECT concat_ws(' ', currentUser(), currentDatabase(), toString(getSetting('max_threads')))"));
+        }
+        for (String[] bad : new String[][] {{"?strict=yes", "strict must be"}, {"?writeMode=x", "round_robin"},
+            {"?txnprefix=x", "txnprefix"}, {"?x", "no '='"}, {"/more", "must look like"}}) {
+            Setup.fails(SQLException.class, bad[1], () -> Setup.ours(bad[0]));
+        }
+    }
+
+    /** Forms of INSERT that the driver must take apart, because no node evaluates these functions. */
+    static void expressions() throws Exception {
+        for (String table : List.of("official", "ours")) {
+            Setup.run(administrator, "CREATE OR REPLACE TABLE `" + table + " \\`'` (n Int32, `s, t` String DEFAULT "
+                + "concat('d', toString(n)), e Int32 EPHEMERAL 3, m Int32 MATERIALIZED e * 2, at DateTime, "
+                + "p Nested(x Int8)) ENGINE = ReplacingMergeTree ORDER BY n");
+        }
+        try (Connection official = Setup.official(""); Connection ours = manual("")) {
+            for (String sql : List.of(
+                "INSERT INTO %s VALUES (1, DEFAULT, 0, [1]) (2, 'first', 0, []), (2, nullIf('x', 'x'), 0, []);",
+                "insert into table " + Setup.DATABASE + ".%s (e, \"n\", p.x) -- note\n format Values (9, abs(-3), [2])",
+                "INSERT INTO %s (* EXCEPT (at, `p.x`)) VALUES (abs(4) /* a, b */, $$ c, d $$), (5, NULL)",
+                "INSERT INTO %s (n, at) SETTINGS date_time_input_format = 'best_effort', max_threads = 2 "
+                    + "VALUES (abs(6), '2024-03-04T10:00:00+02:00')",
+                "INSERT INTO %s (n, `s, t`) VALUES ((SELECT 7), currentUser())")) {
+                Setup.run(official, String.format(sql, "`official \\`'`"));
+                Setup.run(ours, String.format(sql, "`ours \\`'`"));
+            }
+            Setup.fails(SQLException.class, "'zz'", () -> Setup.run(ours, "INSERT INTO a VALUES ('zz', '')"));
+            Setup.fails(SQLException.class, "Not enough privileges",
+                () -> Setup.run(ours, "INSERT INTO a VALUES ((SELECT count() FROM system.users), '')"));
+            Setup.fails(SQLException.class, "", () -> Setup.run(ours, "INSERT INTO a VALUES (abs(1), ''), (2"));
+            Setup.fails(SQLException.class, "", () -> Setup.run(ours, "INSERT INTO a VALUES (abs(1), ''), (2)"));
+            ours.commit();
+        }
+        String select = "SELECT toString(tuple(*, m)) FROM `%s \\`'` FINAL ORDER BY n";
+        List<String> wanted = Setup.column(administrator, String.format(select, "official"));
+        Setup.expect(7, wanted.size());
+        Setup.expect(wanted, Setup.column(administrator, String.format(select, "ours")));
+        try (Connection limited = manual("?clickhouse_setting_limit=2")) {
+            Setup.fails(SQLException.class, "2 of the 3 rows",
+                () -> Setup.run(limited, "INSERT INTO a VALUES (abs(1), ''), (2, ''), (3, '')"));
+            limited.commit();
+        }
+        expectRows("[]", "a");
+    }
+
+    static void abortsHaveReasons() throws Exception {
+        try (Connection connection = manual("")) {
+            Setup.run(connection, "INSERT INTO a VALUES (1, '')");
+            Setup.ask("roll back what is open");
+            Setup.fails(SQLTransactionRollbackException.class, "a bad day",
+                () -> Setup.run(connection, "INSERT INTO a VALUES (2, '')"));
+            Setup.fails(SQLTransactionRollbackException.class, "a bad day", connection::commit);
+            Setup.run(connection, "INSERT INTO a VALUES (3, '')");
+            Setup.ask("begin anew what is open");
+            Setup.fails(SQLTransactionRollbackException.class, "PARTS_LOST", connection::commit);
+            Setup.run(connection, "INSERT INTO a VALUES (4, '')");
+            connection.commit();
+        }
+        expectRows("[4]", "a");
+    }
+
+    static void outlastsTheIdleTime() throws Exception {
+        try (Connection connection = manual("")) {
+            Setup.run(connection, "INSERT INTO a VALUES (1, '')");
+            Setup.ask("wait for an idle time-out");
+            Setup.run(connection, "INSERT INTO a VALUES (2, '')");
+            connection.commit();
+        }
+        expectRows("[1,2]", "a");
+    }
+
+    /** The program sends a failed INSERT again, as it may if the error means that nothing was written. */
+    static void lostAnswers() throws Exception {
+        try (Connection connection = manual("?retry=0")) {
+            for (String lost : List.of("answer", "request")) {
+                Setup.ask("lose the next " + lost);
+                Setup.fails(SQLException.class, "", () -> Setup.run(connection, "INSERT INTO a VALUES (1, '')"));
+                Setup.run(connection, "INSERT INTO a VALUES (1, '')");
+                if (lost.equals("answer")) {
+                    Setup.fails(SQLTransactionRollbackException.class, "had staged its rows", connection::commit);
+                }
+            }
+            connection.commit();
+        }
+        try (Connection connection = manual("")) { // the official driver repeats it
+            Setup.ask("lose the next answer");
+            Setup.run(connection, "INSERT INTO a VALUES (2, '')");
+            connection.commit();
+        }
+        expectRows("[1,2]", "a");
+    }
+
+    /** Of three addresses, the first has no node. */
+    static void nextNode() throws Exception {
+        try (Connection reader = Setup.configured(new ChxaDataSource()).getConnection();
+            Connection checked = Setup.ours(""); Connection writer = manual("")) {
+            for (int round = 1; round <= 2; round++) {
+                Setup.expect(true, checked.isValid(60));
+                Setup.expect("1", Setup.value(reader, "SELECT 1"));
+                Setup.run(writer, "INSERT INTO a VALUES (" + round + ", '')");
+                writer.setAutoCommit(true);
+                Setup.run(writer, "INSERT INTO b VALUES (" + round + ", '')");
+                writer.setAutoCommit(false);
+                Setup.ask("stop a node");
+            }
+            Setup.expect(false, checked.isValid(60));
+        }
+        expectRows("[1,2]", "a");
+        expectRows("[1,2]", "b");
+    }
+}
