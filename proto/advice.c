@@ -64,6 +64,27 @@ const char *advice_copy_of(const json_t *record, const char *tail)
     return bytes > behind && strcmp(xid + bytes - behind, tail) == 0 ? xid + bytes - behind : NULL;
 }
 
+const char *advice_load_of(const char *sink)
+{
+    size_t bytes = strlen(ADVICE_LOAD_PREFIX);
+    return strncmp(sink, ADVICE_LOAD_PREFIX, bytes) == 0 ? sink + bytes : NULL;
+}
+
+/* "xa<format id>:<hex>:<hex>", as libchxa and the JDBC driver write an XID. */
+static bool is_xa_branch(const char *xid)
+{
+    static const char hex[] = "0123456789abcdef";
+    if (strncmp(xid, "xa", 2) != 0)
+        return false;
+    const char *at = xid + 2 + (xid[2] == '-');
+    size_t digits = strspn(at, "0123456789");
+    if (digits == 0 || at[digits] != ':')
+        return false;
+    at += digits + 1;
+    at += strspn(at, hex);
+    return *at == ':' && at[1 + strspn(at + 1, hex)] == '\0';
+}
+
 /* ---- text ---- */
 
 /* Shown before rows are lost. These summarize the steps of "A stuck checkpoint", because readers of
@@ -183,6 +204,40 @@ static void advise_copy(FILE *why, FILE *next, const json_t *record)
     fputc(')', next);
 }
 
+/* Prints when an operator may commit a prepared transaction, and when roll it back. */
+static void put_choice(FILE *next, const json_t *record, const char *commit_if,
+                       const char *roll_back_if)
+{
+    fprintf(next, "%s:\n", commit_if);
+    put_command(next, "commit", member_text(record, "xid"), "");
+    fputs("\nA rollback drops the rows (", next);
+    put_stake(next, record);
+    fprintf(next, "). That is right only if %s (chxa(1), step 4)", roll_back_if);
+}
+
+/* For writers without checkpoints. Returns false for the transaction of a job's sink. */
+static bool advise_other_writer(FILE *next, const json_t *record)
+{
+    const char *sink = member_text(record, "sink"), *xid = member_text(record, "xid");
+    if (is_xa_branch(xid))
+        put_choice(next, record,
+                   "it is an XA branch: start its transaction manager, and let it recover. Only "
+                   "if the manager's log is lost, and the other databases have committed",
+                   "the other databases have rolled back");
+    else if (advice_load_of(sink))
+        put_choice(next, record,
+                   "it is a load: the next run of its script commits it. To publish its rows now",
+                   "they are not wanted; the script can then load again");
+    else if (*sink == '\0')
+        put_choice(next, record,
+                   "it waits for its client. If it is a load (chxa load), or its client never "
+                   "comes back and will not write the rows again, publish them",
+                   "they are not wanted, or will be written again");
+    else
+        return false;
+    return true;
+}
+
 static void advise_prepared(FILE *why, FILE *next, const json_t *record, const json_t *sink)
 {
     const char *name = member_text(record, "sink"), *xid = member_text(record, "xid");
@@ -190,6 +245,8 @@ static void advise_prepared(FILE *why, FILE *next, const json_t *record, const j
         advise_copy(why, next, record);
         return;
     }
+    if (advise_other_writer(next, record))
+        return;
     put_sink(why, record, sink);
     if (member_true(record, "passed")) {
         fprintf(next,
@@ -201,15 +258,12 @@ static void advise_prepared(FILE *why, FILE *next, const json_t *record, const j
         fputs("): " DECIDE, next);
         return;
     }
-    if (*name)
-        fprintf(next, "start its client (sink %s): it commits or rolls back", name);
-    else
-        fputs("its client commits or rolls back", next);
     fprintf(next,
-            ". Decide for it only if it never comes back. If its checkpoint has completed:\n"
+            "start its client (sink %s): it commits or rolls back. Decide for it only if it never "
+            "comes back. If its checkpoint has completed:\n"
             "chxa commit %s%s\n"
             "If not, a rollback drops the rows (",
-            chxa_dashes(xid), xid);
+            name, chxa_dashes(xid), xid);
     put_stake(next, record);
     fputs("): " DECIDE, next);
 }

@@ -30,6 +30,11 @@ const char *advice_obstacle(const json_t *record);
 /* Returns the position of the suffix `tail` (CHXA_TAIL_…) in the record's xid, or NULL. */
 const char *advice_copy_of(const json_t *record, const char *tail);
 
+/* The Python package keeps each named load as a sink with this prefix. */
+#define ADVICE_LOAD_PREFIX "once:"
+/* Returns the load's id within the name of such a sink; NULL for any other sink. */
+const char *advice_load_of(const char *sink);
+
 /*
  * Adds to the record
  *   in_doubt

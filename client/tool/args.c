@@ -282,14 +282,33 @@ bool tool_args_parse(int argc, char *const *argv, struct tool_args *ret_args)
 
 /* ---- help ---- */
 
-static void print_option(FILE *file, const struct option *option, unsigned width)
+static const char *doc_of(const struct option *option, enum tool_command command)
+{
+#define TOOL_OPTION_DOC(of_command, option_name, doc)                                              \
+    if (command == TOOL_CMD_##of_command && strcmp(option->name, option_name) == 0)                \
+        return doc;
+#include "help.def"
+    return option->doc;
+}
+
+/* Not indented: the shells' completion takes indented lines for options. */
+static void print_examples(FILE *file, enum tool_command command)
+{
+#define TOOL_EXAMPLE(of_command, what, line)                                                       \
+    if (command == TOOL_CMD_##of_command)                                                          \
+        fprintf(file, "%s:\n$ %s\n\n", what, line);
+#include "help.def"
+}
+
+static void print_option(FILE *file, const struct option *option, enum tool_command command,
+                         unsigned width)
 {
     char letter[] = "    ";
     if (option->letter)
         snprintf(letter, sizeof letter, "-%c, ", option->letter);
     char *name =
         tool_printf("%s--%s%s%s", letter, option->name, *option->value ? " " : "", option->value);
-    text_wrap(file, tool_printf("  %-28s ", name), option->doc, width);
+    text_wrap(file, tool_printf("  %-28s ", name), doc_of(option, command), width);
 }
 
 static void print_commands(FILE *file, unsigned width)
@@ -313,14 +332,15 @@ void tool_help_print(FILE *file, enum tool_command command, unsigned width)
                 *commands[command].operands ? " " : "", commands[command].operands);
         text_wrap(file, "", commands[command].doc, width);
         fputc('\n', file);
+        print_examples(file, command);
     }
     for (size_t i = 0; i < OPTIONS_COUNT; i++)
         if (command != TOOL_CMD_COUNT && options[i].doc && options[i].commands != C_ALL &&
             (options[i].commands & (1u << command)))
-            print_option(file, &options[i], width);
+            print_option(file, &options[i], command, width);
     for (size_t i = 0; i < OPTIONS_COUNT; i++)
         if (options[i].commands == C_ALL)
-            print_option(file, &options[i], width);
+            print_option(file, &options[i], command, width);
     if (command == TOOL_CMD_COUNT)
         fputs("      --version                the version\n\n"
               "The manual is chxa(1); begin at \"A stuck checkpoint\".\n",

@@ -24,6 +24,7 @@ struct load {
     const char *xid, *owner_url;
     const char *state; /* of the transaction before this run; "": it did not exist */
     const char *past;  /* if already closed for writes: "was committed at …"; otherwise "" */
+    bool is_spent;     /* it has ended without a row, so its id may be freed */
     struct progress progress;
     /* the node's limits; 0: none */
     uint64_t writes_max, body_bytes_max;

@@ -12,6 +12,7 @@
 #include "ask.h"
 #include "load.h"
 #include "proto/advice.h"
+#include "proto/text.h"
 #include "text.h"
 
 #include <inttypes.h>
@@ -27,6 +28,10 @@ int load_resume_refuse(struct load *load, const char *why)
     if (load->tool->document)
         json_object_set_new(load->tool->document, "error", ask_error_json(&error));
     tool_complain("%s. Nothing was loaded: give each load a --txn of its own", error.message);
+    if (load->is_spent)
+        tool_complain(
+            "%s has put no rows into a table. To use this id again, free it: chxa forget %s%s",
+            load->xid, chxa_dashes(load->xid), load->xid);
     return TOOL_REFUSED;
 }
 
@@ -158,6 +163,9 @@ int load_resume_look(struct load *load)
     load->state = advice_state(record);
     load->past = past_of(record);
     load->owner_url = member_text(record, "owner_url");
+    bool is_empty = member_number(record, "rows") == 0 && member_number(record, "bytes") == 0;
+    load->is_spent = *member_text(record, "heuristic") == '\0' &&
+                     (advice_is(record, "Aborted") || (advice_is(record, "Committed") && is_empty));
     const char *why = judge(load, record);
     return why ? load_resume_refuse(load, tool_printf("%s %s", load->xid, why)) : TOOL_OK;
 }

@@ -247,6 +247,29 @@ static void read_commits(struct visit *visit)
     store_list(coord_store(visit->call->api->coord), &filter, commits_listed, visit);
 }
 
+static store_result_cb sinks_listed;
+
+static bool shows_loads(const struct visit *visit)
+{
+    return strcmp(visit->page.show, "loads") == 0;
+}
+
+static void list_sinks(struct visit *visit, const char *after)
+{
+    store_sinks(coord_store(visit->call->api->coord),
+                shows_loads(visit) ? ADVICE_LOAD_PREFIX : NULL, after, PAGE_SINKS, sinks_listed,
+                visit);
+}
+
+/* There may be thousands of named loads. Continues behind the last name that one can have. */
+static void skip_loads(struct visit *visit)
+{
+    char last[CHXA_XID_BYTES_MAX + 1] = ADVICE_LOAD_PREFIX;
+    for (size_t i = strlen(last); i < CHXA_XID_BYTES_MAX; i++)
+        last[i] = 'z';
+    list_sinks(visit, last);
+}
+
 static void sinks_listed(void *arg, const struct store_result *result)
 {
     struct visit *visit = arg;
@@ -254,12 +277,16 @@ static void sinks_listed(void *arg, const struct store_result *result)
         fail(visit, result->code, chxa_error_text(result->code));
         return;
     }
-    visit->page.sinks = json_object();
     for (size_t i = 0; i < result->n_sinks; i++) {
         const struct store_sink_entry *entry = &result->sinks[i];
-        if (!api_sink_is_unused(&entry->sink))
+        bool is_load = advice_load_of(entry->name) != NULL;
+        if (!api_sink_is_unused(&entry->sink) && is_load == shows_loads(visit))
             json_object_set_new(visit->page.sinks, entry->name,
                                 api_sink_json(entry->name, &entry->sink));
+    }
+    if (result->next && advice_load_of(result->next) && !shows_loads(visit)) {
+        skip_loads(visit);
+        return;
     }
     visit->page.next = mem_strdup(result->next);
     sinks_known(visit);
@@ -267,8 +294,8 @@ static void sinks_listed(void *arg, const struct store_result *result)
 
 static void read_sinks(struct visit *visit)
 {
-    store_sinks(coord_store(visit->call->api->coord), NULL,
-                http_request_param(visit->call->request, "page"), PAGE_SINKS, sinks_listed, visit);
+    visit->page.sinks = json_object();
+    list_sinks(visit, http_request_param(visit->call->request, "page"));
 }
 
 /* ---- one transaction, and its branches ---- */
@@ -421,6 +448,7 @@ void api_page(struct api_call *call)
         visit_start(call,
                     show && strcmp(show, "commits") == 0 ? read_commits
                     : show && strcmp(show, "sinks") == 0 ? read_sinks
+                    : show && strcmp(show, "loads") == 0 ? read_sinks
                                                          : read_list,
                     page_put_overview);
     } else if (!chxa_xid_valid(xid)) { /* typed into the search field */

@@ -162,9 +162,8 @@ static const struct {
 } actions[] = {
     [PAGE_COMMIT] =
         {"commit", "Commit", "Commit", false,
-         "These rows become visible. That is right if the checkpoint of their client has "
-         "completed; if it has not, the client writes them again, and they double. "
-         "It cannot be undone."},
+         "These rows become visible. That is right only if their client will not write them again; "
+         "otherwise they double. It cannot be undone."},
     [PAGE_ROLLBACK] = {"rollback", "Roll back", "Roll back", true,
                        "These rows are deleted. Nobody has seen them yet. That is right if their "
                        "client writes them again; if it does not, they are lost. "
@@ -314,7 +313,9 @@ static void put_entry(struct buf *out, const struct page *page, json_t *record)
     put_size(out, record);
     if (!members)
         page_put_spread(out, record);
-    if (*sink && !members)
+    if (!members && advice_load_of(sink))
+        html_put(out, " · <a href=\"/ui/sinks/%s\">a named load</a>", sink);
+    else if (*sink && !members)
         html_put(out, " · sink <a href=\"/ui/sinks/%s\">%s</a>", sink, sink);
     html_put(out, "</p>\n");
     put_why(out, page, record);
@@ -460,7 +461,7 @@ static void put_disks(struct buf *out, const struct page *page)
 
 /* ---- the overview ---- */
 
-enum list { LIST_DOUBT, LIST_BLOCKED, LIST_OPEN, LIST_COMMITS, LIST_SINKS, LISTS };
+enum list { LIST_DOUBT, LIST_BLOCKED, LIST_OPEN, LIST_COMMITS, LIST_SINKS, LIST_LOADS, LISTS };
 static const struct {
     const char *show, *title, *none;
     void (*put)(struct buf *out, const struct page *page);
@@ -470,6 +471,7 @@ static const struct {
     {"open", "Being written", "No transaction is being written.", put_list},
     {"commits", "Recent commits", "Nothing was committed lately.", page_put_commits},
     {"sinks", "Sinks", "No sink is in use.", page_put_sinks},
+    {"loads", "Loads", "No load has a name.", page_put_loads},
 };
 
 static void put_summary(struct buf *out, const struct page *page)
@@ -498,7 +500,7 @@ void page_put_overview(struct buf *out, const struct page *page)
     for (size_t i = 0; i < LISTS; i++)
         at = strcmp(lists[i].show, page->show) == 0 ? i : at;
     json_t *listed = listed_records(page);
-    size_t n = at == LIST_SINKS ? json_object_size(page->sinks) : json_array_size(listed);
+    size_t n = at >= LIST_SINKS ? json_object_size(page->sinks) : json_array_size(listed);
     json_decref(listed);
     char *title = n && at != LIST_COMMITS
                       ? mem_printf("%s: %zu%s", lists[at].title, n, page->next ? "+" : "")
@@ -522,7 +524,7 @@ void page_put_overview(struct buf *out, const struct page *page)
         lists[at].put(out, page);
     if (page->records && page->next)
         html_put(out, "<p><a href=\"/ui/?show=%s&#38;page=%s\">More %s</a></p>\n", page->show,
-                 page->next, at == LIST_SINKS ? "sinks" : "transactions");
+                 page->next, at >= LIST_SINKS ? lists[at].show : "transactions");
     html_put(out, "</section>\n");
     put_nodes(out, page);
     put_disks(out, page);
@@ -613,18 +615,28 @@ static void put_progress(struct buf *out, const struct page *page, const json_t 
     json_decref(rows);
 }
 
-void page_put_sink(struct buf *out, const struct page *page)
+static void put_sink_state(struct buf *out, const struct page *page)
 {
     const json_t *sink = json_object_get(page->sinks, page->xid);
     size_t n = json_array_size(page->records);
-    put_head(out, page->node, page->xid);
-    put_top(out, page);
-    html_put(out, "<section>\n<h2>Sink %s</h2>\n<p class=\"facts\">epoch %s · %s%s open</p>\n",
-             page->xid, json_is_object(sink) ? COUNT(member_number(sink, "epoch")) : "unknown",
-             COUNT(n), page->next ? " or more" : "");
+    html_put(out, "<h2>Sink %s</h2>\n<p class=\"facts\">epoch %s · %s%s open</p>\n", page->xid,
+             json_is_object(sink) ? COUNT(member_number(sink, "epoch")) : "unknown", COUNT(n),
+             page->next ? " or more" : "");
     put_progress(out, page, sink);
     if (n > OPEN_SHOWN)
         html_put(out, "<p>The table shows the first %s.</p>\n", COUNT(OPEN_SHOWN));
+}
+
+void page_put_sink(struct buf *out, const struct page *page)
+{
+    size_t n = json_array_size(page->records);
+    put_head(out, page->node, page->xid);
+    put_top(out, page);
+    html_put(out, "<section>\n");
+    if (advice_load_of(page->xid))
+        page_put_load(out, page);
+    else
+        put_sink_state(out, page);
     html_put(out, "</section>\n<section>\n<h2>Open transactions</h2>\n");
     json_t *record;
     size_t i;
@@ -651,7 +663,10 @@ static void put_begun(struct buf *out, const json_t *record)
     if (*member_text(record, "user"))
         html_put(out, "by %s from %s ", member_text(record, "user"),
                  member_text(record, "address"));
-    if (*member_text(record, "sink"))
+    if (advice_load_of(member_text(record, "sink")))
+        html_put(out, "as <a href=\"/ui/sinks/%s\">a named load</a>, ",
+                 member_text(record, "sink"));
+    else if (*member_text(record, "sink"))
         html_put(out, "by sink <a href=\"/ui/sinks/%s\">%s</a>, epoch %s, ",
                  member_text(record, "sink"), member_text(record, "sink"),
                  COUNT(member_number(record, "epoch")));
@@ -804,7 +819,7 @@ void page_put_transaction(struct buf *out, const struct page *page)
     html_put(out, "<section>\n<h2>What has happened</h2>\n");
     put_timeline(out, page, record);
     html_put(out, "</section>\n");
-    if (sink) {
+    if (sink && !advice_load_of(member_text(record, "sink"))) {
         html_put(out, "<section>\n<h2>Its sink</h2>\n");
         put_progress(out, page, sink);
         html_put(out, "</section>\n");

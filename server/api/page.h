@@ -22,7 +22,7 @@ struct page {
     json_t *sinks;            /* SinkStates by name */
     char *next;               /* page token, if there are more records; owned */
     bool is_whole;            /* records has every in-doubt transaction */
-    const char *show;         /* "doubt", "blocked", "open", "commits", "sinks" */
+    const char *show;         /* "doubt", "blocked", "open", "commits", "sinks", "loads" */
     const char *xid;          /* the transaction or sink that the page shows */
     struct coord_stats stats; /* for this node */
     const struct coord_disk *disks;

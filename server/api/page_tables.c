@@ -6,6 +6,7 @@
 
 #include "api/html.h"
 #include "base/mem.h"
+#include "proto/advice.h"
 #include "proto/advice_shards.h"
 #include "proto/member.h"
 
@@ -83,9 +84,9 @@ static void put_commit(struct buf *out, const json_t *record)
              member_at(tables, 0));
     if (json_array_size(tables) > 1)
         html_put(out, " <small>and %s more</small>", COUNT(json_array_size(tables) - 1));
-    html_put(out, "</td><td>%s</td><td>%s</td><td>", COUNT(member_number(record, "rows")),
-             member_text(record, "owner"));
-    if (*sink)
+    html_put(out, "</td><td class=\"number\">%s</td><td>%s</td><td>",
+             COUNT(member_number(record, "rows")), member_text(record, "owner"));
+    if (*sink && !advice_load_of(sink))
         html_put(out, "<a href=\"/ui/sinks/%s\">%s</a>", sink, sink);
     html_put(out, "</td></tr>\n");
 }
@@ -111,8 +112,8 @@ static void put_sink(struct buf *out, const struct page *page, const json_t *sin
 {
     const json_t *checkpoint = json_object_get(sink, "checkpoint");
     const char *name = member_text(sink, "sink");
-    html_put(out, "<tr><td><a href=\"/ui/sinks/%s\">%s</a></td><td>%s</td>", name, name,
-             COUNT(member_number(sink, "epoch")));
+    html_put(out, "<tr><td><a href=\"/ui/sinks/%s\">%s</a></td><td class=\"number\">%s</td>", name,
+             name, COUNT(member_number(sink, "epoch")));
     if (json_is_object(checkpoint))
         html_put(out, "<td>%s ago</td><td>%s</td></tr>\n",
                  DURATION(page->now_ms - member_number(checkpoint, "committed_ms")),
@@ -128,4 +129,55 @@ void page_put_sinks(struct buf *out, const struct page *page)
     for (void *at = json_object_iter(page->sinks); at; at = json_object_iter_next(page->sinks, at))
         put_sink(out, page, json_object_iter_value(at));
     html_put(out, TABLE_END);
+}
+
+/* ---- named loads ---- */
+
+/* A load whose name is no id has the name in its meta. */
+static const char *load_name(const char *sink_name, const json_t *checkpoint)
+{
+    const char *name = member_text(json_object_get(checkpoint, "meta"), "name");
+    return *name ? name : advice_load_of(sink_name);
+}
+
+static void put_load(struct buf *out, const struct page *page, const json_t *sink)
+{
+    const json_t *checkpoint = json_object_get(sink, "checkpoint");
+    const char *sink_name = member_text(sink, "sink");
+    html_put(out, "<tr><td><a href=\"/ui/sinks/%s\">%s</a></td>", sink_name,
+             load_name(sink_name, checkpoint));
+    if (json_is_object(checkpoint))
+        html_put(out, "<td class=\"number\">%s ago</td></tr>\n",
+                 DURATION(page->now_ms - member_number(checkpoint, "committed_ms")));
+    else
+        html_put(out, "<td class=\"number\">not yet</td></tr>\n");
+}
+
+void page_put_loads(struct buf *out, const struct page *page)
+{
+    html_put(out, "<p>Python scripts load once under each of these names.</p>\n" TABLE_BEGIN
+                  "<tr><th>Load</th><th>Committed</th></tr>\n");
+    for (void *at = json_object_iter(page->sinks); at; at = json_object_iter_next(page->sinks, at))
+        put_load(out, page, json_object_iter_value(at));
+    html_put(out, TABLE_END);
+}
+
+void page_put_load(struct buf *out, const struct page *page)
+{
+    const json_t *sink = json_object_get(page->sinks, page->xid);
+    const json_t *checkpoint = json_object_get(sink, "checkpoint");
+    html_put(out, "<h2>Load %s</h2>\n", load_name(page->xid, checkpoint));
+    if (!json_is_object(checkpoint)) {
+        html_put(out, "<p>%s</p>\n",
+                 json_is_object(sink) ? "No run has committed it yet."
+                                      : "Cannot read whether it is committed: reload the page.");
+        return;
+    }
+    html_put(out, "<p>Committed %s ago, as ",
+             DURATION(page->now_ms - member_number(checkpoint, "committed_ms")));
+    put_link(out, member_text(checkpoint, "xid"));
+    html_put(out,
+             ". Later runs load nothing. After <code>chxa retire %s</code>, the next run would add "
+             "its rows again.</p>\n",
+             page->xid);
 }

@@ -22,5 +22,9 @@ void page_put_shards(struct buf *out, const json_t *root);
 void page_put_commits(struct buf *out, const struct page *page);
 /* page->sinks, in their order. */
 void page_put_sinks(struct buf *out, const struct page *page);
+/* The same for sinks that all stand for named loads (advice_load_of). */
+void page_put_loads(struct buf *out, const struct page *page);
+/* The heading and the state of the load whose sink the page shows. */
+void page_put_load(struct buf *out, const struct page *page);
 
 #endif

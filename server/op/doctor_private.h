@@ -58,6 +58,14 @@ void doctor_finish(const struct doctor_request *request, const char *xid, enum t
 void doctor_remove(const struct doctor_request *request, const char *xid, doctor_trial_cb *done,
                    void *arg);
 
+/* ---- the self-test's database (doctor_database.c) ---- */
+
+/* database: NULL after an error, or if the node's account has its grants in none. */
+typedef void doctor_database_cb(void *arg, const char *database, const struct error *error);
+/* Chooses a database for the request's table. The request must live until the callback. */
+void doctor_choose_database(const struct doctor_request *request, doctor_database_cb *done,
+                            void *arg);
+
 /* ---- shards (doctor_shards.c) ---- */
 
 /* Appends a finding for each shard of the graph's Distributed tables. All arguments must live until

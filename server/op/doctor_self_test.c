@@ -33,19 +33,21 @@ struct self_test {
     bool names_path; /* the CREATE gives a path in ZooKeeper */
     bool created;
     size_t at;
+    char *database; /* if the request has named none */
     char *table, *xid;
     json_t *finding;
 };
 
 typedef void test_step(struct self_test *test);
-static test_step remove_txn, drop_table, create_table, write_rows, prepare, commit, rollback,
-    count_rows;
+static test_step choose_database, remove_txn, drop_table, create_table, write_rows, prepare, commit,
+    rollback, count_rows;
 
 static const struct {
     test_step *run;
     const char *what;
     unsigned rows; /* that count_rows expects */
 } steps[] = {
+    {choose_database, "choose a database", 0},
     {remove_txn, "end the transaction of an earlier self-test", 0},
     {drop_table, "drop the table of an earlier self-test", 0},
     {create_table, "create a table", 0},
@@ -77,6 +79,7 @@ static void test_run(struct self_test *test, size_t at)
         finding_set(test->finding, DOCTOR_FAILED, "the node is stopping");
     test->coord->self_testing = false;
     test->request.done(test->request.arg, test->finding);
+    free(test->database);
     free(test->table);
     free(test->xid);
     free(test);
@@ -113,16 +116,44 @@ bool doctor_self_test(const struct doctor_request *request, bool replicated)
     test->replicated = test->names_path = replicated;
     test->request.table = test->table = mem_printf("chxa_self_test_%s", coord->config->node);
     test->xid = mem_printf("chxa-self-test:%s", coord->config->node);
-    if (request->database == NULL)
-        test->request.database = coord->caps.default_database;
     test->finding = finding_new(replicated ? "ReplicatedMergeTree" : "MergeTree");
-    finding_set(test->finding, DOCTOR_OK, "committed and rolled back in %s.%s",
-                test->request.database, test->table);
     test_run(test, 0);
     return true;
 }
 
 /* ---- the table ---- */
+
+static void database_known(struct self_test *test)
+{
+    finding_set(test->finding, DOCTOR_OK, "committed and rolled back in %s.%s",
+                test->request.database, test->table);
+    step_ended(test, NULL);
+}
+
+static void database_chosen(void *arg, const char *database, const struct error *error)
+{
+    struct self_test *test = arg;
+    if (database) {
+        test->request.database = test->database = mem_strdup(database);
+        database_known(test);
+    } else if (error) {
+        step_ended(test, error);
+    } else {
+        finding_set(test->finding, DOCTOR_FAILED,
+                    "chxad's account %s may not write into any database yet. Create yours, and "
+                    "name it to see the missing grants: chxa doctor DATABASE --self-test",
+                    test->coord->config->clickhouse_user);
+        test_run(test, N_STEPS);
+    }
+}
+
+static void choose_database(struct self_test *test)
+{
+    if (test->request.database)
+        database_known(test);
+    else
+        doctor_choose_database(&test->request, database_chosen, test);
+}
 
 /* ClickHouse's message would be taken for one about the node's account. */
 static void ddl_ended(void *arg, const struct ch_answer *answer)

@@ -2,6 +2,8 @@
 """The page's lists of recent commits and of sinks, in a real browser."""
 import re
 
+import pytest
+
 from test_page import COLUMNS, DEFINITION, ROWS, browser, each, page, shoot  # noqa: F401
 
 SHOWN = 50
@@ -36,3 +38,37 @@ def test_recent_commits_and_sinks(table, client, page, browser):  # noqa: F811
     shoot(browser, "sinks")
     browser.click("job.0")
     assert "Sink job.0" in browser.text()
+
+
+@pytest.mark.parametrize(
+    "engine_name, store_name", [("26.7", "sqlite"), pytest.param("18.16", "zookeeper", marks=pytest.mark.slow)]
+)
+def test_named_loads_stand_apart(table, client, page, browser):  # noqa: F811
+    assert "No load has a name." in page("/ui/?show=loads")
+    name = "scheduled__2026-06-11T04:40:00+00:00 <b>"
+    client.begin("mapped", sink="once:a_.0123", epoch=812345, meta={"sha256": "00", "name": name}).ok(201)
+    client.commit("mapped").ok()
+    client.prepared("day-1", table, ROWS, sink="once:day-1", epoch=812345)
+    for sink in ("job.0", "zeta", *(f"once:more-{number:03}" for number in range(200))):
+        client.request("POST", f"/v1/sinks/{sink}/recover", b'{"epoch": 812345678}').ok()
+    client.begin("zeta:812345678:" + "1" * 60, sink="zeta", epoch=812345678).ok(201)
+    client.commit("zeta:812345678:" + "1" * 60).ok()
+
+    def first_cells():
+        return [line.split("\t")[0] for line in browser.text().splitlines() if "\t" in line][1:]
+
+    assert "the next run of its script commits it" in page() and "checkpoint" not in browser.text()
+    shoot(browser, "prepared-load")
+    browser.click("Sinks")
+    assert first_cells() == ["job.0", "zeta"] and "More sinks" not in browser.text()
+    browser.looks(500)
+    assert browser.run("""{ const range = document.createRange();
+        range.selectNodeContents(document.querySelectorAll('td')[1]); range.getClientRects().length }""") == 1
+    shoot(browser, "sinks-beside-loads")
+    browser.click("Loads")
+    assert first_cells()[:3] == [name, "day-1", "more-000"]
+    shoot(browser, "loads")
+    browser.click("More loads")
+    assert first_cells() == ["more-198", "more-199"]
+    assert f"Load {name}" in page("/ui/sinks/once:a_.0123") and "chxa retire once:a_.0123" in browser.text()
+    shoot(browser, "load")

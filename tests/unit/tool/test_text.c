@@ -230,6 +230,29 @@ START_TEST(advices)
             "gave rows up", "chxa show x --parts");
 }
 
+START_TEST(only_sinks_have_checkpoints)
+{
+    static const char *const cases[][3] = {
+        {"xa131077:00ff:0a", "", "let it recover"},
+        {"xa-1::", "", "let it recover"},
+        {"xa1:sales:2026", "", "If it is a load"},
+        {"xa", "", "If it is a load"},
+        {"load:a.csv:0123", "", "If it is a load"},
+        {"day-1", "once:day-1", "the next run of its script commits it"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        json_t *record = json_pack("{s:s, s:s, s:s}", "xid", cases[i][0], "sink", cases[i][1],
+                                   "state", "Prepared");
+        advice_add(record, NULL, NULL);
+        const char *next = member_text(record, "next");
+        ck_assert_msg(strstr(next, cases[i][2]) && !strstr(next, "checkpoint") &&
+                          !strstr(next, "reading") &&
+                          strstr(next, tool_printf("\nchxa commit %s\n", cases[i][0])),
+                      "%s", next);
+        json_decref(record);
+    }
+}
+
 START_TEST(advice_of_a_job)
 {
     json_t *nodes = json_pack("{s:b}", "n", 1), *records = json_array();
@@ -333,6 +356,6 @@ int main(void)
     text_init();
     return suite_main(0, NULL, NULL, {harmless, 1}, {widths, 1}, {wrapping, 1}, {numbers, 1},
                       {tables, 1}, {notes, 1}, {progress, 1}, {advices, 1}, {advice_of_a_job, 1},
-                      {no_command_that_loses_rows, 1}, {nodes_that_are_down, 1},
-                      {what_was_given_up, 1});
+                      {only_sinks_have_checkpoints, 1}, {no_command_that_loses_rows, 1},
+                      {nodes_that_are_down, 1}, {what_was_given_up, 1});
 }
