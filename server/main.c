@@ -215,6 +215,7 @@ static void make_coord(struct daemon *daemon)
     daemon->api = (struct api){
         .coord = daemon->coord,
         .access = daemon->access,
+        .sessions = sessions_new(daemon->client, config, coord_caps(daemon->coord)),
         .config = config,
         .budget = &daemon->body_memory,
         .clickhouse = daemon->client,

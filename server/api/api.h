@@ -9,6 +9,7 @@
 #define CHXA_HTTP_API_H
 
 #include "ch/ch_http.h"
+#include "ch/session.h"
 #include "http/http.h"
 #include "op/coord.h"
 
@@ -18,6 +19,7 @@ enum api_proxy { API_PROXY_ALL, API_PROXY_READS, API_PROXY_NONE };
 struct api {
     struct coord *coord;
     struct access *access;
+    struct sessions *sessions;
     const struct config *config;
     struct budget *budget;        /* memory for request bodies in flight */
     struct ch_client *clickhouse; /* for proxied requests */

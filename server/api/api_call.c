@@ -38,6 +38,7 @@ void api_answer(struct api_call *call, int status, const struct http_field *head
 void api_call_free(struct api_call *call)
 {
     access_release(call->caller);
+    session_clear(&call->session);
     json_decref(call->body);
     free(call->meta);
     error_clear(&call->refusal);

@@ -7,6 +7,8 @@
  *   SNIFFING ──an INSERT──> WRITING ──> answered as ClickHouse would
  *      └──anything else──> FORWARDING ──> ClickHouse's own answer
  *
+ * A request with a session may be WAITING before either (ch/session.h).
+ *
  * An INSERT with a transaction of its own (implicit) is also begun, committed, and rolled back when
  * it fails:
  *
@@ -15,6 +17,7 @@
  *     └──Committed before, by the same query id──> compare ──> answered again, or refused
  */
 #include "api/caller.h"
+#include "api/implicit_token.h"
 #include "api/relay.h"
 #include "api/write_request.h"
 #include "base/clock.h"
@@ -24,7 +27,6 @@
 #include "http/reply.h"
 #include "op/peers.h"
 #include "sql/insert_head.h"
-#include "sql/sql.h"
 
 #include <ctype.h>
 #include <inttypes.h>
@@ -40,10 +42,11 @@
 #define SNIFF_BYTES ((size_t)16 * 1024)
 /* Applies to a proxied request and to its answer. */
 #define HEADERS_MAX 256u
+#define CH_READONLY "164"
 /* The id of an implicit transaction, from its query id. */
 #define IMPLICIT_XID "insert:%s"
 
-enum proxy_state { PROXY_SNIFFING, PROXY_WRITING, PROXY_FORWARDING };
+enum proxy_state { PROXY_SNIFFING, PROXY_WAITING, PROXY_WRITING, PROXY_FORWARDING };
 
 struct proxy {
     struct api_call *call;
@@ -67,13 +70,20 @@ struct proxy {
     size_t body_at;   /* offset of the body in text */
     size_t try_again; /* parse text again when it reaches this length */
 
+    /* WAITING */
+    struct error abort; /* why the body has failed meanwhile */
+
     /* WRITING */
-    char *statement;      /* up to the rows; owned */
-    struct error failure; /* why the implicit transaction is being rolled back */
+    struct implicit_token token;
+    struct chxa_totals totals; /* of the committed transaction, while its token is noted */
+    struct error failure;      /* why the implicit transaction is being rolled back */
 
     /* FORWARDING */
     struct ch_request *forwarded;
     int answer_status; /* 0: no head yet */
+    struct session_turn turn;
+    bool is_unread;  /* its statement has not been seen yet */
+    bool is_stopped; /* ClickHouse has refused it for our readonly */
 };
 
 static void read_body(struct proxy *proxy);
@@ -92,7 +102,9 @@ static void proxy_free(struct proxy *proxy)
     buf_clear(&proxy->raw);
     buf_clear(&proxy->text);
     error_clear(&proxy->failure);
-    free(proxy->statement);
+    error_clear(&proxy->abort);
+    session_turn_leave(&proxy->turn);
+    free(proxy->token.meta);
     free(proxy->query_id);
     free(proxy);
 }
@@ -212,6 +224,11 @@ static void answer_head(void *arg, int status, const struct ch_param *from, size
     struct proxy *proxy = arg;
     struct http_field headers[HEADERS_MAX];
     size_t n = 0;
+    for (size_t i = 0; proxy->reads_only && i < n_from; i++)
+        if (strcasecmp(from[i].name, "X-ClickHouse-Exception-Code") == 0)
+            proxy->is_stopped = strcmp(from[i].value, CH_READONLY) == 0;
+    if (proxy->is_stopped)
+        return;
     /* Scripts in such an answer would run with the rights of this node's page, and with the
      * browser's saved password. Other sites must not read data with that password either. */
     bool is_chosen = is_chosen_by_link(http_request_head(proxy->request));
@@ -229,7 +246,7 @@ static void answer_head(void *arg, int status, const struct ch_param *from, size
 static bool answer_data(void *arg, const void *data, size_t len)
 {
     struct proxy *proxy = arg;
-    return http_reply_data(proxy->request, data, len);
+    return proxy->is_stopped || http_reply_data(proxy->request, data, len);
 }
 
 static void body_drained(void *arg)
@@ -243,6 +260,14 @@ static void answer_end(void *arg, const struct ch_answer *end)
 {
     struct proxy *proxy = arg;
     struct api_call *call = proxy->call;
+    if (proxy->is_stopped) {
+        api_answer_error(
+            call, CHXA_E_METHOD_NOT_ALLOWED,
+            "Cannot execute query in readonly mode. chxad has set readonly = 2, because "
+            "it stages only a POST or PUT without multipart/form-data, and this INSERT "
+            "would bypass its transaction. Send the rows as the body of a POST");
+        return;
+    }
     if (proxy->answer_status == 0) {
         api_answer_error(call, end->code, "%s", error_message(end->error));
         return;
@@ -337,8 +362,25 @@ static char *make_route(const struct http_request *request)
     return buf_take(&route);
 }
 
-static void forward(struct proxy *proxy)
+/* Pauses the body, and keeps what still arrives. */
+static void begin_waiting(struct proxy *proxy)
 {
+    proxy->state = PROXY_WAITING;
+    if (proxy->in.reading && !proxy->in.body_over)
+        http_request_pause(proxy->request);
+}
+
+/* Takes the first bytes of a forwarded statement. */
+static void note_statement(struct proxy *proxy, const char *text, size_t len)
+{
+    proxy->is_unread = false;
+    if (proxy->turn.entry && (has_form(proxy->request) || !insert_head_keeps_session(text, len)))
+        session_turn_changes(&proxy->turn);
+}
+
+static void forward_now(void *arg)
+{
+    struct proxy *proxy = arg;
     static const struct ch_proxy_handler handler = {answer_head, answer_data, body_drained};
     struct http_request *request = proxy->request;
     const struct http_head *head = http_request_head(request);
@@ -350,6 +392,17 @@ static void forward(struct proxy *proxy)
         api_answer_error(proxy->call, CHXA_E_METHOD_NOT_ALLOWED, "%s", why);
         return;
     }
+    if (proxy->abort.code) {
+        answer_error(proxy->call, &proxy->abort);
+        return;
+    }
+    const char *query = http_request_param(request, "query");
+    if (proxy->text.len)
+        note_statement(proxy, proxy->text.data, proxy->text.len);
+    else if (query && *query)
+        note_statement(proxy, query, strlen(query));
+    else
+        proxy->is_unread = true;
     char *route = make_route(request);
     headers[n++] = (struct ch_param){FORWARDED_FOR, route};
     for (size_t i = 0; i < head->n_headers && n < HEADERS_MAX; i++)
@@ -380,8 +433,18 @@ static void forward(struct proxy *proxy)
     forget_beginning(proxy);
     if (proxy->in.body_over)
         ch_upload_end(proxy->forwarded);
-    else if (to.body_bytes != 0 && !proxy->in.reading)
+    else if (to.body_bytes != 0)
         read_body(proxy);
+}
+
+static void forward(struct proxy *proxy)
+{
+    proxy->turn = (struct session_turn){.go = forward_now, .arg = proxy};
+    if (session_turn_take(proxy->api->sessions, proxy->call->caller,
+                          http_request_param(proxy->request, "session_id"), &proxy->turn))
+        forward_now(proxy);
+    else
+        begin_waiting(proxy);
 }
 
 /* ---- staged INSERTs ---- */
@@ -398,6 +461,11 @@ static void answer_reply_error(struct proxy *proxy, const struct coord_reply *re
     if (reply->code == CHXA_E_NOT_OWNER && record && record->owner_url)
         error_set(&error, reply->code, "transaction %s is owned by node %s: write at %s",
                   proxy->xid, record->owner, record->owner_url);
+    else if (reply->code == CHXA_E_WRITE_ID_REUSED && *proxy->token.xid)
+        error_set(&error, reply->code,
+                  "another INSERT had this " INSERT_TOKEN " (transaction %s); nothing of this one "
+                  "was inserted: give each INSERT a token of its own",
+                  proxy->xid);
     else if (reply->code == CHXA_E_WRITE_ID_REUSED && proxy->implicit)
         error_set(&error, reply->code,
                   "another INSERT had the query id %s (transaction %s); nothing of this one "
@@ -455,6 +523,21 @@ static void implicit_failed(struct proxy *proxy, const struct coord_reply *reply
     remove_implicit(proxy);
 }
 
+static void token_noted(void *arg)
+{
+    struct proxy *proxy = arg;
+    answer_rows(proxy, false, proxy->totals.rows, proxy->totals.bytes);
+}
+
+static void answer_committed(struct proxy *proxy, const struct coord_reply *reply)
+{
+    proxy->totals = chxa_record_totals(reply->record);
+    if (*proxy->token.xid && !reply->replay)
+        implicit_token_note(proxy->call, reply->record, token_noted, proxy);
+    else
+        answer_rows(proxy, reply->replay, proxy->totals.rows, proxy->totals.bytes);
+}
+
 static void committed(void *arg, const struct coord_reply *reply)
 {
     struct proxy *proxy = arg;
@@ -468,8 +551,7 @@ static void committed(void *arg, const struct coord_reply *reply)
                          "the INSERT is still being committed, and its outcome is not known yet. "
                          "If it has a query_id, send it again to find out");
     else
-        answer_rows(proxy, reply->replay, chxa_record_totals(record).rows,
-                    chxa_record_totals(record).bytes);
+        answer_committed(proxy, reply);
 }
 
 static void written(void *arg, const struct coord_reply *reply)
@@ -477,7 +559,9 @@ static void written(void *arg, const struct coord_reply *reply)
     struct proxy *proxy = arg;
     if (api_asks_operator(proxy->call, reply->code, reply->error))
         return;
-    if (reply->code && proxy->implicit)
+    if (reply->code == CHXA_E_WRITE_ID_REUSED && proxy->token.drops_any)
+        answer_rows(proxy, true, 0, 0);
+    else if (reply->code && proxy->implicit)
         implicit_failed(proxy, reply);
     else if (reply->code)
         answer_reply_error(proxy, reply);
@@ -510,8 +594,39 @@ static void begun(void *arg, const struct coord_reply *reply)
 
 static void begin_implicit(struct proxy *proxy)
 {
-    coord_begin(proxy->api->coord, proxy->xid, &(struct coord_begin){.caller = proxy->call->caller},
-                begun, proxy);
+    const struct coord_begin params = {.caller = proxy->call->caller, .meta = proxy->token.meta};
+    coord_begin(proxy->api->coord, proxy->xid, &params, begun, proxy);
+}
+
+static void token_found(void *arg, int code, struct error *error)
+{
+    struct proxy *proxy = arg;
+    if (code) {
+        answer_failure(proxy, error);
+        return;
+    }
+    if (*proxy->token.xid) {
+        if (proxy->query_id == NULL)
+            proxy->query_id = mem_strdup(*proxy->write_id ? proxy->write_id : proxy->xid);
+        memcpy(proxy->xid, proxy->token.xid, sizeof proxy->xid);
+        memcpy(proxy->write_id, IMPLICIT_TOKEN_WRITE, sizeof IMPLICIT_TOKEN_WRITE);
+        proxy->in.params.write_id = proxy->write_id;
+    }
+    begin_implicit(proxy);
+}
+
+static void name_implicit(struct proxy *proxy)
+{
+    char *made = *proxy->write_id ? NULL : coord_op_id(proxy->api->coord);
+    int bytes =
+        snprintf(proxy->xid, sizeof proxy->xid, IMPLICIT_XID, made ? made : proxy->write_id);
+    free(made);
+    if (bytes >= (int)sizeof proxy->xid)
+        api_answer_error(proxy->call, CHXA_E_INVALID_REQUEST, "the query id is too long");
+    else if (implicit_token_find(proxy->call, &proxy->in.taken,
+                                 *proxy->write_id ? proxy->xid : NULL, &proxy->token, token_found,
+                                 proxy))
+        begin_implicit(proxy);
 }
 
 /* ---- parameters and headers ---- */
@@ -538,14 +653,14 @@ static const struct names param_names = {
     strncmp,
     "chxa_",
     "chxa_txn chxa_txn_required chxa_write_id chxa_views chxa_epoch",
-    "query query_id database decompress",
+    "query query_id database decompress session_id",
 };
 static const struct names header_names = {
     "header",
     strncasecmp,
     "X-Chxa-",
     "X-Chxa-Transaction X-Chxa-Transaction-Required X-Chxa-Write-Id X-Chxa-Views X-Chxa-Epoch"
-    " " PEERS_ADDRESSEE " " RELAY_MARK,
+    " " PEERS_ADDRESSEE " " RELAY_MARK " " WRITE_RELAYED_SESSION,
     "Content-Encoding Content-Type X-ClickHouse-Database X-ClickHouse-Query-Id",
 };
 
@@ -609,7 +724,7 @@ static int read_names(struct proxy *proxy, struct error *error)
 }
 
 /* Validates the INSERT before anything is begun. */
-static int check_insert(struct proxy *proxy, struct error *error)
+static int check_insert(struct proxy *proxy, const char *statement, struct error *error)
 {
     const char *why = coord_not_ready(proxy->api->coord);
     if (proxy->needs_txn)
@@ -618,8 +733,9 @@ static int check_insert(struct proxy *proxy, struct error *error)
             "this INSERT requires a transaction, but names none (chxa_txn); nothing was inserted");
     if (why)
         return error_set(error, CHXA_E_NOT_READY, "%s", why);
+    proxy->in.is_implicit = proxy->implicit;
     int code = write_request_name(
-        &proxy->in, proxy->xid, proxy->statement, *proxy->write_id ? proxy->write_id : NULL,
+        &proxy->in, proxy->xid, statement, *proxy->write_id ? proxy->write_id : NULL,
         named(proxy->request, "chxa_views", "X-Chxa-Views"), param_names.own, error);
     const char *epoch = named(proxy->request, "chxa_epoch", "X-Chxa-Epoch");
     return code || epoch == NULL ? code : write_request_writer(&proxy->in, NULL, epoch, error);
@@ -627,30 +743,26 @@ static int check_insert(struct proxy *proxy, struct error *error)
 
 /* ---- classifying the statement ---- */
 
-static const char *find_parameter(void *arg, const char *name)
+static void session_known(void *arg, int code, struct error *error)
 {
     struct proxy *proxy = arg;
-    char *param = mem_printf("param_%s", name);
-    const char *value = http_request_param(proxy->request, param);
-    free(param);
-    return value;
-}
-
-/* Copies text[0, len). If a query parameter names the target, substitutes the real name. */
-static char *make_statement(const char *text, size_t len, const struct insert_head *head)
-{
-    struct buf out = {0};
-    size_t done = 0;
-    if (memchr(text + head->target_begin, '{', head->target_end - head->target_begin)) {
-        buf_append(&out, text, head->target_begin);
-        if (head->database)
-            sql_table(&out, head->database, head->table);
-        else
-            sql_identifier(&out, head->table);
-        done = head->target_end;
+    /* A temporary table takes no transaction, and the client has asked for none. */
+    if (code == 0 && proxy->implicit && write_params_is_temporary(&proxy->in.taken, proxy->call) &&
+        http_request_param(proxy->request, "close_session") == NULL &&
+        http_request_header(proxy->request, WRITE_RELAYED_SESSION) == NULL) {
+        forward(proxy);
+        return;
     }
-    buf_append(&out, text + done, len - done);
-    return buf_take(&out);
+    proxy->state = PROXY_WRITING;
+    forget_beginning(proxy);
+    if (code || write_request_take_session(&proxy->in, error))
+        answer_failure(proxy, error);
+    else if (proxy->abort.code)
+        answer_error(proxy->call, &proxy->abort);
+    else if (proxy->implicit)
+        name_implicit(proxy);
+    else
+        write_request_start(&proxy->in, written, proxy);
 }
 
 /* Stages the INSERT in text[0, len). The rows received so far start at offset `rows`. */
@@ -658,29 +770,14 @@ static void stage(struct proxy *proxy, const struct insert_head *head, size_t le
 {
     const char *text = buf_str(&proxy->text);
     struct error error = {0};
-    proxy->state = PROXY_WRITING;
-    proxy->statement = make_statement(text, len < head->end ? len : head->end, head);
+    char *statement = mem_strndup(text, len < head->end ? len : head->end);
     if (rows < proxy->text.len)
         buf_append(&proxy->in.rows, text + rows, proxy->text.len - rows);
-    forget_beginning(proxy);
-    if (proxy->in.reading && !proxy->in.body_over)
-        http_request_pause(proxy->request); /* until the coordinator wants rows */
-    if (check_insert(proxy, &error)) {
-        answer_failure(proxy, &error);
-        return;
-    }
-    if (!proxy->implicit) {
-        write_request_start(&proxy->in, written, proxy);
-        return;
-    }
-    char *made = *proxy->write_id ? NULL : coord_op_id(proxy->api->coord);
-    int bytes =
-        snprintf(proxy->xid, sizeof proxy->xid, IMPLICIT_XID, made ? made : proxy->write_id);
-    free(made);
-    if (bytes >= (int)sizeof proxy->xid)
-        api_answer_error(proxy->call, CHXA_E_INVALID_REQUEST, "the query id is too long");
-    else
-        begin_implicit(proxy);
+    begin_waiting(proxy); /* until the coordinator wants rows */
+    int code = check_insert(proxy, statement, &error);
+    free(statement);
+    if (code || write_request_read_session(&proxy->in, session_known, proxy))
+        session_known(proxy, code, &error);
 }
 
 /* Stages or refuses the INSERT, or returns false if it needs more text. `whole`: the text contains
@@ -692,13 +789,14 @@ static bool try_insert(struct proxy *proxy, bool whole)
     const char *text = buf_str(&proxy->text);
     size_t len = proxy->text.len, in_url = proxy->body_at ? proxy->body_at - 1 : 0;
     bool done = true;
-    if (in_url && insert_head_parse_with(text, in_url, find_parameter, proxy, &head, &error) == 0) {
+    if (in_url && insert_head_parse_with(text, in_url, write_params_find, proxy->request, &head,
+                                         &error) == 0) {
         stage(proxy, &head, in_url, proxy->body_at);
         insert_head_clear(&head);
         return true;
     }
     error_clear(&error);
-    int code = insert_head_parse_with(text, len, find_parameter, proxy, &head, &error);
+    int code = insert_head_parse_with(text, len, write_params_find, proxy->request, &head, &error);
     if (code == 0 && (whole || (head.source != INSERT_SELECT && head.data_begin < len)))
         stage(proxy, &head, head.data_begin,
               head.end == len ? insert_head_rows(text, len, &head) : len);
@@ -709,6 +807,15 @@ static bool try_insert(struct proxy *proxy, bool whole)
     insert_head_clear(&head);
     error_clear(&error);
     return done;
+}
+
+static void refuse_unreadable(struct proxy *proxy)
+{
+    const char *problem = insert_head_problem(buf_str(&proxy->text), proxy->text.len);
+    api_answer_error(proxy->call, CHXA_E_INVALID_QUERY,
+                     "chxad does not know this kind of statement%s%s: inside a transaction it "
+                     "forwards only statements that cannot insert rows",
+                     problem ? ", because it has " : "", problem ? problem : "");
 }
 
 /* Returns true once the request is staged, forwarded or refused. The proxy may then be freed. */
@@ -726,9 +833,7 @@ static bool decide(struct proxy *proxy, bool whole)
             return true;
         break;
     case INSERT_KIND_UNREADABLE:
-        api_answer_error(proxy->call, CHXA_E_INVALID_QUERY,
-                         "chxad does not know this kind of statement: inside a transaction it "
-                         "forwards only statements that cannot insert rows");
+        refuse_unreadable(proxy);
         return true;
     case INSERT_KIND_UNDECIDED:
         break;
@@ -778,10 +883,14 @@ static void body_data(struct http_request *request, void *arg, const char *data,
         body_decoder_put(proxy->in.decoder, data, len);
         sniff(proxy, false);
         break;
+    case PROXY_WAITING: /* the body is paused */
+        break;
     case PROXY_WRITING:
         write_request_body.on_data(request, &proxy->in, data, len);
         break;
     case PROXY_FORWARDING:
+        if (proxy->is_unread)
+            note_statement(proxy, data, len);
         if (!ch_upload_write(proxy->forwarded, data, len))
             http_request_pause(request);
         break;
@@ -795,6 +904,8 @@ static void body_end(struct http_request *request, void *arg)
     switch (proxy->state) {
     case PROXY_SNIFFING:
         sniff(proxy, true);
+        break;
+    case PROXY_WAITING:
         break;
     case PROXY_WRITING:
         write_request_body.on_end(request, &proxy->in);
@@ -813,6 +924,9 @@ static void body_abort(struct http_request *request, void *arg, int code)
     case PROXY_SNIFFING:
         write_request_abort_error(proxy->api->config, code, &error);
         answer_failure(proxy, &error);
+        break;
+    case PROXY_WAITING:
+        write_request_abort_error(proxy->api->config, code, &proxy->abort);
         break;
     case PROXY_WRITING:
         write_request_body.on_abort(request, &proxy->in, code);

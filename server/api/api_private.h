@@ -35,6 +35,7 @@ struct api_call {
     struct api *api;
     struct http_request *request;
     struct access_caller *caller; /* NULL for an OPEN route, which acts for no user */
+    struct session session;       /* the caller's, once it has been read */
     const struct api_route *route;
     uint64_t started_us;
     int status;                       /* the success status, if not 200 */

@@ -2,12 +2,13 @@
  *
  * GET /v1/target: what a client must know to check its rows before it writes them.
  *
- * The node asks ClickHouse with its own account, whose default database applies to a write. Then it
- * puts in the settings of the caller's profile. The caller needs the right to run the INSERT.
+ * The node asks ClickHouse with its own account. Then it puts in the settings of the caller's profile.
+ * The caller needs the right to run the INSERT. Roles and the database are read as for a write.
  */
 #include "api/api_private.h"
 
 #include "api/target_route.h"
+#include "api/write_params.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "op/write_settings.h"
@@ -22,7 +23,8 @@ struct inquiry {
     struct api_call *call;
     const char *query;
     struct insert_head head;
-    char *database; /* the head's, or the default */
+    const char *current; /* the request's database, or NULL */
+    char *database;      /* the head's, or the current one */
     json_t *answer;
 };
 
@@ -145,7 +147,10 @@ static void settings_came(void *arg, const struct ch_answer *answer)
     json_object_set_new(inquiry->answer, "settings", settings);
     row = json_array_get(rows, 0);
     json_object_set_new(inquiry->answer, "clickhouse", json_string(member_at(row, 2)));
-    inquiry->database = mem_strdup(head->database ? head->database : member_at(row, 3));
+    const char *current = inquiry->current ? inquiry->current : inquiry->call->session.database;
+    inquiry->database = mem_strdup(head->database ? head->database
+                                   : current      ? current
+                                                  : member_at(row, 3));
     json_decref(rows);
 
     char *clauses =
@@ -155,6 +160,19 @@ static void settings_came(void *arg, const struct ch_answer *answer)
     if (access_insert(inquiry->call->caller, &insert, access_told, inquiry))
         access_told(inquiry, 0, NULL);
     free(clauses);
+}
+
+static void session_known(void *arg, int code, struct error *error)
+{
+    if (code) {
+        inquiry_end(arg, code, error_message(error));
+        return;
+    }
+    struct buf sql = {0};
+    buf_puts(&sql, "SELECT name, value, version(), currentDatabase() FROM system.settings WHERE"
+                   " match(name, '^(input_format_|format_csv_|format_tsv_|date_time_input_)')"
+                   " OR name = 'max_partitions_per_insert_block'");
+    ask(arg, &sql, settings_came);
 }
 
 void api_target(struct api_call *call)
@@ -179,9 +197,7 @@ void api_target(struct api_call *call)
                   (json_int_t)config->writes_per_transaction_max, "parts_per_partition_max",
                   (json_int_t)config->parts_per_partition_max, "body_bytes_max",
                   (json_int_t)config->body_bytes_max);
-    struct buf sql = {0};
-    buf_puts(&sql, "SELECT name, value, version(), currentDatabase() FROM system.settings WHERE"
-                   " match(name, '^(input_format_|format_csv_|format_tsv_|date_time_input_)')"
-                   " OR name = 'max_partitions_per_insert_block'");
-    ask(inquiry, &sql, settings_came);
+    inquiry->current = write_params_login(call);
+    if (write_params_read_session(&inquiry->head, inquiry->current, call, session_known, inquiry))
+        session_known(inquiry, 0, NULL);
 }

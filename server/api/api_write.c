@@ -7,6 +7,7 @@
 #include "base/mem.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 static void written(void *arg, const struct coord_reply *reply)
 {
@@ -62,23 +63,49 @@ static int read_share(const struct http_request *request, struct coord_share *sh
     return 0;
 }
 
+static void session_known(void *arg, int code, struct error *error)
+{
+    struct write_request *in = arg;
+    struct api_call *call = in->call;
+    if (code == 0 && write_request_take_session(in, error) == 0) {
+        write_request_start(in, written, in);
+        return;
+    }
+    write_request_close(in);
+    free(in);
+    api_answer_error(call, error->code, "%s", error_message(error));
+}
+
+/* Returns the URL parameter, or else the header that stands for it at "/". */
+static const char *named(const struct http_request *request, const char *param, const char *header)
+{
+    const char *value = http_request_param(request, param);
+    return value ? value : http_request_header(request, header);
+}
+
 void api_write(struct api_call *call)
 {
     struct http_request *request = call->request;
     const char *query = http_request_param(request, "query");
-    const char *epoch = http_request_param(request, "epoch");
+    const char *epoch = named(request, "epoch", "X-Chxa-Epoch");
+    const char *xid = http_request_header(request, "X-Chxa-Transaction");
     struct error error = {0};
     if (query == NULL) {
         api_answer_error(call, CHXA_E_INVALID_REQUEST,
                          "the parameter query is missing: it contains the INSERT");
         return;
     }
+    if (xid && strcmp(xid, call->xid) != 0) {
+        api_answer_error(call, CHXA_E_INVALID_REQUEST,
+                         "the path and X-Chxa-Transaction name different transactions");
+        return;
+    }
     struct write_request *in = mem_alloc(sizeof *in);
     int code = write_request_open(in, call, &error);
     if (code == 0)
         code = write_request_name(
-            in, call->xid, query, http_request_param(request, "write_id"),
-            http_request_param(request, "views"),
+            in, call->xid, query, named(request, "write_id", "X-Chxa-Write-Id"),
+            named(request, "views", "X-Chxa-Views"),
             "write_id views sink epoch share_hop share_copies share_types share_view "
             "share_batched",
             &error);
@@ -86,12 +113,7 @@ void api_write(struct api_call *call)
         code = read_share(request, &in->params.share, &error);
     if (code == 0 && epoch)
         code = write_request_writer(in, http_request_param(request, "sink"), epoch, &error);
-    if (code == 0) {
-        write_request_start(in, written, in);
-        return;
-    }
-    write_request_close(in);
-    free(in);
-    api_answer_error(call, code, "%s", error_message(&error));
+    if (code || write_request_read_session(in, session_known, in))
+        session_known(in, code, &error);
     error_clear(&error);
 }

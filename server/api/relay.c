@@ -4,6 +4,7 @@
  */
 #include "api/relay.h"
 
+#include "api/write_params.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/metrics.h"
@@ -58,10 +59,12 @@ int relay_start(const struct api_call *call, const char *node, int64_t body_byte
     int code = peers_client(coord_peers(call->api->coord), node, &client, error);
     if (code)
         return code;
-    struct ch_param *headers = mem_array(head->n_headers + 2, sizeof *headers);
+    struct ch_param *headers = mem_array(head->n_headers + 3, sizeof *headers);
     size_t n = 0;
     headers[n++] = (struct ch_param){RELAY_MARK, call->api->config->node};
     headers[n++] = (struct ch_param){PEERS_ADDRESSEE, node};
+    if (*call->session.digest)
+        headers[n++] = (struct ch_param){WRITE_RELAYED_SESSION, call->session.digest};
     /* Connection may name headers to drop, and ours must arrive. */
     for (size_t i = 0; i < head->n_headers; i++)
         if (strcasecmp(head->headers[i].name, "Connection") != 0)
@@ -203,7 +206,7 @@ static void watch_owner(uv_timer_t *watch)
 /* ---- whose it is ---- */
 
 /* Returns false if the owner is not running. */
-static bool send_to(struct relay *relay, const char *owner)
+static bool send_to_owner(struct relay *relay)
 {
     static const struct ch_proxy_handler answer = {answer_head, answer_data, body_drained};
     static const struct http_body_handler body = {body_data, body_end, body_abort};
@@ -211,12 +214,11 @@ static bool send_to(struct relay *relay, const char *owner)
     struct error error = {0};
     int64_t body_bytes = http_request_body_bytes(call->request);
     uint64_t timeout_ms = only_looks(call) && call->route->access != PROXIED ? LOOK_TIMEOUT_MS : 0;
-    if (relay_start(call, owner, body_bytes, timeout_ms, &answer, answer_end, relay, &relay->sent,
-                    &error)) {
+    if (relay_start(call, relay->owner, body_bytes, timeout_ms, &answer, answer_end, relay,
+                    &relay->sent, &error)) {
         error_clear(&error);
         return false;
     }
-    relay->owner = mem_strdup(owner);
     relay->reading = body_bytes != 0;
     uv_timer_start(&relay->watch, watch_owner, WATCH_MS, WATCH_MS);
     http_request_on_gone(call->request, client_gone, relay);
@@ -225,16 +227,45 @@ static bool send_to(struct relay *relay, const char *owner)
     return true;
 }
 
+static void stay_here(struct relay *relay)
+{
+    session_clear(&relay->call->session);
+    uv_close((uv_handle_t *)&relay->watch, relay_free);
+    relay->here(relay->call);
+}
+
+/* The owner cannot see a session of this node's ClickHouse, so it must learn if that holds anything.
+ * A ClickHouse that is down has lost its sessions. */
+static void session_known(void *arg, int code, struct error *error)
+{
+    struct relay *relay = arg;
+    struct session *session = &relay->call->session;
+    (void)error;
+    if (code && code != CHXA_E_CLICKHOUSE_UNAVAILABLE)
+        snprintf(session->digest, sizeof session->digest, "unknown");
+    if (!send_to_owner(relay))
+        stay_here(relay);
+}
+
 static void record_read(void *arg, const struct coord_reply *reply)
 {
     struct relay *relay = arg;
+    struct api_call *call = relay->call;
     const struct chxa_record *record = reply->record;
-    bool is_foreign = reply->code == 0 && chxa_state_kind(record->state) != CHXA_KIND_FINAL &&
-                      strcmp(record->owner, relay->call->api->config->node) != 0;
-    if (is_foreign && send_to(relay, record->owner))
+    const struct session_name name = {
+        .id = http_request_param(call->request, "session_id"),
+        .timeout = http_request_param(call->request, "session_timeout"),
+    };
+    if (reply->code || chxa_state_kind(record->state) == CHXA_KIND_FINAL ||
+        strcmp(record->owner, call->api->config->node) == 0) {
+        stay_here(relay);
         return;
-    uv_close((uv_handle_t *)&relay->watch, relay_free);
-    relay->here(relay->call);
+    }
+    relay->owner = mem_strdup(record->owner);
+    if (name.id == NULL || call->caller == NULL || only_looks(call) ||
+        session_read(call->api->sessions, call->caller, &name, &call->session, session_known,
+                     relay))
+        session_known(relay, 0, NULL);
 }
 
 void relay_or(struct api_call *call, const char *xid, api_handler *here, api_handler *leave)

@@ -4,14 +4,9 @@
  */
 #include "api/write_request.h"
 
-#include "api/caller.h"
-#include "base/mem.h"
 #include "base/metrics.h"
-#include "sql/insert_head.h"
 
-#include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 /* Bytes to decode at a time. */
 #define FEED_BYTES ((size_t)64 * 1024)
@@ -40,7 +35,7 @@ void write_request_close(struct write_request *in)
 {
     body_decoder_free(in->decoder);
     buf_clear(&in->rows);
-    free(in->settings);
+    write_params_clear(&in->taken);
     if (in->call)
         budget_give(in->call->api->budget, in->held);
 }
@@ -215,59 +210,11 @@ static void client_gone(struct http_request *request, void *arg)
 
 /* ---- names and settings ---- */
 
-/* Parameters of ClickHouse's HTTP interface. We do not forward them: the node uses its own login
- * and session, and wants no progress reports. */
-static const char http_parameters[] =
-    "query database user password quota_key role session_id session_timeout session_check "
-    "close_session query_id default_format compress decompress stacktrace client_protocol_version "
-    "enable_http_compression http_zlib_compression_level network_compression_method "
-    "network_zstd_compression_level send_progress_in_http_headers "
-    "http_headers_progress_interval_ms add_http_cors_header readonly";
-
-/* Setting names are identifiers; anything else is a typo or an attack. */
-static bool is_word(const char *name)
-{
-    size_t len = strlen(name);
-    return len > 0 && len < 100 &&
-           strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") == len;
-}
-
-/* Forwards the other URL parameters as settings, or as parameters of an INSERT … SELECT. */
-static int read_settings(struct write_request *in, const char *own, struct error *error)
-{
-    const struct http_head *head = http_request_head(in->call->request);
-    bool has_parameters = strchr(in->params.query, '{') != NULL;
-    size_t n = 0;
-    in->settings = mem_realloc(in->settings, (head->n_params + 1) * sizeof *in->settings);
-    for (size_t i = 0; i < head->n_params; i++) {
-        const char *name = head->params[i].name;
-        if (chxa_has_word(http_parameters, name, strncmp) || chxa_has_word(own, name, strncmp) ||
-            chxa_has_word(CALLER_PARAMS, name, strncasecmp) ||
-            (insert_setting_refused(name) &&
-             !(insert_setting_selects(name) && *head->params[i].value)) ||
-            (insert_setting_reads(name) && !in->call->caller->is_node))
-            continue; /* restricted settings are dropped: the node controls a staged INSERT */
-        if (strncmp(name, "param_", 6) == 0 && !has_parameters)
-            continue; /* 18.16 has no query parameters */
-        if (!is_word(name) || n == WRITE_SETTINGS_MAX ||
-            chxa_has_word(http_parameters, name, strncasecmp)) /* ClickHouse ignores their case */
-            return error_set(error, CHXA_E_INVALID_REQUEST, "%.100s is not a setting for an INSERT",
-                             name);
-        in->settings[n++] = (struct ch_param){name, head->params[i].value};
-    }
-    in->params.settings = in->settings;
-    in->params.n_settings = n;
-    return 0;
-}
-
 int write_request_name(struct write_request *in, const char *xid, const char *query,
                        const char *write_id, const char *views, const char *own,
                        struct error *error)
 {
-    const char *database = http_request_param(in->call->request, "database");
     int64_t body_bytes = http_request_body_bytes(in->call->request);
-    if (database == NULL || *database == '\0')
-        database = http_request_header(in->call->request, "X-ClickHouse-Database");
     if (write_id && !chxa_xid_valid(write_id))
         return error_set(error, CHXA_E_INVALID_REQUEST,
                          "a write's id must be 1-280 characters of A-Z a-z 0-9 . _ : -");
@@ -276,15 +223,28 @@ int write_request_name(struct write_request *in, const char *xid, const char *qu
         return error_set(error, CHXA_E_INVALID_REQUEST, "views must be apply or skip");
     in->params = (struct coord_write_params){
         .xid = xid,
-        .query = query,
         .write_id = write_id,
-        .database = database,
         .skip_views = skip_views,
         .caller = in->call->caller,
         .body_bytes = in->clear && body_bytes > 0 ? (uint64_t)body_bytes : 0,
         .flow = flow,
     };
-    return read_settings(in, own, error);
+    return write_params_read(&in->taken, in->call, query, own, in->is_implicit, error);
+}
+
+bool write_request_read_session(struct write_request *in, session_cb *done, void *arg)
+{
+    return write_params_read_session(&in->taken.head, in->taken.database, in->call, done, arg);
+}
+
+int write_request_take_session(struct write_request *in, struct error *error)
+{
+    int code = write_params_take_session(&in->taken, in->call, error);
+    in->params.query = in->taken.statement;
+    in->params.database = in->taken.database;
+    in->params.settings = in->taken.settings;
+    in->params.n_settings = in->taken.n_settings;
+    return code;
 }
 
 int write_request_writer(struct write_request *in, const char *sink, const char *epoch,

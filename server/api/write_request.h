@@ -12,11 +12,9 @@
 #ifndef CHXA_HTTP_WRITE_REQUEST_H
 #define CHXA_HTTP_WRITE_REQUEST_H
 
-#include "api/api_private.h"
+#include "api/write_params.h"
 #include "base/buf.h"
 #include "format/body_decode.h"
-
-#define WRITE_SETTINGS_MAX 1000u
 
 /* The caller owns it, and starts with it zeroed. */
 struct write_request {
@@ -33,7 +31,8 @@ struct write_request {
 
     struct coord_write_params params;
     struct coord_writer writer; /* params may point to it */
-    struct ch_param *settings;
+    struct write_params taken;  /* and to this */
+    bool is_implicit;           /* set it before write_request_name */
     struct coord_write *write;
     bool wanted; /* the coordinator is ready for rows */
     bool ended;  /* the write has ended or failed: feed no more rows */
@@ -54,9 +53,8 @@ int write_request_decode(struct write_request *in, char *to, size_t room, size_t
 /* Releases budget after memory use has shrunk. */
 void write_request_count(struct write_request *in);
 
-/* Describes the write. xid, query and write_id (may be NULL) must live until the start. views:
- * "apply", "skip" or NULL. own: the endpoint's own URL parameters, separated by spaces; the others
- * are treated as settings. 0 or INVALID_REQUEST. */
+/* Describes the write. xid and write_id (may be NULL) must live until the start. views: "apply",
+ * "skip" or NULL. own and the errors: as for write_params_read. */
 int write_request_name(struct write_request *in, const char *xid, const char *query,
                        const char *write_id, const char *views, const char *own,
                        struct error *error);
@@ -64,6 +62,10 @@ int write_request_name(struct write_request *in, const char *xid, const char *qu
  * until the start. 0 or INVALID_REQUEST. */
 int write_request_writer(struct write_request *in, const char *sink, const char *epoch,
                          struct error *error);
+/* Reads the caller's session, as session_read does. Then write_request_take_session applies it, or
+ * refuses the write. Both come before the start. */
+bool write_request_read_session(struct write_request *in, session_cb *done, void *arg);
+int write_request_take_session(struct write_request *in, struct error *error);
 /* Starts the INSERT; done is as for coord_write_start. It may be called again after
  * api_asks_operator, because a refused write has consumed none of the body. */
 void write_request_start(struct write_request *in, coord_cb *done, void *arg);

@@ -128,7 +128,8 @@ int access_caller_new(struct access *access, const struct access_credentials *fr
                       struct access_caller **ret_caller, struct error *error)
 {
     const char *user = from->user ? from->user : "default", *password = from->password;
-    if (!access->everybody && (*user == '\0' || !is_sendable(user) || !is_sendable(password)))
+    bool is_login = *user && is_sendable(user) && is_sendable(password);
+    if (!access->everybody && !is_login)
         return error_set(
             error, CHXA_E_UNAUTHENTICATED,
             "a user's name and password must be UTF-8 text of at most %u bytes, without "
@@ -144,11 +145,12 @@ int access_caller_new(struct access *access, const struct access_credentials *fr
     caller->access = access;
     caller->address = mem_strdup(from->address);
     caller->anonymous = from->user == NULL;
+    caller->login = is_login ? mem_strdup(user) : NULL;
+    caller->password = mem_strdup(password);
     if (access->everybody) {
         caller->is_node = caller->is_operator = true;
     } else {
         caller->user = mem_strdup(user);
-        caller->password = mem_strdup(password);
         caller->is_node = strcmp(user, access->config->clickhouse_user) == 0 &&
                           is_same_secret(password, access->config->clickhouse_password);
         caller->is_operator = caller->is_node && access->local;
@@ -173,14 +175,36 @@ void access_release(struct access_caller *caller)
         explicit_bzero(caller->password, strlen(caller->password));
     free(caller->password);
     free(caller->user);
+    free(caller->login);
     free(caller->address);
+    ch_params_free(caller->roles, caller->n_roles);
+    ch_params_free(caller->settings, caller->n_settings);
     free(caller);
+}
+
+void access_take_roles(struct access_caller *caller, const char *const *roles, size_t n_roles)
+{
+    if (n_roles == 0 || caller->access->everybody)
+        return;
+    ch_params_free(caller->roles, caller->n_roles);
+    caller->roles = mem_array(n_roles, sizeof *caller->roles);
+    caller->n_roles = n_roles;
+    for (size_t i = 0; i < n_roles; i++)
+        caller->roles[i] = (struct ch_param){mem_strdup("role"), mem_strdup(roles[i])};
+    caller->is_node = false;
+}
+
+void access_take_settings(struct access_caller *caller, const struct ch_param *settings, size_t n)
+{
+    ch_params_free(caller->settings, caller->n_settings);
+    caller->settings = ch_params_copy(settings, n);
+    caller->n_settings = n;
 }
 
 size_t access_account(const struct access_caller *caller,
                       struct ch_param ret_headers[ACCESS_ACCOUNT_HEADERS])
 {
-    ret_headers[0] = (struct ch_param){"X-ClickHouse-User", caller->user};
+    ret_headers[0] = (struct ch_param){"X-ClickHouse-User", caller->login};
     ret_headers[1] = (struct ch_param){"X-ClickHouse-Key", caller->password};
     ret_headers[2] = (struct ch_param){"X-Forwarded-For", caller->address};
     return ACCESS_ACCOUNT_HEADERS;
@@ -234,14 +258,19 @@ static struct yes *find_yes(struct access *access, const struct question *questi
 static void ask_next(struct access *access);
 
 /* The message also says how to allow the INSERT. */
-static int refuse_insert(const struct question *question, const char *user,
+static int refuse_insert(const struct question *question, const struct access_caller *caller,
                          const struct ch_answer *answer, struct error *error)
 {
+    const char *user = caller->user;
     int ch_code = answer->ch_code;
     char *rights = NULL, *object = NULL;
     struct buf text = {0};
     buf_printf(&text, "user %s may not insert into %s.%s. ", user, question->database,
                question->table);
+    for (size_t i = 0; i < caller->n_roles; i++)
+        buf_printf(&text, "%s%s%s", i ? ", " : "The request or its session chooses the roles ",
+                   caller->roles[i].value,
+                   i + 1 == caller->n_roles ? "; others do not count. " : "");
     if (ch_code == CH_READONLY)
         buf_puts(&text, "ClickHouse lets this user only read (readonly in the user's profile)");
     else if (ch_code == CH_DATABASE_ACCESS_DENIED)
@@ -261,10 +290,10 @@ static int refuse_insert(const struct question *question, const char *user,
 }
 
 /* Translates ClickHouse's refusal into our error. */
-static int read_refusal(const struct question *question, const char *user,
+static int read_refusal(const struct question *question, const struct access_caller *caller,
                         const struct ch_answer *answer, struct error *error)
 {
-    const char *text = error_message(answer->error);
+    const char *user = caller->user, *text = error_message(answer->error);
     if (ch_refuses_login(answer->ch_code))
         return error_set(error, CHXA_E_UNAUTHENTICATED, "ClickHouse does not let user %s in: %s",
                          user, text);
@@ -273,7 +302,7 @@ static int read_refusal(const struct question *question, const char *user,
     case CH_DATABASE_ACCESS_DENIED:
     case CH_ACCESS_DENIED:
         if (question->table)
-            return refuse_insert(question, user, answer, error);
+            return refuse_insert(question, caller, answer, error);
         break;
     case CH_UNKNOWN_TABLE:
     case CH_UNKNOWN_DATABASE:
@@ -379,7 +408,7 @@ static int read_answer(const struct question *question, const struct access_call
         return 0;
     if (answer->code == CHXA_E_CANCELLED) /* do not allow it: the store is already closed */
         return error_set(error, CHXA_E_NOT_READY, "the node is stopping");
-    int code = read_refusal(question, caller->user, answer, error);
+    int code = read_refusal(question, caller, answer, error);
     if (code != CHXA_E_CLICKHOUSE_UNAVAILABLE) {
         forget(caller->access, question);
         return code;
@@ -452,10 +481,20 @@ static struct question *find_question(struct question_list *list, const char *ke
     return NULL;
 }
 
+static void question_add(struct question *question, const char *name, const char *value)
+{
+    question->settings =
+        mem_realloc(question->settings, (question->n_settings + 1) * sizeof(struct ch_param));
+    question->settings[question->n_settings++] =
+        (struct ch_param){mem_strdup(name), mem_strdup(value)};
+}
+
 /* Takes ownership of `question`. Returns true on a cache hit, without calling done. */
 static bool ask(struct access_caller *caller, struct question *question, access_cb *done, void *arg)
 {
     struct access *access = caller->access;
+    for (size_t i = 0; i < caller->n_roles; i++)
+        question_add(question, caller->roles[i].name, caller->roles[i].value);
     make_key(caller, question);
     const struct yes *yes = find_yes(access, question);
     if (yes && clock_monotonic_ms() < yes->until_ms) {
@@ -513,12 +552,8 @@ static struct question *question_insert(const struct access_insert *insert)
     question->table = mem_strdup(insert->table);
     question->settings = ch_params_copy(insert->settings, insert->n_settings);
     question->n_settings = insert->n_settings;
-    if (insert->current_database) {
-        question->settings =
-            mem_realloc(question->settings, (question->n_settings + 1) * sizeof(struct ch_param));
-        question->settings[question->n_settings++] =
-            (struct ch_param){mem_strdup("database"), mem_strdup(insert->current_database)};
-    }
+    if (insert->current_database)
+        question_add(question, "database", insert->current_database);
     return question;
 }
 

@@ -5,8 +5,8 @@
  *
  * To find out, chxad sends ClickHouse a harmless statement with the caller's name and password:
  * `SELECT 1`, or an INSERT without rows. If ClickHouse accepts it, the caller may do the same here.
- * A success is cached for access_cache_ms, under a keyed hash of credentials, address and
- * statement. A refusal is not cached.
+ * A success is cached for access_cache_ms, under a keyed hash of credentials, roles, address
+ * and statement. A refusal is not cached.
  *
  * While ClickHouse is down, the node accepts its own account and users who logged in during the
  * last hour. That is when people most need to see and end transactions.
@@ -51,10 +51,17 @@ struct access_caller {
      * node's own account while it has no password. If the account gets one later, its clients can
      * still end their transactions. */
     const char *signature;
+    char *login; /* as `user`, but also with access = none; NULL: no header can carry it */
     char *password;
     char *address;
+    struct ch_param *roles; /* as URL parameters; none: the user's default roles */
+    size_t n_roles;
+    struct ch_param *settings; /* those that the session has set, as far as a write may have them */
+    size_t n_settings;
+    bool has_temporary_tables;
+    bool has_filters;    /* additional_table_filters was left out, because it could read */
     bool anonymous;      /* the request names no user */
-    bool is_node;        /* these are the node's own name and password */
+    bool is_node;        /* the node's own name and password, with its default roles */
     bool is_operator;    /* false until checked */
     bool wants_operator; /* refused, but an operator may do it; set by access_owns */
 };
@@ -66,6 +73,12 @@ int access_caller_new(struct access *access, const struct access_credentials *fr
 /* Accepts NULL, which stands for the node itself. */
 struct access_caller *access_hold(struct access_caller *caller);
 void access_release(struct access_caller *caller);
+
+/* Limits the caller to these roles, unless there are none, or access is none. Copied. The node's own
+ * account then counts as an ordinary user, because the roles may forbid what it does. */
+void access_take_roles(struct access_caller *caller, const char *const *roles, size_t n_roles);
+/* Sets caller->settings. Copied. */
+void access_take_settings(struct access_caller *caller, const struct ch_param *settings, size_t n);
 
 /* Fills in the headers that log in to ClickHouse as the caller, and returns their number. */
 #define ACCESS_ACCOUNT_HEADERS 3u

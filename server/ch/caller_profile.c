@@ -41,7 +41,10 @@ struct reading {
 struct entry {
     TAILQ_ENTRY(entry) link;
     struct caller_profiles *profiles;
-    char *user, *named, *compatibility; /* the key; "": not set */
+    /* The key: the user, and the URL parameters of the caller's query. */
+    char *user;
+    struct ch_param *params;
+    size_t n_params;
     struct caller_profile profile;
     uint64_t until_ms; /* monotonic; 0: there is no profile */
     /* while it is being read */
@@ -159,17 +162,11 @@ static void reading_send(struct reading *reading)
     const struct entry *entry = reading->entry;
     const struct caller_profiles *profiles = entry->profiles;
     bool is_old = !profiles->caps->has_parallel_quorum, of_caller = reading == &entry->of_caller;
-    struct ch_param params[2];
-    size_t n = 0;
-    if (of_caller && *entry->named)
-        params[n++] = (struct ch_param){"profile", entry->named};
-    if (of_caller && *entry->compatibility)
-        params[n++] = (struct ch_param){"compatibility", entry->compatibility};
-    char *sql = profile_sql(is_old, reading->lifts);
+    char *sql = profile_sql("", is_old, reading->lifts);
     const struct ch_statement statement = {
         .sql = sql,
-        .params = params,
-        .n_params = n,
+        .params = entry->params,
+        .n_params = of_caller ? entry->n_params : 0,
         .account = reading->account,
         .n_account = reading->n_account,
         .timeout_ms = profiles->config->clickhouse_timeout_ms,
@@ -206,19 +203,47 @@ static void drop_oldest(struct caller_profiles *profiles)
     profiles->n_entries--;
     profile_clear(&entry->profile);
     free(entry->user);
-    free(entry->named);
-    free(entry->compatibility);
+    ch_params_free(entry->params, entry->n_params);
     free(entry);
 }
 
-/* Finds or makes the entry, and marks it as used. */
-static struct entry *entry_of(struct caller_profiles *profiles, const char *user, const char *named,
-                              const char *compatibility)
+static bool has_params(const struct entry *entry, const struct ch_param *params, size_t n_params)
 {
+    for (size_t i = 0; entry->n_params == n_params && i < n_params; i++)
+        if (strcmp(entry->params[i].name, params[i].name) != 0 ||
+            strcmp(entry->params[i].value, params[i].value) != 0)
+            return false;
+    return entry->n_params == n_params;
+}
+
+/* Returns an array for the caller to free. Its texts are borrowed. */
+static struct ch_param *params_of(const struct caller_profile_key *key, size_t *ret_n)
+{
+    const struct access_caller *caller = key->caller;
+    size_t n_roles = caller ? caller->n_roles : 0, n_settings = caller ? caller->n_settings : 0;
+    struct ch_param *params = mem_array(n_roles + n_settings + 2, sizeof *params);
+    size_t n = 0;
+    for (size_t i = 0; i < n_roles; i++)
+        params[n++] = caller->roles[i];
+    for (size_t i = 0; i < n_settings; i++)
+        params[n++] = caller->settings[i];
+    if (key->profile && *key->profile)
+        params[n++] = (struct ch_param){"profile", key->profile};
+    if (key->compatibility && *key->compatibility)
+        params[n++] = (struct ch_param){"compatibility", key->compatibility};
+    *ret_n = n;
+    return params;
+}
+
+/* Finds or makes the entry, and marks it as used. */
+static struct entry *entry_of(struct caller_profiles *profiles, const char *user,
+                              const struct caller_profile_key *key)
+{
+    size_t n_params;
+    struct ch_param *params = params_of(key, &n_params);
     struct entry *entry;
     TAILQ_FOREACH (entry, &profiles->entries, link)
-        if (strcmp(entry->user, user) == 0 && strcmp(entry->named, named) == 0 &&
-            strcmp(entry->compatibility, compatibility) == 0)
+        if (strcmp(entry->user, user) == 0 && has_params(entry, params, n_params))
             break;
     if (entry) {
         TAILQ_REMOVE(&profiles->entries, entry, link);
@@ -228,12 +253,13 @@ static struct entry *entry_of(struct caller_profiles *profiles, const char *user
         entry = mem_alloc(sizeof *entry);
         entry->profiles = profiles;
         entry->user = mem_strdup(user);
-        entry->named = mem_strdup(named);
-        entry->compatibility = mem_strdup(compatibility);
+        entry->params = ch_params_copy(params, n_params);
+        entry->n_params = n_params;
         STAILQ_INIT(&entry->waiters);
         profiles->n_entries++;
     }
     TAILQ_INSERT_TAIL(&profiles->entries, entry, link);
+    free(params);
     return entry;
 }
 
@@ -243,8 +269,7 @@ const struct caller_profile *caller_profile_get(struct caller_profiles *profiles
 {
     const struct access_caller *guest = key->caller && !key->caller->is_node ? key->caller : NULL;
     struct entry *entry =
-        entry_of(profiles, guest ? guest->user : profiles->config->clickhouse_user,
-                 key->profile ? key->profile : "", key->compatibility ? key->compatibility : "");
+        entry_of(profiles, guest ? guest->user : profiles->config->clickhouse_user, key);
     if (entry->n_running == 0 && clock_monotonic_ms() < entry->until_ms)
         return &entry->profile;
     struct waiter *waiter = mem_alloc(sizeof *waiter);
@@ -252,7 +277,7 @@ const struct caller_profile *caller_profile_get(struct caller_profiles *profiles
     STAILQ_INSERT_TAIL(&entry->waiters, waiter, link);
     if (entry->n_running == 0) {
         reading_start(&entry->of_node, entry, NULL);
-        if (guest || *entry->named || *entry->compatibility)
+        if (guest || entry->n_params)
             reading_start(&entry->of_caller, entry, guest);
     }
     return NULL;

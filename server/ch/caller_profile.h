@@ -7,6 +7,8 @@
  * The values are explicit: `profile` and `compatibility` are resolved by that query, and never reach
  * the INSERT, where they could undo the node's overrides.
  *
+ * What the caller's session has set goes into the URL of the caller's query, as do the roles.
+ *
  * The caller's constraints are not our job: access.h runs an empty INSERT with the caller's login.
  *
  * An answer is cached for access_cache_ms; an error is not. Writes that need the same profile share
@@ -27,6 +29,9 @@ struct caller_profile {
     /* What that INSERT then has, as far as a profile has set it. Includes the differences. */
     struct ch_param *settings;
     size_t n_settings;
+    /* The caller's settings about deduplication, which a staged INSERT does not get. */
+    struct ch_param *deduplication;
+    size_t n_deduplication;
     uint64_t partitions_max;  /* max_partitions_per_insert_block; 0: no limit */
     bool may_lift_partitions; /* the node's account may set that limit to 0 */
 };

@@ -16,10 +16,11 @@
 
 #define PARTITIONS_MAX "max_partitions_per_insert_block"
 
-char *profile_sql(bool is_old, bool lifts)
+char *profile_sql(const char *first, bool is_old, bool lifts)
 {
     struct buf sql = {0};
-    buf_puts(&sql, "SELECT concat(arrayStringConcat(arraySort(groupArray(concat("
+    buf_printf(&sql, "SELECT concat(%s", first);
+    buf_puts(&sql, "arrayStringConcat(arraySort(groupArray(concat("
                    "name, '\\0', value, '\\0', toString(changed), '\\0', ");
     buf_puts(&sql, is_old ? "'\\0\\0\\0\\0'"
                           : "type, '\\0', toString(readonly), '\\0', ifNull(min, ''), '\\0', "
@@ -141,6 +142,8 @@ static int compare_rows(const struct row *caller, const struct row *node, const 
     if (strcmp(caller->name, "readonly") == 0 && strcmp(caller->value, "0") != 0)
         return error_set(error, CHXA_E_ACCESS_DENIED,
                          "user %s may not insert with this profile: it sets readonly", user);
+    if (strstr(caller->name, "deduplicate") || strcmp(caller->name, "async_insert") == 0)
+        add(&profile->deduplication, &profile->n_deduplication, caller);
     if (stays(caller))
         return 0;
     if (strcmp(caller->name, PARTITIONS_MAX) == 0) {
@@ -178,9 +181,20 @@ int profile_compare(const struct buf *of_caller, const struct buf *of_node, cons
     return code;
 }
 
+void profile_changes(const struct buf *answer, const struct buf *before, struct ch_param **params,
+                     size_t *n_params)
+{
+    size_t at = 0, at_before = 0;
+    struct row row, old;
+    while (next_row(answer, &at, &row))
+        if (!find_row(before, &at_before, row.name, &old) || strcmp(row.value, old.value) != 0)
+            add(params, n_params, &row);
+}
+
 void profile_clear(struct caller_profile *profile)
 {
     ch_params_free(profile->differences, profile->n_differences);
     ch_params_free(profile->settings, profile->n_settings);
+    ch_params_free(profile->deduplication, profile->n_deduplication);
     *profile = (struct caller_profile){0};
 }

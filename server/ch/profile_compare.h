@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Compares two accounts' system.settings, and decides which of the caller's values a staged INSERT
- * gets. Pure; any thread. Internal to caller_profile.c.
+ * gets. Pure; any thread. Internal to caller_profile.c and session_answer.c.
  */
 #ifndef CHXA_CH_PROFILE_COMPARE_H
 #define CHXA_CH_PROFILE_COMPARE_H
@@ -10,8 +10,9 @@
 
 /* Returns the query for an account's settings, for the caller to free. The answer is a single
  * value, so that no limit on result rows can cut it. is_old: 18.16, which has no constraints.
- * lifts: also switch off the settings that could still cut or refuse it. */
-char *profile_sql(bool is_old, bool lifts);
+ * lifts: also switch off the settings that could still cut or refuse it. first: "", or
+ * expressions with a comma after each, whose texts come before the settings. */
+char *profile_sql(const char *first, bool is_old, bool lifts);
 
 /* True if the answer has a whole list of settings. */
 bool profile_is_whole(const struct buf *answer);
@@ -21,5 +22,9 @@ bool profile_is_whole(const struct buf *answer);
 int profile_compare(const struct buf *of_caller, const struct buf *of_node, const char *user,
                     struct caller_profile *ret_profile, struct error *error);
 void profile_clear(struct caller_profile *profile);
+
+/* Appends each setting whose value differs from that in `before`. Takes two whole answers. */
+void profile_changes(const struct buf *answer, const struct buf *before, struct ch_param **params,
+                     size_t *n_params);
 
 #endif

@@ -118,11 +118,13 @@ static int judge(const struct ch_table *table, const uint64_t *of, uint64_t *del
         if (rule->count == FULLEST && large)
             continue;
         if (refusal && count >= refusal)
-            return error_set(error, CHXA_E_BUSY,
-                             "%s.%s has too many parts: %llu %s, and %s is %llu. Its merges are "
-                             "behind: try again",
-                             table->database, table->table, (unsigned long long)count, rule->what,
-                             names[rule->refusal], (unsigned long long)refusal);
+            return error_set(
+                error, CHXA_E_BUSY,
+                "%s.%s has too many parts: %llu %s, and %s is %llu. Its merges are "
+                "behind: try again. Only the table's limit counts, not a setting of the "
+                "INSERT: raise it with ALTER TABLE … MODIFY SETTING",
+                table->database, table->table, (unsigned long long)count, rule->what,
+                names[rule->refusal], (unsigned long long)refusal);
         if (delay == 0 || count < delay)
             continue;
         uint64_t ms = of[DELAY_MAX_S] * 1000;

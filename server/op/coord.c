@@ -42,6 +42,11 @@ void op_worked(struct op *op)
     op_next_or_end(op, op->work_code, &op->work_error);
 }
 
+const struct ch_caps *coord_caps(const struct coord *coord)
+{
+    return &coord->caps;
+}
+
 struct caller_profiles *coord_profiles(struct coord *coord)
 {
     return coord->profiles;

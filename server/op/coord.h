@@ -147,6 +147,8 @@ void coord_forget(struct coord *coord, struct access_caller *caller, const char 
                   coord_cb *done, void *arg);
 struct store *coord_store(struct coord *coord);
 struct caller_profiles *coord_profiles(struct coord *coord);
+/* The address never changes. The content is valid while the node is ready. */
+const struct ch_caps *coord_caps(const struct coord *coord);
 /* A new operation id, "<node>-<epoch>-<process>-<n>", for the caller to free. */
 char *coord_op_id(struct coord *coord);
 

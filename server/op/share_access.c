@@ -56,6 +56,8 @@ static void make_key(struct coord *coord, const struct access_caller *caller, co
     hash_text(hash, caller->address);
     hash_text(hash, node);
     hash_text(hash, insert);
+    for (size_t i = 0; i < caller->n_roles; i++)
+        hash_text(hash, caller->roles[i].value);
     hash_final(hash, ret_key);
 }
 
@@ -92,18 +94,22 @@ static bool ask_member(struct coord *coord, struct access_caller *caller, const 
     const struct grant *grant = place_of(coord, inquiry.key);
     if (strcmp(grant->key, inquiry.key) == 0 && clock_monotonic_ms() < grant->until_ms)
         return true;
-    const struct ch_param query = {"query", insert};
+    struct ch_param *params = mem_array(caller->n_roles + 1, sizeof *params);
+    params[0] = (struct ch_param){"query", insert};
+    for (size_t i = 0; i < caller->n_roles; i++)
+        params[i + 1] = caller->roles[i];
     const struct peer_request request = {
         .node = node,
         .method = "GET",
         .path = "/v1/target",
-        .params = &query,
-        .n_params = 1,
+        .params = params,
+        .n_params = caller->n_roles + 1,
         .caller = caller,
         .timeout_ms = TIMEOUT_MS,
     };
     peers_ask(coord->peers, &request, member_answered,
               memcpy(mem_alloc(sizeof inquiry), &inquiry, sizeof inquiry));
+    free(params);
     return false;
 }
 

@@ -8,8 +8,8 @@
  * that gets the INSERT, and on the others if the cluster has a secret. shard_access = node leaves
  * out the others.
  *
- * Another member is asked with the caller's name and password (GET /v1/target). Its yes is kept for
- * access_cache_ms, under a keyed hash. A refusal is not kept.
+ * Another member is asked with the caller's name, password and roles (GET /v1/target). Its yes is
+ * kept for access_cache_ms, under a keyed hash. A refusal is not kept.
  *
  * Threads: the loop's.
  */

@@ -34,6 +34,7 @@
 #include "op/write_forward.h"
 #include "op/write_limits.h"
 #include "op/write_settings.h"
+#include "op/write_values.h"
 
 #include "base/budget.h"
 #include "base/buf.h"
@@ -90,6 +91,7 @@ struct coord_write {
     bool retire;              /* the scratch tables' contents are unknown: do not reuse them */
     char *query_id;           /* of the INSERT */
     struct ch_request *upload;
+    struct write_values *values; /* guards the uploaded rows; or NULL */
     bool body_ended, held_back;
     bool is_over; /* already failed; now checking whether the writer is fenced */
     struct hash *hash;
@@ -208,6 +210,21 @@ static bool keep(struct coord_write *write, const void *data, size_t len)
     return fits;
 }
 
+/* Returns false if the upload's buffer is full. */
+static bool upload(struct coord_write *write, const void *data, size_t len, bool is_last)
+{
+    if (write->abort.code)
+        return true;
+    if (write->values && write_values_put(write->values, &data, &len, is_last, &write->abort)) {
+        ch_request_cancel(write->upload);
+        return true;
+    }
+    bool has_room = len == 0 || ch_upload_write(write->upload, data, len);
+    if (is_last)
+        ch_upload_end(write->upload);
+    return has_room;
+}
+
 void coord_write_data(struct coord_write *write, const void *data, size_t len)
 {
     if (write->abort.code || write->op.over)
@@ -228,7 +245,7 @@ void coord_write_data(struct coord_write *write, const void *data, size_t len)
         coord_write_fail(write, CHXA_E_INVALID_REQUEST, "an INSERT … SELECT takes no body");
         return;
     }
-    if (!ch_upload_write(write->upload, data, len))
+    if (!upload(write, data, len, false))
         hold_back(write, true);
 }
 
@@ -248,7 +265,7 @@ void coord_write_end(struct coord_write *write)
     if (write->replaying || write->collects)
         go_on(write);
     else if (write->upload)
-        ch_upload_end(write->upload);
+        upload(write, "", 0, true);
 }
 
 void coord_write_fail(struct coord_write *write, int code, const char *message)
@@ -632,10 +649,10 @@ static void write_access(struct op *op)
     if (write->caller && !write->caller->is_node && head->reads) {
         op_fail(
             op, CHXA_E_ACCESS_DENIED,
-            "user %s may not read in a transaction: chxad runs its INSERTs with its own account, "
+            "user %s%s may not read in a transaction: chxad runs its INSERTs with its own account, "
             "which may see more. Leave out SELECT, WITH and format_schema_source, and send the "
             "rows",
-            write->caller->user);
+            write->caller->user, write->caller->n_roles ? ", with chosen roles," : "");
         return;
     }
     char *clauses =
@@ -884,9 +901,11 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
     write->may_batch = profile && follows_batches(write) &&
                        write->body_bytes_told <= config->batch_body_bytes_max &&
                        batch_rules_allow(&insert, profile, config, &write->item.partitions_max);
-    if (user && strcmp(user, config->clickhouse_user) == 0)
+    if (user && strcmp(user, config->clickhouse_user) == 0 &&
+        !(write->caller && write->caller->n_roles))
         user = NULL;
     if (write_settings_check(&insert, profile, user, &op->error) ||
+        write_settings_check_request(&insert, profile, write->caller, &op->error) ||
         outbox_check_zone(&write->graph->tables[0], write->query, &write->head, write->share.types,
                           write->settings, write->n_settings, &op->error))
         op_end(op, op->error.code);
@@ -1276,6 +1295,9 @@ static void inserted(void *arg, const struct ch_answer *answer)
         if (ch_is_overloaded(answer->ch_code, error_message(&op->error)))
             error_set(&op->error, CHXA_E_BUSY, "ClickHouse is overloaded: try again. %s",
                       error_message(&op->error));
+        write_settings_explain(answer->ch_code, &op->error);
+        if (write->values)
+            write_values_explain(write->values, &op->error);
         op_blocking(op, look_work, looked);
     } else {
         op_next_or_end(op, answer->code, answer->error);
@@ -1297,9 +1319,16 @@ static void write_insert(struct op *op)
     struct coord_write *write = (struct coord_write *)op;
     if (write_gave_up(write))
         return;
+    const struct write_insert insert = insert_of(write);
     struct buf sql = {0};
-    insert_head_rewrite(write->query, strlen(write->query), &write->head, write->scratch->database,
-                        write->scratch->name, &sql);
+    write->values = write_values_new(&insert, write->caller);
+    insert_head_rewrite(write->query, write->values ? write->head.data_begin : strlen(write->query),
+                        &write->head, write->scratch->database, write->scratch->name, &sql);
+    if (write->values && write_values_begin(write->values, &sql, &op->error)) {
+        buf_clear(&sql);
+        op_end(op, op->error.code);
+        return;
+    }
     write->query_id = coord_query_id(op->coord, op->xid, "write");
     const struct ch_caps *caps = &op->coord->caps;
     bool guest = write->caller && !write->caller->is_node;
@@ -1307,7 +1336,6 @@ static void write_insert(struct op *op)
         mem_array(write->n_settings + caps->n_one_thread_params + caps->n_insert_params +
                       caps->n_guest_params + caps->n_share_params + 1,
                   sizeof *params);
-    const struct write_insert insert = insert_of(write);
     size_t n = 0;
     for (size_t i = 0; needs_one_thread(write) && i < caps->n_one_thread_params; i++)
         if (write_setting(&insert, NULL, caps->one_thread_params[i].name) == NULL)
@@ -1315,7 +1343,8 @@ static void write_insert(struct op *op)
     for (size_t i = 0; i < write->n_settings; i++)
         params[n++] = write->settings[i];
     for (size_t i = 0; guest && i < caps->n_guest_params; i++)
-        params[n++] = caps->guest_params[i];
+        if (!write->values || !chxa_has_prefix(caps->guest_params[i].name, "input_format_values_"))
+            params[n++] = caps->guest_params[i];
     for (size_t i = 0; write->share.hop && i < caps->n_share_params; i++)
         params[n++] = caps->share_params[i];
     for (size_t i = 0; i < caps->n_insert_params; i++)
@@ -1335,11 +1364,11 @@ static void write_insert(struct op *op)
     buf_clear(&sql);
     write->held_back = !ch_upload_takes(write->upload);
     if (write->kept.len) {
-        ch_upload_write(write->upload, write->kept.data, write->kept.len);
+        upload(write, write->kept.data, write->kept.len, false);
         drop_kept(write);
     }
     if (write->body_ended)
-        ch_upload_end(write->upload);
+        upload(write, "", 0, true);
     else if (!write->held_back)
         write->flow(write->arg, true);
 }
@@ -1720,6 +1749,7 @@ static void write_release(struct op *op)
     struct coord_write *write = (struct coord_write *)op;
     ch_params_free(write->settings, write->n_settings);
     forward_free(write->forward);
+    write_values_free(write->values);
     mem_free_text(write->share.view);
     drop_kept(write);
     for (size_t i = 1; i < n_filled(write); i++)

@@ -42,7 +42,8 @@ bool write_settings_key(const struct write_insert *insert, const struct access_c
         .profile = write_setting(insert, NULL, "profile"),
         .compatibility = write_setting(insert, NULL, "compatibility"),
     };
-    return (caller && !caller->is_node) || ret_key->profile || ret_key->compatibility;
+    return (caller && (!caller->is_node || caller->n_settings)) || ret_key->profile ||
+           ret_key->compatibility;
 }
 
 void write_settings_merge(const struct caller_profile *profile, struct ch_param **settings,
@@ -225,4 +226,88 @@ int write_settings_check(const struct write_insert *insert, const struct caller_
             check_constraints(insert, i, other_user, error))
             return error->code;
     return 0;
+}
+
+/* ---- what the node leaves out ---- */
+
+#define HEADER_FUNCTION "getClientHTTPHeader("
+
+/* Returns a column whose rule reads a header of the request, for the caller to free; or NULL. */
+static char *find_header_column(const struct write_insert *insert,
+                                const struct caller_profile *profile, size_t at)
+{
+    const char *text = insert->graph->tables[at].schema, *name;
+    if (!strstr(text, HEADER_FUNCTION))
+        return NULL;
+    json_t *schema = json_loads(text, 0, NULL), *columns = json_object_get(schema, "columns");
+    json_t *column;
+    char *found = NULL;
+    json_object_foreach (columns, name, column)
+        if (!found && strstr(rule_of(column), HEADER_FUNCTION) && !is_idle_alias(columns, name) &&
+            !(at == 0 && is_sent(insert, profile, name)))
+            found = mem_strdup(name);
+    json_decref(schema);
+    return found;
+}
+
+int write_settings_check_request(const struct write_insert *insert,
+                                 const struct caller_profile *profile,
+                                 const struct access_caller *caller, struct error *error)
+{
+    const struct view_graph *graph = insert->graph;
+    if (caller == NULL)
+        return 0;
+    if (caller->has_filters && graph->n_views)
+        return error_set(error, CHXA_E_SETTING_REFUSED,
+                         "user %s may not set additional_table_filters for views in a transaction: "
+                         "chxad would run them with its own account. Leave the setting out, or "
+                         "write with views=skip",
+                         caller->user);
+    for (size_t i = 0; i < graph->n_views; i++)
+        if (strstr(graph->views[i].definition, HEADER_FUNCTION))
+            return error_set(error, CHXA_E_TARGET_HAS_VIEWS,
+                             "the materialized view %s.%s reads a header of the request, and would "
+                             "see chxad's: let it read a column instead, or write with views=skip",
+                             graph->views[i].database, graph->views[i].name);
+    for (size_t i = 0; error->code == 0 && i < graph->n_tables; i++) {
+        char *column = find_header_column(insert, profile, i);
+        if (column)
+            error_set(error, i ? CHXA_E_TARGET_HAS_VIEWS : CHXA_E_TARGET_UNSUPPORTED,
+                      "column %s of %s.%s reads a header of the request, and would see chxad's: "
+                      "send the column's values, and write with "
+                      "input_format_defaults_for_omitted_fields=0",
+                      column, graph->tables[i].database, graph->tables[i].table);
+        free(column);
+    }
+    return error->code;
+}
+
+void write_settings_advise(struct error *error, const char *format, ...)
+{
+    const char *message = error_message(error);
+    size_t len = strlen(message);
+    va_list args;
+    va_start(args, format);
+    char *advice = mem_vprintf(format, args);
+    va_end(args);
+    while (len && message[len - 1] == '\n')
+        len--;
+    error_set(error, error->code, "%.*s. %s", (int)len, message, advice);
+    free(advice);
+}
+
+#define CH_TOO_MANY_PARTS          252
+#define CH_UNKNOWN_QUERY_PARAMETER 456
+
+void write_settings_explain(int ch_code, struct error *error)
+{
+    if (ch_code == CH_UNKNOWN_QUERY_PARAMETER)
+        write_settings_advise(error,
+                              "In a transaction, give its value in the URL, as param_NAME: "
+                              "chxad cannot read what SET param_NAME has put into a session");
+    else if (ch_code == CH_TOO_MANY_PARTS && strstr(error_message(error), "Too many partitions"))
+        write_settings_advise(
+            error, "chxad leaves out the block sizes of a write (min_insert_block_size_…, "
+                   "max_insert_block_size), so a block may be larger than in a direct "
+                   "INSERT: raise max_partitions_per_insert_block, or split the write");
 }

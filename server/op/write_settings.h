@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The settings of a write, which come from its statement, its URL and its caller's profile, in that
- * order of precedence. Also refuses a write whose rows would show that the node's account ran it.
- * Pure.
+ * The settings of a write, which come from its statement, its URL, its caller's session and its
+ * caller's profile, in that order of precedence. Also refuses a write whose rows would show that the
+ * node's account ran it. Pure.
  */
 #ifndef CHXA_OP_WRITE_SETTINGS_H
 #define CHXA_OP_WRITE_SETTINGS_H
@@ -42,5 +42,17 @@ void write_settings_merge(const struct caller_profile *profile, struct ch_param 
  */
 int write_settings_check(const struct write_insert *insert, const struct caller_profile *profile,
                          const char *other_user, struct error *error);
+
+/* Refuses a write whose views or defaults need what the caller has sent, and the node leaves out:
+ * filters, or headers. caller may be NULL. */
+int write_settings_check_request(const struct write_insert *insert,
+                                 const struct caller_profile *profile,
+                                 const struct access_caller *caller, struct error *error);
+
+/* Adds a sentence to ClickHouse's refusal. */
+void write_settings_advise(struct error *error, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+/* Does so if the node may be the cause. */
+void write_settings_explain(int ch_code, struct error *error);
 
 #endif

@@ -17,6 +17,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 /* Bytes of the text shown in an error. */
 #define EXCERPT_BYTES_MAX 24u
@@ -53,6 +54,7 @@ struct parse {
     struct token token;          /* current */
     insert_parameter *parameter; /* or NULL */
     void *parameter_arg;
+    bool takes_token;
 };
 
 static void advance(struct parse *parse)
@@ -310,7 +312,7 @@ static int check_left_out(struct parse *parse, const struct insert_setting *sett
                           enum clause clause)
 {
     const char *advice = NULL;
-    if (strcmp(setting->name, "insert_deduplication_token") == 0 && *setting->value)
+    if (strcmp(setting->name, INSERT_TOKEN) == 0 && *setting->value && !parse->takes_token)
         advice = "chxad does not deduplicate rows. Leave it out, and give the write an id";
     else if (clause == CLAUSE_UNSURE)
         advice = "give the first setting of this clause a value";
@@ -616,14 +618,8 @@ static int check_rewritten(const struct parse *parse)
                      name);
 }
 
-int insert_head_parse(const char *text, size_t len, struct insert_head *ret_head,
-                      struct error *error)
-{
-    return insert_head_parse_with(text, len, NULL, NULL, ret_head, error);
-}
-
-int insert_head_parse_with(const char *text, size_t len, insert_parameter *parameter, void *arg,
-                           struct insert_head *ret_head, struct error *error)
+static int parse_head(const char *text, size_t len, insert_parameter *parameter, void *arg,
+                      bool takes_token, struct insert_head *ret_head, struct error *error)
 {
     struct insert_head head = {.end = len};
     struct parse parse = {
@@ -632,6 +628,7 @@ int insert_head_parse_with(const char *text, size_t len, insert_parameter *param
         .error = error,
         .parameter = parameter,
         .parameter_arg = arg,
+        .takes_token = takes_token,
     };
     int code = parse_insert(&parse);
     if (code == 0)
@@ -644,6 +641,18 @@ int insert_head_parse_with(const char *text, size_t len, insert_parameter *param
     assert(head.data_begin <= len && head.end <= len);
     *ret_head = head;
     return 0;
+}
+
+int insert_head_parse(const char *text, size_t len, struct insert_head *ret_head,
+                      struct error *error)
+{
+    return parse_head(text, len, NULL, NULL, false, ret_head, error);
+}
+
+int insert_head_parse_with(const char *text, size_t len, insert_parameter *parameter, void *arg,
+                           struct insert_head *ret_head, struct error *error)
+{
+    return parse_head(text, len, parameter, arg, true, ret_head, error);
 }
 
 /* True if the first token rules out an INSERT, because no other statement can follow it. */
@@ -701,6 +710,29 @@ enum insert_kind insert_head_kind(const char *text, size_t len, bool whole)
     if (parse.token.kind != TOKEN_WORD)
         return INSERT_KIND_UNREADABLE;
     return find_insert(&parse, whole);
+}
+
+const char *insert_head_problem(const char *text, size_t len)
+{
+    struct parse parse = {.lexer = {.text = text, .len = len}};
+    do
+        advance(&parse);
+    while (parse.token.kind != TOKEN_END && parse.token.kind != TOKEN_ERROR);
+    return parse.lexer.problem;
+}
+
+bool insert_head_keeps_session(const char *text, size_t len)
+{
+    struct parse parse = {.lexer = {.text = text, .len = len}};
+    advance(&parse);
+    return !is_cut(&parse) &&
+           (at_reading(&parse) || at_word(&parse, "WITH") || at_word(&parse, "INSERT"));
+}
+
+bool insert_head_has_values(const struct insert_head *head)
+{
+    return head->source == INSERT_VALUES ||
+           (head->source == INSERT_FORMAT && strcasecmp(head->format, "Values") == 0);
 }
 
 void insert_head_clear(struct insert_head *head)

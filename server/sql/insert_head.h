@@ -23,6 +23,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#define INSERT_TOKEN "insert_deduplication_token"
+
 enum insert_source {
     INSERT_FORMAT, /* FORMAT X, also SELECT … FROM input(…) FORMAT X; data follows in the body */
     INSERT_VALUES, /* VALUES; data follows the keyword, or is in the body */
@@ -67,8 +69,8 @@ typedef const char *insert_parameter(void *arg, const char *name);
  */
 int insert_head_parse(const char *text, size_t len, struct insert_head *ret_head,
                       struct error *error);
-/* Like insert_head_parse, but resolves query parameters in the target. (insert_head_rewrite
- * replaces the whole target in any case.) */
+/* Like insert_head_parse, but resolves query parameters in the target, and accepts a deduplication
+ * token. (insert_head_rewrite replaces the whole target in any case.) */
 int insert_head_parse_with(const char *text, size_t len, insert_parameter *parameter, void *arg,
                            struct insert_head *ret_head, struct error *error);
 
@@ -81,7 +83,14 @@ enum insert_kind {
 /* Classifies a statement by its start; never UNDECIDED if `whole`. The result is also INSERT if a
  * server might read a later INSERT INTO as a separate statement; insert_head_parse refuses that. */
 enum insert_kind insert_head_kind(const char *text, size_t len, bool whole);
+/* Why the lexer cannot read a text of INSERT_KIND_UNREADABLE; NULL if it can. */
+const char *insert_head_problem(const char *text, size_t len);
+/* True if a statement that starts so cannot change what its session holds. */
+bool insert_head_keeps_session(const char *text, size_t len);
 void insert_head_clear(struct insert_head *head);
+
+/* True for VALUES and FORMAT Values, whose rows may be expressions. */
+bool insert_head_has_values(const struct insert_head *head);
 
 /* Returns the value that the statement gives a setting, or NULL. The INSERT's own clause wins over
  * those of its query. */

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * insert_deduplication_token in an implicit transaction.
+ *
+ * ClickHouse cannot deduplicate for us: it never sees the INSERT at its table. So the token names the
+ * transaction, "token:<hash>", and a repeat is a replay. But ClickHouse forgets a token when the rows
+ * are truncated or dropped, or the table's window has moved on. Then we forget the transaction too.
+ *
+ * Block numbers tell which is the case. After the commit we note the highest one of each partition
+ * that got rows. The *note* is the meta of an empty transaction, "token:<hash>:<created_ms>". While
+ * such a partition has a block up to that number, it was not dropped. If a crash came before the
+ * note, only the parts' times can tell. Where nothing tells, the repeat is refused.
+ *
+ * Threads: the loop's.
+ */
+#ifndef CHXA_API_IMPLICIT_TOKEN_H
+#define CHXA_API_IMPLICIT_TOKEN_H
+
+#include "api/write_params.h"
+
+/* The write id in a token's transaction. */
+#define IMPLICIT_TOKEN_WRITE "token"
+
+/* The caller owns it, and starts with it zeroed. */
+struct implicit_token {
+    char xid[CHXA_XID_BYTES_MAX + 1]; /* "": the INSERT is not deduplicated */
+    char *meta;                       /* for the begin, or NULL; the caller frees it */
+    bool drops_any;                   /* ClickHouse would drop this INSERT, whatever its rows */
+};
+
+/* Fills *ret_token. Returns true, without calling done, if the INSERT has no token. Otherwise done
+ * is called, maybe at once, and the arguments must live until then. query_xid: the transaction that
+ * the query id names, or NULL. WRITE_ID_REUSED: it is a repeat, and nothing tells. */
+bool implicit_token_find(struct api_call *call, const struct write_params *params,
+                         const char *query_xid, struct implicit_token *ret_token, access_cb *done,
+                         void *arg);
+
+/* Makes the note for a transaction that has just been committed. A failure is only logged. */
+void implicit_token_note(struct api_call *call, const struct chxa_record *record,
+                         void (*done)(void *arg), void *arg);
+
+#endif

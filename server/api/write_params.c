@@ -1,0 +1,355 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See write_params.h.
+ */
+#include "api/write_params.h"
+
+#include "api/caller.h"
+#include "base/mem.h"
+#include "sql/insert_lexer.h"
+#include "sql/no_effect.h"
+#include "sql/sql.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#define SETTINGS_MAX 1000U
+
+/* What ClickHouse's HTTP interface has besides settings and logins, as far as it is applied. */
+static const char parameters_applied[] = "query database decompress role session_id "
+                                         "session_timeout session_check close_session readonly";
+static const char headers_applied[] = "X-ClickHouse-User X-ClickHouse-Key X-ClickHouse-Database";
+
+void write_params_clear(struct write_params *params)
+{
+    free(params->statement);
+    insert_head_clear(&params->head);
+    free(params->settings);
+    *params = (struct write_params){0};
+}
+
+static bool is_on(const char *value)
+{
+    return value && *value && strcmp(value, "0") != 0 && strcasecmp(value, "false") != 0;
+}
+
+/* ---- the statement ---- */
+
+const char *write_params_find(void *arg, const char *name)
+{
+    char *param = mem_printf("param_%s", name);
+    const char *value = http_request_param(arg, param);
+    free(param);
+    return value;
+}
+
+/* Puts the real name in place of a query parameter that names the target. Empties a deduplication
+ * token if asked to, because the coordinator refuses one. */
+static char *make_statement(const char *text, const struct insert_head *head, bool empties_token)
+{
+    struct buf out = {0};
+    size_t done = 0;
+    if (memchr(text + head->target_begin, '{', head->target_end - head->target_begin)) {
+        buf_append(&out, text, head->target_begin);
+        if (head->database)
+            sql_table(&out, head->database, head->table);
+        else
+            sql_identifier(&out, head->table);
+        done = head->target_end;
+    }
+    for (size_t i = 0; empties_token && i < head->n_settings; i++) {
+        const struct insert_setting *setting = &head->settings[i];
+        if (setting->begin < done || strcmp(setting->name, INSERT_TOKEN) != 0 || !*setting->value)
+            continue;
+        buf_append(&out, text + done, setting->begin - done);
+        buf_puts(&out, INSERT_TOKEN " = ''");
+        done = setting->end;
+    }
+    buf_puts(&out, text + done);
+    return buf_take(&out);
+}
+
+/* ---- settings ---- */
+
+/* Decides about a setting of the URL or the session. Sets *ret_applies unless it is left out. */
+static int judge_setting(const struct write_params *params, struct access_caller *caller,
+                         const struct ch_param *setting, bool *ret_applies, struct error *error)
+{
+    const char *name = setting->name;
+    *ret_applies = !insert_setting_refused(name);
+    if (strcmp(name, "readonly") == 0 && is_on(setting->value))
+        return error_set(error, CHXA_E_ACCESS_DENIED,
+                         "the request or its session has readonly = %.20s, which forbids an INSERT",
+                         setting->value);
+    if (caller->is_node || !insert_setting_reads(name))
+        return 0;
+    /* The node's account would read for the caller. */
+    if (strcmp(name, "format_schema_source") == 0 && strcmp(setting->value, "file") != 0)
+        return error_set(error, CHXA_E_ACCESS_DENIED,
+                         "user %s may not set format_schema_source in a transaction: chxad would "
+                         "read the schema with its own account. Put the schema into a file",
+                         caller->user);
+    if (strcmp(name, "additional_table_filters") == 0 && strcmp(setting->value, "{}") != 0)
+        caller->has_filters = true;
+    /* Those of VALUES are safe behind op/write_values.h. */
+    *ret_applies = chxa_has_prefix(name, "input_format_values_") && params->is_parsed &&
+                   insert_head_has_values(&params->head);
+    return 0;
+}
+
+/* Setting names are identifiers; anything else is a typo or an attack. */
+static bool is_word(const char *name)
+{
+    size_t len = strlen(name);
+    return len > 0 && len < 100 &&
+           strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") == len;
+}
+
+/* ClickHouse ignores the case of its parameters. As a setting, one could undo the node's own. */
+static bool is_misspelled(const char *name)
+{
+    char *lower = mem_strdup(name);
+    for (char *at = lower; *at; at++)
+        *at = (char)(*at >= 'A' && *at <= 'Z' ? *at | ' ' : *at);
+    bool is_known = chxa_has_word(parameters_applied, lower, strncmp) ||
+                    no_effect(NO_EFFECT_PARAMETER, lower) || insert_setting_refused(lower);
+    bool differs = strcmp(lower, name) != 0;
+    free(lower);
+    return is_known && differs;
+}
+
+/* Query parameters that nothing can use are left out, because 18.16 knows none. */
+static bool may_use_parameters(const struct write_params *params, const struct api_call *call)
+{
+    return strchr(params->statement, '{') ||
+           (params->is_parsed && insert_head_has_values(&params->head) &&
+            coord_caps(call->api->coord)->has_parallel_quorum);
+}
+
+static int read_settings(struct write_params *params, const struct api_call *call, const char *own,
+                         struct error *error)
+{
+    const struct http_head *head = http_request_head(call->request);
+    bool uses_parameters = may_use_parameters(params, call);
+    params->settings = mem_array(head->n_params + 1, sizeof *params->settings);
+    for (size_t i = 0; i < head->n_params; i++) {
+        const struct ch_param setting = {head->params[i].name, head->params[i].value};
+        const char *name = setting.name;
+        bool applies;
+        if (judge_setting(params, call->caller, &setting, &applies, error))
+            return error->code;
+        if (!(applies || (insert_setting_selects(name) && *setting.value)) ||
+            chxa_has_word(parameters_applied, name, strncmp) || chxa_has_word(own, name, strncmp) ||
+            chxa_has_word(CALLER_PARAMS, name, strncasecmp) ||
+            no_effect(NO_EFFECT_PARAMETER, name) ||
+            (chxa_has_prefix(name, "param_") && !uses_parameters))
+            continue;
+        if (!is_word(name) || params->n_settings == SETTINGS_MAX || is_misspelled(name))
+            return error_set(error, CHXA_E_INVALID_REQUEST, "%.100s is not a setting for an INSERT",
+                             name);
+        params->settings[params->n_settings++] = setting;
+    }
+    return 0;
+}
+
+const char *write_params_setting(const struct write_params *params, const struct api_call *call,
+                                 const char *name)
+{
+    const struct http_head *head = http_request_head(call->request);
+    const char *value = insert_head_setting(&params->head, name);
+    for (size_t i = head->n_params; value == NULL && i-- > 0;)
+        if (strcmp(head->params[i].name, name) == 0)
+            value = head->params[i].value;
+    for (size_t i = 0; value == NULL && i < call->session.n_settings; i++)
+        if (strcmp(call->session.settings[i].name, name) == 0)
+            value = call->session.settings[i].value;
+    return value;
+}
+
+/* ---- headers ---- */
+
+static int check_header(const struct http_field *header, struct error *error)
+{
+    static const char prefix[] = "X-ClickHouse-", form[] = "multipart/form-data";
+    const char *name = header->name;
+    if (strcasecmp(name, "Content-Type") == 0 &&
+        strncasecmp(header->value, form, strlen(form)) == 0)
+        return error_set(error, CHXA_E_INVALID_REQUEST,
+                         "a write takes no multipart/form-data: send the rows as the body itself");
+    if (strcasecmp(name, "X-ClickHouse-SSL-Certificate-Auth") == 0)
+        return strcmp(header->value, "on") != 0
+                   ? 0
+                   : error_set(error, CHXA_E_INVALID_REQUEST,
+                               "chxad cannot log in to ClickHouse with your certificate: leave out "
+                               "X-ClickHouse-SSL-Certificate-Auth, and give a password");
+    if (strncasecmp(name, prefix, strlen(prefix)) != 0 ||
+        chxa_has_word(headers_applied, name, strncasecmp) || no_effect(NO_EFFECT_HEADER, name))
+        return 0;
+    return error_set(error, CHXA_E_INVALID_REQUEST,
+                     "chxad does not know the header %.100s, and cannot apply it to a write: leave "
+                     "it out",
+                     name);
+}
+
+const char *write_params_login(struct api_call *call)
+{
+    const struct http_head *head = http_request_head(call->request);
+    const char *in_url = http_request_param(call->request, "database");
+    const char *in_header = http_request_header(call->request, "X-ClickHouse-Database");
+    const char **roles = mem_array(head->n_params + 1, sizeof *roles);
+    size_t n_roles = 0;
+    for (size_t i = 0; i < head->n_params; i++)
+        if (strcmp(head->params[i].name, "role") == 0)
+            roles[n_roles++] = head->params[i].value;
+    access_take_roles(call->caller, roles, n_roles);
+    free(roles);
+    if (in_url == NULL || *in_url == '\0')
+        return in_header && *in_header ? in_header : NULL;
+    /* The header wins, except on 18.16, which does not read it. */
+    bool header_wins = in_header && *in_header && coord_caps(call->api->coord)->has_parallel_quorum;
+    return header_wins ? in_header : in_url;
+}
+
+int write_params_read(struct write_params *params, struct api_call *call, const char *statement,
+                      const char *own, bool is_implicit, struct error *error)
+{
+    const struct http_head *head = http_request_head(call->request);
+    struct error ignored = {0};
+    for (size_t i = 0; i < head->n_headers; i++)
+        if (check_header(&head->headers[i], error))
+            return error->code;
+    params->is_parsed = insert_head_parse_with(statement, strlen(statement), write_params_find,
+                                               call->request, &params->head, &ignored) == 0;
+    error_clear(&ignored);
+    params->statement = params->is_parsed ? make_statement(statement, &params->head, is_implicit)
+                                          : mem_strdup(statement);
+    params->database = write_params_login(call);
+    return read_settings(params, call, own, error);
+}
+
+/* ---- the session ---- */
+
+bool write_params_read_session(const struct insert_head *head, const char *database,
+                               struct api_call *call, session_cb *done, void *arg)
+{
+    const char *check = http_request_param(call->request, "session_check");
+    const struct session_name name = {
+        .id = http_request_param(call->request, "session_id"),
+        .timeout = http_request_param(call->request, "session_timeout"),
+        .checks = check && strcmp(check, "1") == 0,
+        .closes = is_on(http_request_param(call->request, "close_session")),
+    };
+    bool needs_database = !call->caller->is_node && database == NULL && head->database == NULL;
+    if (call->session.database || head->table == NULL || !(name.id || needs_database))
+        return true;
+    return session_read(call->api->sessions, call->caller, &name, &call->session, done, arg);
+}
+
+static bool is_temporary(const struct session *session, const char *name)
+{
+    for (size_t i = 0; i < session->n_tables; i++)
+        if (strcmp(session->tables[i], name) == 0)
+            return true;
+    return false;
+}
+
+bool write_params_is_temporary(const struct write_params *params, const struct api_call *call)
+{
+    return params->is_parsed && params->head.database == NULL &&
+           is_temporary(&call->session, params->head.table);
+}
+
+/* The node's account would read a lasting table of the same name. A query parameter may name it. */
+static int check_query(const struct write_params *params, const struct api_call *call,
+                       struct error *error)
+{
+    struct insert_lexer lexer = {.text = params->statement, .len = strlen(params->statement)};
+    bool is_qualified = false;
+    while (error->code == 0) {
+        struct token token = insert_lexer_next(&lexer);
+        if (token.kind == TOKEN_END || token.kind == TOKEN_ERROR)
+            break;
+        char *name = token_name(&lexer, &token);
+        const char *value = name ? write_params_find(call->request, name) : NULL;
+        lexer.problem = NULL;
+        if (name && !is_qualified &&
+            (is_temporary(&call->session, name) || (value && is_temporary(&call->session, value))))
+            error_set(error, CHXA_E_INVALID_QUERY,
+                      "the statement names %.200s, a temporary table of the session, which a "
+                      "transaction cannot read: copy its rows into a lasting table first",
+                      is_temporary(&call->session, name) ? name : value);
+        is_qualified = token_is_char(&lexer, &token, '.');
+        free(name);
+    }
+    return error->code;
+}
+
+static int check_session(const struct write_params *params, const struct api_call *call,
+                         struct error *error)
+{
+    const struct session *session = &call->session;
+    const char *relayed = http_request_header(call->request, WRITE_RELAYED_SESSION);
+    if (relayed && strcmp(relayed, session->digest) != 0)
+        return error_set(error, CHXA_E_SETTING_REFUSED,
+                         "the session is in the ClickHouse of the node that got this request, and "
+                         "node %s owns the transaction: begin it at the session's node, or put the "
+                         "database and the settings into the URL and leave out session_id",
+                         call->api->config->node);
+    if (session->is_foreign)
+        return error_set(error, CHXA_E_SETTING_REFUSED,
+                         "the session runs as another user, or has an open transaction of "
+                         "ClickHouse's own: write in another session");
+    if (write_params_is_temporary(params, call))
+        return error_set(
+            error, CHXA_E_TARGET_UNSUPPORTED,
+            "%.200s is a temporary table of the session, and a temporary table takes no "
+            "transaction: send this INSERT without one, or name a database",
+            params->head.table);
+    return session->n_tables && params->head.reads ? check_query(params, call, error) : 0;
+}
+
+int write_params_take_session(struct write_params *params, struct api_call *call,
+                              struct error *error)
+{
+    const struct session *session = &call->session;
+    struct access_caller *caller = call->caller;
+    if (!params->is_parsed)
+        return 0;
+    if (check_session(params, call, error))
+        return error->code;
+    if (session->sets_roles && caller->user && caller->n_roles == 0) {
+        if (session->n_roles == 0)
+            return error_set(error, CHXA_E_SETTING_REFUSED,
+                             "the session has SET ROLE NONE, which chxad cannot pass on: set a "
+                             "role, or write in another session");
+        access_take_roles(caller, (const char *const *)session->roles, session->n_roles);
+        /* The node's own account is an ordinary user now, whose URL is judged more strictly. */
+        size_t n = 0;
+        for (size_t i = 0; i < params->n_settings; i++) {
+            bool applies;
+            if (judge_setting(params, caller, &params->settings[i], &applies, error))
+                return error->code;
+            if (applies || insert_setting_selects(params->settings[i].name))
+                params->settings[n++] = params->settings[i];
+        }
+        params->n_settings = n;
+    }
+    if (params->database == NULL && session->database &&
+        strcmp(session->database, coord_caps(call->api->coord)->default_database) != 0)
+        params->database = session->database;
+    caller->has_temporary_tables = session->n_tables > 0;
+    struct ch_param *settings = mem_array(session->n_settings + 1, sizeof *settings);
+    size_t n = 0;
+    for (size_t i = 0; error->code == 0 && i < session->n_settings; i++) {
+        const char *name = session->settings[i].name;
+        bool applies;
+        if (judge_setting(params, caller, &session->settings[i], &applies, error) == 0 && applies &&
+            !no_effect(NO_EFFECT_PROFILE, name) &&
+            !chxa_has_word(parameters_applied, name, strncmp))
+            settings[n++] = session->settings[i];
+    }
+    access_take_settings(caller, settings, n);
+    free(settings);
+    return error->code;
+}

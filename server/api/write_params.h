@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What a write takes from its request besides the rows: URL parameters, headers and the session.
+ * Each is applied, or refused, or stands in sql/no_effect.def. A parameter that chxad does not know
+ * goes to ClickHouse as a setting, and ClickHouse refuses what it does not know.
+ *
+ * Threads: the loop's.
+ */
+#ifndef CHXA_API_WRITE_PARAMS_H
+#define CHXA_API_WRITE_PARAMS_H
+
+#include "api/api_private.h"
+#include "sql/insert_head.h"
+
+/* The digest of what the session holds at the node that has relayed a request. */
+#define WRITE_RELAYED_SESSION "X-Chxa-Session"
+
+/* The caller owns it, and starts with it zeroed. */
+struct write_params {
+    char *statement;         /* for the coordinator */
+    struct insert_head head; /* of the statement as it was sent */
+    bool is_parsed;          /* else the coordinator will refuse the statement */
+    const char *database;    /* the current one; NULL: that of the node's account */
+    struct ch_param *settings;
+    size_t n_settings;
+};
+
+void write_params_clear(struct write_params *params);
+
+/* An insert_parameter whose arg is the http_request. */
+insert_parameter write_params_find;
+
+/* Reads the URL and the headers. own: the endpoint's own URL parameters, separated by spaces.
+ * is_implicit: the caller takes care of a deduplication token. Errors: INVALID_REQUEST,
+ * ACCESS_DENIED. */
+int write_params_read(struct write_params *params, struct api_call *call, const char *statement,
+                      const char *own, bool is_implicit, struct error *error);
+/* Reads only the roles, and returns the database or NULL. */
+const char *write_params_login(struct api_call *call);
+
+/* Reads call->session, as session_read does. It is read only once for a call. */
+bool write_params_read_session(const struct insert_head *head, const char *database,
+                               struct api_call *call, session_cb *done, void *arg);
+/* True if the INSERT goes into a temporary table of that session. */
+bool write_params_is_temporary(const struct write_params *params, const struct api_call *call);
+/* Applies that session, or refuses the write. */
+int write_params_take_session(struct write_params *params, struct api_call *call,
+                              struct error *error);
+
+/* The value that the statement, the URL or the session gives a setting, even one without effect. Or
+ * NULL. */
+const char *write_params_setting(const struct write_params *params, const struct api_call *call,
+                                 const char *name);
+
+#endif
