@@ -5,6 +5,7 @@ import contextlib
 import itertools
 import multiprocessing
 import pickle
+import re
 import subprocess
 import sys
 import time
@@ -13,7 +14,7 @@ import pytest
 
 import python_tasks
 from certificates import Authority
-from python_package import PACKAGE, chxa, connect, engine_name, shop, store_name, tap  # noqa: F401
+from python_package import PACKAGE, chxa, connect, engine_name, run_and_kill, shop, store_name, tap  # noqa: F401
 from rest import Client
 
 errors = chxa.errors
@@ -39,7 +40,7 @@ def worker_of(txn):
 
 
 @pytest.mark.versions
-@pytest.mark.parametrize("batch", [False, True])
+@pytest.mark.parametrize("batch", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_forks_store_every_insert_and_a_replay_compares_them(shop, client, batch):
     def run(numbers, **options):
         with chxa.transaction(shop.client, "day-1", batch=batch, **options) as txn:
@@ -96,15 +97,17 @@ def test_workers_of_a_killed_run_are_fenced(shop):
     assert shop.column("orders") == [1, 2]
 
 
-def test_a_worker_that_is_killed_and_run_again_never_doubles(shop, engine, tap):
-    """With a write_id the job succeeds. Without one it may also fail, if the first insert had staged its rows."""
-    tapped, expected, refused = connect(tap.url, engine), [], 0
-    for number, (write_id, victim) in enumerate(itertools.product(("part 1", None), (b"=worker.", b"=receipts."))):
-        with contextlib.suppress(errors.FailedBefore), chxa.transaction(tapped, f"day-{number}") as txn:
+@pytest.mark.parametrize("batch", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_a_worker_that_is_killed_and_run_again_never_doubles(shop, engine, tap, batch):
+    """It dies before its write, or before its receipt. Without a write_id the job fails if rows may have arrived."""
+    tapped, expected = connect(tap.url, engine), []
+    victims = (rb"chxa_txn=day-", rb"%3A[0-9a-f]{64}")
+    for number, (write_id, victim) in enumerate(itertools.product(("part 1", None), victims)):
+        with contextlib.suppress(errors.FailedBefore), chxa.transaction(tapped, f"day-{number}", batch=batch) as txn:
             task = FORK.Process(target=python_tasks.insert, args=(txn, number, write_id))
 
             def passed(way, data, source, to):
-                if victim not in data.replace(b"=id.", b"=worker."):
+                if not re.search(victim, data):
                     return type(tap).passed(tap, way, data, source, to)
                 task.kill()
                 return False
@@ -118,9 +121,26 @@ def test_a_worker_that_is_killed_and_run_again_never_doubles(shop, engine, tap):
             python_tasks.insert(worker_of(txn), 10 + number, "twice")
             python_tasks.insert(txn, 10 + number, "twice")
         expected += [number, 10 + number] if txn.rows else []
-        refused += not txn.rows
-        assert bool(txn.rows) == bool(write_id or victim == b"=worker.")
-    assert refused == 1 and shop.column("orders") == sorted(expected)
+        assert bool(txn.rows) == bool(write_id or (b"day" in victim and not batch))
+    assert shop.column("orders") == sorted(expected)
+
+
+@pytest.mark.slow
+def test_after_a_kill_of_the_whole_job_the_next_run_stores_each_row_once(shop, engine, tap):
+    tapped, replays = connect(tap.url, engine), set()
+
+    def job(client, day):
+        with chxa.transaction(client, f"day-{day}") as txn:
+            for writer in (worker_of(txn), worker_of(txn), txn):
+                python_tasks.insert(writer, day)
+        return txn.replay
+
+    for place in itertools.count(0, 3):
+        killed = run_and_kill(tap, place, tapped, lambda: job(tapped, place))
+        replays.add(job(shop.client, place))
+        if not killed:
+            break
+    assert replays == {False, True} and shop.column("orders") == sorted([*range(0, place + 1, 3)] * 3)
 
 
 def test_a_write_id_is_for_one_set_of_rows(shop):

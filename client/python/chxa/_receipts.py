@@ -4,6 +4,9 @@
 Workers may share nothing with it but the node. So before its insert returns, a worker leaves a *receipt* there: a
 write without rows, whose id has the id and the digest of the real write. Receipts go into a transaction of their own,
 because a replay has no open one. The first worker begins it. It is rolled back before it is read, so the list is final.
+
+A write without a receipt shows in the real transaction's record. That does not list batched writes, so a worker
+announces those first, with a receipt that has no digest.
 """
 
 from __future__ import annotations
@@ -24,6 +27,7 @@ class Receipts:
         self._begin: Json = {"meta": {"receipts_of": of_xid}}
 
     def add(self, write_id: str, rows: _rows.Rows, settings: Mapping[str, object] | None) -> None:
+        """Before the rows were read, this announces the write."""
         parameters = {**(settings or {}), "chxa_txn": self.xid, "chxa_write_id": f"{write_id}:{rows.sha256}"}
         try:
             self._node.write(rows.without_rows(), parameters)
@@ -43,6 +47,6 @@ class Receipts:
         return True
 
     def collect(self) -> set[tuple[str, str]]:
-        """Closes them, and returns the id and the digest of each write."""
+        """Closes them, and returns the id and the digest of each write; "" for an announcement."""
         writes = self._node.get(f"transactions/{self.xid}")["writes"] if self.close() else []
         return {(write_id, digest) for write in writes for write_id, _, digest in [write["write_id"].rpartition(":")]}

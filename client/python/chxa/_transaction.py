@@ -140,7 +140,7 @@ class Transaction(Writer):
     def ticket(self) -> str:
         """A short text with which a worker joins: `chxa.join(client, ticket)`. It holds no password."""
         self._ticket_given = True
-        return make_ticket(self, self._receipts)
+        return make_ticket(self, self._receipts, self._begun is not None and "batch" in self._begun[0])
 
     def __reduce__(self) -> tuple[Callable[..., Worker], tuple[Any, ...]]:
         return Worker, (self._node, self.ticket)
@@ -150,16 +150,17 @@ class Transaction(Writer):
 
     def _collect_from_workers(self) -> None:
         """Adds their writes to ours. A write without a receipt must not be committed: its task may have run again."""
-        self._writes |= self._receipts.collect()
+        receipts = self._receipts.collect()
+        self._writes |= {(write_id, digest) for write_id, digest in receipts if digest}
         record = None if self.replay else self._node.find(self.xid)
         if record is None or record["state"] != "Initialized":
             return
-        staged = {write["write_id"] for write in record.get("writes", ())}
+        staged = {write["write_id"] for write in record.get("writes", ())} | {write_id for write_id, _ in receipts}
         unconfirmed = staged - {write_id for write_id, _ in self._writes}
         if any(write_id.startswith((WRITE_ID_PREFIX, GIVEN_ID_PREFIX)) for write_id in unconfirmed):
             raise errors.FailedBefore(
-                f"{self.xid} has rows of an insert that has not returned: a worker still runs, was killed, or got an "
-                f"error; roll it back. Wait for all workers, and give a write_id to inserts that may be repeated"
+                f"{self.xid} may have rows of an insert that has not returned: a worker still runs, was killed, or "
+                f"got an error; roll it back. Wait for all workers, and give a write_id to inserts that may be repeated"
             )
 
     # ---- the end ----

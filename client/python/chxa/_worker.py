@@ -19,11 +19,11 @@ if TYPE_CHECKING:
     from clickhouse_connect.driver.client import Client
 
 WRITE_ID_PREFIX = "worker."
-_TICKET = re.compile(r"chxa1/(write|compare|skip)/([\w.:-]+)/(\d+)/([\w.]+)", re.ASCII)
+_TICKET = re.compile(r"chxa1/(write|batch|compare|skip)/([\w.:-]+)/(\d+)/([\w.]+)", re.ASCII)
 
 
-def make_ticket(writer: Writer, receipts: Receipts) -> str:
-    mode = "write" if not writer.replay else "compare" if writer._compare else "skip"
+def make_ticket(writer: Writer, receipts: Receipts, batch: bool) -> str:
+    mode = ("compare" if writer._compare else "skip") if writer.replay else ("batch" if batch else "write")
     return f"chxa1/{mode}/{writer.xid}/{writer._epoch}/{receipts.xid}"
 
 
@@ -37,7 +37,7 @@ class Worker(Writer):
         mode, xid, epoch, receipts_xid = found.groups()
         super().__init__(node, xid, int(epoch))
         self.ticket = ticket
-        self.replay, self._compare = mode != "write", mode != "skip"
+        self.replay, self._compare, self._batch = mode in ("compare", "skip"), mode != "skip", mode == "batch"
         self._receipts = Receipts(node, xid, receipts_xid)
         self._pid = os.getpid()
 
@@ -54,6 +54,11 @@ class Worker(Writer):
                 f"the outcome of an earlier insert into {self.xid} is not known; only one with a write_id may follow"
             )
         return given_id or WRITE_ID_PREFIX + secrets.token_hex(12)
+
+    def _stage(self, write_id: str, rows: _rows.Rows, settings: Settings) -> None:
+        if self._batch:
+            self._receipts.add(write_id, rows, settings)
+        super()._stage(write_id, rows, settings)
 
     def _staged(self, write_id: str, rows: _rows.Rows, settings: Settings) -> None:
         if not self._compare:

@@ -156,7 +156,7 @@ class Writer:
         with self._counted():
             write_id = self._admit(given_id)
             try:
-                self._stage(rows, {**(settings or {}), "chxa_write_id": write_id})
+                self._stage(write_id, rows, settings)
             except BaseException as error:
                 refused = error is rows.failure or (isinstance(error, Error) and error.outcome_known)
                 if rows.maybe_staged or not refused:
@@ -179,9 +179,10 @@ class Writer:
             with self._lock:
                 self._running -= 1
 
-    def _stage(self, rows: _rows.Rows, parameters: Mapping[str, object]) -> None:
+    def _stage(self, write_id: str, rows: _rows.Rows, settings: Settings) -> None:
         if not self.replay:
-            self._node.write(rows, {**parameters, "chxa_txn": self.xid, "chxa_epoch": self._epoch})
+            ours = {"chxa_write_id": write_id, "chxa_txn": self.xid, "chxa_epoch": self._epoch}
+            self._node.write(rows, {**(settings or {}), **ours})
         elif self._compare:
             for _ in rows.read():
                 pass
