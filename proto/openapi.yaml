@@ -575,7 +575,7 @@ paths:
       summary: Commit and roll back in a throwaway table
       description: The table is created and dropped as the caller. A second self-test at the same time is answered with BUSY.
       parameters:
-        - {name: database, in: query, description: "Default: that of the node's account.", schema: {type: string}}
+        - {name: database, in: query, description: "Default: one where the node's account and the caller have the grants.", schema: {type: string}}
         - {name: replicated, in: query, schema: {type: integer, enum: [0, 1], default: 0}}
       responses:
         "200":

@@ -49,6 +49,7 @@ def test_the_help_of_load_is_its_own_and_its_examples_run(engine, node, home):
     tool, table = Tool(node.url), engine.make("t", COLUMNS, PLAIN)
     text = tool("help", "load").out
     assert not re.search("only transactions|recover|load:", text)
+    assert "load" not in re.search("--sink.*--older-than", tool("help", "list").out, re.DOTALL)[0]
     examples = re.findall(r"^\$ (?:\S+ \| )?chxa (.*)", text, re.MULTILINE)
     assert len(examples) == 3
     for example in examples:
