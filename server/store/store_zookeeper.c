@@ -67,10 +67,21 @@ static void retry_in(struct zk_store *zk, uint64_t ms)
         uv_timer_start(&zk->retry_timer, retry_fired, ms, 0);
 }
 
+static bool is_listed_as_live(const struct store *store)
+{
+    for (size_t i = 0; i < store->n_directory; i++)
+        if (strcmp(store->directory[i].name, store->config->node) == 0)
+            return store->directory[i].live;
+    return false;
+}
+
 /* A node that cannot tell what the others read must not write. */
 static void resurveyed(struct zk_store *zk, bool good)
 {
-    if (good && !zk->base.ready) {
+    if (good && !is_listed_as_live(&zk->base) && !zk->base.closing) {
+        lost(zk, "somebody has deleted this node's lock: taking it again");
+        session_drop(zk, 0);
+    } else if (good && !zk->base.ready) {
         ready(zk);
     } else if (!good && zk->handle->connected) {
         lost(zk, "cannot read which formats the store and its nodes have");
