@@ -6,6 +6,7 @@
  */
 #include "ch/replica_quorum.h"
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "ch/replica.h"
 #include "proto/member.h"
@@ -18,6 +19,11 @@
 #define MONTH_BYTES 6u /* an old-syntax name starts with its month, which is its partition */
 /* With more partitions, a filter would make the query too long. */
 #define FILTER_PARTITIONS_MAX 1000u
+/* A healthy replica needs less. After that, a watch shares its looks. */
+#define ALONE_MS 1000u
+/* Between two shared looks: at least so long, and so many times as long as the last one took. */
+#define SHARED_PAUSE_MS    1000u
+#define SHARED_PAUSE_TIMES 10u
 
 /* Returns the rows of a JSONCompact answer, or NULL with the error set. The caller releases them. */
 static json_t *rows_of(const struct ch_answer *answer)
@@ -158,6 +164,16 @@ static bool spans_cover(const struct spans *spans, const struct span *span)
 
 /* ---- watching parts ---- */
 
+/* The parts of all replicas of a table, as last listed for the watches that share them. */
+struct replica_listing {
+    LIST_ENTRY(replica_listing) link;
+    unsigned holders;
+    json_t *place;
+    json_t *replicas, *parts; /* the rows of both queries; NULL: none yet */
+    uint64_t sent_ms;         /* monotonic: when they were asked for */
+    uint64_t next_ms;         /* … and when they may be again; UINT64_MAX: a watch is at it */
+};
+
 struct replica_watch {
     char *database, *table;
     bool old_syntax;
@@ -166,7 +182,14 @@ struct replica_watch {
     bool looked;   /* `wanted` is complete */
     bool gone;     /* for good: a later merge may cover a part's blocks without having its rows */
     json_t *place; /* a row of enum place_cell */
+    /* Monotonic. A list from before first_ms may lack the parts, and is no news before seen_ms. */
+    uint64_t first_ms, seen_ms;
+    struct replica_listing *listing; /* or NULL */
+    uint64_t copies;                 /* the result of the last look */
+    struct error failure;            /* likewise */
     /* the running look */
+    struct replica_listings *listings;
+    bool renews; /* it lists all partitions, for `listing` */
     struct ch_client *client;
     uint64_t timeout_ms;
     replica_watch_cb *done;
@@ -186,10 +209,67 @@ struct replica_watch *replica_watch_new(const struct ch_table *table)
     return watch;
 }
 
+static void listing_release(struct replica_listing *listing)
+{
+    if (listing == NULL || --listing->holders)
+        return;
+    LIST_REMOVE(listing, link);
+    json_decref(listing->place);
+    json_decref(listing->replicas);
+    json_decref(listing->parts);
+    free(listing);
+}
+
+static struct replica_listing *listing_hold(struct replica_listings *listings, json_t *place)
+{
+    struct replica_listing *listing;
+    LIST_FOREACH (listing, listings, link)
+        if (json_equal(listing->place, place))
+            break;
+    if (listing == NULL) {
+        listing = mem_alloc(sizeof *listing);
+        listing->place = json_incref(place);
+        LIST_INSERT_HEAD(listings, listing, link);
+    }
+    listing->holders++;
+    return listing;
+}
+
+/* parts: NULL if the look has failed. */
+static void listing_renewed(struct replica_watch *watch, json_t *parts)
+{
+    struct replica_listing *listing = watch->listing;
+    if (!watch->renews)
+        return;
+    watch->renews = false;
+    uint64_t now_ms = clock_monotonic_ms();
+    uint64_t pause_ms = parts ? SHARED_PAUSE_TIMES * (now_ms - watch->seen_ms) : 0;
+    listing->next_ms = now_ms + (pause_ms > SHARED_PAUSE_MS ? pause_ms : SHARED_PAUSE_MS);
+    if (parts == NULL)
+        return;
+    json_decref(listing->replicas);
+    json_decref(listing->parts);
+    listing->replicas = json_incref(watch->replicas);
+    listing->parts = json_incref(parts);
+    listing->sent_ms = watch->seen_ms;
+}
+
+static void look_end(struct replica_watch *watch, struct error *error, uint64_t copies)
+{
+    listing_renewed(watch, NULL);
+    error_clear(&watch->failure);
+    if (error->code)
+        error_set(&watch->failure, error->code, "%s", error_message(error));
+    watch->copies = copies;
+    watch->done(watch->arg, error->code, error, copies);
+}
+
 void replica_watch_free(struct replica_watch *watch)
 {
     if (watch == NULL)
         return;
+    listing_release(watch->listing);
+    error_clear(&watch->failure);
     free(watch->database);
     free(watch->table);
     json_decref(watch->partitions);
@@ -278,7 +358,7 @@ static void served_listed(void *arg, const struct ch_answer *answer)
     for (size_t i = 0; i < SERVED_COUNT; i++)
         spans_clear(&served[i]);
     json_decref(rows);
-    watch->done(watch->arg, answer->error->code, answer->error, fewest_copies(&watch->wanted));
+    look_end(watch, answer->error, fewest_copies(&watch->wanted));
 }
 
 static void in_partitions(const struct replica_watch *watch, struct buf *sql);
@@ -304,12 +384,10 @@ static void count_copies(struct spans *wanted, const struct spans *listed, size_
 }
 
 /* Rows: [the replica's index, a part's name]. */
-static void parts_listed(void *arg, const struct ch_answer *answer)
+static void take_parts(struct replica_watch *watch, const json_t *rows, struct error *error)
 {
-    struct replica_watch *watch = arg;
     size_t n = json_array_size(watch->replicas);
     struct spans *listed = mem_array(n, sizeof *listed);
-    json_t *rows = rows_of(answer);
     for (size_t i = 0; i < json_array_size(rows); i++) {
         const json_t *row = json_array_get(rows, i);
         size_t replica = (size_t)json_integer_value(json_array_get(row, 0));
@@ -323,17 +401,24 @@ static void parts_listed(void *arg, const struct ch_answer *answer)
             want_own_parts(watch, &listed[i]);
     }
     if (rows && !watch->looked)
-        error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+        error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                   "ZooKeeper does not list this replica of %s.%s", watch->database, watch->table);
     count_copies(&watch->wanted, listed, n);
     for (size_t i = 0; i < n; i++)
         spans_clear(&listed[i]);
     free(listed);
-    json_decref(rows);
-    if (answer->error->code == 0 && json_object_size(watch->partitions))
+    if (error->code == 0 && json_object_size(watch->partitions))
         list_served(watch);
     else
-        watch->done(watch->arg, answer->error->code, answer->error, fewest_copies(&watch->wanted));
+        look_end(watch, error, fewest_copies(&watch->wanted));
+}
+
+static void parts_listed(void *arg, const struct ch_answer *answer)
+{
+    json_t *rows = rows_of(answer);
+    listing_renewed(arg, rows);
+    take_parts(arg, rows, answer->error);
+    json_decref(rows);
 }
 
 /* Appends the FROM and WHERE for all replicas (NULL), or for one replica's parts. */
@@ -370,7 +455,7 @@ static void replicas_listed(void *arg, const struct ch_answer *answer)
         error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                   "ZooKeeper lists no replica of %s.%s", watch->database, watch->table);
     if (answer->error->code) {
-        watch->done(watch->arg, answer->error->code, answer->error, 0);
+        look_end(watch, answer->error, 0);
         return;
     }
     struct buf sql = {0};
@@ -380,7 +465,8 @@ static void replicas_listed(void *arg, const struct ch_answer *answer)
         from_zookeeper(watch, member_at(json_array_get(watch->replicas, i), 0), &sql);
     }
     buf_puts(&sql, ")");
-    in_partitions(watch, &sql);
+    if (!watch->renews)
+        in_partitions(watch, &sql);
     send_query(watch->client, &sql, watch->timeout_ms, parts_listed, watch);
 }
 
@@ -390,6 +476,33 @@ static void list_replicas(struct replica_watch *watch)
     buf_puts(&sql, "SELECT name");
     from_zookeeper(watch, NULL, &sql);
     send_query(watch->client, &sql, watch->timeout_ms, replicas_listed, watch);
+}
+
+/* Takes a newer shared list, renews it, or else repeats the last result. After a failure the watch
+ * looks by itself, with its filter: the whole list may be too long. */
+static void look_at_place(struct replica_watch *watch, struct error *error)
+{
+    uint64_t now_ms = clock_monotonic_ms();
+    struct replica_listing *listing = listing_hold(watch->listings, watch->place);
+    listing_release(watch->listing);
+    watch->listing = listing;
+    bool shares = now_ms >= watch->first_ms + ALONE_MS && (watch->gone || !watch->failure.code);
+    if (shares && listing->parts && listing->sent_ms > watch->seen_ms &&
+        listing->sent_ms > watch->first_ms) {
+        watch->seen_ms = listing->sent_ms;
+        json_decref(watch->replicas);
+        watch->replicas = json_incref(listing->replicas);
+        take_parts(watch, listing->parts, error);
+    } else if (shares && watch->seen_ms && now_ms < listing->next_ms) {
+        error_move(error, &watch->failure);
+        look_end(watch, error, watch->copies);
+    } else {
+        watch->seen_ms = now_ms;
+        watch->renews = shares && now_ms >= listing->next_ms;
+        if (watch->renews)
+            listing->next_ms = UINT64_MAX;
+        list_replicas(watch);
+    }
 }
 
 static void place_known(void *arg, const struct ch_answer *answer)
@@ -406,15 +519,18 @@ static void place_known(void *arg, const struct ch_answer *answer)
     }
     json_decref(rows);
     if (place)
-        list_replicas(watch);
+        look_at_place(watch, answer->error);
     else
-        watch->done(watch->arg, answer->error->code, answer->error, 0);
+        look_end(watch, answer->error, 0);
 }
 
-void replica_watch_look(struct replica_watch *watch, struct ch_client *client,
-                        const struct ch_caps *caps, uint64_t timeout_ms, replica_watch_cb *done,
-                        void *arg)
+void replica_watch_look(struct replica_watch *watch, struct replica_listings *listings,
+                        struct ch_client *client, const struct ch_caps *caps, uint64_t timeout_ms,
+                        replica_watch_cb *done, void *arg)
 {
+    if (watch->first_ms == 0)
+        watch->first_ms = clock_monotonic_ms();
+    watch->listings = listings;
     watch->client = client;
     watch->timeout_ms = timeout_ms;
     watch->done = done;

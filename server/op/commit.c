@@ -111,6 +111,11 @@ void commit_start_check(struct txn *txn)
     start(txn, false, true);
 }
 
+bool commit_only_checks(const struct txn *txn)
+{
+    return txn->op && txn->op->kind == &commit_kind && ((const struct commit *)txn->op)->checks;
+}
+
 /* ---- iterating over the tables ---- */
 
 void commit_forget_tables(struct commit *commit)
@@ -121,6 +126,7 @@ void commit_forget_tables(struct commit *commit)
             part_place_clear(&table->parts[j].place);
         mem_free_texts(table->paths, table->n_paths);
         ch_table_clear(&table->now);
+        ch_table_clear(&table->ahead);
         free(table->parts);
         replica_free(table->replica);
         part_list_clear(&table->listed);
@@ -303,21 +309,33 @@ void commit_check(struct op *op)
         op_retry(op, NULL, RESTORE_POLL_MS);
         return;
     }
-    if (commit->tables == NULL)
+    bool is_first = commit->tables == NULL;
+    if (is_first)
         read_tables(commit);
     if (op->txn->record.parent && !commit->checks && !commit_is_decided(commit)) {
         op_goto(op, commit_decide);
         return;
     }
+    if (is_first && commit_loads_ahead(commit))
+        return;
     if (commit->at >= commit->n_tables ||
         commit_table(commit)->done) { /* no rows, or all converted */
         commit_take_turn(commit);
         return;
     }
-    const struct commit_table *table = commit_table(commit);
-    table_cache_load(op->coord->tables, &op->coord->caps, table->unsure ? TABLE_ANEW : TABLE_KNOWN,
-                     table->target->database, table->target->table, table->target->schema,
-                     op->coord->config->clickhouse_timeout_ms, commit_checked, commit);
+    struct commit_table *table = commit_table(commit);
+    struct ch_table ahead = table->ahead;
+    struct error error = {0};
+    table->ahead = (struct ch_table){0};
+    if (ahead.table && !commit_is_decided(commit) && commit->blocks == 0)
+        commit_checked(commit, 0, &error, &ahead);
+    else
+        table_cache_load(op->coord->tables, &op->coord->caps,
+                         table->unsure ? TABLE_ANEW : TABLE_KNOWN, table->target->database,
+                         table->target->table, table->target->schema,
+                         op->coord->config->clickhouse_timeout_ms, commit_checked, commit);
+    ch_table_clear(&ahead);
+    error_clear(&error);
 }
 
 /* ---- look ---- */

@@ -3,7 +3,8 @@
  * The commit steps of a root (branch.h). The step table is in commit.c.
  *
  *   ask     Before the decision, every branch runs the first pass over its own tables. A refusal, or
- *           no answer, blocks the commit. It changes nothing.
+ *           no answer, blocks the commit. A branch that is still at it answers 202, and the next
+ *           request joins its check. It changes nothing.
  *   gather  After the decision the branches are told to look, and attach their parts while the root
  *           attaches its own. Then the root waits until each one is finished. If a node does not
  *           answer, the store shows its branch, which an operator may have abandoned. A root
@@ -22,6 +23,8 @@
 
 #define PAUSE_FIRST_MS 10u
 #define PAUSE_MAX_MS   1000u
+/* A check for a quorum starts over with each request, so a slow one needs ever longer. */
+#define CHECK_WAIT_MAX_MS 160000u
 
 static void forget_round(struct commit *commit)
 {
@@ -59,29 +62,36 @@ static void send_check(struct commit *commit)
     const struct txn *txn = commit->op.txn;
     struct branch_request request = {
         .action = "check",
-        .wait_ms = BRANCH_PREPARE_WAIT_MS,
+        .wait_ms = commit->check_wait_ms,
         .quorum = txn->new_quorum > txn->record.quorum ? txn->new_quorum : txn->record.quorum,
     };
+    if (commit->round)
+        branch_round_send(commit->round, &request);
+    if (request.quorum > 1 && commit->check_wait_ms < CHECK_WAIT_MAX_MS)
+        commit->check_wait_ms *= 2;
+    commit->sent = SENT_CHECK;
+}
+
+static void start_checks(struct commit *commit)
+{
     if (commit->round == NULL)
         new_round(commit);
     for (size_t i = 0; commit->round && i < commit->round->n_replies; i++)
         commit->round->replies[i].settled = false; /* an earlier yes may be outdated */
-    if (commit->round)
-        branch_round_send(commit->round, &request);
-    commit->sent = SENT_CHECK;
+    commit->check_wait_ms = BRANCH_PREPARE_WAIT_MS;
+    send_check(commit);
 }
 
-/* Returns the code of a refusal, or 0. */
-static int judge_checks(struct branch_round *round)
+/* Returns the code of a refusal, or 0. *ret_pending: some are still at it. */
+static int judge_checks(struct branch_round *round, bool *ret_pending)
 {
     int code = 0;
+    *ret_pending = false;
     for (size_t i = 0; round && i < round->n_replies; i++) {
         struct branch_reply *reply = &round->replies[i];
-        if (reply->pending)
-            error_set(&reply->error, CHXA_E_MEMBER_UNAVAILABLE, "its check takes too long%s%s",
-                      reply->reason ? ": " : "", reply->reason ? reply->reason : "");
-        reply->settled = reply->error.code == 0;
-        if (!reply->settled && code != CHXA_E_SETTING_REFUSED)
+        *ret_pending = *ret_pending || reply->pending;
+        reply->settled = reply->error.code == 0 && !reply->pending;
+        if (reply->error.code && code != CHXA_E_SETTING_REFUSED)
             code = reply->error.code;
     }
     return code;
@@ -96,14 +106,21 @@ void commit_ask(struct op *op)
         return;
     }
     if (commit->sent != SENT_CHECK) {
-        send_check(commit);
+        start_checks(commit);
         op_sent(op);
     }
     if (commit->round && branch_round_awaits(commit->round, op))
         return;
+    bool pending;
+    int code = judge_checks(commit->round, &pending);
+    if (code == 0 && pending) {
+        send_check(commit);
+        op_retry(op, NULL, PAUSE_FIRST_MS);
+        return;
+    }
     commit->sent = SENT_NOTHING;
     commit->asked = true;
-    int code = judge_checks(commit->round);
+    txn_note(txn, NULL);
     if (code) {
         char *whom = branch_round_explain(commit->round);
         error_set(&commit->trouble, code, "%s", whom);

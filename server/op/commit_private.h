@@ -37,11 +37,12 @@ struct commit_table {
     size_t n_parts;
     char **paths; /* the table's folder on each root */
     size_t n_paths;
-    struct ch_table now;          /* as of the last check */
-    bool altered;                 /* the table was altered after that check */
-    struct replica *replica;      /* NULL: not loaded yet */
-    struct part_list listed;      /* a read-only replica's parts, while ZooKeeper is asked */
-    char *hashes;                 /* at "confirm", see commit_moved.h */
+    struct ch_table now;     /* as of the last check */
+    struct ch_table ahead;   /* loaded for the first check (commit_ahead.c); no name: it was not */
+    bool altered;            /* the table was altered after that check */
+    struct replica *replica; /* NULL: not loaded yet */
+    struct part_list listed; /* a read-only replica's parts, while ZooKeeper is asked */
+    char *hashes;            /* at "confirm", see commit_moved.h */
     struct replica_counts counts; /* ZooKeeper's list lengths before this attempt's ALTERs */
     bool unsure;                  /* one of our ALTERs may still be running: start at "quiet" */
     bool unsent;                  /* no part has left the staging area, whatever the disk says */
@@ -58,6 +59,7 @@ struct commit {
     uint64_t epoch; /* the node's epoch when the record was read; reread it if that changes */
     struct commit_table *tables;
     size_t n_tables, at;
+    size_t next_ahead, n_ahead; /* the next table to load ahead, and those that are being loaded */
     size_t *chunk; /* the parts of the current ALTER, as indexes into the table's parts */
     size_t n_chunk;
     struct error rejection; /* ClickHouse's error for that ALTER */
@@ -84,6 +86,7 @@ struct commit {
     /* A root's branches (commit_branches.c) */
     struct branch_round *round;                        /* the last requests to them; or NULL */
     enum { SENT_NOTHING, SENT_CHECK, SENT_LOOK } sent; /* … if their answers are not judged yet */
+    uint64_t check_wait_ms;                            /* for the next request of "ask" */
     bool asked;                                        /* "ask" has run in this attempt */
     bool tells;                                        /* the round is the one after the decision */
     bool gathered;                                     /* all have finished */
@@ -124,6 +127,12 @@ void commit_forget_tables(struct commit *commit);
 bool commit_chunk_has(const struct commit *commit, enum part_todo todo);
 /* Sets commit->roots, as txn_roots finds them. */
 void commit_find_roots(struct commit *commit, bool with_node);
+
+/* ---- commit_ahead.c ---- */
+
+/* Call it in "check", with the tables just read. Returns false if there is nothing to gain.
+ * Otherwise it loads what the first pass needs, and runs the step again. */
+bool commit_loads_ahead(struct commit *commit);
 
 /* ---- commit_explain.c ---- */
 

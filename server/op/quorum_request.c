@@ -287,7 +287,7 @@ static void answer(struct quorum_request *request, const struct coord_reply *rep
     uv_timer_stop(&request->timer);
 }
 
-/* Not 202: that would promise a commit whose quorum may be impossible. */
+/* A client gets no 202: that would promise a commit whose quorum may be impossible. */
 static void overdue(uv_timer_t *timer)
 {
     struct quorum_request *request = timer->data;
@@ -295,6 +295,10 @@ static void overdue(uv_timer_t *timer)
     struct error error = {0};
     if (step != quorum_request_check && step != quorum_request_wait)
         return;
+    if (request->checks && request->seen.xid) {
+        answer(request, &(struct coord_reply){.record = &request->seen, .pending = true});
+        return;
+    }
     int code = error_set(&error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                          "cannot check the quorum: ClickHouse did not answer within wait_ms. Send "
                          "the request again");

@@ -457,7 +457,8 @@ static bool answer_waiter(struct waiter *waiter)
         waiter_answer_error(waiter, CHXA_E_INVALID_RECORD, "%s", txn->newer);
         return true;
     }
-    if (waiter->role == WAITER_TRIES && txn->op && txn->op == txn->convert)
+    if ((waiter->role == WAITER_TRIES && txn->op && txn->op == txn->convert) ||
+        (waiter->role == WAITER_CHECKS && commit_only_checks(txn)))
         waiter->started = true; /* its root asks again after a 202 */
     if (waiter->joined && txn->op)
         return true;

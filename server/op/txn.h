@@ -10,6 +10,7 @@
 #define CHXA_OP_TXN_H
 
 #include "base/config.h"
+#include "ch/replica_quorum.h"
 #include "ch/table.h"
 #include "op/coord.h"
 #include "op/step.h"
@@ -161,10 +162,11 @@ struct coord {
     struct table_cache *tables;
     struct caller_profiles *profiles;
     struct merge_wakes *wakes;
-    json_t *types;               /* those that an ATTACH accepts, see table_types.h */
-    struct table_rooms *rooms;   /* made by the first prepare */
-    struct turn_line *turns;     /* made by the first write that has shares, see turn.h */
-    struct share_grants *grants; /* likewise, see share_access.h */
+    json_t *types;                    /* those that an ATTACH accepts, see table_types.h */
+    struct table_rooms *rooms;        /* made by the first prepare */
+    struct replica_listings listings; /* for the commits that wait for a quorum */
+    struct turn_line *turns;          /* made by the first write that has shares, see turn.h */
+    struct share_grants *grants;      /* likewise, see share_access.h */
     json_t *joining; /* likewise: the tables whose members allow batches (write_forward.c) */
     struct ch_caps caps;
     char **roots; /* the roots of all known disks */
@@ -338,6 +340,8 @@ bool prepare_drains(const struct txn *txn);
 void commit_start(struct txn *txn, bool recovering);
 /* Runs the checks of a prepared branch's commit, and ends like a prepare. */
 void commit_start_check(struct txn *txn);
+/* True while that runs. */
+bool commit_only_checks(const struct txn *txn);
 /* reason may be NULL. If the transaction is rollback-only, the cause is recorded too. */
 void rollback_start(struct txn *txn, const char *reason);
 /* Converts the rows of a blocked commit, which waits meanwhile. A failure is reported to the
