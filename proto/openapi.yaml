@@ -161,6 +161,8 @@ paths:
           in: query
           description: Database of a table that the statement names without one.
           schema: {type: string}
+        - {name: role, in: query, description: Only these roles count., schema: {type: array, items: {type: string}}}
+        - {name: session_id, in: query, description: The write gets what this session of ClickHouse holds., schema: {type: string}}
         - name: views
           in: query
           description: >-
@@ -528,6 +530,8 @@ paths:
           required: true
           description: The head of the INSERT, as for a write.
           schema: {type: string, example: INSERT INTO db.t FORMAT CSV}
+        - {name: database, in: query, description: As for a write., schema: {type: string}}
+        - {name: role, in: query, description: As for a write., schema: {type: array, items: {type: string}}}
       responses:
         "200":
           description: What this node and its ClickHouse would use.

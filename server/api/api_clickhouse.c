@@ -261,11 +261,12 @@ static void answer_end(void *arg, const struct ch_answer *end)
     struct proxy *proxy = arg;
     struct api_call *call = proxy->call;
     if (proxy->is_stopped) {
-        api_answer_error(
-            call, CHXA_E_METHOD_NOT_ALLOWED,
-            "Cannot execute query in readonly mode. chxad has set readonly = 2, because "
-            "it stages only a POST or PUT without multipart/form-data, and this INSERT "
-            "would bypass its transaction. Send the rows as the body of a POST");
+        api_answer_error(call, CHXA_E_METHOD_NOT_ALLOWED,
+                         "Cannot execute query in readonly mode. chxad has set readonly = 2, "
+                         "because it cannot read "
+                         "multipart/form-data, or another method than POST and PUT, and an INSERT "
+                         "there would bypass "
+                         "its transaction. Send the statement, and its rows, as a plain POST");
         return;
     }
     if (proxy->answer_status == 0) {

@@ -225,6 +225,9 @@ int write_params_read(struct write_params *params, struct api_call *call, const 
     params->statement = params->is_parsed ? make_statement(statement, &params->head, is_implicit)
                                           : mem_strdup(statement);
     params->database = write_params_login(call);
+    const char *set = insert_head_setting(&params->head, "database"); /* newer servers have it */
+    if (set && *set)
+        params->database = set;
     return read_settings(params, call, own, error);
 }
 

@@ -70,6 +70,7 @@ def test_constants(engine, node):
     assert taken(engine, table) == expected
 
 
+@pytest.mark.slow
 def test_strings_keep_their_bytes(engine, node):
     """The body is long enough to arrive in several pieces."""
     table = engine.make("t", "k UInt32, s String, e Enum8('in (--' = 1), a Array(String)", PLAIN)

@@ -72,6 +72,14 @@ def test_which_database(engine, node):
         assert stored == [stored[0]] * len(WAYS), parameters
 
 
+@pytest.mark.versions(since="26.11")
+def test_the_database_as_a_setting(engine, node):
+    table = engine.make("t", "k UInt8", PLAIN)
+    for way in WAYS:
+        insert(way, engine, node, f"INSERT INTO t SETTINGS database = '{engine.database}' FORMAT TSV", b"1\n").ok()
+    assert engine.count(table) == len(WAYS)
+
+
 def test_roles(only_26, engine, node):
     table = engine.make("t", "k UInt8", PLAIN)
     statement = f"INSERT INTO {table} FORMAT TSV"

@@ -40,6 +40,7 @@ def test_settings_and_the_database(engine, start_node, user, access):
         assert taken(engine, table) == [b"1\ta,b", b"2\ta;b", b"3\ta;b"], way
 
 
+@pytest.mark.slow
 def test_the_time_zone_and_a_profile(only_26, engine, node):
     table = engine.make("t", "k UInt8, at DateTime, day Date DEFAULT toDate(at - 1)", PLAIN)
     for held in (
@@ -141,6 +142,7 @@ def test_an_empty_session_costs_two_looks_a_second(engine, node, xid):
     assert taken(engine, table) == [b"1\ta;b"] * 49 + [b"2\ta,b"] * 8
 
 
+@pytest.mark.slow
 def test_writes_beside_a_query_of_the_session(engine, node):
     table = engine.make("t", "k UInt8", PLAIN)
     statement = f"INSERT INTO {table} VALUES"

@@ -38,8 +38,11 @@ def counts(way, engine, node, definition, steps):
 
 @pytest.mark.parametrize(
     "definition",
-    [PLAIN, f"{PLAIN} {WINDOW}", "ENGINE = ReplicatedMergeTree('{path}', 'r') ORDER BY k"],
-    ids=["none", "window", "replicated"],
+    [
+        pytest.param(PLAIN, id="none", marks=pytest.mark.slow),
+        pytest.param(f"{PLAIN} {WINDOW}", id="window"),
+        pytest.param("ENGINE = ReplicatedMergeTree('{path}', 'r') ORDER BY k", id="replicated", marks=pytest.mark.slow),
+    ],
 )
 def test_as_often_as_directly(engine, node, definition):
     stories = STORIES | ({"window has moved": ["a", "b", "c", "a", "c"]} if WINDOW in definition else {})
