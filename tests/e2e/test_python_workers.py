@@ -15,6 +15,7 @@ import pytest
 import python_tasks
 from certificates import Authority
 from python_package import PACKAGE, chxa, connect, engine_name, run_and_kill, shop, store_name, tap  # noqa: F401
+from replicas import ROW, Pair
 from rest import Client
 
 errors = chxa.errors
@@ -211,3 +212,28 @@ def test_a_worker_at_another_node(start_pair, forward):
                     chxa.join(chxa.Node(node.url), txn.ticket).raw_insert(table, insert_block="1\n", fmt="CSV")
     assert engines[0].count(table) == 1 + forward
     assert Client(nodes[0].url).list(unfinished=1).ok()["transactions"] == []
+
+
+def twice_through_workers(node, table, rows, **options):
+    for replay in (False, True):
+        with chxa.transaction(chxa.Node(node.url), "day-1", **options) as txn:
+            for _ in range(2):
+                worker_of(txn).raw_insert(table, insert_block=rows, fmt="CSV")
+        assert txn.replay == replay
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("batch", [False, True])
+def test_workers_write_to_shards(start_shards, batch):
+    shards = start_shards()
+    table = shards.make("t", "key UInt64", "ORDER BY key", "key", "all")
+    twice_through_workers(shards.nodes[0], table, "0\n1\n", batch=batch)
+    assert shards.query_all("SELECT groupArray(key) FROM {db}.t_local") == ["[0,0]", "[1,1]"]
+
+
+@pytest.mark.slow
+def test_workers_write_to_replicas(engine, node):
+    pair = Pair(engine)
+    pair.fetch()
+    twice_through_workers(node, pair.here, ROW, quorum=2)
+    assert engine.count(pair.here) == engine.count(pair.there) == 2

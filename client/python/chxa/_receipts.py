@@ -29,6 +29,7 @@ class Receipts:
     def add(self, write_id: str, rows: _rows.Rows, settings: Mapping[str, object] | None) -> None:
         """Before the rows were read, this announces the write."""
         parameters = {**(settings or {}), "chxa_txn": self.xid, "chxa_write_id": f"{write_id}:{rows.sha256}"}
+        parameters.pop("decompress", None)  # an empty body is not compressed
         try:
             self._node.write(rows.without_rows(), parameters)
         except errors.TxnNotFound:
