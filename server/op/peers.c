@@ -117,12 +117,22 @@ static void refresh_soon(struct peers *peers)
         uv_timer_start(&peers->timer, refresh, due_ms > now_ms ? due_ms - now_ms : 0, 0);
 }
 
-void peers_store_ready(struct peers *peers)
+static void refresh_now(struct peers *peers)
 {
     if (peers->refresh == REFRESH_RUNS)
         peers->refresh = REFRESH_RUNS_TWICE;
     else if (peers->refresh == REFRESH_WAITS)
         uv_timer_start(&peers->timer, refresh, 0, 0);
+}
+
+void peers_store_ready(struct peers *peers)
+{
+    refresh_now(peers);
+}
+
+void peers_probed(struct peers *peers)
+{
+    refresh_now(peers);
 }
 
 struct peers *peers_new(const struct config *config, struct ch_client *clickhouse,

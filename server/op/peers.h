@@ -32,6 +32,8 @@ struct peers *peers_new(const struct config *config, struct ch_client *clickhous
                         struct store *store);
 /* Call when the store has become ready: the addresses are published without delay. */
 void peers_store_ready(struct peers *peers);
+/* Call when ClickHouse was probed: until then, a profile may have garbled the addresses. */
+void peers_probed(struct peers *peers);
 /* Call before the store is closed. */
 void peers_halt(struct peers *peers);
 

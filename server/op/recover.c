@@ -13,6 +13,7 @@
  * If ClickHouse, the store or a disk fails, the step retries forever. Requests then get NOT_READY
  * with the reason.
  */
+#include "op/peers.h"
 #include "op/promise.h"
 #include "op/stated.h"
 #include "op/txn.h"
@@ -168,6 +169,7 @@ static void caps_known(void *arg, int code, struct error *error, struct ch_caps 
     coord->caps.roots = NULL;
     coord->caps.n_roots = 0;
     coord->seen_ms = clock_monotonic_ms();
+    peers_probed(coord->peers);
     log_info("ClickHouse found", "version=%s", coord->caps.version);
     if (ch_version_rank(coord->caps.version) == CH_VERSION_NEWER)
         log_warn("this ClickHouse is newer than the tested ones: run chxa doctor --self-test",
