@@ -34,7 +34,7 @@ struct reading {
     struct entry *entry;
     struct ch_param *account;
     size_t n_account;
-    bool lifts;
+    enum profile_lifts lifts;
     struct buf answer;
 };
 
@@ -130,7 +130,7 @@ static bool reading_failed(struct reading *reading, const struct ch_answer *answ
     else if (ch_code == CH_NO_SUCH_PROFILE || ch_code == CH_UNKNOWN_SETTING ||
              ch_code == CH_BAD_ARGUMENTS)
         error_set(&entry->error, CHXA_E_CLICKHOUSE_REJECTED, "%s", text);
-    else if (reading->lifts)
+    else if (reading->lifts == PROFILE_LIFTS_ALL)
         error_set(&entry->error, CHXA_E_SETTING_REFUSED,
                   "cannot read the profile of user %s: change it so that this user can select "
                   "all of system.settings. %s",
@@ -148,7 +148,7 @@ static void reading_answered(void *arg, const struct ch_answer *answer)
     if (answer->code == 0)
         buf_append(&reading->answer, answer->body, answer->body_bytes);
     if (!profile_is_whole(&reading->answer) && !reading_failed(reading, answer)) {
-        reading->lifts = true;
+        reading->lifts++;
         reading_send(reading);
         return;
     }
@@ -163,10 +163,12 @@ static void reading_send(struct reading *reading)
     const struct caller_profiles *profiles = entry->profiles;
     bool is_old = !profiles->caps->has_parallel_quorum, of_caller = reading == &entry->of_caller;
     char *sql = profile_sql("", is_old, reading->lifts);
+    static const struct ch_param dialect = {"dialect", "clickhouse"};
+    bool is_node_lifted = !of_caller && !is_old && reading->lifts != PROFILE_LIFTS_NONE;
     const struct ch_statement statement = {
         .sql = sql,
-        .params = entry->params,
-        .n_params = of_caller ? entry->n_params : 0,
+        .params = of_caller ? entry->params : &dialect,
+        .n_params = of_caller ? entry->n_params : is_node_lifted,
         .account = reading->account,
         .n_account = reading->n_account,
         .timeout_ms = profiles->config->clickhouse_timeout_ms,

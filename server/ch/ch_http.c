@@ -863,9 +863,10 @@ static bool set_url(struct ch_request *request, const struct ch_statement *state
     struct buf url = {0};
     bool fits = true;
     buf_puts(&url, client->url);
+    bool is_clients = request->kind == REQUEST_UPLOAD && !statement->is_own;
     if (statement->n_account == 0)
         buf_append(&url, buf_str(&client->overrides),
-                   request->kind == REQUEST_UPLOAD ? client->shared_bytes : client->overrides.len);
+                   is_clients ? client->shared_bytes : client->overrides.len);
     if (statement->query_id)
         fits = put_param(&url, "query_id", statement->query_id);
     for (size_t i = 0; i < statement->n_params; i++)

@@ -80,8 +80,8 @@ struct ch_param {
 struct ch_param *ch_params_copy(const struct ch_param *params, size_t n_params);
 void ch_params_free(struct ch_param *params, size_t n_params);
 
-/* Sends these settings with every later query of the node's account, and the first n_shared also
- * with uploads. A statement's own params come after them, and win. */
+/* Sends these settings with every later query of the node's account. An upload of a client's rows
+ * gets only the first n_shared. A statement's own params come after them, and win. */
 void ch_client_override(struct ch_client *client, const struct ch_param *settings, size_t n,
                         size_t n_shared);
 
@@ -107,6 +107,7 @@ struct ch_statement {
     size_t n_params;
     const struct ch_param *account; /* ch_query only: login headers of another user; copied */
     size_t n_account;
+    bool is_own; /* ch_upload only: no client has sent it, so it gets all overrides */
     /* For the whole request, including time in the queue; 0: none. An upload gets this long in the
      * queue, and again as described at ch_upload. */
     uint64_t timeout_ms;

@@ -18,43 +18,6 @@ enum {
     CH_READONLY_SETTING = 472,
 };
 
-static const struct ch_param overrides[] = {
-    /* The first N_SHARED also apply to a client's INSERT and its views, whose rows they could drop
-     * without an error. */
-    {"read_overflow_mode", "throw"},
-    {"timeout_overflow_mode", "throw"},
-    {"result_overflow_mode", "throw"},
-    {"group_by_overflow_mode", "throw"},
-    {"sort_overflow_mode", "throw"},
-    {"distinct_overflow_mode", "throw"},
-    {"set_overflow_mode", "throw"},
-    {"join_overflow_mode", "throw"},
-    {"limit", "0"},
-    {"offset", "0"},
-    {"additional_result_filter", ""},
-    /* An answer must be fresh, and in the expected form. */
-    {"use_query_cache", "0"},
-    {"extremes", "0"},
-    {"empty_result_for_aggregation_by_empty_set", "0"},
-    {"aggregate_functions_null_for_empty", "0"},
-    {"prefer_column_name_to_alias", "0"},
-    {"output_format_tsv_crlf_end_of_line", "0"},
-    /* The last N_OPTIONAL. If a constraint keeps one of these, a statement fails visibly, or
-     * takes longer. */
-    {"max_rows_to_read", "0"},
-    {"max_bytes_to_read", "0"},
-    {"max_result_rows", "0"},
-    {"max_result_bytes", "0"},
-    {"show_table_uuid_in_table_create_query_if_not_nil", "0"},
-    {"output_format_parallel_formatting", "0"},
-};
-
-#define N_OVERRIDES (sizeof overrides / sizeof overrides[0])
-#define N_SHARED    11u
-#define N_OPTIONAL  6u
-
-/* ---- trying settings ---- */
-
 struct trial {
     struct ch_client *client;
     struct ch_param *params;
@@ -150,38 +113,4 @@ void ch_profile_try(struct ch_client *client, struct ch_param *params, size_t *n
     *trial = (struct trial){client, params, NULL, n_needed, timeout_ms, done, arg, 0};
     trial->n_params = n_params;
     trial_send(trial);
-}
-
-/* ---- the overrides ---- */
-
-struct overriding {
-    struct ch_client *client;
-    struct ch_param *params;
-    size_t n_params;
-    ch_profile_cb *done;
-    void *arg;
-};
-
-static void overrides_tried(void *arg, int code, struct error *error)
-{
-    struct overriding *overriding = arg;
-    size_t n_shared = 0;
-    for (size_t i = 0; i < N_SHARED && n_shared < overriding->n_params; i++)
-        n_shared += strcmp(overriding->params[n_shared].name, overrides[i].name) == 0;
-    if (code == 0)
-        ch_client_override(overriding->client, overriding->params, overriding->n_params, n_shared);
-    overriding->done(overriding->arg, code, error);
-    ch_params_free(overriding->params, overriding->n_params);
-    free(overriding);
-}
-
-void ch_profile_override(struct ch_client *client, uint64_t timeout_ms, ch_profile_cb *done,
-                         void *arg)
-{
-    struct overriding *overriding = mem_alloc(sizeof *overriding);
-    *overriding =
-        (struct overriding){client, ch_params_copy(overrides, N_OVERRIDES), N_OVERRIDES, done, arg};
-    ch_client_override(client, NULL, 0, 0); /* from an earlier probe, maybe of another version */
-    ch_profile_try(client, overriding->params, &overriding->n_params, N_OVERRIDES - N_OPTIONAL,
-                   timeout_ms, overrides_tried, overriding);
 }

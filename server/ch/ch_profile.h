@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keeps the profile of the node's account from changing what chxad's statements mean.
- *
- * Every statement inherits that profile, so we override the settings that could cut or alter an
- * answer. The server may not know a setting, and a constraint may forbid our value. Only trying
- * shows which, because the profile also affects any query that could tell us.
+ * Finds out which settings the node's account may send. The server may not know a setting, and a
+ * constraint may forbid our value. Only trying shows which, because the account's profile also
+ * affects any query that could tell us.
  *
  * Threads: the loop's. Callbacks come on a later turn, exactly once.
  */
@@ -15,10 +13,6 @@
 
 /* Errors as in ch_http.h. SETTING_REFUSED: the account needs a profile of its own. */
 typedef void ch_profile_cb(void *arg, int code, struct error *error);
-
-/* Finds the overrides that the server accepts, and gives them to the client (ch_client_override). */
-void ch_profile_override(struct ch_client *client, uint64_t timeout_ms, ch_profile_cb *done,
-                         void *arg);
 
 /* Removes the settings that the server does not know from *params, which must live until the
  * callback. If a constraint forbids one, that is an error for the first n_needed; the others are

@@ -16,7 +16,7 @@
 
 #define PARTITIONS_MAX "max_partitions_per_insert_block"
 
-char *profile_sql(const char *first, bool is_old, bool lifts)
+char *profile_sql(const char *first, bool is_old, enum profile_lifts lifts)
 {
     struct buf sql = {0};
     buf_printf(&sql, "SELECT concat(%s", first);
@@ -27,12 +27,16 @@ char *profile_sql(const char *first, bool is_old, bool lifts)
                             "ifNull(max, ''), '\\0'");
     buf_puts(&sql, ")))), '\\0') FROM system.settings");
     /* Not in the URL: ClickHouse drops a value that the account has, before a named profile. */
-    if (lifts)
-        buf_puts(&sql,
-                 " SETTINGS max_rows_to_read = 0, max_bytes_to_read = 0, max_result_bytes = 0");
-    if (lifts && !is_old)
+    if (lifts >= PROFILE_LIFTS_RESULT)
+        buf_puts(&sql, " SETTINGS max_result_bytes = 0");
+    if (lifts >= PROFILE_LIFTS_RESULT && !is_old)
         buf_puts(&sql, ", offset = 0, use_query_cache = 0, additional_result_filter = '', "
                        "implicit_transaction = 0");
+    if (lifts == PROFILE_LIFTS_ALL)
+        buf_puts(&sql, ", max_rows_to_read = 0, max_bytes_to_read = 0, max_columns_to_read = 0, "
+                       "max_temporary_columns = 0, max_temporary_non_const_columns = 0");
+    if (lifts == PROFILE_LIFTS_ALL && !is_old)
+        buf_puts(&sql, ", max_rows_to_read_leaf = 0, max_bytes_to_read_leaf = 0");
     buf_puts(&sql, " FORMAT TabSeparatedRaw");
     return buf_take(&sql);
 }

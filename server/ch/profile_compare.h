@@ -8,11 +8,19 @@
 
 #include "ch/caller_profile.h"
 
+/* What the query switches off, because it could cut or refuse the answer. The answer then does not
+ * show the account's own values of those settings, so lift no more than you must. */
+enum profile_lifts {
+    PROFILE_LIFTS_NONE,
+    PROFILE_LIFTS_RESULT, /* what concerns only the result of a SELECT */
+    PROFILE_LIFTS_ALL,    /* also the limits on reading */
+};
+
 /* Returns the query for an account's settings, for the caller to free. The answer is a single
  * value, so that no limit on result rows can cut it. is_old: 18.16, which has no constraints.
- * lifts: also switch off the settings that could still cut or refuse it. first: "", or
+ * first: "", or
  * expressions with a comma after each, whose texts come before the settings. */
-char *profile_sql(const char *first, bool is_old, bool lifts);
+char *profile_sql(const char *first, bool is_old, enum profile_lifts lifts);
 
 /* True if the answer has a whole list of settings. */
 bool profile_is_whole(const struct buf *answer);

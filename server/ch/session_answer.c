@@ -23,7 +23,7 @@ char *session_answer_sql(bool is_old, bool lifts)
     static const char old[] = "'as\\0', currentDatabase(), '\\0\\0', " TABLES;
     static const char new[] = "'as ', currentUser(), toString(transactionID()), '\\0', "
                               "currentDatabase(), '\\0', " LIST("currentRoles()") TABLES;
-    return profile_sql(is_old ? old : new, is_old, lifts);
+    return profile_sql(is_old ? old : new, is_old, lifts ? PROFILE_LIFTS_ALL : PROFILE_LIFTS_NONE);
 }
 
 /* Pieces of an answer. */

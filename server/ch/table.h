@@ -60,6 +60,8 @@ struct ch_caps {
     size_t n_guest_params;
     struct ch_param *share_params; /* the same, for rows from an outbox */
     size_t n_share_params;
+    struct ch_param *unlimited_params; /* lift the limit on partitions, if the account may */
+    size_t n_unlimited_params;
     /* How materialized views behave, as probed by view_probe.h. */
     char *views_trouble; /* why the probe failed, or NULL */
     /* A view's rows fire the views that read from that view, not from its target. */

@@ -5,6 +5,7 @@
 #include "ch/table.h"
 
 #include "base/mem.h"
+#include "ch/ch_overrides.h"
 #include "ch/ch_profile.h"
 #include "ch/ch_version.h"
 #include "sql/sql.h"
@@ -73,6 +74,7 @@ static const struct setting create_settings[] = {
     /* Copy the target's columns unchanged, whatever the current defaults are. */
     {"flatten_nested", "0"},
     {"data_type_default_nullable", "0"},
+    {"use_json_alias_for_old_object_type", "0"},
     /* For a materialized view's SELECT, the INSERT's own setting decides. */
     {"joined_subquery_requires_alias", "0"},
     /* An INSERT ignores the columns of a SELECT that the view's target lacks. */
@@ -105,11 +107,15 @@ static const struct setting guest_settings[] = {
     {"format_schema_source", "file"},
 };
 
-/* A Distributed table does not turn a NULL into the default of its shard's column. */
+/* How a member reads a share. A Distributed table does not turn a NULL into the default of its
+ * shard's column. */
 static const struct setting share_settings[] = {
     {"input_format_null_as_default", "0"},
     {"input_format_native_allow_types_conversion", "1"},
+    {"input_format_native_decode_types_in_binary_format", "0"},
 };
+
+static const struct setting unlimited_settings[] = {{"max_partitions_per_insert_block", "0"}};
 
 /* Scratch tables never hold data worth protecting. */
 static const struct setting drop_settings[] = {
@@ -136,6 +142,7 @@ void ch_caps_clear(struct ch_caps *caps)
     ch_params_free(caps->one_thread_params, caps->n_one_thread_params);
     ch_params_free(caps->guest_params, caps->n_guest_params);
     ch_params_free(caps->share_params, caps->n_share_params);
+    ch_params_free(caps->unlimited_params, caps->n_unlimited_params);
     free(caps->views_trouble);
     *caps = (struct ch_caps){0};
 }
@@ -177,6 +184,7 @@ static char *caps_sql(void)
     put_names(&sql, one_thread_settings, COUNT(one_thread_settings));
     put_names(&sql, guest_settings, COUNT(guest_settings));
     put_names(&sql, share_settings, COUNT(share_settings));
+    put_names(&sql, unlimited_settings, COUNT(unlimited_settings));
     for (size_t i = 0; i < COUNT(query_settings); i++)
         sql_put(&sql, "%q, ", query_settings[i]);
     buf_puts(&sql, "'') FORMAT TSV");
@@ -275,6 +283,8 @@ static void caps_read(const char *body, struct ch_caps *caps)
               &caps->n_guest_params);
     add_known(body, share_settings, COUNT(share_settings), &caps->share_params,
               &caps->n_share_params);
+    add_known(body, unlimited_settings, COUNT(unlimited_settings), &caps->unlimited_params,
+              &caps->n_unlimited_params);
 }
 
 struct caps_probe {
@@ -308,6 +318,7 @@ static void try_settings(void *arg, int code, struct error *error)
         {caps->one_thread_params, &caps->n_one_thread_params, 0},
         {caps->create_params, &caps->n_create_params, 0},
         {caps->drop_params, &caps->n_drop_params, 0},
+        {caps->unlimited_params, &caps->n_unlimited_params, 0},
     };
     size_t i = probe->n_tried++;
     if (code || i == COUNT(lists))
@@ -397,5 +408,5 @@ void ch_caps_probe(struct ch_client *client, uint64_t timeout_ms, ch_caps_cb *do
     struct caps_probe *probe = mem_alloc(sizeof *probe);
     *probe =
         (struct caps_probe){.client = client, .timeout_ms = timeout_ms, .done = done, .arg = arg};
-    ch_profile_override(client, timeout_ms, overridden, probe);
+    ch_overrides_find(client, timeout_ms, overridden, probe);
 }

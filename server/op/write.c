@@ -1334,14 +1334,18 @@ static void write_insert(struct op *op)
     bool guest = write->caller && !write->caller->is_node;
     struct ch_param *params =
         mem_array(write->n_settings + caps->n_one_thread_params + caps->n_insert_params +
-                      caps->n_guest_params + caps->n_share_params + 1,
+                      caps->n_guest_params + caps->n_share_params + 2,
                   sizeof *params);
     size_t n = 0;
     for (size_t i = 0; needs_one_thread(write) && i < caps->n_one_thread_params; i++)
         if (write_setting(&insert, NULL, caps->one_thread_params[i].name) == NULL)
             params[n++] = caps->one_thread_params[i];
+    bool is_unlimited = caps->n_unlimited_params && outbox_has_all_partitions(write->graph);
     for (size_t i = 0; i < write->n_settings; i++)
-        params[n++] = write->settings[i];
+        if (!is_unlimited || strcmp(write->settings[i].name, caps->unlimited_params->name) != 0)
+            params[n++] = write->settings[i];
+    if (is_unlimited)
+        params[n++] = *caps->unlimited_params;
     for (size_t i = 0; guest && i < caps->n_guest_params; i++)
         if (!write->values || !chxa_has_prefix(caps->guest_params[i].name, "input_format_values_"))
             params[n++] = caps->guest_params[i];
@@ -1356,6 +1360,7 @@ static void write_insert(struct op *op)
         .query_id = write->query_id,
         .params = params,
         .n_params = n,
+        .is_own = write->caller == NULL && write->head.source == INSERT_SELECT, /* a conversion */
         .timeout_ms = op->coord->config->clickhouse_timeout_ms,
     };
     write->upload = ch_upload(op->coord->client, &statement, upload_drained, inserted, write);

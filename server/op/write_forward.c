@@ -47,10 +47,12 @@ struct forward {
 
 /* ---- settings ---- */
 
-/* A share's rows are parsed already, and come in the format Native. */
+/* A share's rows are parsed already, and the member decides how it reads them. Other settings of
+ * formats go along, because functions in a shard's defaults and views obey them. */
 static bool is_for_members(const char *name)
 {
-    static const char *const prefixes[] = {"input_format_", "output_format_", "format_", "param_"};
+    static const char *const prefixes[] = {"input_format_native_", "input_format_null_as_default",
+                                           "format_schema", "param_"};
     for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++)
         if (strncmp(name, prefixes[i], strlen(prefixes[i])) == 0)
             return false;

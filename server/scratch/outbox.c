@@ -28,6 +28,14 @@ bool outbox_in(const struct view_graph *graph)
     return false;
 }
 
+bool outbox_has_all_partitions(const struct view_graph *graph)
+{
+    for (size_t i = 0; i < graph->n_tables; i++)
+        if (!graph->tables[i].route && !strstr(graph->tables[i].schema, "\"partition_key\":\"\""))
+            return false;
+    return outbox_in(graph);
+}
+
 /* ---- placing rows ---- */
 
 static bool key_reads_row(const struct ch_table *table)

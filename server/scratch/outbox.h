@@ -20,6 +20,9 @@
 
 /* True if any table of the graph is Distributed. */
 bool outbox_in(const struct view_graph *graph);
+/* True if the only partitions that an INSERT fills here are an outbox's, one for each shard. The
+ * caller's limit on partitions is not meant for those; the members apply it. */
+bool outbox_has_all_partitions(const struct view_graph *graph);
 
 /* Returns the shard whose rows an outbox's part holds. NULL: no INSERT of ours made that part. */
 const struct cluster_shard *outbox_shard(const struct ch_table *table, const char *part);

@@ -1,0 +1,166 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See ch_overrides.h. A fixed list comes first, because the profile also affects the query that
+ * reads it. That query then finds the rest by their names, which covers future servers too.
+ */
+#include "ch/ch_overrides.h"
+
+#include "base/mem.h"
+#include "sql/no_effect.h"
+#include "sql/sql.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define CH_UNKNOWN_IDENTIFIER 47
+
+static const struct ch_param fixed[] = {
+    /* These could drop rows without an error. */
+    {"read_overflow_mode", "throw"},
+    {"read_overflow_mode_leaf", "throw"},
+    {"timeout_overflow_mode", "throw"},
+    {"timeout_overflow_mode_leaf", "throw"},
+    {"result_overflow_mode", "throw"},
+    {"group_by_overflow_mode", "throw"},
+    {"sort_overflow_mode", "throw"},
+    {"distinct_overflow_mode", "throw"},
+    {"set_overflow_mode", "throw"},
+    {"join_overflow_mode", "throw"},
+    {"transfer_overflow_mode", "throw"},
+    {"limit", "0"},
+    {"offset", "0"},
+    {"additional_result_filter", ""},
+    /* An answer must be fresh, and in the expected form. */
+    {"use_query_cache", "0"},
+    {"extremes", "0"},
+    {"empty_result_for_aggregation_by_empty_set", "0"},
+    {"aggregate_functions_null_for_empty", "0"},
+    {"prefer_column_name_to_alias", "0"},
+    {"output_format_tsv_crlf_end_of_line", "0"},
+    /* The last N_OPTIONAL. If a constraint keeps one of these, a statement fails visibly, or
+     * takes longer. */
+    {"dialect", "clickhouse"},
+    {"implicit_transaction", "0"},
+    {"force_primary_key", "0"},
+    {"force_index_by_date", "0"},
+    {"max_rows_to_read", "0"},
+    {"max_bytes_to_read", "0"},
+    {"max_columns_to_read", "0"},
+    {"max_result_rows", "0"},
+    {"max_result_bytes", "0"},
+    {"show_table_uuid_in_table_create_query_if_not_nil", "0"},
+    {"output_format_parallel_formatting", "0"},
+};
+
+#define N_FIXED    (sizeof fixed / sizeof fixed[0])
+#define N_OPTIONAL 11u
+
+/* Overridden whatever their value, because the profile may change while the node runs. */
+#define ALWAYS                                                                                     \
+    "_overflow_mode|^max_(rows|bytes)_to_read_leaf$|^final$|^additional_table_filters$|"           \
+    "^force_(optimize_projection|data_skipping)|^output_format_native_|"                           \
+    "^input_format_(connection_handling|max_block_wait_ms)$"
+/* Overridden if the profile sets them: there are too many to send them all with each statement. */
+#define IF_SET                                                                                     \
+    "^output_format_|_output_format$|^force_|parallel_re(plicas|ading)|"                           \
+    "^max_((rows|bytes)_(to|in)_|result_|.*_columns$|partitions_to_read$)"
+
+#define DEFAULTS_SQL                                                                               \
+    "SELECT name, default FROM system.settings WHERE match(name, '" ALWAYS "') OR "                \
+    "value != default AND match(name, '" IF_SET "') FORMAT TabSeparated"
+
+struct search {
+    struct ch_client *client;
+    struct ch_param *params;
+    size_t n_params;
+    uint64_t timeout_ms;
+    ch_profile_cb *done;
+    void *arg;
+};
+
+static void search_end(struct search *search, int code, struct error *error)
+{
+    search->done(search->arg, code, error);
+    ch_params_free(search->params, search->n_params);
+    free(search);
+}
+
+/* A client's INSERT gets its caller's value of every other setting. */
+static bool is_shared(const char *name)
+{
+    return no_effect(NO_EFFECT_SETTING, name) || no_effect(NO_EFFECT_PROFILE, name);
+}
+
+static void give_to_client(const struct search *search)
+{
+    struct ch_param *sorted = mem_array(search->n_params, sizeof *sorted);
+    size_t n_shared = 0, first_other = search->n_params;
+    for (size_t i = 0; i < search->n_params; i++)
+        sorted[is_shared(search->params[i].name) ? n_shared++ : --first_other] = search->params[i];
+    ch_client_override(search->client, sorted, search->n_params, n_shared);
+    free(sorted);
+}
+
+static void all_tried(void *arg, int code, struct error *error)
+{
+    if (code == 0)
+        give_to_client(arg);
+    search_end(arg, code, error);
+}
+
+static void add_unless_known(struct search *search, const char *name, const char *value)
+{
+    for (size_t i = 0; i < search->n_params; i++)
+        if (strcmp(search->params[i].name, name) == 0)
+            return;
+    search->params = mem_realloc(search->params, (search->n_params + 1) * sizeof *search->params);
+    search->params[search->n_params++] = (struct ch_param){mem_strdup(name), mem_strdup(value)};
+}
+
+static void defaults_listed(void *arg, const struct ch_answer *answer)
+{
+    struct search *search = arg;
+    if (answer->ch_code == CH_UNKNOWN_IDENTIFIER) { /* an old server does not list its defaults */
+        error_clear(answer->error);
+        search_end(search, 0, answer->error);
+        return;
+    }
+    if (answer->code) {
+        search_end(search, answer->code, answer->error);
+        return;
+    }
+    char *lines = mem_strdup(answer->body), *rest = lines, *value;
+    while ((value = strsep(&rest, "\n")) != NULL) {
+        const char *name = strsep(&value, "\t");
+        if (value) {
+            sql_tsv_unescape(value);
+            add_unless_known(search, name, value);
+        }
+    }
+    free(lines);
+    ch_profile_try(search->client, search->params, &search->n_params, 0, search->timeout_ms,
+                   all_tried, search);
+}
+
+static void fixed_tried(void *arg, int code, struct error *error)
+{
+    struct search *search = arg;
+    if (code) {
+        search_end(search, code, error);
+        return;
+    }
+    give_to_client(search);
+    const struct ch_statement statement = {.sql = DEFAULTS_SQL, .timeout_ms = search->timeout_ms};
+    ch_query(search->client, &statement, defaults_listed, search);
+}
+
+void ch_overrides_find(struct ch_client *client, uint64_t timeout_ms, ch_profile_cb *done,
+                       void *arg)
+{
+    struct search *search = mem_alloc(sizeof *search);
+    *search =
+        (struct search){client, ch_params_copy(fixed, N_FIXED), N_FIXED, timeout_ms, done, arg};
+    ch_client_override(client, NULL, 0, 0); /* from an earlier probe, maybe of another version */
+    ch_profile_try(client, search->params, &search->n_params, N_FIXED - N_OPTIONAL, timeout_ms,
+                   fixed_tried, search);
+}
