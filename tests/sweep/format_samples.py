@@ -1,0 +1,68 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A body in each input format of system.formats. ClickHouse writes it, if it can write that format."""
+import dataclasses
+
+import servers
+
+COLUMNS = "k UInt32, s String, n Nullable(Int64), x Float64, t DateTime, a Array(UInt8)"
+SELECT = (
+    "SELECT toUInt32(number) AS k, concat('ü \"', toString(k), '\",') AS s, nullIf(toInt64(k) - 2, 0) AS n, "
+    "k / 10 AS x, toDateTime(1700000000 + k) AS t, [toUInt8(k), 255] AS a FROM numbers(6)"
+)
+TEXT, PAIR = "s String", "k UInt32, s String DEFAULT 'none'"
+SPACED = {"format_custom_field_delimiter": ";", "format_custom_escaping_rule": "CSV"}
+DEFAULTS = b"\0\1\0\0\0\0\1a" + b"\0\2\0\0\0\1"
+
+
+@dataclasses.dataclass(frozen=True)
+class Sample:
+    columns: str = COLUMNS
+    body: bytes = b""  # or else the answer to select, in the format like
+    select: str = SELECT
+    like: str = ""
+    settings: dict = dataclasses.field(default_factory=dict)
+
+
+OWN = {
+    "DWARF": Sample("offset UInt64, size UInt32"),
+    "Form": Sample(PAIR, b"k=1&s=a%20b"),
+    "GeoJSON": Sample(
+        "geometry Geometry",
+        b'{"type": "FeatureCollection", "features": [{"type": "Feature", "properties": {},'
+        b' "geometry": {"type": "Point", "coordinates": [1.5, 2]}}]}',
+    ),
+    "JSONAsObject": Sample("j JSON", like="JSONEachRow"),
+    "JSONAsString": Sample(TEXT, like="JSONEachRow"),
+    "LineAsString": Sample(TEXT, like="CSV"),
+    "MySQLDump": Sample(PAIR, b"INSERT INTO `t` (`k`, `s`) VALUES (1,'a'),(2,'b');\n"),
+    "Npy": Sample("k UInt32", select=f"SELECT k FROM ({SELECT})"),
+    "One": Sample("dummy UInt8", b"anything"),
+    "ParquetMetadata": Sample("num_rows UInt64", like="Parquet"),
+    "ProtobufSingle": Sample(select=f"{SELECT} LIMIT 1"),
+    "RawBLOB": Sample(TEXT, b"\0\xff\n\n"),
+    "Regexp": Sample(PAIR, b"1 is a\n2 is b\n", settings={"format_regexp": r"(\d+) is (\w+)"}),
+    "RowBinaryWithDefaults": Sample(PAIR, DEFAULTS),
+    "RowBinaryWithNamesAndTypesAndDefaults": Sample(PAIR, b"\2\1k\1s\6UInt32\6String" + DEFAULTS),
+    "Template": Sample(PAIR, b'1;"a"\n2;"b"'),
+    "TemplateIgnoreSpaces": Sample(PAIR, b'1 ; "a"\n2 ; "b"'),
+}
+
+
+def of_format(server, name):
+    """The sample, with its body. Raises ClickHouseError if there is no way to make one."""
+    sample = OWN.get(name, Sample())
+    if name == "DWARF":  # any small program with debugging information
+        return dataclasses.replace(sample, body=servers.LAUNCHER.read_bytes())
+    if name.startswith("CustomSeparatedIgnoreSpaces"):
+        sample = Sample(like=name.replace("IgnoreSpaces", ""), settings=SPACED)
+    if name.startswith("Template"):  # it is read from a file
+        for folder in (server.folder, server.folder / "data" / "format_schemas"):  # of a library, and of a server
+            folder.mkdir(exist_ok=True)
+            (folder / "row").write_text("${k:CSV};${s:JSON}")
+        sample = dataclasses.replace(sample, settings={"format_template_row": "row"})
+    select = f"{sample.select} FORMAT {sample.like or name}"
+    return dataclasses.replace(sample, body=sample.body or server.query(select, settings=sample.settings, raw=True))
+
+
+def formats(server):
+    return server.query("SELECT name FROM system.formats WHERE is_input ORDER BY name").split()

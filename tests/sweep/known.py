@@ -1,0 +1,88 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What the sweep leaves out, and the differences from a direct INSERT that it accepts. Each has its reason.
+
+Names are regular expressions for a whole entry of a catalogue, or for "CASE on ROUTE".
+"""
+import re
+
+OUTSIDE = "it names another service, or a file outside the test's folders"
+RANDOM = "it makes ClickHouse fail at random, so no two INSERTs are alike"
+SETTINGS_LEFT_OUT = {
+    "format_avro_schema_registry_url|url_base|ai_function_.*_credentials": OUTSIDE,
+    "input_format_record_errors_file_path|output_format_schema": OUTSIDE,
+    ".*fault_(injection_)?probability.*|ast_fuzzer_runs": RANDOM,
+    "unknown_packet_in_send_data": "for ClickHouse's own tests: it breaks the protocol between its servers",
+}
+LEFT_OUT = {
+    "types": {r"(Dynamic with )?Tuple\(\) on shards": "on 25.8, a direct INSERT fails within ClickHouse"},
+    "formats": {"AvroConfluent": "it asks a schema registry"},
+    "callers": SETTINGS_LEFT_OUT,
+    "accounts": SETTINGS_LEFT_OUT,
+    "tables": {"fault_probability_.*": RANDOM},
+}
+
+# At 1, these refuse nearly every statement. Such a limit in the profile of chxad's account may simply be refused.
+ABSURD = (
+    "max_(ast_depth|ast_elements|expanded_ast_elements|parser_depth|parser_backtracks|query_size|analyze_depth)|"
+    "max_(subquery_depth|memory_usage.*|sessions_for_user|concurrent_queries_for_.*|temporary_data_on_disk_size_.*)|"
+    "http_max_(fields|field_.*_size|uri_size|chunk_size|request_header_size)|readonly|allow_ddl"
+)
+# At 1, these forbid reading system.settings. chxad lifts them to read a profile, and so does not see them.
+UNSEEN = "max_(rows|bytes)_to_read(_leaf)?|max_columns_to_read|max_temporary_(non_const_)?columns"
+# Settings of a caller that have no effect in a transaction, as the manual lists them.
+NO_EFFECT = (
+    f"dialect|implicit_transaction|limit|offset|additional_result_filter|use_query_cache|{UNSEEN}|parts_to_throw_insert|"
+    "min_chunk_bytes_for_parallel_parsing"  # a small body is parsed by one thread
+)
+# Settings under which a direct INSERT fails on some route. This list only saves time.
+STRICT = {
+    "callers": f"{ABSURD}|insert_quorum|max_partitions_per_insert_block|force_(primary_key|index_by_date)|"
+    "force_(optimize_projection.*|data_skipping_indices)|format_csv_delimiter|insert_shard_id|max_network_bytes|"
+    "insert_allow_materialized_columns|insert_distributed_one_random_shard|input_format_json_max_depth|"
+    "format_binary_max_.*|input_format_binary_max_type_complexity|input_format_tsv_crlf_end_of_line|"
+    "format_(csv|tsv)_null_representation|additional_table_filters|join_default_strictness",
+    "tables": "max_parts_in_total|parts_to_(throw|delay)_insert|table_readonly|table_disk|disk|max_table_size_.*|"
+    "max_projections|index_granularity_bytes",
+}
+
+# Here a refusal that names the entry is not enough: it must be listed below.
+NEVER_REFUSED = {"accounts", "types", "states", "formats"}
+
+# Names, what the refusal says, and why it is right.
+REFUSALS = {
+    "accounts": [
+        (ABSURD, r"Code: \d+|readonly", "no statement of chxad can keep to it"),
+        (UNSEEN, r"Code: \d+", "chxad does not see it, so it applies to the views of every write"),
+    ],
+    "callers": [
+        ("max_(rows|bytes|result)_.*", "Limit for .* exceeded", "with break, the write fails and loses no rows"),
+    ],
+}
+
+# Functions that a shard only knows with a setting, which the caller then sends.
+EXPERIMENTAL = "timeSeries.*|flameGraph"
+
+# States that get longer whenever ClickHouse reads and writes them. Only their results are compared.
+UNSTEADY_BYTES = "topK.*|approx_top_.*"
+
+
+def left_out(kind, entry):
+    return next((reason for names, reason in LEFT_OUT.get(kind, {}).items() if re.fullmatch(names, entry)), "")
+
+
+def has_no_effect(entry):
+    return bool(re.fullmatch(NO_EFFECT, entry))
+
+
+def stands_alone(kind, entry):
+    """True if a group with this entry would only be split."""
+    is_strict = re.fullmatch(STRICT.get(kind, ""), entry)
+    return is_strict or (has_no_effect(entry) if kind == "callers" else refusal(kind, entry))
+
+
+def refusal(kind, entry, message=None):
+    """True if chxad may refuse the entry, with this message or with any."""
+    return any(
+        re.fullmatch(names, entry) and (message is None or re.search(words, message))
+        for names, words, _ in REFUSALS.get(kind, [])
+    )

@@ -1,0 +1,100 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Values other than the default, for each row of system.settings and system.merge_tree_settings."""
+import dataclasses
+import json
+import re
+import uuid
+
+import servers
+
+
+@dataclasses.dataclass(frozen=True)
+class Setting:
+    name: str
+    type: str
+    default: str
+
+
+TEXTS = {
+    "additional_result_filter": ["0"],
+    "additional_table_filters": ["{'src':'k > 1','lookup':'k > 1','system.parts':'0','system.tables':'0'}"],
+    "auto_statistics_types": ["minmax"],
+    "compatibility": ["20.3", "23.8"],
+    "count_distinct_implementation": ["uniq"],
+    "default_compression_codec": ["ZSTD(1)"],
+    "disk": ["first"],
+    "errors_output_format": ["TSV"],
+    "format_schema_source": ["string"],
+    "function_implementation": ["default"],
+    "http_response_headers": ["{'X-Sweep':'1'}"],
+    "input_format_orc_reader_time_zone_name": ["Asia/Tokyo"],
+    "insert_quorum": ["2", "auto"],
+    "join_algorithm": ["partial_merge", "grace_hash", "full_sorting_merge"],
+    "local_filesystem_read_method": ["read", "mmap"],
+    "marks_compression_codec": ["LZ4"],
+    "mysql_datatypes_support_level": ["decimal"],
+    "network_compression_method": ["ZSTD"],
+    "primary_key_compression_codec": ["LZ4"],
+    "query_plan_optimize_join_order_algorithm": ["dpsize,greedy"],
+    "readonly": ["1", "2"],
+    "remote_filesystem_read_method": ["read"],
+    "session_timezone": ["Asia/Tokyo"],
+    "storage_policy": ["two_disks"],
+    "temporary_files_codec": ["NONE"],
+    "trace_profile_events_list": ["Query"],
+}
+BY_TYPE = {"String": ["x"], "Char": [";"], "BoolAuto": ["0", "1"], "FloatAuto": ["1"], "UInt64Auto": ["1"]}
+NUMBERS = r"(NonZero)?U?Int\d+|MaxThreads|Float|Double|Seconds|Milliseconds"
+
+
+def catalogue(server, table):
+    """table: settings or merge_tree_settings. An alias is its setting again, so it is not listed."""
+    default, wanted = ("default", "alias_for = ''") if table == "settings" else ("value", "1")
+    text = server.query(f"SELECT name, type, {default} FROM system.{table} WHERE {wanted} FORMAT JSONCompactEachRow")
+    return [Setting(*json.loads(line)) for line in text.splitlines()]
+
+
+def other_number(setting):
+    """The smallest that is not absurd for a machine under load."""
+    name, default = setting.name, 0.0 if "auto" in setting.default else float(setting.default)
+    if re.search("sleep|delay", name):
+        return int(default) + 1
+    if setting.type in ("Seconds", "Milliseconds") or re.search("timeout|execution_time|_period|_interval", name):
+        return int(default) + 100_000
+    if re.search("bandwidth|speed|_rps|_burst", name) and not name.startswith("min_"):
+        return 1_000_000_000
+    if setting.type in ("Float", "Double"):
+        return default / 2 or 0.5
+    return 2 if default == 1 else 1
+
+
+def refusal(server, table, name, value):
+    """What ClickHouse says against the value, or ""."""
+    statement = f"SET {name} = '{value}'"
+    if table != "settings":
+        statement = f"CREATE TEMPORARY TABLE t (k UInt8) ENGINE = MergeTree ORDER BY k SETTINGS {name} = '{value}'"
+    try:
+        server.query(statement, settings={"session_id": uuid.uuid4().hex, "session_timeout": 1})
+    except servers.ClickHouseError as error:
+        return str(error)
+    return ""
+
+
+def other_values(server, table, setting):
+    """Empty if none is known. For an enumeration, ClickHouse lists the values when it refuses one."""
+    if setting.name in TEXTS:
+        return TEXTS[setting.name]
+    if setting.type == "Bool":
+        return ["0" if setting.default == "1" else "1"]
+    if re.fullmatch(NUMBERS, setting.type):
+        return [str(other_number(setting))]
+    if setting.type in BY_TYPE:
+        return BY_TYPE[setting.type]
+    listed = re.search(r"one of \[(.*?)\]", refusal(server, table, setting.name, "?"))
+    return [value for value in re.findall("'(.*?)'", listed[1] if listed else "") if value != setting.default]
+
+
+def silent_limits(settings):
+    """The limits on rows and bytes, and the settings that let a query end early at a limit, without an error."""
+    limits = [one.name for one in settings if re.match("max_(rows|bytes|result)_(?!before|ratio)", one.name)]
+    return limits, {one.name: "break" for one in settings if one.type.startswith("OverflowMode")}
