@@ -7,6 +7,7 @@ alike on every replica: after the fetch, after a restart, and after a merge. CHE
 """
 import dataclasses
 import json
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -38,6 +39,7 @@ class Twins:
     def __init__(self, shards, servers, number, case):
         self.shards, self.servers, self.case = shards, servers, case
         self.server, self.client = servers[0], shards.client
+        self.converted = False
         self.xid = f"alter-{number}"
         self.staged, self.direct = self.both = [f"{shards.database}.{name}{number}" for name in ("staged", "direct")]
         self.features = {} if shards.is_old else FEATURES
@@ -143,15 +145,19 @@ class Matrix:
         self.twins = {name: Twins(shards, self.servers, i, case) for i, (name, case) in enumerate(cases.items())}
         self.failures = []
 
+    def take(self, name, phase):
+        try:
+            phase(self.twins[name])
+        except (AssertionError, ClickHouseError) as failure:
+            self.failures.append(f"{name}: {phase.__name__}: {str(failure)[:400]}")
+            del self.twins[name]
+
     def each(self, *phases):
+        """Several cases at a time: a replica's ALTER mostly waits."""
         for phase in phases:
-            for name, twins in list(self.twins.items()):
-                renew_time_limit()
-                try:
-                    phase(twins)
-                except (AssertionError, ClickHouseError) as failure:
-                    self.failures.append(f"{name}: {phase.__name__}: {str(failure)[:400]}")
-                    del self.twins[name]
+            renew_time_limit()
+            with ThreadPoolExecutor(6) as pool:
+                list(pool.map(lambda name: self.take(name, phase), list(self.twins)))
         self.settle()
 
     def settle(self):

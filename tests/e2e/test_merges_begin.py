@@ -104,6 +104,7 @@ def test_a_replica_needs_no_wake(engine, start):
     until(lambda: parts(engine, table) < N_PARTS)
 
 
+@pytest.mark.versions(since="24.10")  # before, the account needs all grants on all databases
 def test_an_account_without_the_grants_commits_and_is_told(engine, start):
     versions.skip_unless_users(versions.CHOSEN)
     node, table = start("older"), engine.make("older", COLUMNS, PLAIN)
@@ -111,3 +112,18 @@ def test_an_account_without_the_grants_commits_and_is_told(engine, start):
     until(lambda: "grant OPTIMIZE and SYSTEM MERGES" in node.log_tail())
     commit(Client(node.url), table, (3,))
     assert engine.count(table) == 3
+
+
+@pytest.mark.versions(since="26.7")
+def test_a_ttl_before_1970_is_treated_as_in_any_loaded_part(engine, start):
+    """ClickHouse forgets it when it loads a part. The manual lists that among the limits."""
+    columns = "k UInt32, day Date32 DEFAULT '1950-01-01', s String DEFAULT 'old' TTL day + INTERVAL 1 MONTH"
+    staged, direct = both = [engine.make(name, columns, PLAIN) for name in ("ancient", "ancient_direct")]
+    commit(Client(start().url), staged, (1,))
+    engine.query(f"SYSTEM STOP MERGES {direct}")
+    engine.query(f"INSERT INTO {direct} (k) VALUES (1)")
+    for statement in ("DETACH TABLE {}", "ATTACH TABLE {}", "SYSTEM START MERGES {}"):
+        engine.query(statement.format(direct))
+    for table in both:
+        engine.query(f"OPTIMIZE TABLE {table} FINAL")
+    assert engine.rows(f"SELECT * FROM {staged}") == engine.rows(f"SELECT * FROM {direct}")
