@@ -21,6 +21,7 @@ SAMPLE = ("add column with a default", "add index", "drop index", "drop projecti
 BEFORE, COMPACT, WIDE = range(4), range(10, 16), range(20, 36)
 LAYOUT = "index_granularity = 2, min_bytes_for_wide_part = 0, min_rows_for_wide_part = 10"
 FEATURES = {"allow_experimental_statistics": 1, "allow_suspicious_indices": 1}
+WRITTEN = ("k", "day", "b", "c", "s")
 ALL_ROWS = "SELECT *, m FROM {t}"
 
 
@@ -61,13 +62,16 @@ class Twins:
             self.insert(table, BEFORE)
 
     def insert(self, table, keys):
+        """Names the columns that are left: 18.16 gives no default to one that a row omits."""
+        names = ", ".join(row[0] for row in self.server.rows(f"DESCRIBE {table}") if row[0] in WRITTEN)
         settings = {"input_format_skip_unknown_fields": 1, **({} if self.shards.is_old else {"async_insert": 0})}
-        self.server.query(f"INSERT INTO {table} FORMAT JSONEachRow", rows(keys), settings=settings)
+        self.server.query(f"INSERT INTO {table} ({names}) FORMAT JSONEachRow", rows(keys), settings=settings)
 
     def prepare(self):
         self.client.begin(self.xid).ok(201)
+        statement = f"INSERT INTO {self.staged} ({', '.join(WRITTEN)}) FORMAT JSONEachRow"
         for keys in (COMPACT, WIDE):
-            self.client.write(self.xid, f"INSERT INTO {self.staged} FORMAT JSONEachRow", rows(keys)).ok()
+            self.client.write(self.xid, statement, rows(keys)).ok()
         self.client.prepare(self.xid).ok()
 
     def run(self, text):
