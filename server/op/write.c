@@ -1633,8 +1633,10 @@ static void write_record(struct op *op)
     for (size_t i = 0; i < n_filled(write); i++) {
         struct filled filled = filled_at(write, i);
         struct chxa_write *entry = filled.entry;
-        if (!is_described(txn, entry, false, filled.scratch->schema))
-            entry->target.schema = mem_strdup(filled.scratch->schema);
+        char *schema = table_schema_add_copies(filled.scratch->schema, write->share.copies);
+        if (!is_described(txn, entry, false, schema))
+            entry->target.schema = mem_strdup(schema);
+        free(schema);
         entry->write_id = mem_strdup(write->write_id);
         entry->seq = ++txn->last_seq;
         entry->time_ms = clock_wall_ms();
