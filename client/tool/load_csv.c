@@ -356,6 +356,12 @@ static enum outcome respell(struct load_csv *csv, struct load_field *field,
     return REWRITE;
 }
 
+static bool is_own_null(const struct load_csv *csv, const struct load_field *field)
+{
+    return !field->quote && field->len == strlen(csv->own_null) &&
+           memcmp(field->at, csv->own_null, field->len) == 0;
+}
+
 static enum outcome check_field(struct load_csv *csv, size_t i, struct load_fault *fault)
 {
     struct load_field *field = &csv->record.fields[i];
@@ -366,6 +372,10 @@ static enum outcome check_field(struct load_csv *csv, size_t i, struct load_faul
     if (field->is_high && load_column_needs_utf8(column) &&
         !load_text_check(csv->text, field->at, field->len, fault))
         return REFUSE;
+    if (csv->own_null && load_kind_is_free(column->kind) && is_own_null(csv, field)) {
+        *field = (struct load_field){.at = "\\N", .len = column->is_nullable ? 2 : 0};
+        return REWRITE;
+    }
     bool is_escaped = quoting == LOAD_BACKSLASHES && field->has_escapes;
     if (is_escaped && !unescape(csv, i, fault))
         return REFUSE;
@@ -389,18 +399,6 @@ static enum outcome check_field(struct load_csv *csv, size_t i, struct load_faul
     if (verdict == LOAD_VALUE_RESPELLED)
         return respell(csv, field, value);
     return is_escaped ? REWRITE : COPY;
-}
-
-/* Does for strings what the user's setting does on newer servers. */
-static bool takes_own_null(const struct load_csv *csv, size_t i)
-{
-    const struct load_column *column = &csv->fields[i].column;
-    struct load_field *field = &csv->record.fields[i];
-    if (!load_kind_is_free(column->kind) || field->quote || field->len != strlen(csv->own_null) ||
-        memcmp(field->at, csv->own_null, field->len) != 0)
-        return false;
-    *field = (struct load_field){.at = "\\N", .len = column->is_nullable ? 2 : 0};
-    return true;
 }
 
 static enum outcome refuse_width(struct load_csv *csv, struct load_fault *fault)
@@ -441,7 +439,12 @@ static enum outcome check_shape(struct load_csv *csv, struct load_fault *fault)
         record->fields[record->n++] = (struct load_field){.at = ""};
         return REWRITE;
     }
-    return csv->allows_widths && !csv->rewrites_all ? REWRITE : refuse_width(csv, fault);
+    bool is_allowed = csv->allows_widths && !csv->rewrites_all;
+    for (size_t i = record->n; i < width; i++) { /* ClickHouse would fill in a 0 */
+        const struct load_column *column = &csv->fields[i].column;
+        is_allowed &= column->kind != LOAD_ENUM || !column->lacks_zero;
+    }
+    return is_allowed ? REWRITE : refuse_width(csv, fault);
 }
 
 /* Two stray quotes make one valid record of the rows between them. Then each of its lines has the
@@ -512,9 +515,8 @@ static enum outcome check_record(struct load_csv *csv, struct load_fault *fault)
         return REFUSE;
     for (size_t i = 0; i < width && i < record->n; i++) {
         const struct load_field *field = &fields[i];
-        if (csv->own_null && takes_own_null(csv, i))
-            outcome = REWRITE;
         if (!field->is_high && !field->has_escapes && *field->at != '"' && field->quote != '\'' &&
+            !csv->own_null &&
             load_value_is_plain(&csv->notation, &csv->fields[i].column, field->at, field->len))
             continue;
         enum outcome own = check_field(csv, i, fault);

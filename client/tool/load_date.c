@@ -37,7 +37,11 @@ static enum load_verdict malformed(struct check *check)
 {
     return check->column->kind == LOAD_DATE
                ? bad(check, "is not a date", "write it as 2024-01-31")
-               : bad(check, "is not a date with a time", "write it as 2024-01-31 23:59:00");
+               : bad(check, "is not a date with a time",
+                     check->notation->reads_freely
+                         ? "write it as 2024-01-31 23:59:00"
+                         : "write it as 2024-01-31 23:59:00. ClickHouse knows more spellings with "
+                           "--setting date_time_input_format=best_effort");
 }
 
 static struct part read_part(struct check *check)
@@ -115,7 +119,7 @@ static bool check_time(struct check *check, struct load_time time, enum load_ver
     else if (check->notation->reads_freely && time.month)
         return false;
     else if (time.has_clock && check->column->kind == LOAD_TIME &&
-             isalpha((unsigned char)check->end[-1]))
+             isalpha((unsigned char)check->end[-1]) && (check->end[-1] | 0x20) != 'm') /* AM, PM */
         *ret_verdict = bad(check, "has a zone that is no offset",
                            "names have several meanings. Write Z, UTC or an offset such as +02:00");
     else

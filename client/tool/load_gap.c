@@ -90,6 +90,8 @@ enum load_verdict load_gap_fill(const struct load_notation *notation,
     bool is_understood = is_null || (is_empty && is_bare && notation->reads_empty);
     if (column->is_nullable) {
         value->is_mended = !is_understood;
+        if (is_empty && !is_bare && column->has_default && notation->reads_empty)
+            return send_as(value, "", LOAD_BARE); /* the default, as without quotes */
         return is_understood || null == NULL ? LOAD_VALUE_GOOD : send_as(value, null, LOAD_BARE);
     }
     if (gap == LOAD_GAP_ZERO)

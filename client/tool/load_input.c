@@ -143,7 +143,7 @@ static void plan_write(struct load_input *input)
                 prefer(input, settings, "input_format_import_nested_json", "1");
     } else if (input->family == LOAD_PARQUET) {
         input->format = "Parquet";
-        input->columns = reading->query.columns;
+        input->columns = input->parquet.columns.n ? input->parquet.columns : reading->query.columns;
         if (input->parquet.ignores_case)
             insist(input, settings, "input_format_parquet_case_insensitive_column_matching", "1");
     } else if (input->family != LOAD_AS_IS) {
@@ -355,7 +355,8 @@ const char *load_input_describe(const struct load_input *input)
 
 bool load_input_is_mended(const struct load_input *input)
 {
-    return input->csv.is_mended || input->json.is_mended || input->parquet.is_mended;
+    return input->csv.is_mended || input->json.is_mended || input->parquet.is_mended ||
+           input->parquet.columns.n;
 }
 
 bool load_input_needs_help(const struct load_input *input)

@@ -117,6 +117,11 @@ static const char *walk_element(struct walk *walk, const struct load_column *col
         walk->value->is_ambiguous = value.is_ambiguous;
         return refuse(walk, value.at, value.at + value.len, value.problem, value.advice);
     }
+    /* A key keeps its quotes, and a value must not merge with stray text after it. */
+    const char *after = skip_space(walk, next);
+    if (is_quoted && value.form != LOAD_QUOTED && after < walk->end && *after != ',' &&
+        !closes(*after))
+        return next;
     walk->value->is_mended |= value.is_mended;
     return replace(walk, at, next, value.at, value.len,
                    (char)(value.form == LOAD_QUOTED ? walk->quote : 0));

@@ -105,6 +105,18 @@ static bool check_index(struct check *check, const struct level *level)
     return true;
 }
 
+/* ClickHouse gives 0 to an Enum that the file lacks, and its first value to one that the INSERT does. */
+static void list_columns(struct check *check, const struct level *level)
+{
+    const struct load_table *table = level->table;
+    bool lacks_enum = false;
+    for (size_t i = 0; i < table->n_expected; i++)
+        lacks_enum |= !level->best[i] && table->columns[i].lacks_zero;
+    for (size_t i = 0; i < table->n_expected && lacks_enum && !table->is_earlier; i++)
+        if (level->best[i])
+            tool_list_add(&check->parquet->columns, table->columns[i].name);
+}
+
 static bool check_names(struct check *check, struct level *level)
 {
     const struct load_table *table = level->table;
@@ -126,6 +138,7 @@ static bool check_names(struct check *check, struct level *level)
                            "two of the file's columns could be column %.80s", level->twice->name);
     if (level->path == NULL) {
         check->parquet->n_missing = n_missing;
+        list_columns(check, level);
         if (!table->is_earlier && !check_index(check, level))
             return false;
         if (n_missing == table->n_expected)

@@ -225,7 +225,8 @@ static bool cut_label(struct load_field *field)
     size_t longest = 0, whole = (size_t)(end - at);
     for (const char *const *label = group_labels; *label; label++) {
         size_t len = strlen(*label);
-        if (len > whole || len < longest)
+        if (len > whole || len < longest ||
+            ((*at | 0x20) != **label && (*(end - len) | 0x20) != **label))
             continue;
         if (strncasecmp(at, *label, len) == 0 && (len == whole || strchr(marks, at[len])))
             longest = len, best = at + len, best_end = end;
@@ -243,9 +244,10 @@ static bool cut_label(struct load_field *field)
 
 /* The fields of one record, counted by what they have to do with the rows above. */
 struct ties {
-    size_t labels, own_labels;         /* the latter name the group above them */
-    size_t gaps, repeats, news;        /* other texts */
-    size_t sums, true_sums, strangers; /* numbers; a stranger is no sum and no repeat */
+    size_t labels, own_labels, bare_labels; /* an own one names the group above it */
+    size_t gaps, news;                      /* other texts */
+    size_t repeats;                         /* of the row above */
+    size_t sums, true_sums, strangers;      /* numbers; a stranger is no sum and no repeat */
 };
 
 static void tie_text(const struct load_strays *strays, struct load_field field, bool repeats,
@@ -262,6 +264,7 @@ static void tie_text(const struct load_strays *strays, struct load_field field, 
         for (size_t i = 0; i < strays->layout->width && field.len; i++)
             is_own = is_own || strays->tallies[i].above == hash_of(field.at, field.len);
         ties->own_labels += is_own;
+        ties->bare_labels += field.len == 0;
         ties->labels++;
     }
 }
@@ -287,6 +290,7 @@ static struct ties ties_of(const struct load_strays *strays, const struct load_r
             bool is_sum = is_near(tally->number, tally->group_sum);
             ties.sums += is_sum;
             ties.true_sums += is_sum && tally->group_terms > 1;
+            ties.repeats += !is_sum && repeats;
             ties.strangers += !is_sum && !repeats;
         }
     }
@@ -308,7 +312,8 @@ static bool is_subtotal(struct load_strays *strays, const struct load_record *re
     if (may_be && ties.own_labels && ties.sums &&
         (ties.true_sums || ties.gaps || ties.strangers == 0))
         return true;
-    if (may_be && ties.labels && ties.true_sums && ties.strangers == 0 && ties.repeats)
+    if (may_be && ties.labels && ties.true_sums && ties.strangers == 0 &&
+        (ties.bare_labels ? ties.repeats : ties.gaps))
         return true;
     if (may_be && strays->gap_lines++ == 0)
         strays->first_gap_line = line;

@@ -123,18 +123,32 @@ static inline bool load_time_end_is_plain(const struct load_notation *notation,
         *at == '.' ? (size_t)__builtin_ctzll((others & ~UINT64_C(1)) | UINT64_C(1) << len) : 0;
     if (zone == len || zone == 1)
         return zone > 1 && (is_free || column->is_wide);
-    if (len - zone == 1)
-        return is_free && at[zone] == 'Z';
-    return is_free && len - zone == 6 && others >> zone == 0x09 && at[zone + 3] == ':' &&
-           (at[zone] == '+' || at[zone] == '-') && load_two_digits(at + zone + 1) < 15 &&
-           at[zone + 4] < '6' && memcmp(at - 19, "1970", 4) != 0;
+    const char *from = at + zone;
+    size_t left = len - zone;
+    if (!is_free || left == 1 || left == 4)
+        return is_free && memcmp(from, left == 1 ? "Z" : " UTC", left) == 0;
+    bool is_offset = left == 6 ? others >> zone == 0x09 && from[3] == ':'
+                               : (left == 3 || left == 5) && others >> zone == 0x01;
+    return is_offset && (*from == '+' || *from == '-') && load_two_digits(from + 1) < 15 &&
+           from[left - 2] < '6' && memcmp(at - 19, "1970", 4) != 0;
+}
+
+/* Unix seconds for a DateTime, or milliseconds for a DateTime64(3), from 2001 to 2096. */
+static inline bool load_count_is_plain(const struct load_notation *notation,
+                                       const struct load_column *column, const char *at, size_t len)
+{
+    bool is_own = column->is_wide ? len == 13 && column->scale == 3 && !notation->counts_seconds
+                                  : len == 10 && !(notation->is_old && notation->reads_freely);
+    return is_own && *at >= '1' && *at <= '3' && load_non_digits(at, len) == 0;
 }
 
 /* 2024-01-31 23:59:59, and perhaps a fraction or a zone. */
 static inline bool load_time_is_plain(const struct load_notation *notation,
                                       const struct load_column *column, const char *at, size_t len)
 {
-    if (len < 19 || len > 40 || load_non_digits(at, 19) != 0x12490 ||
+    if (len < 19)
+        return load_count_is_plain(notation, column, at, len);
+    if (len > 40 || load_non_digits(at, 19) != 0x12490 ||
         (len > 19 && !load_time_end_is_plain(notation, column, at + 19, len - 19,
                                              load_non_digits(at + 19, len - 19))))
         return false;

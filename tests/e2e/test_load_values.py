@@ -123,6 +123,8 @@ def test_an_enum_never_gets_a_value_that_it_does_not_have(make, engine):
         levels.refuses(
             "a.csv", "1,high\n2,x\n", 2, "none of", "--setting", "input_format_csv_use_default_on_bad_values=1"
         )
+        widths = ("--setting", "input_format_csv_allow_variable_number_of_columns=1")
+        levels.refuses("a.csv", "1,high\n2\n", 2, "1 field", *widths)
         pairs = make("pairs", f"id UInt8, v Tuple(e {LEVEL}, n UInt8)")
         pairs.refuses("a.json", '{"id": 1, "v": {"n": 1}}', 1, "no value for the Enum")
         pairs.refuses("a.json", '{"id": 1, "v": null}', 1, "is no value")
@@ -150,6 +152,8 @@ def test_an_empty_value_is_null_or_the_default(make, engine):
         refuses(sums, "5", "", "would not use the default")
     else:
         stores(sums, {"": 1})
+        both = make("both", "id UInt8, v Nullable(UInt8) DEFAULT 7")
+        both.loads("a.csv", '1,\n2,""\n3,\\N\n', [[1, 7], [2, 7], [3, None]])
         stores(make("truths", "id UInt8, v Bool DEFAULT true"), {"False": False, "1": True, "": True})
 
 
@@ -310,6 +314,7 @@ def test_values_in_parquet(make):
         ({"n": ["1", "256"]}, "out of range"),
     ):
         facts.refuses("a.parquet", parquet(**columns), 0, cause)
+    facts.loads("a.parquet", parquet(n=[7], id=[UUID]), [["low", UUID, None, 7]], says="2 columns left")
     good = parquet(e=["high"], id=[UUID], at=["2024-03-04 10:00:00.5"], n=["007"])
     facts.loads("a.parquet", good, [["high", UUID, "2024-03-04 10:00:00.500000", 7]], says="")
 
