@@ -21,5 +21,12 @@
       <artifactId>jdbc-v2</artifactId>
       <version>0.11.2</version>
     </dependency>
+    <dependency>
+      <!-- To compile SpringBootDefaults: the last line of Spring for Java 11. Programs do not get it. -->
+      <groupId>org.springframework</groupId>
+      <artifactId>spring-context</artifactId>
+      <version>5.3.39</version>
+      <scope>provided</scope>
+    </dependency>
   </dependencies>
 </project>
