@@ -8,6 +8,7 @@ import socket
 import pytest
 
 import servers
+from certificates import Authority
 from jdbc_servers import *  # noqa: F403
 from jdbc_servers import as_user, nothing_open, steps_at
 from proxies import Relay
@@ -38,11 +39,27 @@ def test_bound_values(calls, node):
     assert int(re.search(r"^stored: (\d+)", output, re.M)[1]) >= 60
 
 
-@pytest.mark.parametrize("seeds", [(0, 3, 150), pytest.param((3, 12, 300), marks=pytest.mark.slow)], ids=str)
+MORE_SEEDS = [pytest.param((first, 4, 300), marks=pytest.mark.slow) for first in (3, 7, 11)]
+
+
+@pytest.mark.parametrize("seeds", [(0, 3, 150), *MORE_SEEDS], ids=str)
 def test_random_calls(calls, node, seeds):
     output = calls(node.url, "Compare", *seeds)
     assert int(re.search(r"^rows: (\d+)", output, re.M)[1]) >= 10 * seeds[1]
     nothing_open(node)
+
+
+@pytest.mark.slow
+def test_large_batch(calls, node):
+    calls(node.url, "Local", "largeBatch")
+
+
+@pytest.mark.slow
+def test_tls_and_only_reads(calls, secured_node, tmp_path):
+    authority = Authority(tmp_path)
+    certificate, key = authority.issue()
+    node = secured_node(tls_certificate=certificate, tls_key=key, proxy="reads")
+    calls(node.url, f"-Dauthority={authority.certificate}", "Local", "guardedNode")
 
 
 class Losing(Relay):

@@ -198,6 +198,9 @@ public final class Local {
                 () -> Setup.run(ours, "INSERT INTO a VALUES ((SELECT count() FROM system.users), '')"));
             Setup.fails(SQLException.class, "", () -> Setup.run(ours, "INSERT INTO a VALUES (abs(1), ''), (2"));
             Setup.fails(SQLException.class, "", () -> Setup.run(ours, "INSERT INTO a VALUES (abs(1), ''), (2)"));
+            Setup.run(administrator, "CREATE TABLE any (n Int8, v Dynamic DEFAULT 1) ENGINE = MergeTree ORDER BY n");
+            Setup.fails(SQLException.class, "Write DEFAULT",
+                () -> Setup.run(ours, "INSERT INTO any VALUES (abs(1), NULL)"));
             ours.commit();
         }
         String select = "SELECT toString(tuple(*, m)) FROM `%s \\`'` FINAL ORDER BY n";
@@ -210,6 +213,40 @@ public final class Local {
             limited.commit();
         }
         expectRows("[]", "a");
+    }
+
+    /** Many blocks, and more text than a query may have. Of rows with one key, the last one stays. */
+    static void largeBatch() throws Exception {
+        Setup.run(administrator, "CREATE TABLE last (n Int32, i Int32, at DateTime64(3), data String) "
+            + "ENGINE = ReplacingMergeTree ORDER BY n");
+        try (Connection connection = manual("?decompress=true&clickhouse_setting_max_block_size=1000")) {
+            PreparedStatement insert = connection.prepareStatement("INSERT INTO last VALUES (abs(?), ?, ?, ?)");
+            for (int i = 0; i < 50_000; i++) {
+                insert.setInt(1, i % 2);
+                insert.setInt(2, i);
+                insert.setTimestamp(3, new Timestamp(i));
+                insert.setBytes(4, new byte[i == 49_999 ? 1 << 20 : 1]);
+                insert.addBatch();
+            }
+            Setup.expect(50_000, insert.executeBatch().length);
+            connection.commit();
+        }
+        Setup.expect(List.of("(49998,49998,1)", "(49999,49999,1048576)"), Setup.column(administrator,
+            "SELECT toString((i, toUnixTimestamp64Milli(at), length(data))) FROM last FINAL ORDER BY n"));
+    }
+
+    /** At a node with TLS, and with proxy = reads. */
+    static void guardedNode() throws Exception {
+        try (Connection connection = manual("?sslrootcert=" + System.getProperty("authority"))) {
+            PreparedStatement insert = connection.prepareStatement("INSERT INTO a VALUES (?, ?)");
+            insert.setString(1, "1");
+            insert.setTimestamp(2, new Timestamp(0));
+            insert.execute();
+            Setup.fails(SQLException.class, "proxy = all",
+                () -> Setup.run(connection, "INSERT INTO a VALUES (identity(2), '')"));
+            connection.commit();
+        }
+        expectRows("[1]", "a");
     }
 
     static void abortsHaveReasons() throws Exception {

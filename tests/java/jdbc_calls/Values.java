@@ -108,6 +108,9 @@ public final class Values {
         objects("Array(Bool)", List.of(true, false), new boolean[] {true});
         objects("Array(String) DEFAULT ['none']", List.of(new byte[] {-1}), new int[] {1}, null);
         objects("Map(String, Bool)", Map.of("yes", true));
+        objects("JSON", "{\"a\": 1}");
+        objects("Variant(Int64, String)", 1, "one", null);
+        objects("SimpleAggregateFunction(anyLast, Nullable(Int32)) DEFAULT 7", 1, null);
     }
 
     /**
@@ -155,7 +158,7 @@ public final class Values {
                 }
                 ours.commit();
             }
-            Setup.expect(rows(administrator, "official"), rows(administrator, "ours"));
+            compare(administrator);
         }
         return taken.size();
     }
@@ -179,9 +182,7 @@ public final class Values {
                 ours.commit();
             }
         }
-        List<String> wanted = rows(administrator, "official");
-        Setup.expect(wanted, rows(administrator, "ours"));
-        return wanted.size();
+        return compare(administrator);
     }
 
     private static void create(Connection administrator, String columns) throws SQLException {
@@ -208,7 +209,16 @@ public final class Values {
         }
     }
 
-    private static List<String> rows(Connection administrator, String table) throws SQLException {
-        return Setup.column(administrator, "SELECT hex(formatRow('RowBinary', *)) FROM " + table + " ORDER BY k");
+    /** Byte for byte. Returns the number of values. */
+    private static int compare(Connection administrator) throws SQLException {
+        String query = "SELECT concat(toString(k), ' ', arrayJoin([COLUMNS('^v') APPLY "
+            + "(x -> concat(toTypeName(x), ' ', hex(formatRow('RowBinary', x))))])) FROM %s ORDER BY ALL";
+        List<String> wanted = Setup.column(administrator, String.format(query, "official"));
+        List<String> got = Setup.column(administrator, String.format(query, "ours"));
+        for (int i = 0; i < Math.min(wanted.size(), got.size()); i++) {
+            Setup.expect(wanted.get(i), got.get(i));
+        }
+        Setup.expect(wanted.size(), got.size());
+        return wanted.size();
     }
 }

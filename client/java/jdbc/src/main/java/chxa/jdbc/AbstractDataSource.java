@@ -5,6 +5,7 @@ import chxa.client.WriteMode;
 import java.io.PrintWriter;
 import java.io.Serializable;
 import java.util.Locale;
+import java.util.Objects;
 import java.util.Properties;
 import java.util.logging.Logger;
 import javax.sql.CommonDataSource;
@@ -94,11 +95,11 @@ public abstract class AbstractDataSource implements CommonDataSource, Serializab
     final Configuration configuration() {
         Properties all = new Properties();
         all.putAll(driverProperties);
-        all.setProperty("database", database);
-        all.setProperty("user", user == null ? "default" : user);
-        all.setProperty("password", password == null ? "" : password);
+        all.setProperty("database", Objects.toString(database, "default"));
+        all.setProperty("user", Objects.toString(user, "default"));
+        all.setProperty("password", Objects.toString(password, ""));
         all.setProperty("writeMode", writeMode.name());
-        all.setProperty("txnPrefix", txnPrefix);
+        all.setProperty("txnPrefix", Objects.toString(txnPrefix, ""));
         if (strictIsSet) {
             all.setProperty("strict", String.valueOf(strict));
         }

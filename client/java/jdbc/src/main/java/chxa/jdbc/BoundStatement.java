@@ -20,14 +20,17 @@ final class BoundStatement extends PreparedStatementImpl {
     private final ChxaConnection owner;
     private final Warnings warnings = new Warnings();
     private final boolean hasResultSet;
+    private final boolean isQuery;
     /** The batch is one INSERT of many rows, and not a statement for each. */
     private final boolean joinsBatch;
     private int batchRows;
+    private boolean onlyMakesText;
 
     BoundStatement(ChxaConnection owner, String sql, ParsedPreparedStatement parsed) throws SQLException {
         super(owner, sql, parsed);
         this.owner = owner;
         hasResultSet = parsed.isHasResultSet();
+        isQuery = hasResultSet && Effect.of(sql) == Effect.NONE;
         joinsBatch = parsed.getAssignValuesGroups() == 1 && parsed.getAssignValuesListStartPosition() >= 0
             && parsed.getAssignValuesListStopPosition() >= 0;
     }
@@ -49,17 +52,19 @@ final class BoundStatement extends PreparedStatementImpl {
 
     /** The text that the call would send. */
     private String textOf(ChxaConnection.Call<?> call) throws SQLException {
-        SQLException stop = new SQLException("the text is complete");
+        onlyMakesText = true;
         try {
-            owner.through(() -> {
-                throw stop;
-            }, call);
-        } catch (SQLException e) {
-            if (e != stop) {
-                throw e;
-            }
+            owner.withoutSending(call);
+        } finally {
+            onlyMakesText = false;
         }
         return getLastStatementSql();
+    }
+
+    /** A program's generator of query ids is asked once for each request. */
+    @Override
+    protected String setLastQueryID(String queryId) {
+        return onlyMakesText ? queryId : super.setLastQueryID(queryId);
     }
 
     @Override
@@ -70,6 +75,9 @@ final class BoundStatement extends PreparedStatementImpl {
     @Override
     public boolean execute() throws SQLException {
         ensureOpen();
+        if (isQuery) {
+            return owner.atHome(Repeat.ALWAYS, super::execute);
+        }
         currentUpdateCount = -1;
         String sql = textOf(super::executeUpdate);
         if (hasResultSet) {

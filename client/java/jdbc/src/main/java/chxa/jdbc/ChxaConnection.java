@@ -126,6 +126,20 @@ final class ChxaConnection extends ConnectionImpl {
         return through(super::getClient, call);
     }
 
+    /** Runs a call up to where it asks for a client. By then a statement has its text, and no old result set. */
+    void withoutSending(Call<?> call) throws SQLException {
+        SQLException stop = new SQLException("not to be sent");
+        try {
+            through(() -> {
+                throw stop;
+            }, call);
+        } catch (SQLException e) {
+            if (e != stop) {
+                throw e;
+            }
+        }
+    }
+
     /** If the home node is down, the next one takes its place. */
     <T> T atHome(Repeat repeat, Call<T> call) throws SQLException {
         requireOpen();

@@ -71,11 +71,12 @@ final class Configuration {
             official.setProperty(decode(pair[0]), decode(pair[1]));
         }
         List<String> found = new ArrayList<>();
-        String scheme = Boolean.parseBoolean(official.getProperty("ssl")) ? "https:" : "http:";
+        boolean ssl = Boolean.parseBoolean(official.getProperty("ssl"));
+        String scheme = ssl ? "https:" : "http:";
         String[] addresses = parts[0].split(",", -1);
         for (String address : addresses) {
             int slashes = address.indexOf("//");
-            scheme = slashes > 0 ? address.substring(0, slashes).trim() : scheme;
+            scheme = slashes > 0 && !ssl ? address.substring(0, slashes).trim() : scheme;
             String[] path = address.substring(slashes < 0 ? 0 : slashes + 2).trim().split("/", 2);
             boolean hasDatabase = path.length == 2 && !path[1].isEmpty();
             if (path[0].isEmpty() || path[0].contains("@")

@@ -20,8 +20,8 @@ import java.util.List;
 import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.ExecutionException;
+import java.util.regex.Pattern;
 import java.util.stream.Collectors;
-import java.util.stream.IntStream;
 
 /**
  * Writes VALUES whose expressions the node refuses.
@@ -33,8 +33,10 @@ import java.util.stream.IntStream;
  */
 final class Evaluation {
     private static final String ORDINARY = "";
-    /** Calls that the official driver makes of a bound value. They are never NULL. */
-    private static final List<String> BOUND_CALLS = List.of("fromUnixTimestamp64Nano(", "unhex(");
+    /** A call that the official driver makes of a bound value. */
+    private static final Pattern BOUND_CALL = Pattern.compile("(fromUnixTimestamp64Nano|unhex)\\(['\\w-]*\\)");
+    private static final Pattern NULLABLE =
+        Pattern.compile("(LowCardinality\\(|SimpleAggregateFunction\\(\\w+, )?Nullable");
 
     private final Client client;
     private final QuerySettings settings;
@@ -68,9 +70,10 @@ final class Evaluation {
             pieces.add(value);
         }
         structure.addAll(flags);
+        structure.add("place UInt32");
         StringBuilder values = new StringBuilder();
-        for (List<String> row : rows) {
-            append(row, values);
+        for (int place = 0; place < rows.size(); place++) {
+            append(rows.get(place), place, values);
         }
         binary = joined(select("concat(" + String.join(", ", pieces) + ")", structure, values), rows.size());
     }
@@ -143,35 +146,45 @@ final class Evaluation {
     // ---- rows ----
 
     /** External data has no defaults. So the row gets a flag for each column that has one: whether it applies. */
-    private void append(List<String> row, StringBuilder values) throws SQLException {
+    private void append(List<String> row, int place, StringBuilder values) throws SQLException {
         if (row.size() != columns.size()) {
             throw new SQLException("a row has " + row.size() + " values for " + columns.size() + " columns", "21S01");
         }
         values.append('(').append(String.join(",", row));
-        IntStream.range(0, row.size()).filter(i -> hasDefault(columns.get(i)))
-            .forEach(i -> values.append(',').append(asksForDefault(row.get(i), columns.get(i).text("type"))));
-        values.append(")\n");
+        for (int i = 0; i < row.size(); i++) {
+            if (hasDefault(columns.get(i))) {
+                values.append(',').append(asksForDefault(row.get(i), columns.get(i)));
+            }
+        }
+        values.append(',').append(place).append(")\n");
     }
 
     /** As an expression. A NULL does, in a column that cannot hold it. */
-    private static String asksForDefault(String value, String type) {
+    private static String asksForDefault(String value, Json column) throws SQLException {
+        String type = column.text("type");
         if (value.equalsIgnoreCase("DEFAULT")) {
             return "1";
         }
-        if (type.matches("(?s)(LowCardinality\\(|SimpleAggregateFunction\\(\\w+, )?(Nullable|Variant|Dynamic).*")) {
+        if (NULLABLE.matcher(type).lookingAt() || !mayBeNull(value, type)) {
             return "0";
         }
-        if (value.equalsIgnoreCase("NULL")) {
-            return "1";
+        if (type.startsWith("Variant") || type.startsWith("Dynamic")) { // ClickHouse decides by the rows before it
+            throw new SQLException("cannot tell whether a NULL in the column " + column.text("name") + " means its "
+                + "default. Write DEFAULT, or leave the column out", "0A000");
+        }
+        return value.equalsIgnoreCase("NULL") ? "1" : "isNull(" + value + ")";
+    }
+
+    private static boolean mayBeNull(String value, String type) {
+        if (value.startsWith("[") || value.startsWith("{") || type.startsWith("Tuple") && value.startsWith("(")
+            || BOUND_CALL.matcher(value).matches()) {
+            return false;
         }
         Tokens tokens = new Tokens(value, 0);
         while (!tokens.atEnd() && !tokens.isWord()) {
             tokens.next();
         }
-        boolean isNeverNull = tokens.atEnd() || value.startsWith("[") || value.startsWith("{")
-            || type.startsWith("Tuple") && value.startsWith("(")
-            || BOUND_CALLS.stream().anyMatch(value::startsWith) && value.matches("\\w+\\(['\\w-]*\\)");
-        return isNeverNull ? "0" : "isNull(" + value + ")";
+        return !tokens.atEnd();
     }
 
     /** The strings of a RowBinary answer, one after the other. A limit in the user's settings must not lose any. */
@@ -201,13 +214,13 @@ final class Evaluation {
     private byte[] select(String expression, List<String> structure, CharSequence values) throws SQLException {
         String table = "rows_" + UUID.randomUUID().toString().replace("-", ""); // new, so no query cache has it
         String part = "--" + table + "\r\nContent-Disposition: form-data; name=\"";
-        String form = part + "query\"\r\n\r\nSELECT " + expression + " FROM " + table + " FORMAT RowBinary\r\n"
+        String query = "SELECT " + expression + " FROM " + table + " ORDER BY place FORMAT RowBinary";
+        String form = part + "query\"\r\n\r\n" + query + "\r\n"
             + part + table + "_format\"\r\n\r\nValues\r\n"
             + part + table + "_structure\"\r\n\r\n" + String.join(", ", structure) + "\r\n"
             + part + table + "\"; filename=\"rows\"\r\n\r\n" + values + "\r\n--" + table + "--\r\n";
         QuerySettings with = withCommonForm(forReading(ClickHouseFormat.RowBinary));
         insert.settings.forEach(with::serverSetting);
-        with.serverSetting("max_threads", "1"); // keeps the order
         with.setOption("decompress", false).httpHeader("Content-Type", "multipart/form-data; boundary=" + table);
         return read(form, with);
     }

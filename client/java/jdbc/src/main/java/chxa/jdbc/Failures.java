@@ -39,13 +39,18 @@ final class Failures {
         return answer(failure).filter(answer -> answer.getCode() > 0).isPresent();
     }
 
-    /** A refusal that is not about an overload or another failure behind the node. */
+    /** An answer that blames the request, and not an overload or another failure that may pass. */
     static boolean isFinal(Throwable failure) {
         return hasStatus(failure, 400, 499);
     }
 
     static boolean refusesExpression(Throwable failure) {
         return answer(failure).filter(answer -> answer.getCode() == SUPPORT_IS_DISABLED).isPresent();
+    }
+
+    /** A node with {@code proxy = reads} does. */
+    static boolean refusesForms(Throwable failure) {
+        return answer(failure).filter(answer -> answer.getMessage().contains("multipart forms")).isPresent();
     }
 
     /** Another node may do better. A statement that has used up its time would not. */

@@ -91,6 +91,7 @@ final class Router {
         Client client = connection.clientOf(work);
         ValuesInsert values = evaluatedTargets.isEmpty() ? null : ValuesInsert.parse(sql);
         if (values != null && evaluatedTargets.contains(values.target)) {
+            connection.withoutSending(() -> official.send(settings));
             return ofRows.apply(evaluated(work, client, sql, settings));
         }
         try {
@@ -102,6 +103,10 @@ final class Router {
             try {
                 return ofRows.apply(evaluated(work, client, sql, settings));
             } catch (SQLException second) {
+                if (Failures.refusesForms(second)) {
+                    throw new SQLException("the node does not evaluate these VALUES for an ordinary user, and the "
+                        + "driver can do that only if the node has proxy = all: " + e.getMessage(), "0A000", e);
+                }
                 second.addSuppressed(e);
                 throw second;
             }

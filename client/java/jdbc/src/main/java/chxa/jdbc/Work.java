@@ -89,7 +89,8 @@ final class Work {
 
     /** Returns the exception for the program: if the transaction has ended, one that says why. */
     SQLException writeFailed(String writeId, SQLException error) {
-        if (!Failures.isRefusal(error)) {
+        // Even "busy" may be the answer to the driver's second attempt, while its first one is still running.
+        if (!Failures.isRefusal(error) || !Failures.isFinal(error)) {
             synchronized (this) {
                 writesInDoubt.add(writeId);
             }
