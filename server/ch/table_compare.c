@@ -294,7 +294,7 @@ bool table_schema_compatible_on(const char *version, const char *staged, const c
     char *why = schema_compare_rows(before, after);
     why = why ? why : compare_pieces(before, after, "indexes");
     why = why ? why : compare_meanings(before, after);
-    if (!is_tested_since(version, "26.3"))
+    if (!is_tested_since(version, "26.7"))
         why = why ? why : compare_projections(before, after);
     if (!schema_is_old(before)) {
         why = why ? why : compare_replication(before, after);

@@ -55,7 +55,7 @@ CASES = {
     ),
     "add column to a projection": Case("ADD COLUMN e UInt32", has=SORTED, asks=BY_ORDER),
     "add column with a default to a projection": Case(
-        "ADD COLUMN e UInt32 DEFAULT b + 1", has=SORTED, blocks="new column e", harmless_since="26.3", asks=BY_ORDER
+        "ADD COLUMN e UInt32 DEFAULT b + 1", has=SORTED, blocks="new column e", harmless_since="26.7", asks=BY_ORDER
     ),
     "add column with a default beside a projection": Case("ADD COLUMN e UInt32 DEFAULT b", has=TOTALS, asks=BY_TOTALS),
     "move column": Case("MODIFY COLUMN s String FIRST"),

@@ -22,6 +22,10 @@ def make(engine, name, kind="MergeTree", state=STATE):
     return table
 
 
+def insert(table):
+    return f"INSERT INTO {table} (k) SETTINGS {SETTING} = 1 FORMAT TSV"
+
+
 @pytest.mark.parametrize("replicated", [False, True], ids=["plain", "replicated"])
 def test_it_is_committed_after_a_restart(engine, node, xid, replicated):
     kind = f"ReplicatedMergeTree('/gated/{engine.database}', 'r1')" if replicated else "MergeTree"
@@ -29,7 +33,7 @@ def test_it_is_committed_after_a_restart(engine, node, xid, replicated):
     engine.query(
         f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {target} AS SELECT k FROM {table}", settings={SETTING: 1}
     )
-    Client(node.url).prepared(xid, f"{table} (k)", b"1\n")
+    Client(node.url).prepared(xid, insert(table), b"1\n")
     node.kill()
     Client(node.start().url).commit(xid).ok()
     assert (engine.count(table), engine.count(target)) == (1, 1)
@@ -38,7 +42,7 @@ def test_it_is_committed_after_a_restart(engine, node, xid, replicated):
 def test_it_is_converted(engine, client, xid):
     table = make(engine, "t")
     engine.query(f"ALTER TABLE {table} ADD INDEX i k TYPE minmax", settings={SETTING: 1})
-    client.prepared(xid, f"{table} (k)", b"1\n")
+    client.prepared(xid, insert(table), b"1\n")
     engine.query(f"ALTER TABLE {table} DROP INDEX i", settings={SETTING: 1})
     client.commit(xid).fails("BLOCKED")
     client.request("POST", client.path(xid, "resolve"), b'{"action": "convert"}').ok()
