@@ -58,7 +58,7 @@ static const struct ch_param fixed[] = {
 /* Overridden whatever their value, because the profile may change while the node runs. */
 #define ALWAYS                                                                                     \
     "_overflow_mode|^max_(rows|bytes)_to_read_leaf$|^final$|^additional_table_filters$|"           \
-    "^force_(optimize_projection|data_skipping)|^output_format_native_|"                           \
+    "^force_optimize_projection|^output_format_native_|"                                           \
     "^input_format_(connection_handling|max_block_wait_ms)$"
 /* Overridden if the profile sets them: there are too many to send them all with each statement. */
 #define IF_SET                                                                                     \

@@ -7,7 +7,11 @@ import versions
 ROWS = b"".join(b"%d\n" % k for k in range(10))
 PLAIN, REPLICATED = "MergeTree", "ReplicatedMergeTree('/{path}', '{replica}')"
 
-pytestmark = [pytest.mark.versions, pytest.mark.parametrize("engine_name", ["26.7"])]
+pytestmark = [
+    pytest.mark.versions,
+    pytest.mark.parametrize("engine_name", ["26.7"]),
+    pytest.mark.skipif(not versions.replicates(versions.CHOSEN), reason="this package cannot replicate"),
+]
 
 
 def replace(shards, kind):
@@ -70,8 +74,6 @@ def test_rows_that_one_server_has_staged_are_converted(shards):
 @pytest.mark.versions(since="25.8")
 def test_a_table_that_is_attached_as_replicated(shards):
     """It keeps its UUID. A replica would take the second of two equal parts for a repeat."""
-    if not versions.replicates(versions.CHOSEN):
-        pytest.skip("this package cannot replicate")
     engine, client = shards.engines[0], shards.client
     table = engine.make("t", "k UInt32", "ENGINE = MergeTree ORDER BY k")
     client.prepared("load", [table, table], ROWS)
