@@ -107,6 +107,34 @@ def test_a_load_waits_for_an_overloaded_node(engine, start_node, tmp_path):
         relay.close()
 
 
+class Listening(Relay):
+    """Before a node: keeps what its clients send."""
+
+    heard = b""
+
+    def passed(self, way, data, source, to):
+        if way == "up":
+            self.heard += data
+        return super().passed(way, data, source, to)
+
+
+@once
+def test_a_load_states_its_writes(engine, start_node, tmp_path):
+    relay = Listening()
+    try:
+        relay.target = split_url(start_node(engine, "sqlite", advertise=relay.url).url)
+        people = Loader(engine, relay, tmp_path, "people")
+        load = (*people.words, "--txn", "x", people.file("a.csv", "Ann,Oslo\n"), people.file("b.csv", "Bo\n"))
+        people.tool(*load, exit=1)
+        people.file("b.csv", "Bo,Rome\n")
+        people.tool(*load)
+        assert people.take_rows() == PEOPLE
+        prepare = relay.heard.partition(b"/x/prepare")[2].partition(b"\r\n\r\n")[0]
+        assert b"X-Chxa-Writes: 2" in prepare.split(b"\r\n")
+    finally:
+        relay.close()
+
+
 def test_the_node_describes_a_target(engine, client):
     table = engine.make("t", "id UInt32, note String DEFAULT 'x'", "ENGINE = MergeTree ORDER BY id")
 
