@@ -15,17 +15,26 @@
 #include <string.h>
 
 #define PARTITIONS_MAX "max_partitions_per_insert_block"
+#define NULL_FOR_EMPTY "aggregate_functions_null_for_empty"
 
 char *profile_sql(const char *first, bool is_old, enum profile_lifts lifts)
 {
     struct buf sql = {0};
+    /* With this setting, groupArray fails. It changes the rows of views, so we put it back. */
+    bool nests = lifts >= PROFILE_LIFTS_RESULT && !is_old;
+    if (nests)
+        buf_puts(&sql, "SELECT replaceOne(answer, '" NULL_FOR_EMPTY "\\x000', "
+                       "concat('" NULL_FOR_EMPTY "\\0', "
+                       "toString(toUInt8(getSetting('" NULL_FOR_EMPTY "'))))) FROM (");
     buf_printf(&sql, "SELECT concat(%s", first);
     buf_puts(&sql, "arrayStringConcat(arraySort(groupArray(concat("
                    "name, '\\0', value, '\\0', toString(changed), '\\0', ");
     buf_puts(&sql, is_old ? "'\\0\\0\\0\\0'"
                           : "type, '\\0', toString(readonly), '\\0', ifNull(min, ''), '\\0', "
                             "ifNull(max, ''), '\\0'");
-    buf_puts(&sql, ")))), '\\0') FROM system.settings");
+    buf_puts(&sql, ")))), '\\0') AS answer FROM system.settings");
+    if (nests)
+        buf_puts(&sql, " SETTINGS " NULL_FOR_EMPTY " = 0)");
     /* Not in the URL: ClickHouse drops a value that the account has, before a named profile. */
     if (lifts >= PROFILE_LIFTS_RESULT)
         buf_puts(&sql, " SETTINGS max_result_bytes = 0");

@@ -20,7 +20,8 @@ from shards import ClickHouses, Shards
 
 CALLER, ACCOUNT, PASSWORD = "loader", "chxa", "secret"
 CALLER_GRANTS = ["GRANT SELECT, INSERT ON db*.*"]
-SECONDS = 40
+SECONDS = 30
+NO_TABLE = "no table: "
 IDLE = "<asynchronous_metrics_update_period_s>120</asynchronous_metrics_update_period_s>"
 
 _numbers = itertools.count(1)
@@ -138,10 +139,13 @@ class Rig:
 
     def run(self, route, statement, n_servers=None, **options):
         text, chosen = self.fill(route, statement), self.servers[: n_servers or route.n_servers]
-        return [server.query(text, timeout=SECONDS, settings=self.permissive, **options) for server in chosen]
+        try:
+            return [server.query(text, timeout=SECONDS, settings=self.permissive, **options) for server in chosen]
+        except OSError as error:
+            raise OSError(f"{error!r} for {text[:80]}") from error
 
     def make(self, route):
-        """Creates its tables, unless it has. Raises ClickHouseError."""
+        """Creates its tables, unless it has. Raises Refused."""
         key = repr(route.tables)
         if key in self.made:
             return
@@ -150,9 +154,9 @@ class Rig:
         try:
             for name, text in route.tables.items():
                 self.run(route, f"CREATE {'MATERIALIZED VIEW' if text.startswith('TO ') else 'TABLE'} @{name} {text}")
-        except servers.ClickHouseError:
+        except servers.ClickHouseError as error:
             self.drop(route)
-            raise
+            raise Refused(f"{NO_TABLE}{error}") from error
         if route.filling:
             self.run(route, route.filling)
 
@@ -163,52 +167,59 @@ class Rig:
             del self.made[repr(route.tables)]
 
     def take_rows(self, route):
-        """Returns what the tables have, and leaves them empty."""
+        """Returns what the tables have, and empties or drops them."""
         rows = []
         for name, shown in route.reads.items():
             if route.name == "replicas" and route.n_servers > 1:
                 self.run(route, f"SYSTEM SYNC REPLICA @{name} LIGHTWEIGHT")
             answers = self.run(route, f"SELECT {shown} FROM @{name} SETTINGS max_partitions_to_read = 0", raw=True)
             rows += [(place, name, row) for place, answer in enumerate(answers) for row in sorted(answer.splitlines())]
-            if any(answers) and route.name == "replicas":
-                self.run(route, f"TRUNCATE TABLE @{name} SETTINGS alter_sync = 2", 1)
-            elif any(answers):
+            if any(answers) and not route.is_used_once:
                 self.run(route, f"TRUNCATE TABLE @{name}")
+        if route.is_used_once:
+            self.drop(route)
         return rows
 
-    # ---- the two ways ----
-
-    def direct(self, route, caller=CALLER):
-        renew_time_limit()
-        settings = {"user": caller, "password": PASSWORD, **route.settings}
-        if route.n_nodes > 1:
-            settings["distributed_foreground_insert"] = 1
-        refusal = ""
-        try:
-            for statement, body in route.writes:
-                self.server.query(self.fill(route, statement), body, SECONDS, settings)
-        except servers.ClickHouseError as error:
-            refusal = str(error)
-        return Outcome(self.take_rows(route), refusal)
-
-    def transaction(self, route, caller=CALLER, account=ACCOUNT):
+    def outcome(self, route, send):
+        """send() writes the rows, or raises Refused."""
         renew_time_limit()
         outcome = Outcome()
         try:
             try:
-                client = self.start_nodes(route.n_nodes, account)
-                client.headers = {"X-ClickHouse-User": caller, "X-ClickHouse-Key": PASSWORD}
-                self.load(client, route)
+                self.make(route)
+                send()
             except Refused as refused:
                 outcome.refusal = str(refused)
-            outcome.rows = self.take_rows(route)
-            if route.converts:
-                self.drop(route)
+            outcome.rows = self.take_rows(route) if repr(route.tables) in self.made else []
         except (AssertionError, OSError, servers.ClickHouseError) as fault:
             outcome.fault = repr(fault)
-            self.close()  # or else the transaction could still commit, into another case's tables
+            self.close()  # or else its rows could still arrive, and count for another case
             self.open()
         return outcome
+
+    # ---- the two ways ----
+
+    def direct(self, route, caller=CALLER):
+        settings = {"user": caller, "password": PASSWORD, **route.settings}
+        if route.n_nodes > 1:
+            settings["distributed_foreground_insert"] = 1
+
+        def send():
+            try:
+                for statement, body in route.writes:
+                    self.server.query(self.fill(route, statement), body, SECONDS, settings)
+            except servers.ClickHouseError as error:
+                raise Refused(error) from error
+
+        return self.outcome(route, send)
+
+    def transaction(self, route, caller=CALLER, account=ACCOUNT):
+        def send():
+            client = self.start_nodes(route.n_nodes, account)
+            client.headers = {"X-ClickHouse-User": caller, "X-ClickHouse-Key": PASSWORD}
+            self.load(client, route)
+
+        return self.outcome(route, send)
 
     def load(self, client, route):
         xid = f"sweep:{next(_numbers)}"

@@ -24,6 +24,11 @@ class Route:
     batch: bool = False
     converts: bool = False  # the column b of @t gets another type after the prepare
 
+    @property
+    def is_used_once(self):
+        """Some settings of a replica forbid a TRUNCATE."""
+        return self.converts or self.name == "replicas" and self.n_servers > 1
+
 
 def plain(columns, writes, shown="*", engine=PLAIN, name="plain", **more):
     return Route(name, {"t": f"({columns}) ENGINE = {engine}"}, writes, {"t": shown}, **more)

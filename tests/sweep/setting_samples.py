@@ -57,7 +57,7 @@ def catalogue(server, table):
 def other_number(setting):
     """The smallest that is not absurd for a machine under load."""
     name, default = setting.name, 0.0 if "auto" in setting.default else float(setting.default)
-    if re.search("sleep|delay", name):
+    if re.search("sleep|delay|before_shutdown", name):
         return int(default) + 1
     if setting.type in ("Seconds", "Milliseconds") or re.search("timeout|execution_time|_period|_interval", name):
         return int(default) + 100_000

@@ -11,7 +11,7 @@ import servers
 import setting_samples
 import state_samples
 import type_samples
-from rig import Outcome
+from rig import NO_TABLE, Outcome, Refused
 from tables import literal
 from verdicts import GROUP, LEFT_OUT, NO_INPUT, NOT_IN_CLICKHOUSE, Case, cut, groups, parts, shuffled, with_all_parts
 
@@ -37,12 +37,10 @@ class Choice:
 
 def both_ways(rig, route, is_alone):
     """For a route whose tables belong to one group."""
-    try:
-        rig.make(route)
-    except servers.ClickHouseError as error:
-        return Outcome(refusal=str(error)), Outcome(refusal=str(error))
     direct = rig.direct(route)
-    ours = rig.transaction(route) if is_alone or not direct.refusal else Outcome()
+    if direct.refusal.startswith(NO_TABLE):
+        return direct, direct
+    ours = rig.transaction(route) if is_alone or not (direct.refusal or direct.fault) else Outcome()
     rig.drop(route)
     return direct, ours
 
@@ -87,7 +85,7 @@ def format_of(group):
 
 
 def body_of(rig, group, rows_of):
-    """Passes the values through a table. Raises ClickHouseError."""
+    """Passes the values through a table. Raises Refused or ClickHouseError."""
     source = routes.plain(definition(group), [])
     rig.make(source)
     try:
@@ -102,7 +100,7 @@ def storable(body, group, refused):
     """The cases whose values ClickHouse stores. Calls refused(case, text) for the others."""
     try:
         body(group)
-    except servers.ClickHouseError as error:
+    except (Refused, servers.ClickHouseError) as error:
         if len(group) == 1:
             refused(group[0], str(error))
         return [case for part in parts(group) for case in storable(body, part, refused)]
@@ -199,7 +197,6 @@ def sweep_formats(rig, tally, choice):
             route = routes.shards(sample.columns, writes, key="k" if "k UInt32" in sample.columns else "1", **more)
         else:
             route = routes.plain(sample.columns, writes * 2, batch=name == "batch", **more)
-        rig.make(route)
         return rig.direct(route), rig.transaction(route)
 
     for name in format_samples.formats(rig.server):
@@ -252,7 +249,6 @@ def sweep_profiles(rig, tally, choice):
 
     def attempt(group, name):
         route = by_name[name]
-        rig.make(route)
         if of_accounts:
             return usual(name), rig.transaction(route, account=users[group])
         direct = rig.direct(route, users[group])

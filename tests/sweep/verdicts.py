@@ -74,6 +74,8 @@ def difference(direct, ours):
 
 def judge(kind, case, direct, ours):
     """The verdict on one case, and a text."""
+    if direct.fault:
+        return NO_INPUT, f"a direct INSERT gets {direct.fault}"
     if ours.fault:
         return WRONG, ours.fault
     if ours.refusal and ours.rows:
