@@ -55,14 +55,16 @@ static const struct ch_param fixed[] = {
 #define N_FIXED    (sizeof fixed / sizeof fixed[0])
 #define N_OPTIONAL 11u
 
-/* Overridden whatever their value, because the profile may change while the node runs. */
+/* Overridden whatever their value, because the profile may change while the node runs. A DateTime
+ * column keeps the session_timezone of its CREATE; an empty one is the server's. */
 #define ALWAYS                                                                                     \
     "_overflow_mode|^max_(rows|bytes)_to_read_leaf$|^final$|^additional_table_filters$|"           \
-    "^force_optimize_projection|^output_format_native_|"                                           \
+    "^force_optimize_projection|^output_format_native_|^session_timezone$|"                        \
+    "^query_plan_(enable_optimizations|filter_push_down)$|"                                        \
     "^input_format_(connection_handling|max_block_wait_ms)$"
 /* Overridden if the profile sets them: there are too many to send them all with each statement. */
 #define IF_SET                                                                                     \
-    "^output_format_|_output_format$|^force_|parallel_re(plicas|ading)|"                           \
+    "^output_format_|_output_format$|^query_plan_|parallel_re(plicas|ading)|^ignore_drop_|"        \
     "^max_((rows|bytes)_(to|in)_|result_|.*_columns$|partitions_to_read$)"
 
 #define DEFAULTS_SQL                                                                               \

@@ -11,6 +11,7 @@ SETTINGS_LEFT_OUT = {
     "format_avro_schema_registry_url|url_base|ai_function_.*_credentials": OUTSIDE,
     "input_format_record_errors_file_path|output_format_schema": OUTSIDE,
     ".*fault_(injection_)?probability.*|ast_fuzzer_runs": RANDOM,
+    "(min|max)_os_cpu_wait_time_ratio_to_throw": "it makes ClickHouse fail whenever the machine is busy",
     "unknown_packet_in_send_data": "for ClickHouse's own tests: it breaks the protocol between its servers",
 }
 LEFT_OUT = {
@@ -40,7 +41,7 @@ STRICT = {
     "force_(optimize_projection.*|data_skipping_indices)|format_csv_delimiter|insert_shard_id|max_network_bytes|"
     "insert_allow_materialized_columns|insert_distributed_one_random_shard|input_format_json_max_depth|"
     "format_binary_max_.*|input_format_binary_max_type_complexity|input_format_tsv_crlf_end_of_line|"
-    "format_(csv|tsv)_null_representation|additional_table_filters|join_default_strictness",
+    "format_(csv|tsv)_null_representation|implicit_table_at_top_level|additional_table_filters|join_default_strictness",
     "tables": "max_parts_in_total|parts_to_(throw|delay)_insert|table_readonly|table_disk|disk|max_table_size_.*|"
     "max_projections|index_granularity_bytes",
 }
@@ -49,12 +50,17 @@ STRICT = {
 NEVER_REFUSED = {"accounts", "types", "states", "formats"}
 
 # Names, what the refusal says, and why it is right.
+NO_SELECT = ("implicit_table_at_top_level", "Unknown table", "it makes even SELECT 1 fail")
 REFUSALS = {
     "accounts": [
         (ABSURD, r"Code: \d+|readonly", "no statement of chxad can keep to it"),
+        NO_SELECT,
+        ("force_data_skipping_indices", "force_data_skipping|vector of identifiers", "no other value turns it off"),
+        ("insert_quorum", "quorum of 2 cannot be reached", "it is the quorum of a caller who has none"),
         (UNSEEN, r"Code: \d+", "chxad does not see it, so it applies to the views of every write"),
     ],
     "callers": [
+        NO_SELECT,
         ("max_(rows|bytes|result)_.*", "Limit for .* exceeded", "with break, the write fails and loses no rows"),
     ],
 }
