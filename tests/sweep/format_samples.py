@@ -10,6 +10,7 @@ SELECT = (
     "k / 10 AS x, toDateTime(1700000000 + k) AS t, [toUInt8(k), 255] AS a FROM numbers(6)"
 )
 TEXT, PAIR = "s String", "k UInt32, s String DEFAULT 'none'"
+TEMPLATE = {"format_template_row": "row", "format_template_rows_between_delimiter": "|"}
 SPACED = {"format_custom_field_delimiter": ";", "format_custom_escaping_rule": "CSV"}
 DEFAULTS = b"\0\1\0\0\0\0\1a" + b"\0\2\0\0\0\1"
 
@@ -43,8 +44,8 @@ OWN = {
     "Regexp": Sample(PAIR, b"1 is a\n2 is b\n", settings={"format_regexp": r"(\d+) is (\w+)"}),
     "RowBinaryWithDefaults": Sample(PAIR, DEFAULTS),
     "RowBinaryWithNamesAndTypesAndDefaults": Sample(PAIR, b"\2\1k\1s\6UInt32\6String" + DEFAULTS),
-    "Template": Sample(PAIR, b'1;"a"\n2;"b"'),
-    "TemplateIgnoreSpaces": Sample(PAIR, b'1 ; "a"\n2 ; "b"'),
+    "Template": Sample(PAIR, b'1;"a"|2;"b"'),
+    "TemplateIgnoreSpaces": Sample(PAIR, b'1 ; "a" | 2 ; "b"'),
 }
 
 
@@ -59,7 +60,7 @@ def of_format(server, name):
         for folder in (server.folder, server.folder / "data" / "format_schemas"):  # of a library, and of a server
             folder.mkdir(exist_ok=True)
             (folder / "row").write_text("${k:CSV};${s:JSON}")
-        sample = dataclasses.replace(sample, settings={"format_template_row": "row"})
+        sample = dataclasses.replace(sample, settings=TEMPLATE)
     select = f"{sample.select} FORMAT {sample.like or name}"
     return dataclasses.replace(sample, body=sample.body or server.query(select, settings=sample.settings, raw=True))
 
