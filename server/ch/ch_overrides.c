@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define CH_UNKNOWN_FUNCTION   46
 #define CH_UNKNOWN_IDENTIFIER 47
 
 static const struct ch_param fixed[] = {
@@ -55,11 +56,10 @@ static const struct ch_param fixed[] = {
 #define N_FIXED    (sizeof fixed / sizeof fixed[0])
 #define N_OPTIONAL 11u
 
-/* Overridden whatever their value, because the profile may change while the node runs. A DateTime
- * column keeps the session_timezone of its CREATE; an empty one is the server's. */
+/* Overridden whatever their value, because the profile may change while the node runs. */
 #define ALWAYS                                                                                     \
     "_overflow_mode|^max_(rows|bytes)_to_read_leaf$|^final$|^additional_table_filters$|"           \
-    "^force_optimize_projection|^output_format_native_|^session_timezone$|"                        \
+    "^force_optimize_projection|^output_format_native_|"                                           \
     "^query_plan_(enable_optimizations|filter_push_down)$|"                                        \
     "^input_format_(connection_handling|max_block_wait_ms)$"
 /* Overridden if the profile sets them: there are too many to send them all with each statement. */
@@ -67,9 +67,15 @@ static const struct ch_param fixed[] = {
     "^output_format_|_output_format$|^query_plan_|parallel_re(plicas|ading)|^ignore_drop_|"        \
     "^max_((rows|bytes)_(to|in)_|result_|.*_columns$|partitions_to_read$)"
 
+/* A DateTime column without a zone keeps the one in which its table was created or loaded, and a
+ * copy must have the same. A system table shows in which zone this server loads its tables. */
+#define ZONE_SQL                                                                                   \
+    "SELECT 'session_timezone', timezoneOf(any(time)) AS zone "                                    \
+    "FROM (SELECT metadata_modification_time AS time FROM system.tables LIMIT 0) "                 \
+    "HAVING zone != timezone()"
 #define DEFAULTS_SQL                                                                               \
     "SELECT name, default FROM system.settings WHERE match(name, '" ALWAYS "') OR "                \
-    "value != default AND match(name, '" IF_SET "') FORMAT TabSeparated"
+    "value != default AND match(name, '" IF_SET "') UNION ALL " ZONE_SQL " FORMAT TabSeparated"
 
 struct search {
     struct ch_client *client;
@@ -122,7 +128,8 @@ static void add_unless_known(struct search *search, const char *name, const char
 static void defaults_listed(void *arg, const struct ch_answer *answer)
 {
     struct search *search = arg;
-    if (answer->ch_code == CH_UNKNOWN_IDENTIFIER) { /* an old server does not list its defaults */
+    /* An old server does not list its defaults. */
+    if (answer->ch_code == CH_UNKNOWN_IDENTIFIER || answer->ch_code == CH_UNKNOWN_FUNCTION) {
         error_clear(answer->error);
         search_end(search, 0, answer->error);
         return;

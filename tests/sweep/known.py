@@ -19,14 +19,18 @@ LEFT_OUT = {
     "formats": {"AvroConfluent": "it asks a schema registry"},
     "callers": SETTINGS_LEFT_OUT,
     "accounts": SETTINGS_LEFT_OUT,
-    "tables": {"fault_probability_.*": RANDOM},
+    "tables": {
+        "fault_probability_.*": RANDOM,
+        "replicated_fetches_min_part_level = 1 on replicas": "the other replica waits for minutes, as it should",
+    },
 }
 
 # At 1, these refuse nearly every statement. Such a limit in the profile of chxad's account may simply be refused.
 ABSURD = (
     "max_(ast_depth|ast_elements|expanded_ast_elements|parser_depth|parser_backtracks|query_size|analyze_depth)|"
     "max_(subquery_depth|memory_usage.*|sessions_for_user|concurrent_queries_for_.*|temporary_data_on_disk_size_.*)|"
-    "http_max_(fields|field_.*_size|uri_size|chunk_size|request_header_size)|readonly|allow_ddl"
+    "http_max_(fields|field_.*_size|uri_size|chunk_size|request_header_size)|readonly|allow_ddl|"
+    "query_plan_max_optimizations_to_apply"
 )
 # At 1, these forbid reading system.settings. chxad lifts them to read a profile, and so does not see them.
 UNSEEN = "max_(rows|bytes)_to_read(_leaf)?|max_columns_to_read|max_temporary_(non_const_)?columns"
@@ -43,7 +47,7 @@ STRICT = {
     "format_binary_max_.*|input_format_binary_max_type_complexity|input_format_tsv_crlf_end_of_line|"
     "format_(csv|tsv)_null_representation|implicit_table_at_top_level|additional_table_filters|join_default_strictness",
     "tables": "max_parts_in_total|parts_to_(throw|delay)_insert|table_readonly|table_disk|disk|max_table_size_.*|"
-    "max_projections|index_granularity_bytes",
+    "max_projections|replicated_fetches_min_part_level",
 }
 
 # Here a refusal that names the entry is not enough: it must be listed below.

@@ -23,11 +23,7 @@ class Route:
     filling: str = ""  # a statement for the tables that are only read
     batch: bool = False
     converts: bool = False  # the column b of @t gets another type after the prepare
-
-    @property
-    def is_used_once(self):
-        """Some settings of a replica forbid a TRUNCATE."""
-        return self.converts or self.name == "replicas" and self.n_servers > 1
+    is_used_once: bool = False  # its tables are made anew, and not truncated
 
 
 def plain(columns, writes, shown="*", engine=PLAIN, name="plain", **more):
@@ -39,7 +35,8 @@ def replicas(columns, writes, shown, clauses, count=2):
 
 
 def convert(columns, writes, shown="*", engine=PLAIN):
-    return plain(f"{columns}, b Int32 MATERIALIZED 7", writes, f"b, {shown}", engine, "convert", converts=True)
+    columns += ", b Int32 MATERIALIZED 7"
+    return plain(columns, writes, f"b, {shown}", engine, "convert", converts=True, is_used_once=True)
 
 
 def view(columns, writes, shown="*", engine=PLAIN):
@@ -140,8 +137,9 @@ def for_table_settings(settings):
     columns = f"{RICH}, INDEX i s TYPE bloom_filter GRANULARITY 1, PROJECTION by_s (SELECT s, count() GROUP BY s)"
     clauses = f"PARTITION BY k % 2 ORDER BY k {'SETTINGS' if settings else ''} {', '.join(settings)}"
     engine = f"MergeTree {clauses}"
-    return [
+    chosen = [
         view(columns, RICH_WRITES, RICH_SHOWN, engine),
         replicas(columns, RICH_WRITES, RICH_SHOWN, clauses),
         convert(columns, RICH_WRITES, RICH_SHOWN, engine),
     ]
+    return [dataclasses.replace(route, is_used_once=True) for route in chosen]  # a setting may forbid a TRUNCATE

@@ -27,6 +27,7 @@ TEXTS = {
     "format_schema_source": ["string"],
     "function_implementation": ["default"],
     "http_response_headers": ["{'X-Sweep':'1'}"],
+    "index_granularity_bytes": ["0", "2048"],
     "input_format_orc_reader_time_zone_name": ["Asia/Tokyo"],
     "insert_quorum": ["2", "auto"],
     "join_algorithm": ["partial_merge", "grace_hash", "full_sorting_merge"],
@@ -39,6 +40,7 @@ TEXTS = {
     "readonly": ["1", "2"],
     "remote_filesystem_read_method": ["read"],
     "session_timezone": ["Asia/Tokyo"],
+    "shared_merge_tree_merge_coordinator_distribution_algorithm": ["sainte_lague"],
     "storage_policy": ["two_disks"],
     "temporary_files_codec": ["NONE"],
     "trace_profile_events_list": ["Query"],
@@ -60,7 +62,8 @@ def other_number(setting):
     if re.search("sleep|delay|before_shutdown", name):
         return int(default) + 1
     if setting.type in ("Seconds", "Milliseconds") or re.search("timeout|execution_time|_period|_interval", name):
-        return int(default) + 100_000
+        is_fine = setting.type == "Milliseconds" or re.search("_ms|milli|micro|_ns", name)
+        return int(default) + (100_000 if is_fine else 100)
     if re.search("bandwidth|speed|_rps|_burst", name) and not name.startswith("min_"):
         return 1_000_000_000
     if setting.type in ("Float", "Double"):

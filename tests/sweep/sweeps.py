@@ -266,7 +266,7 @@ def sweep_profiles(rig, tally, choice):
 
 def sweep_table_settings(rig, tally, choice):
     def attempt(group, name):
-        settings = [f"{key} = {literal(value)}" for key, value in settings_of(group).items()]
+        settings = [f"{key} = {text if text.isdigit() else literal(text)}" for key, text in settings_of(group).items()]
         route = next(route for route in routes.for_table_settings(settings) if route.name == name)
         return both_ways(rig, route, len(group) == 1)
 
