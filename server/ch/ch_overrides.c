@@ -68,11 +68,13 @@ static const struct ch_param fixed[] = {
     "^max_((rows|bytes)_(to|in)_|result_|.*_columns$|partitions_to_read$)"
 
 /* A DateTime column without a zone keeps the one in which its table was created or loaded, and a
- * copy must have the same. A system table shows in which zone this server loads its tables. */
+ * copy must have the same. A system table shows in which zone this server loads its tables, but
+ * not on 24.8, whose system tables ignore the default profile. */
 #define ZONE_SQL                                                                                   \
     "SELECT 'session_timezone', timezoneOf(any(time)) AS zone "                                    \
     "FROM (SELECT metadata_modification_time AS time FROM system.tables LIMIT 0) "                 \
-    "HAVING zone != timezone()"
+    "HAVING zone != timezone() AND "                                                               \
+    "arrayMap(n -> toUInt32OrZero(n), splitByChar('.', version())) >= [25, 8]"
 #define DEFAULTS_SQL                                                                               \
     "SELECT name, default FROM system.settings WHERE match(name, '" ALWAYS "') OR "                \
     "value != default AND match(name, '" IF_SET "') UNION ALL " ZONE_SQL " FORMAT TabSeparated"

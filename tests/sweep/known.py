@@ -21,6 +21,7 @@ LEFT_OUT = {
     "accounts": SETTINGS_LEFT_OUT,
     "tables": {
         "fault_probability_.*": RANDOM,
+        "shared_merge_tree_merge_coordinator_distribution_algorithm": "of ClickHouse Cloud; no other value is known",
         "replicated_fetches_min_part_level = 1 on replicas": "the other replica waits for minutes, as it should",
     },
 }

@@ -40,7 +40,6 @@ TEXTS = {
     "readonly": ["1", "2"],
     "remote_filesystem_read_method": ["read"],
     "session_timezone": ["Asia/Tokyo"],
-    "shared_merge_tree_merge_coordinator_distribution_algorithm": ["sainte_lague"],
     "storage_policy": ["two_disks"],
     "temporary_files_codec": ["NONE"],
     "trace_profile_events_list": ["Query"],
