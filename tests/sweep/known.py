@@ -38,6 +38,8 @@ UNSEEN = "max_(rows|bytes)_to_read(_leaf)?|max_columns_to_read|max_temporary_(no
 # Settings of a caller that have no effect in a transaction, as the manual lists them.
 NO_EFFECT = (
     f"dialect|implicit_transaction|limit|offset|additional_result_filter|use_query_cache|{UNSEEN}|parts_to_throw_insert|"
+    "max_(memory_usage|sessions|concurrent_queries|temporary_data_on_disk_size)_for_(user|all_users)|"
+    ".*_format_native_.*_types_in_binary_format|"  # chxad decides how a share travels
     "min_chunk_bytes_for_parallel_parsing"  # a small body is parsed by one thread
 )
 # Settings under which a direct INSERT fails on some route. This list only saves time.
@@ -65,6 +67,7 @@ REFUSALS = {
         (UNSEEN, r"Code: \d+", "chxad does not see it, so it applies to the views of every write"),
     ],
     "callers": [
+        (ABSURD, r"Code: \d+", "chxad checks the login and reads the profile with a SELECT"),
         NO_SELECT,
         ("max_(rows|bytes|result)_.*", "Limit for .* exceeded", "with break, the write fails and loses no rows"),
     ],
