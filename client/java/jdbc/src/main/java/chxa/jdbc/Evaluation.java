@@ -52,7 +52,7 @@ final class Evaluation {
 
     /** Only reads. */
     void evaluate() throws SQLException {
-        List<List<String>> rows = insert.rows();
+        List<ValuesInsert.Row> rows = insert.rows();
         if (rows == null) {
             throw new SQLException("cannot parse VALUES: expected rows in brackets, and nothing after them", "42000");
         }
@@ -69,8 +69,8 @@ final class Evaluation {
             }
             pieces.add(value);
         }
-        structure.addAll(flags);
-        structure.add("place UInt32");
+        structure.addAll(0, flags);
+        structure.add(0, "place UInt32");
         StringBuilder values = new StringBuilder();
         for (int place = 0; place < rows.size(); place++) {
             append(rows.get(place), place, values);
@@ -145,18 +145,23 @@ final class Evaluation {
 
     // ---- rows ----
 
-    /** External data has no defaults. So the row gets a flag for each column that has one: whether it applies. */
-    private void append(List<String> row, int place, StringBuilder values) throws SQLException {
-        if (row.size() != columns.size()) {
-            throw new SQLException("a row has " + row.size() + " values for " + columns.size() + " columns", "21S01");
+    /**
+     * External data has no defaults. So the row gets a flag for each column that has one: whether it applies.
+     *
+     * <p>Ours come first, and the row's text stays as it is: ClickHouse reads a short time by the bytes that follow it.
+     */
+    private void append(ValuesInsert.Row row, int place, StringBuilder values) throws SQLException {
+        int count = row.values.size();
+        if (count != columns.size()) {
+            throw new SQLException("a row has " + count + " values for " + columns.size() + " columns", "21S01");
         }
-        values.append('(').append(String.join(",", row));
-        for (int i = 0; i < row.size(); i++) {
+        values.append('(').append(place).append(',');
+        for (int i = 0; i < count; i++) {
             if (hasDefault(columns.get(i))) {
-                values.append(',').append(asksForDefault(row.get(i), columns.get(i)));
+                values.append(asksForDefault(row.values.get(i), columns.get(i))).append(',');
             }
         }
-        values.append(',').append(place).append(")\n");
+        values.append(row.text);
     }
 
     /** As an expression. A NULL does, in a column that cannot hold it. */

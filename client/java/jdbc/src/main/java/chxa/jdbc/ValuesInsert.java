@@ -58,17 +58,26 @@ final class ValuesInsert {
         return tokens.skip(".") ? value + "." + tokens.takeUnquoted() : value;
     }
 
-    /** The text of each value of each row; null if the statement ends in anything else. */
-    List<List<String>> rows() {
-        List<List<String>> rows = new ArrayList<>();
+    static final class Row {
+        List<String> values;
+        /** From behind its opening bracket up to the next row. */
+        String text;
+    }
+
+    /** Returns null if the statement ends in anything but rows. */
+    List<Row> rows() {
+        List<Row> rows = new ArrayList<>();
         Tokens tokens = new Tokens(sql, rowsBegin);
         while (tokens.is("(")) {
-            List<String> row = elements(tokens);
-            if (row == null) {
+            int begin = tokens.end();
+            Row row = new Row();
+            row.values = elements(tokens);
+            if (row.values == null) {
                 return null;
             }
-            rows.add(row);
             tokens.skip(",");
+            row.text = sql.substring(begin, tokens.begin());
+            rows.add(row);
         }
         tokens.skip(";");
         return tokens.atEnd() ? rows : null;
