@@ -26,10 +26,10 @@
 
 enum {
     CH_BAD_ARGUMENTS = 36,
-    CH_UNKNOWN_SETTING = 115,
     CH_SESSION_NOT_FOUND = 372,
     CH_SESSION_IS_LOCKED = 373,
     CH_INVALID_SESSION_TIMEOUT = 374,
+    CH_INVALID_TRANSACTION = 649,
 };
 
 struct ask {
@@ -346,6 +346,10 @@ static bool read_failure(const struct session_entry *entry, const struct ch_answ
     else if (ch_code == CH_SESSION_NOT_FOUND || ch_code == CH_INVALID_SESSION_TIMEOUT ||
              ch_code == CH_BAD_ARGUMENTS || entry->state == ENTRY_CLOSES)
         error_set(error, CHXA_E_CLICKHOUSE_REJECTED, "%s", text);
+    else if (ch_code == CH_INVALID_TRANSACTION)
+        error_set(error, CHXA_E_SETTING_REFUSED,
+                  "the session has a transaction of ClickHouse's own, which a write cannot join: "
+                  "end it with ROLLBACK, or write in another session");
     else if (entry->lifts)
         error_set(error, CHXA_E_SETTING_REFUSED,
                   "cannot read the %s of user %s: change it so that this user can select all of "

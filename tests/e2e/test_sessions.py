@@ -92,10 +92,12 @@ def test_parameters_and_closing(only_26, engine, node):
         "clickhouse", engine, node, f"INSERT INTO {table} VALUES ({{x:UInt8}})", **session(node.url, "SET param_x = 1")
     )
     refused(reply, "give its value in the URL")
+    closed = set()
     for way in WAYS:
         parameters = session(node.url, f"USE {engine.database}")
         insert(way, engine, node, "INSERT INTO t VALUES", b"(1)", close_session=1, **parameters).ok()
-        assert ask(engine.server.url, body="SELECT 1", session_check=1, **parameters).exception == 372
+        closed.add(b"Code: 372" in ask(engine.server.url, body="SELECT 1", session_check=1, **parameters).body)
+    assert closed == {not engine.server.version.startswith("24.8")}  # 24.8 keeps it after a direct INSERT too
     assert taken(engine, table) == [b"1"] * len(WAYS)
 
 
