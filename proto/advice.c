@@ -268,6 +268,40 @@ static void advise_prepared(FILE *why, FILE *next, const json_t *record, const j
     fputs("): " DECIDE, next);
 }
 
+/* The start of a sentence, or "". A hazard may mean that the store has forgotten a commit. */
+static const char *nothing_visible(const json_t *record)
+{
+    return advice_is(record, "Prepared") && !strstr(member_text(record, "reason"), "hazard")
+               ? "nothing of it is visible yet; "
+               : "";
+}
+
+bool advice_may_be_committed(const json_t *record)
+{
+    const char *reason = member_text(record, "reason");
+    return (advice_is(record, "Initialized") || advice_is(record, "Prepared")) &&
+           (strstr(reason, ADVICE_FOLDER_GONE) || strstr(reason, ADVICE_FORGOTTEN));
+}
+
+/* Undecided, but it may have been committed. */
+static void advise_folder_gone(FILE *why, FILE *next, const json_t *record)
+{
+    const char *xid = member_text(record, "xid");
+    fputs(member_text(record, "reason"), why);
+    fputs("if its disk is missing, bring that back. Otherwise look for its rows in its tables. ",
+          next);
+    if (advice_is(record, "Prepared")) {
+        fputs("If they are there, record the commit:\n", next);
+        if (!member_true(record, "blocked"))
+            fprintf(next, "chxa commit %s%s\n", chxa_dashes(xid), xid);
+        put_command(next, "resolve", xid, "--discard --reason TEXT");
+        fputs("\nIf not:\n", next);
+    } else {
+        fputs("If they are there, keep its client from writing them again. Then:\n", next);
+    }
+    put_command(next, "rollback", xid, "--reason TEXT");
+}
+
 /* A commit was requested, but is blocked. */
 static void advise_blocked(FILE *why, FILE *next, const json_t *record)
 {
@@ -276,8 +310,7 @@ static void advise_blocked(FILE *why, FILE *next, const json_t *record)
     fprintf(next,
             "%sfix what the reason says. The commit then continues by itself. To try at once:\n"
             "chxa commit %s%s\n",
-            advice_is(record, "Prepared") ? "nothing of it is visible yet; " : "", chxa_dashes(xid),
-            xid);
+            nothing_visible(record), chxa_dashes(xid), xid);
     if (advice_converts(record)) {
         fputs("If the table stays as it is now:\n", next);
         put_command(next, "resolve", xid, "--convert");
@@ -336,6 +369,11 @@ static void advise_finished(FILE *why, FILE *next, const json_t *record)
         fputs(reason, why);
         return;
     }
+    if (advice_is(record, "Aborted")) {
+        fputs(reason, why);
+        fputs("look in its tables before anybody writes its rows again", next);
+        return;
+    }
     bool is_unknown = strcmp(heuristic, "hazard") == 0;
     fprintf(why, "heuristic end (%s): %s. %s", heuristic,
             is_unknown ? "rows may be missing" : "an operator gave rows up", reason);
@@ -372,8 +410,7 @@ static void advise_lost_member(FILE *why, FILE *next, const json_t *record, cons
         fputs(advice_obstacle(record), why);
     else
         fprintf(why, "node %s of shard %s is down", node, advice_shards(shards, line));
-    fprintf(next, "%sstart node %s again: %s. It has ",
-            advice_is(record, "Prepared") ? "nothing of it is visible yet; " : "", node,
+    fprintf(next, "%sstart node %s again: %s. It has ", nothing_visible(record), node,
             is_asked ? "the commit then continues by itself" : "a commit needs it");
     put_rows(next, line);
     fputs(" of this transaction on its disk. Only if that disk is lost for good, see:\n", next);
@@ -394,6 +431,10 @@ static void advise(json_t *record, const json_t *sink)
         advise_lost_member(why, next, record, missing);
     else if (*member_text(record, "parent") && !member_true(record, "blocked"))
         advise_branch(why, next, record);
+    else if (advice_may_be_committed(record) && !*member_text(record, "parent") &&
+             !(advice_is(record, "Prepared") &&
+               strstr(member_text(record, "reason"), ADVICE_FORGOTTEN)))
+        advise_folder_gone(why, next, record);
     else if (member_true(record, "blocked") && !member_true(record, "discarding"))
         advise_blocked(why, next, record);
     else if (advice_is(record, "Prepared") && *advice_obstacle(record) == '\0')

@@ -66,4 +66,10 @@ bool advice_node_idle(const json_t *waiting);
  * rollback, because their records no longer show that. */
 char *advice_given_up(const json_t *records);
 
+/* How a node's reasons begin if the store may have forgotten a commit. */
+#define ADVICE_FOLDER_GONE "hazard: its folder and journal are gone"
+#define ADVICE_FORGOTTEN   "hazard: the store has forgotten that its commit was decided"
+/* True for an undecided transaction with such a reason. */
+bool advice_may_be_committed(const json_t *record);
+
 #endif

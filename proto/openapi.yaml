@@ -284,7 +284,19 @@ paths:
       tags: [transactions]
       operationId: rollback
       summary: Remove what was staged
-      requestBody: {$ref: "#/components/requestBodies/Reason"}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                reason: {type: string, minLength: 1, maxLength: 1024}
+                checked:
+                  type: boolean
+                  description: >-
+                    A person has looked in its tables. Ends a transaction that may have been committed before the store was
+                    restored, as `hazard`. Without it, such a rollback gets `WRONG_STATE`.
       responses:
         "200": {$ref: "#/components/responses/Finished"}
         "202": {$ref: "#/components/responses/Pending"}
@@ -955,14 +967,15 @@ components:
           description: That user's IP address.
         blocked:
           type: boolean
-          description: Something blocks its commit; `reason` says what. If it is Prepared, nothing of it is visible.
+          description: Something blocks its commit; `reason` says what. If it is Prepared, nothing of it is visible, unless that names a hazard.
         heuristic:
           type: string
           enum: [rolled_back, mixed, hazard]
           nullable: true
           description: >-
             An operator ended it, and not all of its rows are in their tables: none (`rolled_back`), some (`mixed`), or
-            unknown, because its owner or a table was lost (`hazard`).
+            unknown, because its owner or a table was lost (`hazard`). An Aborted one with `hazard` may have been committed
+            before the store was restored.
         abandoned_by:
           type: string
           nullable: true

@@ -100,13 +100,16 @@ static int judge_txn(struct recovery *recovery, const json_t *txn, struct chxa_e
         return add_owner(recovery, cx_json_text(txn, "owner_url")) ? 0 : cx_no_memory(error);
     enum chxa_txn_state state = cx_state_from_name(cx_json_text(txn, "state"));
     bool too_late = !commits && code == CHXA_ERR_WRONG_STATE && state == CHXA_STATE_COMMITTED;
-    bool ends =
-        !commits && !too_late && (code == CHXA_ERR_WRONG_STATE || code == CHXA_ERR_TXN_NOT_FOUND);
+    /* The node does not know whether it was committed: a person must look. */
+    bool in_doubt = !commits && code == CHXA_ERR_WRONG_STATE &&
+                    (state == CHXA_STATE_INITIALIZED || state == CHXA_STATE_PREPARED);
+    bool ends = !commits && !too_late && !in_doubt &&
+                (code == CHXA_ERR_WRONG_STATE || code == CHXA_ERR_TXN_NOT_FOUND);
     if (ends || json_is_true(json_object_get(detail, "retryable")))
         return 0; /* the next pass retries it */
     if (too_late)
         cx_fail(error, code, "%s is committed, but was to be rolled back", xid);
-    else if (code == CHXA_ERR_WRONG_STATE)
+    else if (code == CHXA_ERR_WRONG_STATE && !in_doubt)
         cx_fail(error, CHXA_ERR_ROLLED_BACK, "%s is %s, but was to be committed", xid,
                 chxa_state_name(state));
     else

@@ -186,6 +186,8 @@ static int finish(struct tool *tool, const json_t *record, const char *action, c
     const char *sentence =
         rc == TOOL_OK && tool->options->dry_run
             ? tool_printf("would %s it; it is %s now", action, state)
+        : rc == TOOL_OK && tool->command == TOOL_CMD_rollback && *heuristic
+            ? "ended as hazard: its rows may be in their tables"
         : rc == TOOL_OK && done[tool->command] ? done[tool->command]
         : rc == TOOL_OK                        ? tool_printf("%s: it is %s now", action, state)
         : error.http_status == 202
@@ -212,7 +214,10 @@ static int end_one(struct tool *tool, const char *xid)
     if (record == NULL)
         return rc;
     const char *what = NULL; /* describes what would be lost */
-    if (tool->command == TOOL_CMD_rollback && advice_is(record, "Prepared"))
+    bool checked = tool->command == TOOL_CMD_rollback && advice_may_be_committed(record);
+    if (checked)
+        what = "it may have been committed, and its client will write its rows again";
+    else if (tool->command == TOOL_CMD_rollback && advice_is(record, "Prepared"))
         what = "its client relies on these rows";
     else if (options->discard)
         what = "the rows that cannot be attached are given up";
@@ -229,6 +234,8 @@ static int end_one(struct tool *tool, const char *xid)
     json_t *body = tool_keep_json(json_pack("{s:s*}", "reason", options->reason));
     if (tool->command == TOOL_CMD_resolve)
         json_object_set_new(body, "action", json_string(action));
+    if (checked)
+        json_object_set_new(body, "checked", json_true());
     if (options->dry_run)
         json_object_set_new(body, "dry_run", json_true());
     return finish(tool, record, action, body);

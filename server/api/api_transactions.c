@@ -114,8 +114,12 @@ void api_commit(struct api_call *call)
 
 void api_rollback(struct api_call *call)
 {
-    coord_finish(call->api->coord, call->caller, call->xid, TXN_ROLLBACK, call->reason, call->meta,
-                 call->wait_ms, api_answered, call);
+    const json_t *checked = json_object_get(call->body, "checked");
+    if (checked && !json_is_boolean(checked))
+        api_answer_error(call, CHXA_E_INVALID_REQUEST, "checked must be true or false");
+    else
+        coord_rollback(call->api->coord, call->caller, call->xid, call->reason,
+                       json_is_true(checked), call->wait_ms, api_answered, call);
 }
 
 /* ---- get, forget ---- */

@@ -167,6 +167,18 @@ char *table_schema_add_folder(const char *schema, uint64_t inode)
                       behind);
 }
 
+char *table_schema_take_folder(const char *staged, const char *now)
+{
+    json_t *before = json_loads(staged, 0, NULL), *after = json_loads(now, 0, NULL);
+    json_t *folder = json_object_get(after, "folder");
+    char *text = json_object_get(before, "folder") && json_object_set(before, "folder", folder) == 0
+                     ? mem_made(json_dumps(before, JSON_COMPACT))
+                     : mem_strdup(staged);
+    json_decref(before);
+    json_decref(after);
+    return text;
+}
+
 char *table_schema_add_route(const char *schema, const char *fingerprint)
 {
     return mem_printf("{\"route\":\"%s\",%s", fingerprint, schema + 1);

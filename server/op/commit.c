@@ -11,7 +11,8 @@
  *   - Committing only moves forward. No step leads to Aborting.
  *   - After the decision, a blocked table does not hold up the other tables.
  *   - A part is attached at most once. Before each ATTACH we know that none of our ALTERs is
- *     running, and where every part is (part_todo). A part is identified by its directory's inode.
+ *     running, and where every part is (part_todo). A part is identified by its directory's inode;
+ *     a staged one that was copied, by its checksums.
  *   - ClickHouse only gets clones. The staged parts stay until Committed is recorded.
  *   - Committed is recorded only when every part is accounted for: durably in its table and done in
  *     the journal, or given up by an operator. A missing part or journal proves nothing.
@@ -37,6 +38,7 @@
 #include "op/commit_moved.h"
 #include "op/commit_private.h"
 
+#include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
@@ -85,7 +87,8 @@ static const struct op_step commit_steps[] = {
 
 OP_KIND(commit);
 
-#define ALTER_BYTES_MAX 100000u /* length of one ALTER, well below max_query_size */
+#define ALTER_BYTES_MAX 100000u  /* length of one ALTER, well below max_query_size */
+#define LONG_US         5000000u /* nobody restores a disk and restarts ClickHouse in less */
 #define CLEAR_TRIES     3u
 #define CLEAR_RETRY_MS  20u
 
@@ -93,6 +96,7 @@ static void start(struct txn *txn, bool recovering, bool checks)
 {
     struct commit *commit = mem_alloc(sizeof *commit);
     commit->checks = checks;
+    commit->one_phase = txn->record.state == CHXA_INITIALIZED;
     commit->obey = txn->record.state == CHXA_COMMITTED;
     commit->epoch = store_epoch(txn->coord->store);
     txn->op = &commit->op;
@@ -167,7 +171,7 @@ static void read_tables(struct commit *commit)
         table->unsure = txn->record.state != CHXA_PREPARED && txn->record.state != CHXA_INITIALIZED;
         /* A store that was set back may have forgotten the decision. */
         table->unsent = !table->unsure && !txn->coord->set_back &&
-                        txn->record.created_ms >= txn->coord->history_ms;
+                        txn->record.created_ms >= txn->coord->history_ms && !txn->doubt;
         commit_take_converted(commit, table);
     }
     free(targets);
@@ -260,6 +264,19 @@ static bool is_set_read_only(const struct ch_table *table, struct error *error)
     return is_set && ch_table_check_writable(table, error) != 0;
 }
 
+static void copy_work(struct op *op)
+{
+    ((struct commit *)op)->is_copy = staged_is_copy(&op->txn->record);
+}
+
+static void copy_known(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    commit->copy_known = true;
+    op->txn->copied = commit->is_copy;
+    op_goto(op, commit_check);
+}
+
 static void commit_checked(void *arg, int code, struct error *error, struct ch_table *found)
 {
     struct commit *commit = arg;
@@ -289,6 +306,11 @@ static void commit_checked(void *arg, int code, struct error *error, struct ch_t
         return;
     }
     table->refused = txn_check_schema(op->txn, table->target, found, &op->error) != 0;
+    if (table->refused && !commit->copy_known && !op->txn->copied &&
+        !table_schema_same_table(table->target->schema, found->schema)) {
+        op_blocking(op, copy_work, copy_known); /* it may be the same table in a copied folder */
+        return;
+    }
     if (commit->overtaken && table->refused)
         commit_tell_overtaken(commit);
     commit->overtaken = false;
@@ -368,8 +390,14 @@ static void read_places(struct op *op, const size_t *indexes, size_t n)
                                      target->n_roots, places, &op->work_error);
     for (size_t i = 0; op->work_code == 0 && i < n; i++) {
         struct commit_part *part = &table->parts[indexes ? indexes[i] : i];
+        if (part->fate == FATE_SURE && part->place.note.done && !places[i].note.done)
+            part->fate = FATE_OPEN; /* the disk has gone back */
         part_place_clear(&part->place);
         part->place = places[i];
+        if (places[i].copy) {
+            part->part.inode = places[i].copy;
+            part->copied = true;
+        }
         plan_part(table, part);
     }
     free(places);
@@ -847,12 +875,51 @@ static void amend_outcome(struct op *op, struct chxa_record *record)
     commit_outcome_of_branches((const struct commit *)op, record);
 }
 
-static void commit_record(struct op *op)
+static void store_outcome(struct op *op)
 {
     const struct commit *commit = (const struct commit *)op;
     txn_store_amended(op, CHXA_COMMITTED,
                       commit->unexplained ? commit->unexplained : commit->remark, false,
                       amend_outcome, commit_recorded);
+}
+
+static void recall_work(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    commit->forgotten = false;
+    for (size_t at = 0; at < commit->n_tables; at++) {
+        const struct commit_table *table = &commit->tables[at];
+        uint64_t *numbers = mem_array(table->n_parts, sizeof *numbers);
+        for (size_t disk = 0; disk < table->target->n_roots; disk++) {
+            size_t n = 0;
+            for (size_t i = 0; i < table->n_parts; i++)
+                if (table->parts[i].part.disk == disk && table->parts[i].place.note.done)
+                    numbers[n++] = table->parts[i].part.number;
+            if (n && staged_forgot_done(table->target->roots[disk], op->xid, numbers, n))
+                commit->forgotten = true;
+        }
+        free(numbers);
+    }
+}
+
+static void recalled(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    if (!commit->forgotten) {
+        store_outcome(op);
+        return;
+    }
+    log_warn("the disk has forgotten attached parts: the commit starts over", "xid=%s", op->xid);
+    commit_restart(commit);
+}
+
+/* While a commit waits, its disk may be restored. The journal then knows better than we do. */
+static void commit_record(struct op *op)
+{
+    if (((struct commit *)op)->next_ms || clock_monotonic_us() - op->started_us > LONG_US)
+        op_blocking(op, recall_work, recalled);
+    else
+        store_outcome(op);
 }
 
 /* ---- clear ---- */

@@ -26,6 +26,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "op/promise.h"
+#include "op/set_back.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
@@ -86,6 +87,9 @@ void commit_restart(struct commit *commit)
         op_goto(op, commit_clear);
     else if (commit_is_decided(commit))
         op_goto(op, commit_quiet);
+    else if (record->state == CHXA_INITIALIZED && (!commit->one_phase || op->txn->doubt))
+        op_fail(op, CHXA_E_STORE_UNKNOWN, /* the writes are in the journal, which recovery reads */
+                "the store has gone back to before the prepare: send the request again");
     else if (record->state == CHXA_PREPARED || record->state == CHXA_INITIALIZED)
         op_goto(op, commit_check);
     else
@@ -343,6 +347,8 @@ static char *whole_reason(const struct commit *commit)
 {
     struct buf text = {0};
     size_t n = 0;
+    if (set_back_reason(commit->op.txn))
+        buf_printf(&text, "%s; ", set_back_reason(commit->op.txn));
     for (size_t i = 0; i < commit->n_tables; i++) {
         if (commit->tables[i].trouble.code == 0)
             continue;
@@ -360,6 +366,7 @@ void commit_forget_troubles(struct commit *commit)
 {
     txn_note(commit->op.txn, NULL);
     error_clear(&commit->trouble);
+    commit->copy_known = false;
     for (size_t i = 0; i < commit->n_tables; i++) {
         error_clear(&commit->tables[i].trouble);
         for (size_t j = 0; j < commit->tables[i].n_parts; j++)
@@ -378,7 +385,9 @@ static void blocked_told(struct commit *commit)
     bool decided = commit_is_decided(commit);
     error_set(&blocked, CHXA_E_BLOCKED,
               decided ? "the commit is decided but blocked: %s"
-                      : "the commit is blocked, and nothing of it is visible: %s",
+              : strstr(commit->block, "hazard")
+                  ? "the commit is blocked: %s"
+                  : "the commit is blocked, and nothing of it is visible: %s",
               commit->block);
     txn_answer_error(txn, TXN_COMMIT, &blocked);
     error_clear(&blocked);

@@ -27,7 +27,8 @@ struct commit_part {
     enum part_fate fate;
     struct replica_trace trace; /* kept until the lists are read, which must happen after it */
     struct part_room room;      /* where a plain table may have it by now */
-    bool shared;                /* after a reboot: another folder of that table has its files */
+    bool shared;                /* after a reboot: its files have other links */
+    bool copied;                /* what is staged is a copy; part.inode is the copy's */
     bool hopeless;              /* this attempt showed that the part cannot be attached */
 };
 
@@ -55,6 +56,7 @@ struct commit_table {
 struct commit {
     struct op op;
     bool obey;      /* abandoned while this node was down: attach nothing, set the parts aside */
+    bool one_phase; /* it has started from Initialized */
     bool checks;    /* for a branch's root: run the first pass only, and change nothing */
     uint64_t epoch; /* the node's epoch when the record was read; reread it if that changes */
     struct commit_table *tables;
@@ -62,16 +64,16 @@ struct commit {
     size_t next_ahead, n_ahead; /* the next table to load ahead, and those that are being loaded */
     size_t *chunk; /* the parts of the current ALTER, as indexes into the table's parts */
     size_t n_chunk;
-    struct error rejection; /* ClickHouse's error for that ALTER */
-    struct error doubt;     /* why clones are still in doubt after "confirm" */
-    bool passing;           /* the rejection is transient: ClickHouse lost its ZooKeeper */
-    bool one_by_one;        /* attach parts singly, to find out which one to discard */
-    uint64_t uptime_ms;     /* ClickHouse's, at "confirm" */
-    uint64_t lifetime_ms;   /* the table's old_parts_lifetime, at "confirm" */
-    bool recheck;           /* after "settle", check the table before the next ALTER */
-    bool explained;         /* "explain" has run */
-    char *unexplained;      /* what it found, or NULL */
-    struct error trouble;   /* why the commit is blocked, besides its tables' reasons */
+    struct error rejection;   /* ClickHouse's error for that ALTER */
+    struct error doubt;       /* why clones are still in doubt after "confirm" */
+    bool passing;             /* the rejection is transient: ClickHouse lost its ZooKeeper */
+    bool one_by_one;          /* attach parts singly, to find out which one to discard */
+    bool copy_known, is_copy; /* this attempt has looked whether the staged parts are copies */
+    bool forgotten;           /* at "record": the journal lacks parts that it had as done */
+    bool recheck;             /* after "settle", check the table before the next ALTER */
+    bool explained;           /* "explain" has run */
+    char *unexplained;        /* what it found, or NULL */
+    struct error trouble;     /* why the commit is blocked, besides its tables' reasons */
     bool overtaken;   /* the table was altered between the last check and the end of the ATTACH */
     char *remark;     /* stored with the outcome if that ALTER does not fit the parts */
     unsigned blocks;  /* failed attempts in a row */

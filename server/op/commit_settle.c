@@ -19,6 +19,10 @@
 
 void commit_give_verdict(struct commit_part *part, enum verdict verdict, struct tally *tallies)
 {
+    /* In a copied folder the clone has another inode, so we may have overlooked it. */
+    const struct staged_note *note = &part->place.note;
+    if (verdict == VERDICT_AGAIN && part->copied && note->sent && (note->plain || !note->hash[0]))
+        verdict = VERDICT_UNKNOWN;
     part->fate = verdict == VERDICT_ATTACHED ? FATE_SURE
                  : verdict == VERDICT_AGAIN  ? FATE_AGAIN
                  : verdict == VERDICT_ANEW   ? FATE_ANEW
@@ -173,6 +177,8 @@ static int take_back(const struct commit *commit, const struct commit_part *part
     if (part->place.waits)
         code = staged_move_back(root, commit->op.xid, &part->part, table->paths[part->part.disk],
                                 part->place.waits, error);
+    else if (part->copied)
+        code = detached_remove_copy(table->paths[part->part.disk], &part->part, error);
     if (code == 0 && (part->place.waits == NULL || part->fate == FATE_ANEW))
         code = staged_note_back(root, commit->op.xid, &part->part, part->fate == FATE_ANEW, fsync,
                                 error);

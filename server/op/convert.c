@@ -362,6 +362,8 @@ static void look_work(struct op *op)
             op->work_code =
                 error_set(&op->work_error, CHXA_E_BLOCKED, "the staged part %s is missing on disk",
                           convert->parts[i].name);
+        if (places[i].copy)
+            convert->parts[i].inode = places[i].copy;
         convert->parts[n++] = convert->parts[i];
     }
     for (size_t i = 0; i < convert->n_parts; i++)

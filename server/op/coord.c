@@ -11,6 +11,7 @@
 #include "base/metrics.h"
 #include "base/record_branch.h"
 #include "ch/merge_wake.h"
+#include "ch/table_schema.h"
 #include "op/batch.h"
 #include "op/branch.h"
 #include "op/peers.h"
@@ -169,7 +170,7 @@ static void sweep(uv_timer_t *timer)
             txn_pump(txn);
             continue;
         }
-        if (txn->noted || txn_next(txn->record.state, TXN_EXPIRE).verdict != TXN_GO)
+        if (txn->noted || txn->doubt || txn_next(txn->record.state, TXN_EXPIRE).verdict != TXN_GO)
             continue;
         const char *why = expired(txn, now_ms);
         if (why)
@@ -313,6 +314,7 @@ void coord_store_event(void *arg, enum store_event event, const char *detail)
         if (coord->peers)
             peers_store_ready(coord->peers);
         recover_again(coord);
+        wake_all(coord); /* a commit that sleeps must reread its record, too */
         break;
     }
     case STORE_LOST: {
@@ -668,8 +670,11 @@ int txn_check_schema(const struct txn *txn, const struct chxa_target *target,
         if (staged->schema == NULL || !target_equal(staged, target))
             continue;
         char *why = NULL;
-        if (!table_schema_compatible_on(txn->coord->caps.version, staged->schema, now->schema,
-                                        &why)) {
+        char *copied = txn->copied ? table_schema_take_folder(staged->schema, now->schema) : NULL;
+        bool fits = table_schema_compatible_on(txn->coord->caps.version,
+                                               copied ? copied : staged->schema, now->schema, &why);
+        free(copied);
+        if (!fits) {
             error_set(error, CHXA_E_SCHEMA_CHANGED, "%s.%s was altered after rows were staged: %s",
                       target->database, target->table, why);
             free(why);

@@ -98,6 +98,11 @@ struct coord_begin {
 };
 void coord_begin(struct coord *coord, const char *xid, const struct coord_begin *params,
                  coord_cb *done, void *arg);
+/* coord_finish with TXN_ROLLBACK. checked: a person has looked in its tables, so it ends although it
+ * may have been committed (set_back.h). */
+void coord_rollback(struct coord *coord, struct access_caller *caller, const char *xid,
+                    const char *reason, bool checked, uint64_t wait_ms, coord_cb *done, void *arg);
+
 /* event: TXN_PREPARE, TXN_COMMIT or TXN_ROLLBACK.
  * reason: stored if this request decides the commit or rollback; or NULL.
  * meta: JSON that replaces the record's meta in a prepare or a one-phase commit; or NULL. A replay,

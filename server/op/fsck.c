@@ -15,6 +15,7 @@
 #include "base/record_branch.h"
 #include "ch/ch_ask.h"
 #include "op/peers.h"
+#include "proto/advice.h"
 #include "proto/member.h"
 #include "proto/text.h"
 #include "sql/sql.h"
@@ -281,8 +282,10 @@ static void tell_missing(struct fsck *fsck, const struct chxa_record *record,
                    (unsigned long long)part->number),
         mem_printf("part %s of %s.%s (%llu rows) is missing", part->name, write->target.database,
                    write->target.table, (unsigned long long)part->rows),
-        mem_strdup(committing
-                       ? "put it back. If it is lost for good: " READ_ON "5"
+        mem_strdup(committing ? "put it back. If it is lost for good: " READ_ON "5"
+                   : record->reason && strstr(record->reason, ADVICE_FOLDER_GONE)
+                       ? "put it back. If you cannot, see operations.md, \"The store was restored "
+                         "from an old backup\""
                        : "put it back. If it is lost for good, the client rolls the transaction "
                          "back and writes the rows again"));
 }
@@ -351,8 +354,10 @@ static void compare_blocked(struct fsck *fsck, const struct chxa_record *record)
     tell_about(fsck, record, "blocked",
                decided ? "the commit is decided but cannot finish. chxad retries it; the rows "
                          "that are not attached yet are still staged"
-                       : "the commit was requested but cannot start. Nothing of it is visible, "
-                         "and chxad retries it",
+               : record->reason && strstr(record->reason, "hazard")
+                   ? "the commit was requested but cannot start, and chxad retries it"
+                   : "the commit was requested but cannot start. Nothing of it is visible, "
+                     "and chxad retries it",
                NULL, NULL, mem_strdup(record->reason ? record->reason : "blocked"),
                mem_printf("fix what the reason says, then: chxa commit %s%s. If it "
                           "cannot be fixed: " READ_ON "5",
@@ -478,16 +483,18 @@ static void tell_newer(struct fsck *fsck, const struct staging_folder *folder)
 
 static void tell_set_aside(struct fsck *fsck, const struct staging_folder *folder)
 {
-    struct fsck_finding *finding =
-        tell(fsck, "set_aside",
-             "rows that an operator gave up or converted, or whose record the store has lost. "
-             "They will not be attached",
-             NULL, area_path(folder),
-             mem_printf("%zu parts set aside, %llu bytes", folder->n_items,
-                        (unsigned long long)folder->bytes),
-             mem_printf("if these rows were written again, chxa clear %s removes them for good. "
-                        "Only if not: chxa restore %s makes them a prepared transaction again",
-                        folder->name, folder->name));
+    const char *node = fsck->op.coord->config->node;
+    struct fsck_finding *finding = tell(
+        fsck, "set_aside",
+        "rows that an operator gave up or converted, or whose record the store has lost. "
+        "They will not be attached",
+        NULL, area_path(folder),
+        mem_printf("%zu parts set aside, %llu bytes", folder->n_items,
+                   (unsigned long long)folder->bytes),
+        mem_printf("if these rows were written again, chxa clear %s --node %s removes them for "
+                   "good. Only if not: chxa restore %s --node %s makes them a prepared "
+                   "transaction again",
+                   folder->name, node, folder->name, node));
     if (finding == NULL)
         return;
     int64_t age_ms = clock_wall_ms() - folder->modified_ms;

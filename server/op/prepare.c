@@ -453,13 +453,14 @@ static void sync_work(struct op *op)
     op->work_code =
         part_places_read(op->xid, prepare->parts, prepare->n_parts, prepare->table_paths,
                          target->roots, target->n_roots, places, &op->work_error);
+    /* A copy of an open transaction may lack its later writes. */
     for (size_t i = 0; op->work_code == 0 && i < prepare->n_parts; i++)
-        if (!places[i].staged)
-            op->work_code = error_set(&op->work_error, CHXA_E_PARTS_LOST,
-                                      "the staged part %llu of %s.%s is missing on disk: roll back "
-                                      "and write the rows again",
-                                      (unsigned long long)prepare->parts[i].number,
-                                      target->database, target->table);
+        if (!places[i].staged || (places[i].copy && !prepare->again))
+            op->work_code = error_set(
+                &op->work_error, CHXA_E_PARTS_LOST,
+                "the staged part %llu of %s.%s is %s: roll back and write the rows again",
+                (unsigned long long)prepare->parts[i].number, target->database, target->table,
+                places[i].copy ? "a copy from before the prepare" : "missing on disk");
     if (op->work_code == 0 && !prepare->noted) {
         op->work_code = restore_note(op->txn, *encoded, &op->work_error);
         prepare->noted = op->work_code == 0;

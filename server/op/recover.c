@@ -15,6 +15,7 @@
  */
 #include "op/peers.h"
 #include "op/promise.h"
+#include "op/set_back.h"
 #include "op/stated.h"
 #include "op/txn.h"
 #include "op/upgrade.h"
@@ -33,6 +34,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define PAGE         1000u
 #define GETS_AT_ONCE 64u
@@ -44,6 +46,8 @@ struct folder { /* a staging folder without an open transaction, or one in lost/
     char *root, *name;
     char *xid; /* NULL: unknown */
     bool in_lost;
+    bool decided;      /* its journal shows a commit */
+    bool came_back;    /* "clean" has moved it back from lost/ */
     char *newer;       /* the message if it is of a newer format */
     char *request;     /* a commit that got 202 (promise.h), or NULL */
     char *promises[2]; /* in lost/: open transactions that may need it (restore_text), or NULL */
@@ -72,6 +76,10 @@ struct recover {
     size_t n_unread;
     struct folder *folders;
     size_t n_folders, next_folder, n_cleaned;
+    int64_t touched_ms; /* see set_back_survey */
+    bool went_back;     /* the store did, as more than a folder without a record shows */
+    bool relocks;       /* the store has changed under this process */
+    bool surveyed;
     char *databases; /* the mirror databases in ClickHouse, one per line */
 };
 
@@ -122,9 +130,13 @@ void recover_again(struct coord *coord)
     coord->recovery = &recover->op;
     coord->recovered = false;
     coord_set_not_ready(coord, "recovering");
+    recover->relocks = coord->n_roots && coord->setbacks != store_setbacks(coord->store);
+    coord->setbacks = store_setbacks(coord->store);
     /* If only the store was down, the facts about ClickHouse and its disks are still valid. */
     op_start(&recover->op, &recover_kind, coord, NULL,
-             coord->n_roots ? recover_history : recover_probe);
+             recover->relocks ? recover_lock
+             : coord->n_roots ? recover_history
+                              : recover_probe);
 }
 
 /* On an error, reports it as the not-ready reason, schedules a retry, and returns true. */
@@ -216,7 +228,7 @@ static void locked(struct op *op)
         log_warn("this is not the store of the last start: it does not know the finished "
                  "transactions and checkpoints of that one",
                  "store=%s", op->coord->config->store);
-    op_next(op);
+    op_goto(op, ((struct recover *)op)->relocks ? recover_history : recover_views);
 }
 
 static void recover_lock(struct op *op)
@@ -224,6 +236,12 @@ static void recover_lock(struct op *op)
     struct coord *coord = op->coord;
     if (coord->locks == NULL)
         coord->locks = mem_array(coord->n_roots, sizeof *coord->locks);
+    if (((struct recover *)op)->relocks &&
+        op->tries == 1) { /* the owner files must judge it anew */
+        while (coord->n_locks)
+            close(coord->locks[--coord->n_locks]);
+        coord->history = (struct staging_history){.records_lost = true};
+    }
     op_blocking(op, lock_work, locked);
 }
 
@@ -585,6 +603,8 @@ static void folders_work(struct op *op)
                                 .name = mem_strdup(found->name),
                                 .xid = mem_strdup(found->xid),
                                 .newer = mem_strdup(found->newer),
+                                .decided = staged_was_decided(
+                                    found->root, found->kind == STAGING_SET_ASIDE, found->name),
                                 .in_lost = found->kind == STAGING_SET_ASIDE};
         /* Only an earlier process's: this one knows its own. */
         if (op->work_code == 0 && coord->noted_epoch == 0 && found->kind == STAGING_FOLDER &&
@@ -593,6 +613,7 @@ static void folders_work(struct op *op)
                                                 &recover->folders[recover->n_folders - 1].request,
                                                 &op->work_error);
     }
+    recover->touched_ms = survey.touched_ms;
     staging_survey_clear(&survey);
 }
 
@@ -628,6 +649,14 @@ static bool is_to_put_back(struct coord *coord, struct folder *folder)
     return folder->promises[0] || folder->promises[1];
 }
 
+static void take_folder(struct txn *txn, const struct folder *folder)
+{
+    if (txn->home == NULL)
+        txn->home = mem_strdup(folder->root); /* so that it is removed, even without writes */
+    if (folder->decided)
+        set_back_decided(txn);
+}
+
 static void folders_listed(struct op *op)
 {
     struct recover *recover = (struct recover *)op;
@@ -637,8 +666,8 @@ static void folders_listed(struct op *op)
     for (size_t i = 0; i < recover->n_folders; i++) {
         struct folder folder = recover->folders[i];
         struct txn *txn = folder.xid ? txn_find(op->coord, folder.xid) : NULL;
-        if (txn && txn->home == NULL && !folder.in_lost)
-            txn->home = mem_strdup(folder.root); /* so that it is removed, even without writes */
+        if (txn && !folder.in_lost)
+            take_folder(txn, &folder);
         if (txn && folder.request)
             mem_replace(&txn->request, folder.request);
         if (txn && folder.newer && !folder.in_lost)
@@ -653,6 +682,7 @@ static void folders_listed(struct op *op)
         folder_clear(&folder);
     }
     recover->n_folders = kept;
+    recover->went_back = op->coord->history.records_lost;
     op_next(op);
 }
 
@@ -744,24 +774,29 @@ static void recover_gap(struct op *op)
 
 /* ---- clean ---- */
 
-static int put_back(const struct folder *folder, struct error *error)
+static int put_back(struct folder *folder, struct error *error)
 {
     bool done = false;
     int code = 0;
     for (size_t i = 0; code == 0 && !done && i < 2; i++)
         if (folder->promises[i])
             code = restore_put_back(folder->root, folder->name, folder->promises[i], &done, error);
-    if (code == 0 && done)
+    folder->came_back = code == 0 && done;
+    if (folder->came_back)
         log_warn("rows of an open transaction put back from lost/",
                  "xid=%s folder=\"%s/chxa/lost/%s\"", folder->xid, folder->root, folder->name);
     return code;
 }
 
-static int clean_folder(const struct folder *folder, struct error *error)
+static int clean_folder(const struct coord *coord, const struct folder *folder, struct error *error)
 {
-    bool kept;
+    bool kept = true;
     const struct chxa_record *ended = folder->fate == FOLDER_ENDED ? &folder->ended : NULL;
-    int code = restore_put_away(folder->root, folder->xid, ended, &kept, error);
+    /* Without an owner file, the store is a new one: it has not dropped anything. */
+    int code = restore_note_unprepared(coord, folder->root, folder->xid, ended,
+                                       coord->history.nobodys ? 0 : coord->history_ms, error);
+    if (code == 0)
+        code = restore_put_away(folder->root, folder->xid, ended, &kept, error);
     if (code && kept && ended == NULL)
         return code; /* a new transaction with this xid would delete the rows */
     if (code)
@@ -789,11 +824,11 @@ static void clean_work(struct op *op)
 {
     struct recover *recover = (struct recover *)op;
     for (; recover->n_cleaned < recover->n_folders; recover->n_cleaned++) {
-        const struct folder *folder = &recover->folders[recover->n_cleaned];
+        struct folder *folder = &recover->folders[recover->n_cleaned];
         if (folder->in_lost)
             op->work_code = put_back(folder, &op->work_error);
         else if (folder->fate != FOLDER_NEEDED)
-            op->work_code = clean_folder(folder, &op->work_error);
+            op->work_code = clean_folder(op->coord, folder, &op->work_error);
         if (op->work_code)
             return;
     }
@@ -846,6 +881,7 @@ static void resume(struct op *op)
             txn->record.state == CHXA_INITIALIZED && txn->record.parent == NULL)
             prepare_again(txn);
         promise_resume(txn);
+        set_back_resume(txn);
         txn_pump(txn);
     }
     op_next(op);
@@ -868,7 +904,7 @@ static size_t abort_damaged(struct coord *coord)
     size_t n = 0;
     struct txn *txn;
     TAILQ_FOREACH (txn, &coord->txns, link) {
-        if (!txn->loaded || txn->newer || !txn_is_ours(txn) ||
+        if (!txn->loaded || txn->newer || txn->doubt || !txn_is_ours(txn) ||
             txn->record.state != CHXA_INITIALIZED || (!txn->record.has_writes && txn->home == NULL))
             continue;
         n++;
@@ -890,6 +926,27 @@ static void forget_unfinished_prepares(struct coord *coord)
             mem_replace(&txn->noted, NULL);
 }
 
+/* Returns true if it has found out that the store may have lost records. */
+static bool survey_doubts(struct recover *recover)
+{
+    struct coord *coord = recover->op.coord;
+    if (recover->surveyed)
+        return false;
+    recover->surveyed = true;
+    for (size_t i = 0; i < recover->n_folders; i++) {
+        const struct folder *folder = &recover->folders[i];
+        for (size_t j = 0; folder->came_back && j < 2; j++) {
+            char *xid = mem_printf("%s%s", folder->xid, j ? CHXA_TAIL_RESTORED : "");
+            struct txn *txn = folder->promises[j] ? txn_find(coord, xid) : NULL;
+            if (txn)
+                take_folder(txn, folder);
+            free(xid);
+        }
+    }
+    set_back_survey(coord, recover->went_back, recover->touched_ms);
+    return coord->history.records_lost;
+}
+
 /* The rollbacks must be stored before the owner file marks the reboot as handled. */
 static void recover_resume(struct op *op)
 {
@@ -898,6 +955,10 @@ static void recover_resume(struct op *op)
     if (store_epoch(coord->store) != epoch) { /* the loaded records are outdated */
         coord->recover_again = true;
         op_next(op);
+        return;
+    }
+    if (survey_doubts((struct recover *)op)) {
+        op_goto(op, recover_gap);
         return;
     }
     forget_unfinished_prepares(coord);

@@ -10,6 +10,7 @@
 #include "op/batch.h"
 #include "op/branch.h"
 #include "op/promise.h"
+#include "op/set_back.h"
 #include "op/stated.h"
 #include "op/txn.h"
 #include "store/store_settle.h"
@@ -436,7 +437,8 @@ static bool refuse_other_user(struct waiter *waiter)
 static bool refuse_at_once(struct waiter *waiter)
 {
     struct error error = {0};
-    if (branch_refuses(waiter, &error) == 0 && stated_check(waiter, &error) == 0)
+    if (branch_refuses(waiter, &error) == 0 && stated_check(waiter, &error) == 0 &&
+        set_back_check(waiter, &error) == 0)
         return false;
     waiter_answer_error(waiter, error.code, "%s", error_message(&error));
     error_clear(&error);

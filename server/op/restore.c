@@ -16,7 +16,8 @@
  *   The prepare adds the file "record" to a folder, and removal deletes that file first. So
  *   recovery need not know why a transaction is not open: a lost store, an old backup, or an
  *   operator. restore_put_away keeps all prepared rows that are in no table. The exception is a
- *   rolled-back transaction, even if a power cut brings its folder back.
+ *   rolled-back transaction, even if a power cut brings its folder back. A disk that went back to
+ *   before the prepare lacks that file; restore_note_unprepared makes it from the journal.
  *
  * State after a crash, by step. Repeating the request completes the restore.
  *   read … judge Unchanged.
@@ -224,7 +225,7 @@ int restore_put_away(const char *root, const char *xid, const struct chxa_record
      * removed. */
     if (code == 0 && text && ended && parse(text, &record) == 0) {
         bool is_same = record.created_ms == ended->created_ms; /* false: the xid was reused */
-        code = has_staged(root, name, &record, &keep, error);
+        code = staged_has_any(root, name, &record, &keep, error);
         if (is_same && ended->state == CHXA_ABORTED && !was_given_up(ended))
             keep = false;
         else if (code == 0 && keep && is_same && was_given_up(ended) && !was_given_up(&record) &&
@@ -253,7 +254,9 @@ static int is_folder_of(const char *root, const char *name, const struct chxa_re
     struct chxa_record own = {0};
     struct chxa_part *parts = record_parts(record, NULL, &n);
     int code = staged_record(root, true, name, &text, &is_there, error);
+    /* If the store has forgotten a conversion, these rows would come a second time. */
     *ret_is = code == 0 && text && n && parse(text, &own) == 0 &&
+              (own.converted_to == NULL || record->converted_to) &&
               record_names_part(&own, parts[0].number, parts[0].inode);
     chxa_record_clear(&own);
     free(parts);
@@ -519,6 +522,51 @@ static void stand_alone(struct chxa_record *record)
     }
 }
 
+static void sort_writes(struct chxa_record *record)
+{
+    for (size_t i = 1; i < record->n_writes; i++) {
+        struct chxa_write write = record->writes[i];
+        size_t at = i;
+        for (; at && record->writes[at - 1].seq > write.seq; at--)
+            record->writes[at] = record->writes[at - 1];
+        record->writes[at] = write;
+    }
+}
+
+int restore_note_unprepared(const struct coord *coord, const char *root, const char *xid,
+                            const struct chxa_record *ended, int64_t forgotten_ms,
+                            struct error *error)
+{
+    char name[STAGING_DIR_BYTES_MAX + 1], *text;
+    const char *home = NULL;
+    bool is_there, has = false;
+    struct chxa_record record = {.xid = mem_strdup(xid), .state = CHXA_INITIALIZED};
+    staging_dir_name(xid, name);
+    int code = staged_record(root, false, name, &text, &is_there, error);
+    if (code == 0 && text == NULL)
+        code = staged_writes_read(coord->roots, coord->n_roots, &record, &home, error);
+    bool is_same = ended && ended->created_ms == record.created_ms;
+    bool may_be_committed =
+        is_same ? ended->state == CHXA_COMMITTED : ended || record.created_ms < forgotten_ms;
+    for (size_t i = 0; code == 0 && home && may_be_committed && !has && i < coord->n_roots; i++)
+        code = has_staged(coord->roots[i], name, &record, &has, error);
+    if (code == 0 && has) {
+        record.owner = mem_strdup(coord->config->node);
+        record.owner_url = mem_strdup(coord->url);
+        record.op_id = mem_strdup("-");
+        record.user = mem_strdup(is_same ? ended->user : NULL);
+        sort_writes(&record);
+        stand_alone(&record);
+        text = restore_text(&record, NULL);
+        code = text ? staged_note_record(xid, coord->roots, coord->n_roots, text, true, error)
+                    : error_set(error, CHXA_E_INVALID_RECORD, "the writes of %s cannot be listed",
+                                xid);
+    }
+    chxa_record_clear(&record);
+    free(text);
+    return code;
+}
+
 /* Turns the saved record into the one to create. */
 static void begin_anew(struct restore *restore)
 {
@@ -564,6 +612,9 @@ static void judge_record(struct restore *restore, struct chxa_record *record, in
         restore->record.sink_number = record->sink_number;
         op_goto(op, restore_promise);
     } else if (!is_of_these_rows(restore, record)) {
+        /* A finished record may list no parts any more. */
+        restore->given_up |=
+            record->state == CHXA_COMMITTED && record->created_ms == restore->record.created_ms;
         judge_next(restore);
     } else if (is_final && (was_given_up(record) || record->state == CHXA_COMMITTED)) {
         /* Parts remain although it ended. The operator knows whether the tables need them. */

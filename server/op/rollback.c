@@ -8,11 +8,12 @@
  *
  * A root tells its branches after the decision (branch.h). A branch may hold promised rows if the
  * store has lost its root or its prepare. Its record then lists them as discarded, and "clear" moves
- * them to lost/.
+ * them to lost/. set_back.h has the rules for a transaction that may have been committed.
  */
 #include "op/batch.h"
 #include "op/branch.h"
 #include "op/promise.h"
+#include "op/set_back.h"
 #include "op/txn.h"
 #include "op/unbind.h"
 
@@ -105,21 +106,27 @@ static void encode_work(struct op *op)
     (void)chxa_writes_encode(record->writes, record->n_writes, &op->txn->encoded);
 }
 
-static void amend_orphan(struct op *op, struct chxa_record *record)
+static void amend_outcome(struct op *op, struct chxa_record *record)
 {
     const struct txn *txn = op->txn;
     bool promised = txn->record.state == CHXA_PREPARED ? txn->orphaned : txn->noted != NULL;
-    if (record->parent == NULL || !promised)
+    set_back_amend(op, record);
+    if (!promised || (record->parent == NULL && !op->coord->history.rebooted))
         return;
     record_discard_all(record, &txn->record);
-    log_error(
-        "hazard: the store has lost the root or the prepare of a branch: its rows move to lost/",
-        "xid=%s root=%s", op->xid, record->parent);
+    if (record->parent)
+        log_error("hazard: the store has lost the root or the prepare of a branch: its rows move "
+                  "to lost/",
+                  "xid=%s root=%s", op->xid, record->parent);
+    else
+        log_error("hazard: the store may have lost a prepare, and the machine was restarted: the "
+                  "rows move to lost/",
+                  "xid=%s", op->xid);
 }
 
 static void encoded(struct op *op)
 {
-    txn_store_amended(op, CHXA_ABORTING, ((struct rollback *)op)->reason, false, amend_orphan,
+    txn_store_amended(op, CHXA_ABORTING, ((struct rollback *)op)->reason, false, amend_outcome,
                       rollback_decided);
 }
 

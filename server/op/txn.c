@@ -7,6 +7,7 @@
 #include "op/batch.h"
 #include "op/promise.h"
 #include "op/quorum.h"
+#include "op/set_back.h"
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -153,6 +154,7 @@ void txn_take_record(struct txn *txn, struct chxa_record *record)
     if (txn->read_epoch && txn_is_open(txn) && txn_is_ours(txn) &&
         (record->state == CHXA_UNKNOWN || record->abandoned_by))
         txn->ended_elsewhere = true;
+    set_back_notice(txn, record);
     /* The store does not have the writes yet. They are in memory or in the journal. */
     bool is_same = txn->record.state == CHXA_INITIALIZED && record->state == CHXA_INITIALIZED &&
                    txn->record.created_ms == record->created_ms && !txn->record.old_writes &&
@@ -224,6 +226,8 @@ char *txn_reason(const struct txn *txn)
     struct error lost = {0};
     if (txn->newer || txn->note)
         return mem_strdup(txn->newer ? txn->newer : txn->note);
+    if (set_back_reason(txn) && !txn->record.blocked)
+        return mem_strdup(set_back_reason(txn));
     if (txn->record.state != CHXA_INITIALIZED || !txn_is_ours(txn) || !batch_check(txn, &lost))
         return mem_strdup(txn->record.reason);
     char *reason = mem_strdup(error_message(&lost));
@@ -335,6 +339,8 @@ void txn_op_finished(struct txn *txn, struct op *op, enum txn_event event, int c
     txn_set_ender(txn, NULL);
     txn->discard_asked = txn->promised = false;
     txn->commit_waits = txn->give_way = txn->decide_anyway = false;
+    if (event == TXN_BEGIN && chxa_error_retryable(code))
+        txn->coord->unsure_begins = true;
     if (code && event == TXN_COMMIT && !txn->coord->stopping)
         promise_take_back(txn);
     if (code) {

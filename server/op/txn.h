@@ -44,6 +44,7 @@ struct waiter {
     enum txn_event event;
     bool read_only; /* a GET or forget: answered as soon as the record is loaded */
     bool forget;
+    bool checked; /* see coord_rollback */
     enum waiter_role role;
     json_t *keep;               /* WAITER_KEEPS: an object with the shares' write ids as its keys */
     struct coord_stated stated; /* prepare, commit; see stated.h */
@@ -97,6 +98,8 @@ struct txn {
     enum { REQUEST_NONE, REQUEST_NOTED, REQUEST_UNSURE } request_note;
     bool request_void; /* take the note back when `promise` has ended */
     char *request;     /* the note that recovery has found, or NULL */
+    enum { DOUBT_NONE, DOUBT_DECIDED, DOUBT_GONE } doubt; /* see set_back.h */
+    bool copied; /* its staged parts are copies, so its tables' folders have new inodes, too */
     /* Ended through another node while this one was down */
     bool obey;            /* as Committed: set the staged parts aside, attach nothing */
     bool ended_elsewhere; /* noticed on a reread: once idle, recovery cleans up its folder */
@@ -179,6 +182,8 @@ struct coord {
      * processes rely on history_ms (store_history_get): no record begun after it was lost. */
     bool set_back;
     int64_t history_ms;
+    uint64_t setbacks;  /* store_setbacks, as recovery last saw it */
+    bool unsure_begins; /* the store may have records of ours that were never in memory */
 
     void *by_xid; /* tsearch tree of struct txn */
     TAILQ_HEAD(, txn) txns;
@@ -361,6 +366,12 @@ char *restore_meta(const char *text);
  * this xid, or NULL. On failure, *ret_kept says whether it may have such rows. Worker thread. */
 int restore_put_away(const char *root, const char *xid, const struct chxa_record *ended,
                      bool *ret_kept, struct error *error);
+/* Call it before restore_put_away. If the folder is from before the prepare, and its rows may have
+ * been committed, saves a record beside them, so that they are kept. forgotten_ms: the store may have
+ * dropped the records of transactions that began before that. Worker thread. */
+int restore_note_unprepared(const struct coord *coord, const char *root, const char *xid,
+                            const struct chxa_record *ended, int64_t forgotten_ms,
+                            struct error *error);
 /* True if the staging folder `name` may have prepared rows that are in no table. Worker thread. */
 bool restore_has_parts(const char *root, const char *name);
 /* Moves lost/<name> back to the staging area (*ret_done) if it belongs to the transaction in `text`

@@ -13,8 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define FEW_PARTS       3u /* up to so many are synced one by one in any case */
-#define MUTATION_PREFIX "mutation_"
+#define FEW_PARTS 3u /* up to so many are synced one by one in any case */
 
 /* ---- durability ---- */
 
@@ -169,41 +168,6 @@ int table_highest_block(char *const *paths, size_t n_paths, bool old_syntax, uin
     return code;
 }
 
-/* A mutation's number is in the name of its file, and ends the names of the parts that it wrote. */
-static int list_mutation(void *arg, int dir, const struct dirent64 *entry)
-{
-    struct part_list *list = arg;
-    struct part_name name;
-    (void)dir;
-    if (strncmp(entry->d_name, MUTATION_PREFIX, strlen(MUTATION_PREFIX)) != 0 &&
-        !(part_name_parse(entry->d_name, false, &name) && name.mutated))
-        return 0;
-    uint64_t block = strtoull(strrchr(entry->d_name, '_') + 1, NULL, 10);
-    list->entries = mem_grow(list->entries, list->n_entries, sizeof *list->entries);
-    list->entries[list->n_entries++] = (struct part_entry){.min_block = block, .max_block = block};
-    return 0;
-}
-
-int table_mutations_read(char *const *paths, size_t n_paths, struct part_list *ret_list,
-                         struct error *error)
-{
-    struct part_list list = {0};
-    for (size_t i = 0; i < n_paths; i++) {
-        if (paths[i] == NULL)
-            continue;
-        int dir = dirs_open(paths[i]);
-        int number = dir < 0 ? dir : dirs_each(dir, list_mutation, &list);
-        if (number) {
-            part_list_clear(&list);
-            return dirs_failed(error, number, "list", paths[i], NULL);
-        }
-    }
-    if (list.n_entries)
-        qsort(list.entries, list.n_entries, sizeof *list.entries, by_highest_block);
-    *ret_list = list;
-    return 0;
-}
-
 /* ---- room for a missing part ---- */
 
 /* An old-syntax name starts with a date of its month, and the month is the partition. */
@@ -215,7 +179,7 @@ static bool is_in_partition(const struct part_entry *entry, const struct chxa_pa
            (old_syntax || entry->name[len] == '_');
 }
 
-/* Counts the numbers from first to last that belong to an unchanged part, or a mutation. */
+/* Counts the numbers from first to last that belong to an unchanged part. */
 static uint64_t count_taken(const struct part_list *list, uint64_t first, uint64_t last)
 {
     uint64_t n = 0, next = first;
@@ -242,9 +206,8 @@ static int is_copy(const struct part_entry *entry, char *const *paths, const str
     return number ? number : strcmp(hex, part->checksum) == 0;
 }
 
-int table_room_for(const struct part_list *list, const struct part_list *mutations,
-                   char *const *paths, const struct chxa_part *part, uint64_t above,
-                   struct part_room *ret_room, struct error *error)
+int table_room_for(const struct part_list *list, char *const *paths, const struct chxa_part *part,
+                   uint64_t above, struct part_room *ret_room, struct error *error)
 {
     struct part_room room = {.blocks = 0};
     uint64_t lowest = UINT64_MAX;
@@ -257,7 +220,6 @@ int table_room_for(const struct part_list *list, const struct part_list *mutatio
         uint64_t last = entry->max_block < lowest ? entry->max_block : lowest - 1;
         if (entry->mutated && first <= last) {
             room.blocks += last - first + 1 - count_taken(list, first, last);
-            room.mutations += count_taken(mutations, first, last);
             lowest = first;
         }
         if (entry->mutated || entry->disk == part->disk || room.copy)
@@ -273,44 +235,18 @@ int table_room_for(const struct part_list *list, const struct part_list *mutatio
 
 /* ---- other links to a staged part's files ---- */
 
-/* Reads the inode of a part's checksums.txt; 0: there is no such file. 0 or negative errno. */
-static int checksums_inode(int dir, const char *name, ino_t *ret_inode)
-{
-    struct stat status;
-    char *path = mem_printf("%s/%s", name, CHECKSUMS_FILE);
-    int number = fstatat(dir, path, &status, AT_SYMLINK_NOFOLLOW) == 0 ? 0 : -errno;
-    free(path);
-    *ret_inode = number ? 0 : status.st_ino;
-    return number == -ENOENT || number == -ENOTDIR ? 0 : number;
-}
-
-/* 1 if the entry, or one in it if it is detached/, has that file. Else 0, or negative errno. */
-static int has_file(void *arg, int dir, const struct dirent64 *entry)
-{
-    const ino_t *wanted = arg;
-    ino_t inode;
-    if (strcmp(entry->d_name, DETACHED) == 0) {
-        int detached = dirs_open_at(dir, DETACHED);
-        return detached < 0 ? detached : dirs_each(detached, has_file, arg);
-    }
-    int number = checksums_inode(dir, entry->d_name, &inode);
-    return number ? number : inode == *wanted;
-}
-
-int table_shares_file(const char *root, const char *xid, const char *table_path,
-                      const struct chxa_part *part, bool *ret_shares, struct error *error)
+int staged_is_shared(const char *root, const char *xid, const struct chxa_part *part,
+                     bool *ret_shared, struct error *error)
 {
     int staged = -1;
-    ino_t inode = 0;
     int code = dirs_need_staged(root, xid, &staged, error);
     if (code)
         return code;
-    int found = checksums_inode(staged, staged_part_name(part->number).text, &inode);
+    struct stat status;
+    char *path = mem_printf("%s/%s", staged_part_name(part->number).text, CHECKSUMS_FILE);
+    int number = fstatat(staged, path, &status, AT_SYMLINK_NOFOLLOW) == 0 ? 0 : -errno;
+    *ret_shared = number == 0 && status.st_nlink > 1;
+    free(path);
     dirs_close(&staged);
-    if (inode) {
-        int table = dirs_open(table_path);
-        found = table < 0 ? table : dirs_each(table, has_file, &inode);
-    }
-    *ret_shares = found > 0;
-    return found < 0 ? dirs_failed(error, found, "look for parts in", table_path, NULL) : 0;
+    return dirs_failed(error, number, "look at a staged part under", root, STAGING_AREA);
 }

@@ -6,7 +6,7 @@
  * A plain table gives each new part the next block number, and a merged part's name has the range
  * of its sources. So the journal notes the highest number before an ATTACH. If the part was
  * attached and merged away, some part of its partition has a higher number in its range that no
- * other part or mutation has to itself.
+ * other part has to itself.
  *
  * Threads: any worker; everything blocks. Errors: IO_FAILED. A NULL among the paths is skipped.
  */
@@ -41,21 +41,15 @@ struct part_room {
     /* Block numbers that a merged or mutated part of its partition covers, and that no other part
      * has to itself. */
     uint64_t blocks;
-    uint64_t mutations; /* how many of these numbers are known to be a mutation's */
     bool copy; /* another disk has an equal part: a storage policy moves a part by copying it */
     bool ours; /* that copy has the part's mark; not set here, see op/commit_moved.h */
 };
-/* Lists the block numbers that mutations have taken, as their files and the names of mutated parts
- * show them. Only the blocks are set, and they are sorted. */
-int table_mutations_read(char *const *paths, size_t n_paths, struct part_list *ret_list,
-                         struct error *error);
 /* Looks only at the block numbers after `above`. */
-int table_room_for(const struct part_list *list, const struct part_list *mutations,
-                   char *const *paths, const struct chxa_part *part, uint64_t above,
-                   struct part_room *ret_room, struct error *error);
-/* Finds out whether a folder in the table or in its detached/ shares a file with the staged part,
- * as a clone still does after DETACH PARTITION and ATTACH PARTITION. */
-int table_shares_file(const char *root, const char *xid, const char *table_path,
-                      const struct chxa_part *part, bool *ret_shares, struct error *error);
+int table_room_for(const struct part_list *list, char *const *paths, const struct chxa_part *part,
+                   uint64_t above, struct part_room *ret_room, struct error *error);
+/* Finds out whether the staged part's files have other hard links. A clone keeps them when its
+ * partition is detached, attached again, or moved to another table. */
+int staged_is_shared(const char *root, const char *xid, const struct chxa_part *part,
+                     bool *ret_shared, struct error *error);
 
 #endif

@@ -102,11 +102,13 @@ int dir_sync(const char *path, struct error *error);
 
 /* Where a part was found. */
 struct part_place {
-    bool staged; /* the staging directory exists, with the recorded inode */
+    bool staged;   /* the staging directory exists, or a whole copy of it */
+    uint64_t copy; /* that copy's inode, or 0. The functions below need it in part->inode */
     /* From the journal; `seen` is owned. If there is a clone, the fields below describe it. */
     struct staged_note note;
     bool untold;    /* the journal is lost, so the note says nothing */
     bool kept;      /* cloned, and the staging directory is still there */
+    bool idle;      /* it was never sent, and the clone or a copy of it is still where we put it */
     bool out;       /* the clone is still in the staging area (<number>.out) */
     uint64_t inode; /* to look for outside the staging area: the clone's, else the part's */
     char *waits;    /* name of the entry in detached/ with that inode, or NULL */
@@ -147,7 +149,7 @@ int staged_note_sent(const char *root, const char *xid, const struct chxa_part *
 /* Journals that these parts are attached. Call it once that is durable (part_attached.h). */
 int staged_note_done(const char *root, const char *xid, const struct chxa_part *parts, size_t n,
                      bool fsync, struct error *error);
-/* Journals that the clones of these parts are missing, and that no merge took them. */
+/* Journals that the clones of these parts are missing, and that no power cut took them. */
 int staged_note_gone(const char *root, const char *xid, const struct chxa_part *parts, size_t n,
                      bool fsync, struct error *error);
 /* Journals that the part was not attached and will not be, so it may be sent again. With `anew`,
@@ -159,6 +161,10 @@ int detached_rename(const char *table_path, const char *from, const struct chxa_
                     struct error *error);
 /* Removes detached/<from>, a clone of the part whose rows are in the table already. */
 int detached_remove(const char *table_path, const char *from, uint64_t inode, struct error *error);
+/* Removes detached/<part name> if that is a copy of a clone. The part must be staged. */
+int detached_remove_copy(const char *table_path, const struct chxa_part *part, struct error *error);
+/* True if the record's staged parts are copies, as after a restore from files. False on errors. */
+bool staged_is_copy(const struct chxa_record *record);
 /* Moves detached/<from> back to the staging area and journals that. A clone is then removed. */
 int staged_move_back(const char *root, const char *xid, const struct chxa_part *part,
                      const char *table_path, const char *from, struct error *error);
@@ -183,6 +189,9 @@ int staged_note_seen(const char *root, const char *xid, const struct chxa_part *
  * the result is `if_lost`. */
 bool staged_may_be_sent(const char *root, const char *xid, const uint64_t *numbers, size_t n,
                         bool if_lost);
+
+/* True if the journal can be read, and does not say "done" of all these part numbers. */
+bool staged_forgot_done(const char *root, const char *xid, const uint64_t *numbers, size_t n);
 
 /* ---- cleanup ---- */
 
@@ -220,6 +229,12 @@ int staged_record(const char *root, bool in_lost, const char *name, char **ret_t
  * so, or the part was staged on this disk and is gone. */
 int staged_look(const char *root, bool in_lost, const char *name, const struct chxa_record *record,
                 bool *staged, bool *left, struct error *error);
+/* Finds out whether <root>/chxa/<name> has a directory for any of the record's parts, whole or
+ * not. */
+int staged_has_any(const char *root, const char *name, const struct chxa_record *record,
+                   bool *ret_has, struct error *error);
+/* True if the folder's journal shows that a commit was decided. False on errors. */
+bool staged_was_decided(const char *root, bool in_lost, const char *name);
 /* Writes the record `text` into <root>/chxa/lost/<name>, and makes that folder the staging folder
  * of xid. Never replaces an existing folder. */
 int staged_put_back(const char *root, const char *name, const char *xid, const char *text,

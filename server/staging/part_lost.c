@@ -110,7 +110,7 @@ int staged_look(const char *root, bool in_lost, const char *name, const struct c
         for (size_t j = 0; j < record->writes[i].n_parts; j++, staged++) {
             const struct chxa_part *part = &record->writes[i].parts[j];
             struct staged_note note = staging_journal_note(&journal, part->number);
-            if (dirs_inode(folder, staged_part_name(part->number).text, &number) == part->inode)
+            if (part_copy_inode(folder, staged_part_name(part->number).text, part, &number))
                 *staged = *staged || !note.done;
             else if (strcmp(record->writes[i].target.roots[part->disk], root) == 0)
                 *left = true;
@@ -120,6 +120,35 @@ int staged_look(const char *root, bool in_lost, const char *name, const struct c
     staging_journal_clear(&journal);
     dirs_close(&folder);
     return dirs_folder_failed(error, number, "look into", root, in_lost, name);
+}
+
+int staged_has_any(const char *root, const char *name, const struct chxa_record *record,
+                   bool *ret_has, struct error *error)
+{
+    int folder;
+    int number = dirs_open_folder(root, false, name, &folder);
+    bool has = false;
+    for (size_t i = 0; folder >= 0 && i < record->n_writes; i++)
+        for (size_t j = 0; !has && j < record->writes[i].n_parts; j++)
+            has = dirs_inode(folder, staged_part_name(record->writes[i].parts[j].number).text,
+                             &number) != 0;
+    dirs_close(&folder);
+    *ret_has = has || number;
+    return dirs_folder_failed(error, number, "look into", root, false, name);
+}
+
+bool staged_was_decided(const char *root, bool in_lost, const char *name)
+{
+    struct staging_journal journal = {0};
+    int folder;
+    bool decided = false;
+    if (dirs_open_folder(root, in_lost, name, &folder) == 0 && folder >= 0 &&
+        staging_journal_read(folder, &journal) == 0)
+        for (size_t i = 0; !decided && i < journal.n_notes; i++)
+            decided = journal.notes[i].inode || journal.notes[i].sent || journal.notes[i].done;
+    staging_journal_clear(&journal);
+    dirs_close(&folder);
+    return decided;
 }
 
 /* ---- putting back ---- */

@@ -180,14 +180,20 @@ static void place_read_staged(const struct disk_view *view, struct looked *looke
     struct part_place *place = looked->place;
     place->note = staging_journal_note(&view->journal, part->number);
     place->note.seen = mem_strdup(place->note.seen);
+    uint64_t inode = 0;
     if (view->staged >= 0)
-        place->staged =
-            dirs_inode(view->staged, staged_part_name(part->number).text, failure) == part->inode;
+        inode = part_copy_inode(view->staged, staged_part_name(part->number).text, part, failure);
+    place->staged = inode != 0;
+    place->copy = inode == part->inode ? 0 : inode;
     place->untold = view->journal.lost;
     place->inode = place->note.inode ? place->note.inode : part->inode;
     place->kept = place->note.inode && place->staged;
     place->out = place->kept && dirs_inode(view->staged, staged_out_name(part->number).text,
                                            failure) == place->inode;
+    if (place->kept && !place->out && !place->note.sent)
+        place->idle =
+            part_copy_inode(view->staged, staged_out_name(part->number).text, part, failure) ||
+            (view->detached >= 0 && part_copy_inode(view->detached, part->name, part, failure));
 }
 
 /* Locates a part that has left the staging area: in the table or in detached/. */

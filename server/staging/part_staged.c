@@ -166,6 +166,22 @@ bool staged_may_be_sent(const char *root, const char *xid, const uint64_t *numbe
     return sent;
 }
 
+bool staged_forgot_done(const char *root, const char *xid, const uint64_t *numbers, size_t n)
+{
+    int staged = -1;
+    struct error error = {0};
+    struct staging_journal journal = {0};
+    bool forgot = false;
+    if (dirs_open_staged(root, xid, false, &staged, &error) == 0 &&
+        (staged < 0 || staging_journal_read(staged, &journal) == 0))
+        for (size_t i = 0; !forgot && i < n; i++)
+            forgot = !staging_journal_note(&journal, numbers[i]).done;
+    staging_journal_clear(&journal);
+    error_clear(&error);
+    dirs_close(&staged);
+    return forgot;
+}
+
 static int move_out(int staged, const struct staging_journal *journal, int detached,
                     const struct chxa_part *part, const char *table_path, struct error *error)
 {

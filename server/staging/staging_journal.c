@@ -417,7 +417,8 @@ int staged_writes_add(const char *root, const char *xid, const struct chxa_write
 
 struct writes_reading {
     struct chxa_record *record;
-    bool found; /* its "begin" line was seen */
+    bool takes_last; /* whichever use of the id that is */
+    bool found;      /* its "begin" line was seen */
     bool damaged;
 };
 
@@ -435,7 +436,12 @@ static void writes_line(void *arg, char *line)
     struct chxa_write *writes;
     size_t n;
     if (strncmp(line, "begin ", 6) == 0) {
-        bool is_ours = strtoll(line + 6, NULL, 10) == record->created_ms;
+        int64_t begun_ms = strtoll(line + 6, NULL, 10);
+        if (reading->takes_last && begun_ms != record->created_ms) {
+            record->created_ms = begun_ms;
+            reading->found = false;
+        }
+        bool is_ours = begun_ms == record->created_ms;
         if (is_ours && reading->found) /* repeated because the store missed the first one */
             return;
         writes_clear(record);
@@ -458,9 +464,10 @@ int staged_writes_read(char *const *roots, size_t n_roots, struct chxa_record *r
                        const char **ret_home, struct error *error)
 {
     int failure = 0;
+    bool takes_last = record->created_ms == 0;
     *ret_home = NULL;
     for (size_t i = 0; i < n_roots; i++) {
-        struct writes_reading reading = {.record = record};
+        struct writes_reading reading = {.record = record, .takes_last = takes_last};
         char *text = NULL;
         int staged = -1;
         int code = dirs_open_staged(roots[i], record->xid, false, &staged, error);

@@ -22,7 +22,7 @@
  *   clone 1000 inode 4711 birth 17… hash a1e1… made 8123@4f2c… ;
  *                              ClickHouse gets a clone of the part, not the part itself
  *   seen 1000 all_17_17_0 ;    the name that the clone had in the table
- *   gone 1000 ;                the clone was missing before a merge could have removed it
+ *   gone 1000 ;                the clone was missing before the machine restarted
  *   done 1000 1001 ;           these parts are attached, durably
  *   back 1000 ;                ClickHouse does not have the part: ignore its earlier lines
  *   anew 1000 ;                the same, and the next clone must differ from the last one
@@ -58,7 +58,7 @@ struct staged_note {
     bool linked;                  /* a write began to stage it */
     bool sent;                    /* an ALTER that attaches it may have been sent */
     bool done;                    /* it is attached */
-    bool gone;                    /* its clone is missing, and no merge took it */
+    bool gone;                    /* its clone is missing, and no power cut took it */
     bool plain;                   /* it was sent to a plain table, and `above` is known */
     uint64_t above;               /* the table's highest block number at that time */
     struct replica_counts counts; /* when it was sent; 0: not known */
@@ -94,7 +94,8 @@ int staged_writes_add(const char *root, const char *xid, const struct chxa_write
 int staging_journal_link(int staged, uint64_t number);
 /* Finds the transaction's home, and reads its writes into the record, unsorted. *ret_home is the
  * home's root, or NULL if the journal is missing or damaged. A disk that cannot be read always sets
- * *error, but the call fails only if no other disk has the journal. */
+ * *error, but the call fails only if no other disk has the journal. If the record's created_ms is
+ * 0, it gets that of the id's last use. */
 int staged_writes_read(char *const *roots, size_t n_roots, struct chxa_record *record,
                        const char **ret_home, struct error *error);
 

@@ -110,6 +110,11 @@ static int entry_failed(struct surveying *surveying, int number, const char *nam
     return surveying->code != 0;
 }
 
+static int64_t modified_ms(const struct stat *status)
+{
+    return (int64_t)status->st_mtim.tv_sec * 1000 + status->st_mtim.tv_nsec / 1000000;
+}
+
 static int area_visit(void *arg, int dir, const struct dirent64 *entry)
 {
     const char *name = entry->d_name;
@@ -132,7 +137,7 @@ static int area_visit(void *arg, int dir, const struct dirent64 *entry)
                                      : STAGING_FOLDER,
         .root = surveying->root,
         .name = mem_strdup(name),
-        .modified_ms = (int64_t)status.st_mtim.tv_sec * 1000 + status.st_mtim.tv_nsec / 1000000,
+        .modified_ms = modified_ms(&status),
     };
     int number = 0;
     if (is_folder)
@@ -154,6 +159,11 @@ int staging_survey_read(struct staging_survey *survey, const char *root, struct 
         int area;
         surveying.in_lost = in_lost;
         number = dirs_open_area(root, in_lost, &area);
+        struct stat status;
+        if (number == 0 && area >= 0 && !in_lost) {
+            int64_t ms = fstat(area, &status) != 0 ? INT64_MAX / 2 : modified_ms(&status);
+            survey->touched_ms = ms > survey->touched_ms ? ms : survey->touched_ms;
+        }
         if (number == 0 && area >= 0)
             number = dirs_each(area, area_visit, &surveying);
     }

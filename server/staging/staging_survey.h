@@ -43,6 +43,7 @@ struct staging_survey {
     size_t folders_max; /* the survey stops at this many */
     bool names_only;    /* do not list the folders' contents */
     bool truncated;
+    int64_t touched_ms; /* wall clock: when an entry was last added to an area, or removed */
 };
 void staging_survey_clear(struct staging_survey *survey);
 

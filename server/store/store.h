@@ -72,6 +72,9 @@ void store_close(struct store *store, void (*on_closed)(void *arg), void *arg);
 
 /* The epoch taken with the lock; 0 before the first READY. Grows by at least 1 at each start. */
 uint64_t store_epoch(const struct store *store);
+/* Grows when the store turns out to be another one, or to have forgotten this process's epoch. That
+ * is before the next READY, whose epoch is higher all the same. */
+uint64_t store_setbacks(const struct store *store);
 bool store_is_ready(const struct store *store);
 /* "sqlite" or "zookeeper". */
 const char *store_kind(const struct store *store);

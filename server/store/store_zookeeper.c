@@ -406,8 +406,19 @@ static void step_failed(struct zk_call *call, const char *what)
     retry_in(zk, RETRY_MS);
 }
 
+static void lock_take(struct zk_store *zk, int32_t epoch_version, bool replaces);
+
+/* A store that was wiped or restored gives an epoch that we have had. Then we take the next one,
+ * until it is new to us. */
 static void lock_held(struct zk_store *zk, uint64_t epoch)
 {
+    if (zk->lock_session != zk->handle->session_id && epoch <= zk->base.epoch) {
+        zk->base.setbacks++;
+        zk->lock_epoch = epoch;
+        zk->has_about = true;
+        lock_take(zk, (int32_t)epoch, true);
+        return;
+    }
     zk->lock_session = zk->handle->session_id;
     zk->lock_epoch = epoch;
     zk->wait_session = 0;
@@ -415,8 +426,6 @@ static void lock_held(struct zk_store *zk, uint64_t epoch)
 }
 
 /* ---- finding the holder of an existing lock ---- */
-
-static void lock_take(struct zk_store *zk, int32_t epoch_version, bool replaces);
 
 static void lock_is_foreign(struct zk_store *zk, const char *url, int64_t session)
 {
@@ -613,8 +622,12 @@ static void base_looked(struct zk_call *call)
         step_failed(call, "look at the cluster's folder");
         return;
     }
-    snprintf(zk->base.id, sizeof zk->base.id, "%" PRIx64 "-%" PRIx64, (uint64_t)call->made_zxid,
+    char id[sizeof zk->base.id];
+    snprintf(id, sizeof id, "%" PRIx64 "-%" PRIx64, (uint64_t)call->made_zxid,
              (uint64_t)call->made_ms);
+    if (zk->base.epoch && strcmp(id, zk->base.id) != 0)
+        zk->base.setbacks++;
+    memcpy(zk->base.id, id, sizeof id);
     format_read(zk);
 }
 

@@ -127,7 +127,6 @@ def test_the_partitions_are_detached_over_a_restart(own, store, home, machine, b
 @pytest.mark.parametrize("settings", ["", " SETTINGS old_parts_lifetime = 5"])
 def test_a_mutation_is_no_room(engine, store, home, settings):
     """With so short a lifetime, it proves nothing that the parts are missing."""
-    until(lambda: int(engine.value("SELECT uptime()")) >= 2)
     half = Half(engine, store, home, DEFINITION + settings, fault="commit.send:after")
     empty(engine.paths(half.name)[0] / "detached")
     engine.query(f"INSERT INTO {half.table} FORMAT CSV", body=rows_of(2000, 3))
@@ -142,7 +141,6 @@ def test_a_mutation_is_no_room(engine, store, home, settings):
 @pytest.mark.parametrize("engine_name,store_name", [("26.7", "sqlite")])
 def test_what_was_gone_early_is_never_merged_away(engine, store, home):
     """The room that is left when the sources of merges are removed changes nothing."""
-    until(lambda: int(engine.value("SELECT uptime()")) >= 2)
     settings = forgets_soon(engine).replace("lifetime = 1", "lifetime = 99")
     half = Half(engine, store, home, DEFINITION + settings, fault="commit.send:after")
     empty(engine.paths(half.name)[0] / "detached")
@@ -173,21 +171,42 @@ def test_a_restart_and_merges_hide_what_happened(own, store, home):
     half.ends_well()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("engine_name,store_name", BOTH_ENGINES)
-def test_attached_and_merged_away(engine, store, home):
-    until(lambda: int(engine.value("SELECT uptime()")) >= 2)
-    half = Half(engine, store, home, DEFINITION + " SETTINGS old_parts_lifetime = 0", fault="commit.attach:after")
+@pytest.mark.parametrize("engine_name,store_name", [*ONE_PAIR, pytest.param(*BOTH_ENGINES[1], marks=pytest.mark.slow)])
+@pytest.mark.parametrize("attached", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_room_in_a_merged_part_proves_nothing(engine, store, home, attached):
+    """Our part has left it, or another writer's."""
+    fault = "commit.attach:after" if attached else "commit.send:after"
+    half = Half(engine, store, home, DEFINITION + " SETTINGS old_parts_lifetime = 0", fault=fault)
+    empty(engine.paths(half.name)[0] / "detached")
+    engine.query(f"INSERT INTO {half.table} FORMAT CSV", body=rows_of(2000, 3))
     insert_and_merge(half)
     until_only_merged_parts(half)
     half.start()
+    answer_doubts(half, "done" if attached else "back")
     half.ends_well()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name,store_name", [("26.7", "sqlite")])
+def test_moved_to_another_table_before_a_reboot(engine, store, home):
+    """The table is as empty as after a power cut. But the other one links to the staged files."""
+    half = Half(engine, store, home, DEFINITION + " SETTINGS old_parts_lifetime = 0", fault="commit.attach:after")
+    other = engine.make("other", COLUMNS, DEFINITION)
+    for month in (202401, 202402, 202403):
+        engine.query(f"ALTER TABLE {half.table} MOVE PARTITION {month} TO TABLE {other}")
+    until(lambda: not list(engine.paths(half.name)[0].glob("2024*")), seconds=60)
+    journal = folder_of(half) / "journal"
+    journal.write_bytes(journal.read_bytes().replace(BOOT_ID, EARLIER_BOOT_ID))
+    half.start()
+    answer_doubts(half, "done")
+    until(lambda: half.state() == "Committed")
+    assert (engine.count(half.table), engine.count(other)) == (0, 20)
+    half.life.stop()
 
 
 @pytest.mark.parametrize("engine_name,store_name", ONE_PAIR)
 def test_attached_and_dropped(engine, store, home):
     """It looks like an emptied detached/. The rows must not come back unless somebody says so."""
-    until(lambda: int(engine.value("SELECT uptime()")) >= 2)
     half = Half(engine, store, home, fault="commit.attach:after")
     engine.query(f"TRUNCATE TABLE {half.table}")
     until_only_merged_parts(half)

@@ -9,7 +9,7 @@ from life import Life
 from rest import until
 from test_blocked import COLUMNS, DEFINITION, Half
 from test_crash import rows_of
-from test_evidence import folder_of, insert_and_merge, kinds, until_only_merged_parts
+from test_evidence import answer_doubts, folder_of, insert_and_merge, kinds, until_only_merged_parts
 
 pytestmark = pytest.mark.parametrize("engine_name,store_name", [("18.16", "sqlite")])
 
@@ -40,6 +40,10 @@ def test_half_a_commit_into_a_plain_table(engine, store, home, stage):
     if stage == "merged":
         insert_and_merge(half)
         until_only_merged_parts(half)
+        half.start()
+        answer_doubts(half, "done")
+        half.ends_well()
+        return
     half.start("commit.record:before")  # the converted journal must do for the next process
     assert (folder / "journal").read_text().startswith("format 2 ;\n") and (folder / "format").read_text() == "2\n"
     half.start()

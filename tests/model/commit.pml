@@ -46,8 +46,8 @@
  * in the store; the model starts behind it); several targets (they are done one after the other, like chunks); a
  * table altered after the decision (it leads into the same retreat as a refused ATTACH); what a power cut does
  * to our own files (tests/fault/test_power.py); forget and purge (no xid is used again); what else a stranger does to detached/ or to the
- * table; ZooKeeper's lists when they were cut short since, and block numbers that fit both outcomes (then nobody can tell,
- * and the commit says so); staged parts that are lost or that nothing explains (the commit is blocked).
+ * table; ZooKeeper's lists when they were cut short since, and a plain table's part that is gone without a power cut (then nobody
+ * can tell, and the commit asks an operator, who is right); staged parts that are lost or that nothing explains (the commit is blocked).
  *
  * Abstractions: a record's version is its state (a state never comes back); the epoch
  * is "is it still the newest"; the server sees the end of a session at once, the process that had it any time later.
@@ -470,7 +470,7 @@ inline commit_attached_all(me)
 #endif
 #define waits(i) (place[i] == DETACHED || displaced(i))
 
-/* What ZooKeeper tells of a clone: op/commit_replica.c judge_by_name, judge_by_hash; or a plain table's block numbers:
+/* What ZooKeeper tells of a clone: op/commit_replica.c judge_by_name, judge_by_hash; or a plain table's folder, or its operator:
  * op/commit_plain.c */
 #ifdef TRUST_SERVED
 #define seems_published(i) (place[i] == DOUBTFUL)

@@ -41,6 +41,8 @@ def take_over(node: Node, sink: str, last_epoch: int, quorum: int) -> tuple[int,
         else:
             try:
                 node.operate(f"transactions/{xid}/rollback", {"reason": "a newer run has taken over"}, seconds=0)
+            except errors.WrongState:  # it may have been committed, so the offsets may be outdated
+                raise
             except Error as error:
                 # Its owner may be down. It is fenced, so it can never commit, and it times out.
                 log.warning("%s is fenced, but not rolled back yet: %s", xid, error)
