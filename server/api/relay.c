@@ -4,6 +4,7 @@
  */
 #include "api/relay.h"
 
+#include "api/relay_watch.h"
 #include "api/write_params.h"
 #include "base/clock.h"
 #include "base/mem.h"
@@ -16,23 +17,20 @@
 
 /* Any node can answer a GET, only with less detail. So it does not wait long for the owner. */
 #define LOOK_TIMEOUT_MS 2000u
-/* Other requests take as long as they need, unless the owner loses its lock. */
-#define WATCH_MS 1000u
 
 struct relay {
     struct api_call *call;
     api_handler *here, *leave;
     char *xid, *owner;
     struct ch_request *sent;
-    uv_timer_t watch;
+    struct relay_watch *watch;
     bool reading; /* the client's body has not ended */
     int status;   /* of the owner's answer; 0: none yet */
     int aborted;  /* why the client's body failed, or 0 */
 };
 
-static void relay_free(uv_handle_t *watch)
+static void relay_free(struct relay *relay)
 {
-    struct relay *relay = watch->data;
     free(relay->xid);
     free(relay->owner);
     free(relay);
@@ -109,7 +107,9 @@ void relay_hide_urls(json_t *answer)
 static void body_data(struct http_request *request, void *arg, const char *data, size_t len)
 {
     struct relay *relay = arg;
-    if (!ch_upload_write(relay->sent, data, len))
+    bool takes_more = ch_upload_write(relay->sent, data, len);
+    relay_watch_moved(relay->watch, takes_more);
+    if (!takes_more)
         http_request_pause(request);
 }
 
@@ -118,6 +118,7 @@ static void body_end(struct http_request *request, void *arg)
     struct relay *relay = arg;
     (void)request;
     relay->reading = false;
+    relay_watch_moved(relay->watch, false);
     ch_upload_end(relay->sent);
 }
 
@@ -134,6 +135,7 @@ static void body_abort(struct http_request *request, void *arg, int code)
 static void body_drained(void *arg)
 {
     struct relay *relay = arg;
+    relay_watch_moved(relay->watch, relay->reading);
     if (relay->reading)
         http_request_resume(relay->call->request);
 }
@@ -151,6 +153,7 @@ static void answer_drained(struct http_request *request, void *arg)
 {
     struct relay *relay = arg;
     (void)request;
+    relay_watch_moved(relay->watch, false);
     ch_proxy_resume(relay->sent);
 }
 
@@ -162,6 +165,7 @@ static void answer_head(void *arg, int status, const struct ch_param *from, size
     for (size_t i = 0; i < n; i++)
         headers[i] = (struct http_field){from[i].name, from[i].value};
     relay->status = status;
+    relay_watch_moved(relay->watch, false);
     http_request_read_on(relay->call->request);
     http_reply_start(relay->call->request, status, headers, n, body_bytes, answer_drained, relay);
     free(headers);
@@ -170,7 +174,9 @@ static void answer_head(void *arg, int status, const struct ch_param *from, size
 static bool answer_data(void *arg, const void *data, size_t len)
 {
     struct relay *relay = arg;
-    return http_reply_data(relay->call->request, data, len);
+    bool takes_more = http_reply_data(relay->call->request, data, len);
+    relay_watch_moved(relay->watch, !takes_more);
+    return takes_more;
 }
 
 static void answer_end(void *arg, const struct ch_answer *end)
@@ -178,7 +184,6 @@ static void answer_end(void *arg, const struct ch_answer *end)
     struct relay *relay = arg;
     struct api_call *call = relay->call;
     http_request_on_gone(call->request, NULL, NULL);
-    uv_close((uv_handle_t *)&relay->watch, relay_free);
     if (relay->status) {
         metrics_http(call->route->pattern, relay->status, clock_monotonic_us() - call->started_us);
         http_reply_end(call->request, end->code == 0);
@@ -194,13 +199,8 @@ static void answer_end(void *arg, const struct ch_answer *end)
     } else {
         answer_unavailable(call, relay->xid, relay->owner);
     }
-}
-
-static void watch_owner(uv_timer_t *watch)
-{
-    struct relay *relay = watch->data;
-    if (!peers_is_live(coord_peers(relay->call->api->coord), relay->owner))
-        ch_request_cancel(relay->sent);
+    relay_watch_end(relay->watch);
+    relay_free(relay);
 }
 
 /* ---- whose it is ---- */
@@ -220,7 +220,8 @@ static bool send_to_owner(struct relay *relay)
         return false;
     }
     relay->reading = body_bytes != 0;
-    uv_timer_start(&relay->watch, watch_owner, WATCH_MS, WATCH_MS);
+    relay->watch = relay_watch_start(call, relay->owner, relay->sent);
+    relay_watch_moved(relay->watch, relay->reading);
     http_request_on_gone(call->request, client_gone, relay);
     if (relay->reading)
         http_request_read(call->request, &body, 0, relay); /* the owner applies its limit */
@@ -230,8 +231,8 @@ static bool send_to_owner(struct relay *relay)
 static void stay_here(struct relay *relay)
 {
     session_clear(&relay->call->session);
-    uv_close((uv_handle_t *)&relay->watch, relay_free);
     relay->here(relay->call);
+    relay_free(relay);
 }
 
 /* The owner cannot see a session of this node's ClickHouse, so it must learn if that holds anything.
@@ -276,7 +277,5 @@ void relay_or(struct api_call *call, const char *xid, api_handler *here, api_han
     }
     struct relay *relay = mem_alloc(sizeof *relay);
     *relay = (struct relay){.call = call, .here = here, .leave = leave, .xid = mem_strdup(xid)};
-    uv_timer_init(ch_client_loop(call->api->clickhouse), &relay->watch);
-    relay->watch.data = relay;
     coord_get(call->api->coord, xid, record_read, relay);
 }

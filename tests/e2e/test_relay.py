@@ -151,3 +151,30 @@ def test_the_tool_needs_only_the_balancer(engines, nodes, home):
     chxa("load", "--txn", "resumed", "--table", "relayed.t", home / "rows.tsv")
     balancer.close()
     assert sum(counts(engines)) == 4
+
+
+@pytest.mark.slow
+def test_a_silent_owner_is_not_waited_for(engines, start_node, xid):
+    class Cut(Relay):
+        is_cut = False
+
+        def passed(self, way, data, source, to):
+            return (self.is_cut and way == "down") or super().passed(way, data, source, to)
+
+    engines[0].server.query("DROP TABLE IF EXISTS relayed.t")
+    engines[0].make("t", COLUMNS, DEFINITION)
+    cut = Cut()
+    owner = start_node(engines[0], "zookeeper", "n1", forward="true", advertise=cut.url)
+    cut.target = split_url(owner.url)
+    node = start_node(engines[1], "zookeeper", "n2", forward="true", clickhouse_timeout_ms=2000)
+    other = Client(node.url)
+    Client(owner.url).begin(xid).ok(201)
+    until(lambda: other.write(xid, INSERT, ROWS, "a").status == 200)
+    long_query = b"SELECT sum(sleepEachRow(1)) FROM numbers(9) SETTINGS max_block_size = 1"
+    ask(node.url, body=long_query, chxa_txn=xid).ok()
+    cut.is_cut = True
+    other.write(xid, INSERT, ROWS, "b").fails("OWNER_UNAVAILABLE")
+    assert ask(node.url, body=b"SELECT 1", chxa_txn=xid).status == 503
+    other.commit(xid, wait_ms=500).fails("OWNER_UNAVAILABLE")
+    cut.is_cut = False
+    assert other.commit(xid).ok()["rows"] == engines[0].count("relayed.t") == 4

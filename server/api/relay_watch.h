@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tells when to give up on a relayed request: its owner has lost the lock, or has been silent for
+ * longer than the request can take. A node can keep its lock while the way to it is cut.
+ *
+ * A query of the ClickHouse interface has no longest time. It goes on while the owner answers
+ * other requests.
+ */
+#ifndef CHXA_API_RELAY_WATCH_H
+#define CHXA_API_RELAY_WATCH_H
+
+#include "api/api_private.h"
+
+struct relay_watch;
+
+/* Cancels `sent` when the time has come. `owner` is copied. */
+struct relay_watch *relay_watch_start(const struct api_call *call, const char *owner,
+                                      struct ch_request *sent);
+/* Call it whenever bytes have moved. While it is the client's turn, no silence is too long. */
+void relay_watch_moved(struct relay_watch *watch, bool is_clients_turn);
+/* Frees the watch. Call it when `sent` has ended. */
+void relay_watch_end(struct relay_watch *watch);
+
+#endif
