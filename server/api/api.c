@@ -122,6 +122,8 @@ static int read_fields(struct api_call *call, json_t *body, struct error *error)
 #define META_DEPTH_MAX 90u
 /* Besides meta: a recover's two lists of 10 000 ids, with room to report a list that is longer. */
 #define BODY_VALUES_MAX 30000u
+/* Of a prepare that lists no writes, besides its meta. */
+#define UNLISTED_BYTES_MAX 4096u
 
 static size_t meta_bytes_max(const struct api_call *call)
 {
@@ -140,7 +142,8 @@ static int parse_body(struct api_call *call, const char *text, size_t len, struc
 {
     struct chxa_json_shape shape = chxa_json_measure(text, len);
     size_t values_max = BODY_VALUES_MAX + meta_bytes_max(call);
-    if (chxa_has_word(call->route->fields, "writes", strncmp))
+    bool may_list = chxa_has_word(call->route->fields, "writes", strncmp);
+    if (may_list)
         values_max += call->api->config->writes_per_transaction_max;
     json_error_t where = {0};
     if (shape.depth > 1 + META_DEPTH_MAX)
@@ -154,6 +157,12 @@ static int parse_body(struct api_call *call, const char *text, size_t len, struc
     if (!json_is_object(call->body))
         return error_set(error, CHXA_E_INVALID_REQUEST, "the body must be a JSON object: %s",
                          where.text);
+    size_t unlisted_max = body_bytes_max(call) - call->route->body_bytes + UNLISTED_BYTES_MAX;
+    if (may_list && len > unlisted_max && json_object_get(call->body, "writes") == NULL)
+        return error_set(error, CHXA_E_BODY_TOO_LARGE,
+                         "the body is larger than %zu bytes, the most for this request (set by "
+                         "meta_bytes_max)",
+                         unlisted_max);
     return read_fields(call, call->body, error);
 }
 
