@@ -34,6 +34,7 @@
 #define RETRY_MS_MIN  250u
 #define RETRY_MS_MAX  30000u
 #define BOUND_IDLE_MS 1000u
+#define ROWS_IDLE_MS  5000u
 #define UNBIND_MS     2000u
 
 #define CH_UNKNOWN_TABLE  60
@@ -380,11 +381,11 @@ static bool has_more_parts(const struct entry *entry, size_t n)
     return false;
 }
 
-/* A full table is dropped. Create its replacement early, so that no write has to wait. */
+/* Creates the replacement of a table that will be dropped, so that no write has to wait. */
 static void make_successor(struct scratch_pool *pool, struct entry *entry)
 {
-    if (has_more_parts(entry, pool->config.parts_max * 3 / 4) && !entry->has_successor &&
-        !entry->tables[0].binds && pool->n_entries < pool->config.tables_max) {
+    if (!entry->has_successor && !entry->tables[0].binds && !pool->closing &&
+        pool->n_entries < pool->config.tables_max) {
         entry->has_successor = true;
         entry_create(pool, entry->graph);
     }
@@ -404,7 +405,8 @@ static void lend(struct scratch_pool *pool)
         entry->graph = view_graph_hold(borrower->graph); /* it may name a newer table's folder */
         for (size_t i = 0; i < entry->graph->n_tables; i++)
             entry->tables[i].schema = entry->graph->tables[i].schema;
-        make_successor(pool, entry);
+        if (has_more_parts(entry, pool->config.parts_max * 3 / 4))
+            make_successor(pool, entry);
         borrower->scratch = entry->tables;
         answer(pool, borrower);
     }
@@ -600,6 +602,16 @@ static bool has_expired(const struct entry *entry, uint64_t now)
            (entry->tables[0].binds && idle_ms >= BOUND_IDLE_MS);
 }
 
+static void tend_idle(struct entry *entry, uint64_t now)
+{
+    if (has_expired(entry, now)) {
+        entry_drop(entry);
+    } else if (has_more_parts(entry, 0) && now - entry->since_ms >= ROWS_IDLE_MS) {
+        make_successor(entry->pool, entry);
+        entry_drop(entry);
+    }
+}
+
 /* The queue is FIFO, so it is sorted by deadline. */
 static void expire(struct scratch_pool *pool, uint64_t now)
 {
@@ -631,8 +643,8 @@ static void tick(uv_timer_t *timer)
             continue;
         if (entry->state == ENTRY_RETIRED && entry->request == NULL && entry->retry_at_ms <= now)
             entry_reap(entry);
-        else if (entry->state == ENTRY_IDLE && has_expired(entry, now))
-            entry_drop(entry);
+        else if (entry->state == ENTRY_IDLE)
+            tend_idle(entry, now);
     }
     expire(pool, now);
     try_close(pool);
