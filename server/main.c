@@ -7,7 +7,7 @@
  *
  * SIGTERM and SIGINT refuse new work and give running work stop_timeout_ms to finish. The rest can
  * be resumed. A second signal exits at once, which is safe, as is kill -9. SIGHUP reloads the TLS
- * certificate.
+ * certificate and the account's password.
  */
 #include "api/api.h"
 #include "base/clock.h"
@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
+#include "ch/account_reload.h"
 #include "op/peers.h"
 
 #include <jansson.h>
@@ -146,8 +147,13 @@ static void reload(uv_signal_t *handle, int number)
 {
     struct daemon *daemon = handle->data;
     (void)number;
-    if (!daemon->stopping && !http_server_reload(daemon->http))
-        log_info("SIGHUP: nothing to reload, because tls_certificate is not set", "%s", "");
+    if (daemon->stopping)
+        return;
+    bool has_password = account_reload(&daemon->config, daemon->client);
+    if (!http_server_reload(daemon->http) && !has_password)
+        log_info("SIGHUP: nothing to reload, because neither tls_certificate nor "
+                 "clickhouse_password_file is set",
+                 "%s", "");
 }
 
 static void catch_signals(struct daemon *daemon)

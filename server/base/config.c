@@ -400,6 +400,19 @@ static void read_secrets(struct loader *loader)
                 config->zookeeper_auth_file);
 }
 
+int config_read_password(struct config *config, char **ret_password, struct error *error)
+{
+    struct loader loader = {.config = config};
+    read_secret(&loader, "clickhouse_password_file", config->clickhouse_password_file,
+                ret_password);
+    int len = (int)strcspn(buf_str(&loader.problems), "\n");
+    int code =
+        len ? error_set(error, CHXA_E_INVALID_REQUEST, "%.*s", len, buf_str(&loader.problems)) : 0;
+    buf_clear(&loader.problems);
+    buf_clear(&loader.warnings);
+    return code;
+}
+
 int config_load(int argc, char *const argv[], struct config *ret_config, struct error *error)
 {
     *ret_config = (struct config){0};

@@ -52,6 +52,9 @@ struct config {
  */
 int config_load(int argc, char *const argv[], struct config *ret_config, struct error *error);
 void config_clear(struct config *config);
+/* Reads clickhouse_password_file as it is now. Free *ret_password, which must be NULL before, also
+ * after INVALID_REQUEST. */
+int config_read_password(struct config *config, char **ret_password, struct error *error);
 
 /* For main: loads the configuration, handles --help, --version and --check-config on stdout, and
  * prints problems on stderr. True: run. False: *ret_config is cleared; exit with *ret_exit (0, or 2

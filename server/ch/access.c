@@ -416,6 +416,15 @@ static int read_answer(const struct question *question, const struct access_call
     return counts_unanswered(caller, find_yes(caller->access, question)) ? 0 : code;
 }
 
+/* ClickHouse has accepted the caller. While its password is changed, the node's account has two. */
+static void accepted(struct access_caller *caller)
+{
+    const struct config *config = caller->access->config;
+    if (*config->clickhouse_password && strcmp(caller->user, config->clickhouse_user) == 0 &&
+        caller->n_roles == 0)
+        caller->is_node = true;
+}
+
 static void answered(void *arg, const struct ch_answer *answer)
 {
     struct question *question = arg;
@@ -447,6 +456,8 @@ static void answered(void *arg, const struct ch_answer *answer)
         struct error error = {0};
         int code = read_answer(question, asker->caller, answer, &error);
         TAILQ_REMOVE(&question->askers, asker, link);
+        if (code == 0)
+            accepted(asker->caller);
         asker->caller->is_operator |= question->operates && code == 0;
         asker->done(asker->arg, code, &error);
         access_release(asker->caller);
@@ -499,6 +510,7 @@ static bool ask(struct access_caller *caller, struct question *question, access_
     const struct yes *yes = find_yes(access, question);
     if (yes && clock_monotonic_ms() < yes->until_ms) {
         question_free(question);
+        accepted(caller);
         return true;
     }
     struct question *same = find_question(&access->running, question->key);

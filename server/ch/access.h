@@ -61,7 +61,7 @@ struct access_caller {
     bool has_temporary_tables;
     bool has_filters;    /* additional_table_filters was left out, because it could read */
     bool anonymous;      /* the request names no user */
-    bool is_node;        /* the node's own name and password, with its default roles */
+    bool is_node;        /* the node's own account, with its default roles */
     bool is_operator;    /* false until checked */
     bool wants_operator; /* refused, but an operator may do it; set by access_owns */
 };

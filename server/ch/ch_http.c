@@ -43,6 +43,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+/* ClickHouse keeps so much of a result in memory until the query ends, and the rest in a file. */
+#define RESULT_BUFFER_BYTES         16777216u
 #define UPLOAD_BUFFER_BYTES_DEFAULT ((size_t)256 * 1024)
 #define UPLOAD_BUFFER_BYTES_MIN     ((size_t)16 * 1024)
 /* The most that one ch_upload_write call receives. */
@@ -359,6 +361,10 @@ static int classify(struct ch_request *request, CURLcode result)
     if (!response->chunked && !response->has_length)
         return error_set(error, CHXA_E_CLICKHOUSE_UNKNOWN,
                          "ClickHouse's answer has no length: it may have been cut short");
+    if (request->kind == REQUEST_QUERY && ch_response_lost_rows(response, request->sql))
+        return error_set(error, CHXA_E_CLICKHOUSE_UNKNOWN,
+                         "ClickHouse sent none of its answer's rows: check that the disk of its "
+                         "tmp_path is not full");
     return 0;
 }
 
@@ -797,6 +803,7 @@ static void set_options(struct ch_request *request, struct curl_slist *headers)
     curl_easy_setopt(easy, CURLOPT_PROXY, "");
     curl_easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
     curl_easy_setopt(easy, CURLOPT_TCP_NODELAY, 1l);
+    curl_easy_setopt(easy, CURLOPT_TCP_KEEPALIVE, 1l);
     if (client->ca_file) {
         curl_easy_setopt(easy, CURLOPT_CAINFO, client->ca_file);
         curl_easy_setopt(easy, CURLOPT_CAPATH, NULL); /* or the system's CAs stay trusted */
@@ -1340,6 +1347,29 @@ static bool header_value_ok(const char *value)
     return !value || !value[strcspn(value, "\r\n")];
 }
 
+static void set_key(struct curl_slist **list, const char *password)
+{
+    static const char name[] = "X-ClickHouse-Key";
+    struct curl_slist *added = NULL, *at = *list;
+    append_field(&added, &(struct ch_param){name, password});
+    while (at->next && strncmp(at->data, name, strlen(name)) != 0)
+        at = at->next;
+    if (strncmp(at->data, name, strlen(name)) != 0) {
+        at->next = added;
+        return;
+    }
+    char *old = at->data; /* running requests point to the list, so its entries stay */
+    at->data = added->data;
+    added->data = old;
+    curl_slist_free_all(added);
+}
+
+void ch_client_set_password(struct ch_client *client, const char *password)
+{
+    set_key(&client->query_headers, password);
+    set_key(&client->upload_headers, password);
+}
+
 static void client_has_memory(void *arg)
 {
     client_kick(arg);
@@ -1363,7 +1393,8 @@ int ch_client_new(uv_loop_t *loop, const struct ch_client_config *config,
     client->key_file = mem_strdup(config->key_file);
     client->ca_file = config->ca_file ? mem_strdup(config->ca_file) : NULL;
     client->url =
-        mem_printf("%s/?wait_end_of_query=1&send_progress_in_http_headers=0", config->url);
+        mem_printf("%s/?buffer_size=%u&wait_end_of_query=1&send_progress_in_http_headers=0",
+                   config->url, RESULT_BUFFER_BYTES);
     if (client->config.upload_buffer_bytes == 0)
         client->config.upload_buffer_bytes = UPLOAD_BUFFER_BYTES_DEFAULT;
     if (client->config.upload_buffer_bytes < UPLOAD_BUFFER_BYTES_MIN)

@@ -12,7 +12,8 @@
  * `__exception__`. So no line of a result may start with a name that users choose. Make the query
  * add a prefix, or select only names with a known prefix.
  *
- * An answer without a length (neither Content-Length nor chunked) counts as truncated.
+ * An answer without a length (neither Content-Length nor chunked) counts as truncated. So does an
+ * empty one whose summary counts rows: ClickHouse sends that if it cannot write its temporary file.
  *
  * A statement is sent at most once: curl may not retry on another connection after any byte was
  * sent. Redirects and proxy environment variables are ignored. With https, the process must ignore
@@ -68,6 +69,8 @@ struct ch_client_config {
 int ch_client_new(uv_loop_t *loop, const struct ch_client_config *config,
                   struct ch_client **ret_client, struct error *error);
 uv_loop_t *ch_client_loop(const struct ch_client *client);
+/* For the requests that are sent from now on. It must have no line break. */
+void ch_client_set_password(struct ch_client *client, const char *password);
 /* Cancels all requests, runs their callbacks, frees the client, then calls on_closed. */
 void ch_client_close(struct ch_client *client, void (*on_closed)(void *arg), void *arg);
 

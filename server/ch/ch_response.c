@@ -253,6 +253,14 @@ bool ch_response_exception(const struct ch_response *response, int *ret_code, co
     return true;
 }
 
+bool ch_response_lost_rows(const struct ch_response *response, const char *sql)
+{
+    static const char key[] = "\"result_rows\":\"";
+    const char *rows = response->summary ? strstr(response->summary, key) : NULL;
+    return response->body.len == 0 && rows && rows[strlen(key)] != '0' &&
+           strncmp(sql, "SELECT", strlen("SELECT")) == 0 && strstr(sql, " FORMAT Null") == NULL;
+}
+
 size_t ch_response_trimmed(const char *text)
 {
     size_t len = strlen(text);

@@ -34,6 +34,8 @@ bool ch_response_raw(struct ch_response *response, const char *data, size_t len)
  * unknown); *ret_text points into the body. */
 bool ch_response_exception(const struct ch_response *response, int *ret_code,
                            const char **ret_text);
+/* True if the response to this SELECT has no body, although its summary counts rows. */
+bool ch_response_lost_rows(const struct ch_response *response, const char *sql);
 /* Length of an exception's text without trailing whitespace. */
 size_t ch_response_trimmed(const char *text);
 

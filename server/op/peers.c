@@ -354,6 +354,7 @@ struct exchange {
     struct peers *peers;
     char *node;
     struct ch_client *client; /* NULL: refused */
+    bool as_node;             /* it logs in with the node's account */
     peer_answer_cb *done;
     void (*on_drain)(void *arg);
     void *arg;
@@ -398,6 +399,11 @@ static void read_refusal(const struct exchange *exchange, struct peer_answer *an
         error_set(answer->error, CHXA_E_MEMBER_UNAVAILABLE,
                   "the URL of node %s answers with HTTP %d: check that node's advertise",
                   exchange->node, answer->http_status);
+    else if (code == CHXA_E_UNAUTHENTICATED && exchange->as_node) /* not the client's login */
+        error_set(answer->error, CHXA_E_MEMBER_UNAVAILABLE,
+                  "node %s refuses the account of node %s: give both the same clickhouse_user and "
+                  "clickhouse_password_file. %s",
+                  exchange->node, exchange->peers->config->node, member_text(told, "message"));
     else
         error_set(answer->error, code == CHXA_E_NOT_READY ? CHXA_E_MEMBER_UNAVAILABLE : code,
                   "node %s: %s", exchange->node, member_text(told, "message"));
@@ -445,7 +451,9 @@ static struct ch_request *exchange_start(struct exchange *exchange,
         {"X-ClickHouse-Key", config->clickhouse_password},
     };
     size_t n_headers = request->anonymous ? 1 : 3;
-    if (request->caller && request->caller->user)
+    bool as_caller = request->caller && request->caller->user;
+    exchange->as_node = !as_caller && !request->anonymous;
+    if (as_caller)
         n_headers = 1 + access_account(request->caller, headers + 1);
     char *body = request->body ? chxa_json_dump(request->body, JSON_COMPACT) : NULL;
     const struct ch_call call = {

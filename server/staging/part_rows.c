@@ -57,8 +57,14 @@ int part_rows_read(int dir, const char *path, bool old_syntax, uint64_t *ret_row
 {
     struct buf text = {0};
     int result = dirs_read_file(dir, "count.txt", COUNT_BYTES_MAX, &text);
+    if (result == 0 && text.len == 0) { /* some builds of ClickHouse overlook a failed write */
+        buf_clear(&text);
+        return error_set(error, CHXA_E_IO_FAILED,
+                         "ClickHouse has left %s/count.txt empty: check that its disk is not full",
+                         path);
+    }
     if (result == 0) {
-        if (text.len && text.data[text.len - 1] == '\n')
+        if (text.data[text.len - 1] == '\n')
             text.data[--text.len] = '\0';
         bool fine = chxa_number(buf_str(&text), 0, UINT64_MAX - 1, ret_rows);
         buf_clear(&text);

@@ -14,6 +14,7 @@ import urllib.parse
 
 INSERT = re.compile(r"(?P<head>\s*INSERT\s.*?)\s(?P<tail>(SETTINGS\s.*)?FORMAT\s+\w+)\s*", re.I | re.S)
 NOT_SETTINGS = {"query", "query_id", "database", "wait_end_of_query", "user", "password", "default_format"}
+NOT_SETTINGS |= {"buffer_size"}
 
 
 def literal(text):

@@ -23,8 +23,9 @@ START_TEST(query_is_sent_and_answered)
     ck_assert_str_eq(results[0].body, "1\n");
     ck_assert_str_eq(results[0].summary, "{\"written_rows\":\"3\"}");
     const char *sent = buf_str(&fake.received);
-    ck_assert_ptr_nonnull(strstr(sent, "POST /?wait_end_of_query=1&send_progress_in_http_headers=0&"
-                                       "query_id=q%2F1&a%20b=%C3%BC%26%3D HTTP/1.1\r\n"));
+    ck_assert_ptr_nonnull(strstr(
+        sent, "POST /?buffer_size=16777216&wait_end_of_query=1&send_progress_in_http_headers=0&"
+              "query_id=q%2F1&a%20b=%C3%BC%26%3D HTTP/1.1\r\n"));
     ck_assert_ptr_nonnull(strstr(sent, "\r\nX-ClickHouse-User: us er\r\n"));
     ck_assert_ptr_nonnull(strstr(sent, "\r\nX-ClickHouse-Key: pass\r\n"));
     ck_assert_ptr_nonnull(strstr(sent, "\r\n\r\nSELECT 'x y'"));

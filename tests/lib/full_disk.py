@@ -1,0 +1,20 @@
+# SPDX-License-Identifier: Apache-2.0
+"""tests/lib/preload/full_disk.c from Python."""
+
+import servers
+
+
+class Disk:
+    """The disk of these servers, from their next start on."""
+
+    def __init__(self, link, *users):
+        self.link = link
+        added = {"LD_PRELOAD": str(servers.BUILD / "tests" / "full_disk.so"), "FULL_DISK": str(link)}
+        for server in users:
+            server.environment = lambda usual=server.environment: {**usual(), **added}
+
+    def fill(self, folder):
+        self.link.symlink_to(folder)
+
+    def free(self):
+        self.link.unlink(missing_ok=True)
