@@ -1098,6 +1098,9 @@ components:
         rows_most:
           allOf: [{$ref: "#/components/schemas/Count"}]
           description: And at most so many.
+        read_only:
+          type: boolean
+          description: Its replica is read-only, so the sender looks for another one.
         shares:
           type: array
           description: The shares that these rows have caused in turn.

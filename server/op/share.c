@@ -20,9 +20,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* ClickHouse keeps so much of a result in memory until the SELECT ends, and the rest in a file. */
-#define RESULT_BUFFER_BYTES "16777216"
-
 /* One try at one member. */
 struct attempt {
     char *node, *write_id;
@@ -48,6 +45,7 @@ struct share {
     struct turn turn;
     json_t *failed; /* the nodes of earlier attempts, as keys; or NULL */
     bool cancelled, spoiled, needs_all;
+    bool passed_read_only, takes_read_only; /* such a replica is the last choice */
 };
 
 static op_step_run share_choose, share_grant, share_branch, share_turn, share_send;
@@ -118,22 +116,42 @@ static bool is_own(const struct share *share)
     return strcmp(share->attempt.node, share->op.coord->config->node) == 0;
 }
 
-/* Ends the step, and tries another replica if this one is down. */
+/* True if the fault is that of one server, so that another replica may take the rows. */
+static bool is_members_fault(const struct error *error)
+{
+    return error->code == CHXA_E_MEMBER_UNAVAILABLE ||
+           error->code == CHXA_E_CLICKHOUSE_UNAVAILABLE || error->code == CHXA_E_TARGET_NOT_FOUND ||
+           (error->code == CHXA_E_CLICKHOUSE_REJECTED &&
+            strstr(error_message(error), "(TABLE_IS_READ_ONLY)"));
+}
+
+static void turn_away(struct share *share)
+{
+    if (share->failed == NULL)
+        share->failed = mem_made(json_object());
+    json_object_set_new(share->failed, share->attempt.node, json_true());
+    op_retry(&share->op, share_choose, 0);
+}
+
+static void choose_again(struct share *share)
+{
+    json_decref(share->failed);
+    share->failed = NULL;
+    op_retry(&share->op, share_choose, 0);
+}
+
+/* Ends the step, or tries another replica. */
 static void attempt_failed(struct share *share, struct error *error)
 {
     struct op *op = &share->op;
     int code = error->code;
-    bool is_down = code == CHXA_E_MEMBER_UNAVAILABLE || code == CHXA_E_CLICKHOUSE_UNAVAILABLE;
+    bool turns = is_members_fault(error);
     error_move(&op->error, error);
     turn_leave(&share->turn);
-    if (!is_down || share->replica || share->spoiled) {
+    if (!turns || share->replica || share->spoiled)
         op_end(op, code);
-        return;
-    }
-    if (share->failed == NULL)
-        share->failed = mem_made(json_object());
-    json_object_set_new(share->failed, share->attempt.node, json_true());
-    op_retry(op, share_choose, 0);
+    else
+        turn_away(share);
 }
 
 /* ---- choose, grant, branch, turn ---- */
@@ -156,10 +174,14 @@ static void share_choose(struct op *op)
     int code = share->replica ? member_at_replica(op->coord, share->replica, node, &error)
                               : member_choose(op->txn, rows->table->route, rows->shard,
                                               share->failed, node, &error);
-    if (code && share->failed) /* the last attempt's error says more */
+    if (code && share->passed_read_only && !share->takes_read_only) {
+        share->takes_read_only = true;
+        choose_again(share);
+    } else if (code && share->failed && op->error.code) { /* the last attempt's error says more */
         op_end(op, op->error.code);
-    else
+    } else {
         op_next_or_end(op, code, &error);
+    }
     error_clear(&error);
 }
 
@@ -213,13 +235,15 @@ static void share_staged(struct share *share)
                                                         &share->needs_all, &op->error);
     if (code) {
         op_end(op, code);
+    } else if (member_true(share->attempt.answer, "read_only") && !share->takes_read_only &&
+               !share->replica && !share->needs_all && rows->shard->n_replicas > 1) {
+        share->passed_read_only = true; /* its prepare would fail */
+        turn_away(share);
     } else if (share->replica || share->needs_all ||
                member_keep(op->txn, route, rows->shard, share->attempt.node)) {
         op_next(op);
     } else { /* a concurrent write has made another replica the member */
-        json_decref(share->failed);
-        share->failed = NULL;
-        op_retry(op, share_choose, 0);
+        choose_again(share);
     }
 }
 
@@ -325,17 +349,12 @@ static void read_on(struct share *share)
                       share->origin->has_settings, &sql);
     /* The SELECT names types, as the outbox's CREATE does. */
     size_t n = outbox_wraps(rows->table) ? coord->caps.n_create_params : 0;
-    struct ch_param *params = mem_array(n + 1, sizeof *params);
-    for (size_t i = 0; i < n; i++)
-        params[i] = coord->caps.create_params[i];
-    params[n++] = (struct ch_param){"buffer_size", RESULT_BUFFER_BYTES};
     const struct ch_statement statement = {.sql = buf_str(&sql),
-                                           .params = params,
+                                           .params = coord->caps.create_params,
                                            .n_params = n,
                                            .timeout_ms = coord->config->clickhouse_timeout_ms};
     attempt->part_bytes = 0;
     attempt->download = ch_download(coord->client, &statement, rows_came, part_read, share);
-    free(params);
     buf_clear(&sql);
 }
 
@@ -351,14 +370,13 @@ static void upload_drained(void *arg)
     member_wants(arg, true);
 }
 
-/* Some codes would tell the client something about its own transaction or login. */
+/* Some codes would tell the client something about its own transaction or body. */
 static int code_for_client(int code)
 {
     switch (code) {
     case CHXA_E_TXN_NOT_FOUND:
     case CHXA_E_NOT_OWNER:
         return CHXA_E_ROLLBACK_ONLY;
-    case CHXA_E_UNAUTHENTICATED:
     case CHXA_E_BODY_TRUNCATED:
         return CHXA_E_MEMBER_UNAVAILABLE;
     default:

@@ -53,10 +53,10 @@ json_t *share_answer(const struct txn *txn, const struct txn_target *target,
         if (entry->shares)
             shares = mem_made(json_loads(entry->shares, 0, NULL));
     }
-    return mem_made(json_pack("{s:I,s:I,s:o,s:I,s:b,s:b,s:b,s:I,s:I}", "bytes", (json_int_t)bytes,
-                              "parts", (json_int_t)parts, "shares", shares ? shares : json_array(),
-                              "room", (json_int_t)write_limits_room(txn, target), "replicated",
-                              outbox_replicates(graph), "distributed", table->route != NULL,
-                              "joins", joins, "rows_least", (json_int_t)read.least, "rows_most",
-                              (json_int_t)read.most));
+    return mem_made(json_pack(
+        "{s:I,s:I,s:o,s:I,s:b,s:b,s:b,s:I,s:I,s:b}", "bytes", (json_int_t)bytes, "parts",
+        (json_int_t)parts, "shares", shares ? shares : json_array(), "room",
+        (json_int_t)write_limits_room(txn, target), "replicated", outbox_replicates(graph),
+        "distributed", table->route != NULL, "joins", joins, "rows_least", (json_int_t)read.least,
+        "rows_most", (json_int_t)read.most, "read_only", table->is_stopped));
 }
