@@ -65,6 +65,7 @@ static void destroy(struct branch_round *round)
         free(reply->node);
         free(reply->name);
         free(reply->keep);
+        free(reply->unconverted);
         free(reply->reason);
         error_clear(&reply->error);
     }

@@ -22,7 +22,7 @@ struct branch_reply {
     char *name; /* for messages: "shard 2 (node n2)" */
     char *keep; /* sent as the field "keep"; owned; or NULL */
     bool settled;
-    bool unconverted; /* it was asked to convert its rows, and could not */
+    char *unconverted; /* why it could not convert its rows when it was asked to; or NULL */
     /* The answer to the last request */
     bool running;       /* there is none yet */
     bool pending;       /* it was 202 */

@@ -25,6 +25,8 @@
 #define PAUSE_MAX_MS   1000u
 /* A check for a quorum starts over with each request, so a slow one needs ever longer. */
 #define CHECK_WAIT_MAX_MS 160000u
+/* A branch may still end a try that began before its root was discarded. */
+#define DISCARD_TRIES 10u
 
 static void forget_round(struct commit *commit)
 {
@@ -60,10 +62,11 @@ bool commit_must_ask(const struct commit *commit)
 static void send_check(struct commit *commit)
 {
     const struct txn *txn = commit->op.txn;
+    uint64_t quorum = txn->new_quorum > txn->record.quorum ? txn->new_quorum : txn->record.quorum;
     struct branch_request request = {
         .action = "check",
-        .wait_ms = commit->check_wait_ms,
-        .quorum = txn->new_quorum > txn->record.quorum ? txn->new_quorum : txn->record.quorum,
+        .wait_ms = quorum > 1 ? commit->check_wait_ms : BRANCH_COMMIT_WAIT_MS,
+        .quorum = quorum,
     };
     if (commit->round)
         branch_round_send(commit->round, &request);
@@ -139,7 +142,7 @@ void commit_ask(struct op *op)
 static bool is_to_convert(const struct chxa_record *root, const struct branch_reply *reply)
 {
     return root->converted_to && !root->discarding && reply->blocked && !reply->settled &&
-           !reply->unconverted;
+           reply->unconverted == NULL;
 }
 
 static bool is_asked_to_convert(const struct txn *txn)
@@ -160,7 +163,8 @@ static json_t *resolution(struct commit *commit)
     round->converts = false;
     bool anew = commit->op.tries == 1 && is_asked_to_convert(txn);
     for (size_t i = 0; i < round->n_replies; i++) {
-        round->replies[i].unconverted &= !anew;
+        if (anew)
+            mem_replace(&round->replies[i].unconverted, NULL);
         round->converts = round->converts || is_to_convert(&txn->record, &round->replies[i]);
     }
     if (round->converts)
@@ -201,15 +205,22 @@ static bool judge_end(const struct commit *commit, struct branch_reply *reply)
 {
     reply->settled = chxa_state_kind(reply->state) == CHXA_KIND_FINAL ||
                      (reply->missing && commit->op.txn->record.discarding);
-    reply->unconverted |= commit->round->converts && reply->error.code == CHXA_E_BLOCKED;
+    if (commit->round->converts && reply->error.code == CHXA_E_BLOCKED)
+        mem_replace(&reply->unconverted, error_message(&reply->error));
     bool answers = reply->error.code == 0 || reply->error.code == CHXA_E_BLOCKED;
     if (reply->settled || (answers && is_to_convert(&commit->op.txn->record, reply)))
+        return false;
+    if (commit->op.txn->record.discarding && commit->op.tries < DISCARD_TRIES)
         return false;
     if (reply->missing)
         error_set(&reply->error, CHXA_E_BLOCKED,
                   "the store has lost its branch %s. Restore its rows from lost/ at that node, or "
                   "discard them",
                   reply->xid);
+    else if (reply->blocked && reply->unconverted)
+        error_set(&reply->error, CHXA_E_BLOCKED,
+                  "its branch %s is blocked: %s. It was not converted: %s", reply->xid,
+                  reply->reason ? reply->reason : "", reply->unconverted);
     else if (reply->blocked)
         error_set(&reply->error, CHXA_E_BLOCKED, "its branch %s is blocked: %s", reply->xid,
                   reply->reason ? reply->reason : "");
