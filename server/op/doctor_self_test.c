@@ -21,6 +21,7 @@
 
 enum {
     CH_BAD_ARGUMENTS = 36,
+    CH_INCORRECT_QUERY = 80,
     CH_NO_ELEMENTS_IN_CONFIG = 139,
     CH_NO_ZOOKEEPER = 225,
     CH_ACCESS_DENIED = 497,
@@ -187,7 +188,8 @@ static void table_created(void *arg, const struct ch_answer *answer)
     if (answer->ch_code == CH_NO_ZOOKEEPER || answer->ch_code == CH_NO_ELEMENTS_IN_CONFIG) {
         finding_set(test->finding, DOCTOR_SKIPPED, "ClickHouse is not set up for replication");
         test_run(test, N_STEPS);
-    } else if (answer->ch_code == CH_BAD_ARGUMENTS && test->names_path) {
+    } else if (test->names_path &&
+               (answer->ch_code == CH_BAD_ARGUMENTS || answer->ch_code == CH_INCORRECT_QUERY)) {
         test->names_path = false; /* a Replicated database chooses the path itself */
         create_table(test);
     } else {
