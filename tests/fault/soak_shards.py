@@ -5,7 +5,8 @@
     tests/fault/soak_shards.py [--minutes N] [--seed S] [--engines 26.7,18.16]
 
 For each version in turn: ZooKeeper, 2 shards x 2 replicas, and a chxad beside each server. Proxies stand before each
-node, and between it and its ClickHouse and its store. The sinks are those of soak.py, and begin at all four nodes.
+node, and between it and its ClickHouse and its store. A member is slow, a disk is full, or a server gets another
+password for the nodes' account, at times. The sinks are those of soak.py, and begin at all four nodes.
 
     events    sharded by n; a view on each shard sums its rows there
     spread    sharded by rand(); a view on each shard sends its sums on to the shard of their transaction
@@ -33,6 +34,8 @@ sys.path[:0] = [str(TESTS / "lib"), str(TESTS / "e2e"), str(TESTS / "fault")]
 import servers  # noqa: E402
 import soak  # noqa: E402
 import soak_flink  # noqa: E402
+from full_disk import Disk  # noqa: E402
+from proxies import Relay  # noqa: E402
 from proxy import Proxy  # noqa: E402
 from rest import Client  # noqa: E402
 from shards import ClickHouses, Shards  # noqa: E402
@@ -51,13 +54,30 @@ PEER_TRIGGERS = ("/writes", "/writes", "/prepare", "/check", "/look", "PUT")
 FAILURES = (OSError, ValueError, AssertionError, servers.ClickHouseError, http.client.HTTPException)
 
 
+ACCOUNT = "<node><password>{}</password><networks><ip>127.0.0.1</ip></networks><profile>default</profile>\
+<quota>default</quota></node>"
+
+
+class Delay(Relay):
+    """Holds back each request."""
+
+    seconds = 0
+
+    def passed(self, way, data, source, to):
+        time.sleep(self.seconds if way == "up" and data.startswith(b"POST ") else 0)
+        return super().passed(way, data, source, to)
+
+
 class World:
     """The servers, by the names that the chaos uses, and the tables. Each proxy is an attribute."""
 
     def __init__(self, folder, engine):
         self.folder = folder
         self.zookeeper = servers.ZooKeeper(folder / "zookeeper").start()
-        self.clickhouses = ClickHouses(folder, self.zookeeper, engine, 2, 2).start()
+        self.clickhouses = ClickHouses(folder, self.zookeeper, engine, 2, 2, users=ACCOUNT.format("usual"))
+        self.disks = {server: Disk(server.folder / "full", server) for server in self.clickhouses.servers}
+        self.clickhouses.start()
+        self.delays = {}
         self.shards = Shards(self.clickhouses, folder, None, database="soak")
         self.engine = self.shards.engines[0]
         self.servers = {"zookeeper": self.zookeeper}
@@ -78,9 +98,14 @@ class World:
         front = self.make_proxy(f"front{number}", port, PEER_TRIGGERS)
         clickhouse = self.make_proxy(f"to_clickhouse{number}", server.http_port, soak.TRIGGERS["ch_proxy"])
         store = self.make_proxy(f"to_store{number}", self.zookeeper.port, soak.TRIGGERS["zk_proxy"])
+        delay = self.delays[f"chxad{number}"] = Delay(("127.0.0.1", clickhouse.port))
+        password = self.folder / f"password{number}"
+        password.write_text("usual")
         options = {**soak.CHXAD, "listen": f"127.0.0.1:{port}", "advertise": front.url}
+        options.update(clickhouse_user="node", clickhouse_password_file=password)
         uri = f"zookeeper:127.0.0.1:{store.port}/soak"
-        node = servers.Chxad(self.folder / f"n{number}", f"n{number}", uri, clickhouse, options)
+        node = servers.Chxad(self.folder / f"n{number}", f"n{number}", uri, delay, options)
+        Disk(self.disks[server].link, node)
         self.servers.update({f"chxad{number}": node, f"clickhouse{number}": server})
         node.spawn()
         return node
@@ -151,7 +176,8 @@ class Chaos(soak.Chaos):
         for name in self.servers:
             kills = 3 if name.startswith("chxad") else 1
             self.events += [(self.kill, name)] * kills + [(self.freeze, name)]
-        self.events += [(self.kill_machine, name) for name, _ in self.named("clickhouse")]
+        for do in (self.kill_machine, self.slow_down, self.fill_disk, self.change_password):
+            self.events += [(do, name) for name, _ in self.named("clickhouse")]
         self.events = [(self.unless_busy(do), name) for do, name in self.events]
 
     def named(self, kind):
@@ -170,6 +196,38 @@ class Chaos(soak.Chaos):
         if node not in self.broken:
             self.kill(node)
             self.kill(name)
+
+    def slow_down(self, name):
+        delay = self.world.delays[name.replace("clickhouse", "chxad")]
+        delay.seconds = self.random.choice((0.3, 1, 3))
+        self.done(f"slow {name}")
+        self.later(self.random.choice((3, 8, 20)), name, lambda: setattr(delay, "seconds", 0))
+
+    def fill_disk(self, name):
+        """chDB's builds overlook a failed write, and would damage their own tables. So only two folders get full."""
+        server = self.servers[name]
+        disk = self.world.disks[server]
+        folders = ("data", "tmp") if self.world.engine.is_old else ("data/chxa", "data/tmp")
+        disk.fill(server.folder / self.random.choice(folders))
+        self.done(f"full disk of {name}")
+        self.later(self.random.choice((1, 3, 8)), name, disk.free)
+
+    def change_password(self, name):
+        """For a while one server and its node have another one than the rest."""
+        server, node = self.servers[name], self.servers[name.replace("clickhouse", "chxad")]
+
+        def change(password):
+            server.users = ACCOUNT.format(password)
+            server.write_users()
+            node.options["clickhouse_password_file"].write_text(password)
+            for one in (server, node):
+                if one.process.poll() is None:
+                    one.kill()
+                    one.spawn()
+
+        change("other")
+        self.done(f"password of {name}")
+        self.later(self.random.choice((8, 15)), name, lambda: change("usual"))
 
     def done(self, what):
         self.ledger.count(re.sub(r"(?<=[a-z])\d\b| \S*/\S*$", "", what))
