@@ -17,7 +17,7 @@ SETTINGS_LEFT_OUT = {
 LEFT_OUT = {
     "types": {r"(Dynamic with )?Tuple\(\) on shards": "on 25.8, a direct INSERT fails within ClickHouse"},
     "formats": {"AvroConfluent": "it asks a schema registry"},
-    "callers": SETTINGS_LEFT_OUT,
+    "callers": SETTINGS_LEFT_OUT | {"insert_quorum = auto on replicas": "with one replica, a direct INSERT hangs"},
     "accounts": SETTINGS_LEFT_OUT,
     "tables": {
         "fault_probability_.*": RANDOM,
@@ -76,8 +76,9 @@ REFUSALS = {
 # Functions that a shard only knows with a setting, which the caller then sends.
 EXPERIMENTAL = "timeSeries.*|flameGraph"
 
-# States that get longer whenever ClickHouse reads and writes them. Only their results are compared.
-UNSTEADY_BYTES = "topK.*|approx_top_.*"
+# States that get longer, and change the order of ties, whenever ClickHouse reads and writes them. Only their sorted
+# results are compared.
+UNSTEADY = "topK.*|approx_top_.*"
 
 
 def left_out(kind, entry):

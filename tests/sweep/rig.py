@@ -193,7 +193,10 @@ class Rig:
             outcome.rows = self.take_rows(route) if repr(route.tables) in self.made else []
         except (AssertionError, OSError, servers.ClickHouseError) as fault:
             outcome.fault = repr(fault)
-            self.close()  # or else its rows could still arrive, and count for another case
+            for process in (*self.nodes, *self.servers):  # or else its rows could still arrive, in another case
+                process.kill()
+            self.nodes = []
+            self.close()
             self.open()
         return outcome
 

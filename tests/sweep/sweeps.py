@@ -48,7 +48,10 @@ def both_ways(rig, route, is_alone):
 # ---- types and states: many columns of one table ----
 
 BYTES = "formatRowNoNewline('RowBinary', {0})"
-NO_SUCH_COLUMN = "cannot be used in tables|cannot be inside Nullable|LowCardinality is supported only"
+NO_SUCH_COLUMN = (
+    "cannot be used in tables|cannot be inside Nullable|LowCardinality is supported only|"
+    r"Serialization for function \w+ is not implemented"
+)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -158,7 +161,9 @@ def sweep_types(rig, tally, choice):
 def sweep_states(rig, tally, choice):
     def case_of(entry, expression, type_):
         shown = ["finalizeAggregation({0})"] if type_.startswith("AggregateFunction") else []
-        if not re.fullmatch(known.UNSTEADY_BYTES, entry):
+        if re.fullmatch(known.UNSTEADY, entry):
+            shown = ["arraySort(finalizeAggregation({0}))"]
+        else:
             # Sorted, because the order of a hash table changes whenever it is read and written.
             shown.append(f"hex(arrayStringConcat(arraySort(splitByString('', {BYTES}))))")
         return Case(entry, expression, Column(type_, expression, ", ".join(shown)))
