@@ -74,11 +74,15 @@ REFUSALS = {
 }
 
 # Functions that a shard only knows with a setting, which the caller then sends.
-EXPERIMENTAL = "timeSeries.*|flameGraph"
+EXPERIMENTAL = "timeSeries.*|flameGraph|sequenceNextNode"
 
 # States that get longer, and change the order of ties, whenever ClickHouse reads and writes them. Only their sorted
 # results are compared.
 UNSTEADY = "topK.*|approx_top_.*"
+# States whose result is a sum of floats, in the order of a hash table. Only their bytes are compared.
+UNSTEADY_RESULT = "timeSeries(Deriv|PredictLinear)ToGrid"
+# On 25.8, a direct INSERT in this format has ended the server when other formats had come before it.
+NEEDS_NEW_SERVER = "ORC"
 
 
 def left_out(kind, entry):

@@ -77,6 +77,13 @@ class Rig:
         self.stop_nodes()
         self.shards.close()
 
+    def restart(self):
+        for process in (*self.nodes, *self.servers):
+            process.kill()
+        self.nodes = []
+        self.close()
+        self.open()
+
     # ---- users and nodes ----
 
     def define(self, profiles, of_accounts):
@@ -193,11 +200,7 @@ class Rig:
             outcome.rows = self.take_rows(route) if repr(route.tables) in self.made else []
         except (AssertionError, OSError, servers.ClickHouseError) as fault:
             outcome.fault = repr(fault)
-            for process in (*self.nodes, *self.servers):  # or else its rows could still arrive, in another case
-                process.kill()
-            self.nodes = []
-            self.close()
-            self.open()
+            self.restart()  # or else its rows could still arrive, and count for another case
         return outcome
 
     # ---- the two ways ----

@@ -161,6 +161,8 @@ def sweep_types(rig, tally, choice):
 def sweep_states(rig, tally, choice):
     def case_of(entry, expression, type_):
         shown = ["finalizeAggregation({0})"] if type_.startswith("AggregateFunction") else []
+        if re.fullmatch(known.UNSTEADY_RESULT, entry):
+            shown = []
         if re.fullmatch(known.UNSTEADY, entry):
             shown = ["arraySort(finalizeAggregation({0}))"]
         else:
@@ -212,6 +214,8 @@ def sweep_formats(rig, tally, choice):
         except servers.ClickHouseError as error:
             tally.add(name, "", NO_INPUT, f"add it to format_samples.py: {error}")
         else:
+            if re.fullmatch(known.NEEDS_NEW_SERVER, name):
+                rig.restart()
             tally.narrow((case,), ["plain", "batch", "shards"], attempt)
 
 
