@@ -2,6 +2,7 @@
 """Every entry of ClickHouse's catalogues, in pieces of a minute or so. CHXA_SWEEP_ONLY=PATTERN chooses entries."""
 import os
 import re
+import zlib
 
 import pytest
 
@@ -16,9 +17,14 @@ ONLY = os.environ.get("CHXA_SWEEP_ONLY")
 RESULTS = servers.BUILD / "logs" / "sweep"
 
 
+def pieces(count):
+    """Chosen entries have a name of their own, so that a later run does not take them for a whole piece."""
+    return [f"only{zlib.crc32(ONLY.encode())}"] if ONLY else range(count)
+
+
 @pytest.mark.parametrize(
     ("version", "kind", "piece"),
-    [(versions.CHOSEN, kind, piece) for kind, count in PIECES.items() for piece in range(1 if ONLY else count)],
+    [(versions.CHOSEN, kind, piece) for kind, count in PIECES.items() for piece in pieces(count)],
 )
 def test_sweep(rig, version, kind, piece):
     choice = Choice(re.compile(ONLY).fullmatch) if ONLY else Choice(bool, piece, PIECES[kind])
@@ -27,4 +33,6 @@ def test_sweep(rig, version, kind, piece):
         SWEEPS[kind](rig, tally, choice)
     finally:
         tally.save(RESULTS / ("only" if ONLY else version) / f"{kind}-{piece}.tsv")
+    if ONLY and not tally.lines:
+        pytest.skip("no entry of this catalogue was chosen")
     tally.check()
