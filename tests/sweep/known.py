@@ -21,6 +21,8 @@ LEFT_OUT = {
     "accounts": SETTINGS_LEFT_OUT,
     "tables": {
         "fault_probability_.*": RANDOM,
+        "add_minmax_index_for_numeric_columns = 1 on convert": "25.8 forbids the ALTER of a column with that index",
+        "enable_the_endpoint_id_with_zookeeper_name_prefix = 1 on replicas": "a direct INSERT is not fetched either",
         "shared_merge_tree_merge_coordinator_distribution_algorithm": "of ClickHouse Cloud; no other value is known",
         "replicated_fetches_min_part_level = 1 on replicas": "the other replica waits for minutes, as it should",
     },
@@ -48,21 +50,23 @@ STRICT = {
     "force_(optimize_projection.*|data_skipping_indices)|format_csv_delimiter|insert_shard_id|max_network_bytes|"
     "insert_allow_materialized_columns|insert_distributed_one_random_shard|input_format_json_max_depth|"
     "format_binary_max_.*|input_format_binary_max_type_complexity|input_format_tsv_crlf_end_of_line|"
-    "format_(csv|tsv)_null_representation|implicit_table_at_top_level|additional_table_filters|join_default_strictness",
+    "format_(csv|tsv)_null_representation|implicit_table_at_top_level|make_distributed_plan|"
+    "additional_table_filters|join_default_strictness",
     "tables": "max_parts_in_total|parts_to_(throw|delay)_insert|table_readonly|table_disk|disk|max_table_size_.*|"
-    "max_projections|replicated_fetches_min_part_level",
+    "max_projections|replicated_fetches_min_part_level|add_minmax_index_for_numeric_columns|enable_the_endpoint_id_.*",
 }
 
 # Here a refusal that names the entry is not enough: it must be listed below.
 NEVER_REFUSED = {"accounts", "types", "states", "formats"}
 
 # Names, what the refusal says, and why it is right.
-NO_SELECT = ("implicit_table_at_top_level", "Unknown table", "it makes even SELECT 1 fail")
+NO_SELECT = ("implicit_table_at_top_level|make_distributed_plan", "Unknown table|cannot distribute", "SELECT 1 fails")
 REFUSALS = {
     "accounts": [
         (ABSURD, r"Code: \d+|readonly", "no statement of chxad can keep to it"),
         NO_SELECT,
         ("force_data_skipping_indices", "force_data_skipping|vector of identifiers", "no other value turns it off"),
+        ("allow_python_table_function", "a constraint forbids", "chDB lets nobody turn it on again"),
         ("insert_quorum", "quorum of 2 cannot be reached", "it is the quorum of a caller who has none"),
         (UNSEEN, r"Code: \d+", "chxad does not see it, so it applies to the views of every write"),
     ],
