@@ -115,6 +115,10 @@ static char *compare_columns(const json_t *rows, const struct pair *pair)
     return what;
 }
 
+/* The settings add_minmax_index_for_… make these, and we compare the settings. Whether a CREATE
+ * lists them depends on the table's ALTERs. */
+#define IMPLICIT_INDEX "INDEX auto_minmax_index_"
+
 /* Returns what the list of a CREATE says beyond system.columns. Only constraints matter in a table
  * that keeps no rows. */
 static char *list_beyond_columns(const char *create, bool keeps_rows)
@@ -130,7 +134,7 @@ static char *list_beyond_columns(const char *create, bool keeps_rows)
         for (size_t i = 0; i < (keeps_rows ? sizeof kinds / sizeof kinds[0] : 1); i++)
             if (strncmp(at, kinds[i], strlen(kinds[i])) == 0)
                 from = at;
-        if (from)
+        if (from && strncmp(at, IMPLICIT_INDEX, strlen(IMPLICIT_INDEX)) != 0)
             buf_printf(&text, "%.*s; ", (int)(next - from), from);
     }
     char *beyond = mem_strdup(buf_str(&text));
