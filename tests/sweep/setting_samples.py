@@ -23,6 +23,7 @@ TEXTS = {
     "count_distinct_implementation": ["uniq"],
     "default_compression_codec": ["ZSTD(1)"],
     "disk": ["first"],
+    "distributed_plan_force_exchange_kind": ["Streaming"],
     "errors_output_format": ["TSV"],
     "format_schema_source": ["string"],
     "function_implementation": ["default"],
