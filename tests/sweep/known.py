@@ -33,7 +33,7 @@ ABSURD = (
     "max_(ast_depth|ast_elements|expanded_ast_elements|parser_depth|parser_backtracks|query_size|analyze_depth)|"
     "max_(subquery_depth|memory_usage.*|sessions_for_user|concurrent_queries_for_.*|temporary_data_on_disk_size_.*)|"
     "http_max_(fields|field_.*_size|uri_size|chunk_size|request_header_size)|readonly|allow_ddl|"
-    "query_plan_max_optimizations_to_apply"
+    "query_plan_max_optimizations_to_apply|max_temporary_(non_const_)?columns"
 )
 # At 1, these forbid reading system.settings. chxad lifts them to read a profile, and so does not see them.
 UNSEEN = "max_(rows|bytes)_to_read(_leaf)?|max_columns_to_read|max_temporary_(non_const_)?columns"
@@ -67,6 +67,7 @@ REFUSALS = {
         NO_SELECT,
         ("force_data_skipping_indices", "force_data_skipping|vector of identifiers", "no other value turns it off"),
         ("allow_python_table_function", "a constraint forbids", "chDB lets nobody turn it on again"),
+        ("deduplicate_insert_select", "Deduplication for INSERT SELECT", "force_enable refuses chxad's test of views"),
         ("insert_quorum", "quorum of 2 cannot be reached", "it is the quorum of a caller who has none"),
         (UNSEEN, r"Code: \d+", "chxad does not see it, so it applies to the views of every write"),
     ],

@@ -123,7 +123,7 @@ class Rig:
             node.spawn()
             self.nodes.append(node)
         for node in new:
-            waits = until(lambda: node.is_up() or self.why_not_ready(node), node.log_tail, SECONDS, 0.01)
+            waits = until(lambda: node.is_up() or self.why_not_ready(node), lambda: node.log_tail(3), SECONDS, 0.01)
             if waits is not True:
                 self.stop_nodes()
                 raise Refused(self.unready.setdefault(account, f"NOT_READY: {waits}"))
@@ -135,6 +135,7 @@ class Rig:
 
     @staticmethod
     def why_not_ready(node):
+        assert node.process.poll() is None, f"chxad has ended: {node.log_tail(3)}"
         found = re.search(rb"recovery waits.*", node.log_path.read_bytes()[node.seen :])
         return found and found[0].decode(errors="replace")
 
