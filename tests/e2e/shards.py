@@ -90,7 +90,7 @@ class ClickHouses:
             cluster_xml("all", self.shards),
             cluster_xml("plain", self.shards, internal=False),
             cluster_xml("weighted", self.shards, weights=itertools.cycle((2, 5))),
-            cluster_xml("uneven", self.shards, weights=[0] + [1] * len(self.shards)),
+            cluster_xml("uneven", self.shards, weights=[int(len(self.shards) == 1)] + [1] * len(self.shards)),
             cluster_xml("replicas", [self.servers]),
             cluster_xml("copies", [self.servers], internal=False),
             cluster_xml("first", [self.servers[:1]]),
