@@ -88,8 +88,10 @@ static void judge_foreign(struct round *round, const struct cx_answer *answer)
     cx_fail(error, CHXA_ERR_BAD_ANSWER, "%s answered HTTP %ld, but not as chxad does: %.200s",
             round->at, status, answer->text.data ? answer->text.data : "");
     /* A proxy's 5xx may be transient, and does not say what happened at the node. But 501, "not
-     * implemented", is a refusal: ClickHouse's own port answers a PUT with it. */
-    bool is_refusal = (status >= 400 && status < 500) || status == 501;
+     * implemented", is a refusal: ClickHouse's own port answers a PUT with it. So is the 500 with
+     * which some versions of ClickHouse deny access. */
+    bool is_denied = answer->text.data && strncmp(answer->text.data, "Code: 497. ", 11) == 0;
+    bool is_refusal = (status >= 400 && status < 500) || status == 501 || is_denied;
     error->retryable = (status >= 500 && !is_refusal) || status == 408 || status == 429;
     if (is_refusal)
         error->outcome = CHXA_OUTCOME_KNOWN;
