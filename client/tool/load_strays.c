@@ -21,7 +21,7 @@ static const char *const group_labels[] = {
     "subtotal for", "all",           NULL};
 static const char *const statistics[] = {"average", "avg", "mean", "median",
                                          "count",   "min", "max",  NULL};
-static const char *const placeholders[] = {"", "-", "--", "–", "—", NULL};
+static const char *const placeholders[] = {"", "-", "--", "–", "—", "null", "\\N", NULL};
 
 static void suspect(struct load_strays *strays, const char *word)
 {
@@ -315,6 +315,11 @@ static bool is_subtotal(struct load_strays *strays, const struct load_record *re
     if (may_be && ties.labels && ties.true_sums && ties.strangers == 0 &&
         (ties.bare_labels ? ties.repeats : ties.gaps))
         return true;
+    /* A ROLLUP closes the outer groups right after an inner one, each with one more gap. */
+    bool is_outer = strays->closing_gaps && ties.gaps > strays->closing_gaps;
+    strays->closing_gaps = may_be && (ties.sums || is_outer) ? ties.gaps : 0;
+    if (may_be && is_outer && ties.sums == 0)
+        return false;
     if (may_be && strays->gap_lines++ == 0)
         strays->first_gap_line = line;
     if (may_be && ties.sums && ties.strangers == 0) {

@@ -35,6 +35,7 @@ struct load_strays {
     bool is_certain; /* it is refused even if rows follow */
     /* Lines with a gap, and no text of their own. They may be subtotals without a label. */
     uint64_t gap_lines, first_gap_line;
+    size_t closing_gaps;              /* of the last row, if it has closed a group */
     uint64_t gap_sums, true_gap_sums; /* those that add up; the latter from several rows */
 };
 
