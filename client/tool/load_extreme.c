@@ -30,6 +30,26 @@ static const char *judge_integer(const struct load_column *column,
                                                                         : NULL;
 }
 
+/* ClickHouse multiplies in the float's own precision, and cuts the rest off: 19.99 becomes 19.98. */
+static const char *judge_decimal(const struct load_column *column,
+                                 const struct load_extreme *extreme)
+{
+    double value = (double)(extreme->value < 0 ? -extreme->value : extreme->value), unit = 1;
+    bool is_narrow = extreme->float_bytes == sizeof(float);
+    for (unsigned i = 0; i < column->scale; i++)
+        unit *= 10;
+    double product = is_narrow ? (double)((float)value * (float)unit) : value * unit;
+    if (product >= (is_narrow ? 0x1p24 : 0x1p53)) /* the float has fewer digits than the column */
+        return NULL;
+    double stored = (double)(uint64_t)product / unit, next = (double)((uint64_t)product + 1) / unit;
+    if (is_narrow) {
+        stored = (double)(float)stored;
+        next = (double)(float)next;
+    }
+    return stored < value && next <= value ? "is a float, whose last digit ClickHouse would lower"
+                                           : NULL;
+}
+
 static const char *judge_time(const struct load_column *column, long double seconds,
                               const char **shown)
 {
@@ -116,6 +136,8 @@ static const char *judge_number(const struct load_table *table, const struct loa
     long double value = extreme->value;
     if (column->kind == LOAD_INTEGER && kind == LOAD_FIELD_NUMBER)
         return judge_integer(column, extreme);
+    if (column->is_decimal && extreme->float_bytes)
+        return judge_decimal(column, extreme);
     if (column->kind == LOAD_ENUM && kind == LOAD_FIELD_NUMBER)
         return judge_label(column, value);
     if ((column->kind != LOAD_DATE && column->kind != LOAD_TIME) || may_overflow(table))
@@ -143,11 +165,25 @@ bool load_extreme_check(const struct load_table *table, const struct load_column
             flaw.shown = tool_printf("\"%s\"", load_excerpt(extreme->text, extreme->text_len));
     } else {
         flaw.problem = judge_number(table, column, kind, extreme, &flaw.shown);
+        if (column->is_decimal)
+            flaw.advice = "write the column as a decimal or as text, or load CSV";
     }
     if (flaw.problem == NULL)
         return true;
     bool is_long = (value >= 1e15L && value < 1e20L) || (value <= -1e15L && value > -1e20L);
-    flaw.shown = flaw.shown ? flaw.shown : tool_printf("%.*Lg", is_long ? 20 : 15, value);
+    flaw.shown = flaw.shown ? flaw.shown
+                            : tool_printf("%.*Lg",
+                                          is_long                                 ? 20
+                                          : extreme->float_bytes == sizeof(float) ? 7
+                                                                                  : 15,
+                                          value);
     *ret_flaw = flaw;
     return false;
+}
+
+bool load_extreme_has_holes(const struct load_column *column, const struct load_field *field)
+{
+    return field->kind == LOAD_FIELD_NUMBER &&
+           (column->kind == LOAD_ENUM || (column->is_decimal && field->is_float) ||
+            (column->kind == LOAD_INTEGER && (field->is_float || field->scale)));
 }

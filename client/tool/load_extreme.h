@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Checks that a column can hold a value from the statistics of a Parquet file. The tool sends the
+ * Checks that a column can hold a value of a Parquet file. The tool sends the
  * file's data unchanged, so nothing can be spelled anew.
  */
 #ifndef CHXA_TOOL_LOAD_EXTREME_H
@@ -18,5 +18,7 @@ struct load_flaw {
 bool load_extreme_check(const struct load_table *table, const struct load_column *column,
                         enum load_field_kind kind, const struct load_extreme *extreme,
                         struct load_flaw *ret_flaw);
+/* True if a number between two good ones may be bad. */
+bool load_extreme_has_holes(const struct load_column *column, const struct load_field *field);
 
 #endif

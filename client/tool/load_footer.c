@@ -32,7 +32,11 @@ enum thrift_type {
 /* Numbers from parquet.thrift: ids of fields, then values of enums. */
 enum { FOOTER_SCHEMA = 2, FOOTER_GROUPS = 4, FOOTER_NOTES, GROUP_CHUNKS = 1, GROUP_ROWS = 3 };
 enum { NOTE_KEY = 1, NOTE_VALUE };
-enum { CHUNK_META = 3, META_STATISTICS = 12 };
+enum { CHUNK_META = 3, META_CODEC, META_BYTES = 7, META_DATA = 9, META_DICTIONARY = 11 };
+enum { META_STATISTICS = 12, IDS_MAX };
+enum { PAGE_BYTES = 2, PAGE_PACKED_BYTES, PAGE_V1 = 5, PAGE_DICTIONARY = 7, PAGE_V2 };
+enum { PAGE_VALUES = 1, PAGE_ENCODING, V1_LEVELS, V2_ENCODING, V2_LEVELS, V2_REPEATS, V2_PACKED };
+enum { PLAIN, PLAIN_DICTIONARY = 2, RUN_LENGTHS };
 enum { OLD_MAX = 1, OLD_MIN = 2, NULL_COUNT, NEW_MAX = 5, NEW_MIN = 6 };
 enum { NODE_TYPE = 1, NODE_REPETITION = 3, NODE_NAME, NODE_CHILDREN, NODE_CONVERTED, NODE_SCALE };
 enum { NODE_LOGICAL = 10, LOGICAL_TIME = 7, LOGICAL_TIMESTAMP = 8, TIMESTAMP_UNIT = 2 };
@@ -47,7 +51,7 @@ enum {
     AS_UINT64 = 14,
     AS_INT64 = 18
 };
-enum { REPEATED = 2 };
+enum { OPTIONAL = 1, REPEATED };
 
 /* After an error, every read gives 0. */
 struct thrift {
@@ -167,6 +171,7 @@ static void set_converted(struct load_field *field, uint64_t converted)
 static void set_physical(struct load_field *field, uint64_t type)
 {
     field->physical = (unsigned)type;
+    field->is_float = type == TYPE_FLOAT || type == TYPE_DOUBLE;
     field->kind = type == TYPE_INT96                          ? LOAD_FIELD_TIME
                   : type >= TYPE_INT32 && type <= TYPE_DOUBLE ? LOAD_FIELD_NUMBER
                   : type == TYPE_BYTES                        ? LOAD_FIELD_TEXT
@@ -189,6 +194,7 @@ static uint64_t read_node(struct thrift *thrift, const unsigned char *footer,
             uint64_t number = read_varint(thrift) >> 1 & UINT32_MAX;
             children = id == NODE_CHILDREN ? number : children;
             field->is_repeated |= (id == NODE_REPETITION && number == REPEATED);
+            field->is_optional |= (id == NODE_REPETITION && number == OPTIONAL);
             if (id == NODE_TYPE)
                 set_physical(field, number);
             else if (id == NODE_CONVERTED)
@@ -273,6 +279,7 @@ const char *load_footer_note(const struct load_footer *footer, const char *key)
 struct visitor {
     const struct load_footer *footer;
     load_extreme_fn *visit;
+    load_chunk_fn *visit_place; /* instead of `visit` */
     void *context;
     struct load_extreme extreme;
 };
@@ -294,17 +301,23 @@ static long double decode_fixed(const struct load_field *field, const unsigned c
                               : (long double)(len == 4 ? (int32_t)low : (int64_t)bits);
 }
 
-static bool decode(const struct load_field *field, const unsigned char *at, size_t len,
-                   struct load_extreme *extreme)
+size_t load_footer_width(const struct load_field *field)
 {
     static const unsigned char sizes[] = {
         [TYPE_INT32] = 4, [TYPE_INT64] = 8, [TYPE_FLOAT] = 4, [TYPE_DOUBLE] = 8};
+    return field->physical <= TYPE_DOUBLE ? sizes[field->physical] : 0;
+}
+
+bool load_footer_decode(const struct load_field *field, const unsigned char *at, size_t len,
+                        struct load_extreme *extreme)
+{
     long double value = 0, unit = 1;
     extreme->text = field->kind == LOAD_FIELD_TEXT ? (const char *)at : NULL;
     extreme->text_len = len;
+    extreme->float_bytes = field->is_float ? len : 0;
     if (extreme->text)
         return len <= TEXT_BYTES_MAX;
-    if (len == 0 || len > 32 || (field->physical <= TYPE_DOUBLE && len != sizes[field->physical]))
+    if (len == 0 || len > 32 || (field->physical <= TYPE_DOUBLE && len != load_footer_width(field)))
         return false;
     if (field->physical <= TYPE_DOUBLE)
         value = decode_fixed(field, at, len);
@@ -341,11 +354,51 @@ static bool visit_chunk(struct thrift thrift, struct visitor *visitor)
         }
         uint64_t len = read_varint(&thrift);
         const unsigned char *at = take(&thrift, len);
-        if (at && decode(field, at, len, &visitor->extreme) &&
+        if (at && load_footer_decode(field, at, len, &visitor->extreme) &&
             !visitor->visit(visitor->context, &visitor->extreme))
             return false;
     }
     return true;
+}
+
+/* A struct's integers and flags, and where its inner structs begin, by their ids. */
+struct members {
+    uint64_t numbers[IDS_MAX];
+    unsigned types[IDS_MAX];
+    struct thrift inner[IDS_MAX];
+};
+
+static struct members read_members(struct thrift *thrift)
+{
+    struct members members = {0};
+    uint64_t id = 0;
+    for (unsigned type; (type = read_field(thrift, &id)) != THRIFT_STOP; skip(thrift, type, 0)) {
+        if (id >= IDS_MAX)
+            continue;
+        struct thrift copy = members.inner[id] = *thrift;
+        members.types[id] = type;
+        members.numbers[id] =
+            type == THRIFT_I32 || type == THRIFT_I64 ? read_varint(&copy) >> 1 : 0;
+    }
+    return members;
+}
+
+static bool visit_place(struct thrift thrift, const struct visitor *visitor)
+{
+    if (!find_field(&thrift, &(uint64_t){0}, CHUNK_META, THRIFT_STRUCT))
+        return true;
+    struct members meta = read_members(&thrift);
+    const struct members statistics = read_members(&meta.inner[META_STATISTICS]);
+    uint64_t data = meta.numbers[META_DATA], dictionary = meta.numbers[META_DICTIONARY];
+    const struct load_chunk chunk = {.field = visitor->extreme.field,
+                                     .at = dictionary && dictionary < data ? dictionary : data,
+                                     .bytes = meta.numbers[META_BYTES],
+                                     .codec = (unsigned)meta.numbers[META_CODEC],
+                                     .may_have_nulls = !statistics.types[NULL_COUNT] ||
+                                                       statistics.numbers[NULL_COUNT],
+                                     .first_row = visitor->extreme.first_row,
+                                     .last_row = visitor->extreme.last_row};
+    return thrift.is_bad || visitor->visit_place(visitor->context, &chunk);
 }
 
 static bool visit_group(struct thrift thrift, struct visitor *visitor)
@@ -365,7 +418,7 @@ static bool visit_group(struct thrift thrift, struct visitor *visitor)
         if (footer->fields[i].n_children)
             continue;
         extreme->field = i;
-        if (!visit_chunk(thrift, visitor))
+        if (!(visitor->visit_place ? visit_place(thrift, visitor) : visit_chunk(thrift, visitor)))
             return false;
         n--;
         skip(&thrift, type, 0);
@@ -373,10 +426,10 @@ static bool visit_group(struct thrift thrift, struct visitor *visitor)
     return true;
 }
 
-bool load_footer_visit(const struct load_footer *footer, load_extreme_fn *visit, void *context)
+static bool visit_groups(struct visitor visitor)
 {
+    const struct load_footer *footer = visitor.footer;
     struct thrift thrift = {footer->bytes + footer->schema_end, footer->bytes + footer->len, false};
-    struct visitor visitor = {.footer = footer, .visit = visit, .context = context};
     uint64_t id = FOOTER_SCHEMA;
     unsigned type = THRIFT_STOP;
     uint64_t n =
@@ -387,4 +440,36 @@ bool load_footer_visit(const struct load_footer *footer, load_extreme_fn *visit,
         skip(&thrift, type, 0);
     }
     return true;
+}
+
+bool load_footer_visit(const struct load_footer *footer, load_extreme_fn *visit, void *context)
+{
+    return visit_groups((struct visitor){.footer = footer, .visit = visit, .context = context});
+}
+
+bool load_footer_chunks(const struct load_footer *footer, load_chunk_fn *visit, void *context)
+{
+    return visit_groups(
+        (struct visitor){.footer = footer, .visit_place = visit, .context = context});
+}
+
+bool load_footer_page(const unsigned char *bytes, size_t len, struct load_page *ret_page)
+{
+    struct thrift thrift = {bytes, bytes + len, false};
+    struct members page = read_members(&thrift);
+    size_t kind = page.types[PAGE_V2] ? PAGE_V2 : page.types[PAGE_V1] ? PAGE_V1 : PAGE_DICTIONARY;
+    const struct members own = read_members(&page.inner[kind]);
+    uint64_t encoding = own.numbers[kind == PAGE_V2 ? V2_ENCODING : PAGE_ENCODING];
+    *ret_page = (struct load_page){
+        .header_bytes = (size_t)(thrift.at - bytes),
+        .packed_bytes = page.numbers[PAGE_PACKED_BYTES] & INT32_MAX,
+        .bytes = page.numbers[PAGE_BYTES] & INT32_MAX,
+        .level_bytes = kind == PAGE_V2 ? own.numbers[V2_LEVELS] + own.numbers[V2_REPEATS] : 0,
+        .has_inner_levels = kind == PAGE_V1,
+        .has_old_levels = own.numbers[V1_LEVELS] != RUN_LENGTHS,
+        .is_packed = own.types[V2_PACKED] != THRIFT_FALSE,
+        .is_plain = kind == PAGE_DICTIONARY ? encoding == PLAIN || encoding == PLAIN_DICTIONARY
+                                            : encoding == PLAIN,
+        .n_values = own.numbers[PAGE_VALUES]};
+    return !thrift.is_bad;
 }

@@ -24,7 +24,8 @@ struct load_field {
     enum load_field_kind kind;
     unsigned physical; /* Parquet's Type */
     unsigned scale;    /* digits after the point, or after the second */
-    bool is_unsigned, is_repeated;
+    bool is_unsigned, is_repeated, is_optional;
+    bool is_float;
     size_t n_children; /* the first one is the next field */
     size_t next;       /* the field after all that are below this one */
 };
@@ -44,12 +45,34 @@ struct load_extreme {
     const char *text;  /* of LOAD_FIELD_TEXT, in the footer; else NULL */
     size_t text_len;
     bool is_null;
-    bool is_rounded; /* it has too many digits to tell whether it is whole */
+    size_t float_bytes; /* 0: it is no float */
+    bool is_rounded;    /* it has too many digits to tell whether it is whole */
     uint64_t first_row, last_row;
+};
+
+/* Where a leaf has its values for these rows. */
+struct load_chunk {
+    size_t field;
+    uint64_t at, bytes;
+    unsigned codec;
+    bool may_have_nulls;
+    uint64_t first_row, last_row;
+};
+
+/* The header of a page in a chunk. */
+struct load_page {
+    size_t header_bytes, packed_bytes, bytes;
+    uint64_t level_bytes;  /* they begin the page, and are not compressed */
+    bool has_inner_levels; /* they are compressed with the values */
+    bool has_old_levels;   /* those have no length before them */
+    bool is_packed;
+    bool is_plain; /* the values simply follow each other */
+    uint64_t n_values;
 };
 
 /* Returns false to stop. */
 typedef bool load_extreme_fn(void *context, const struct load_extreme *extreme);
+typedef bool load_chunk_fn(void *context, const struct load_chunk *chunk);
 
 /* `bytes` may be only the start of the footer. False if the schema is malformed. */
 bool load_footer_read(const unsigned char *bytes, size_t len, struct load_footer *ret_footer);
@@ -58,5 +81,14 @@ const char *load_footer_note(const struct load_footer *footer, const char *key);
 /* Visits the extremes of numbers, dates, times and short texts, and a NULL if there is one, as far as the writer has noted them and they can
  * be read. False if `visit` has stopped it. */
 bool load_footer_visit(const struct load_footer *footer, load_extreme_fn *visit, void *context);
+/* Visits the chunks of all leaves. False if `visit` has stopped it. */
+bool load_footer_chunks(const struct load_footer *footer, load_chunk_fn *visit, void *context);
+/* False if these bytes do not begin with a whole header. */
+bool load_footer_page(const unsigned char *bytes, size_t len, struct load_page *ret_page);
+/* The bytes of each value, if the field is stored as an integer or a float; else 0. */
+size_t load_footer_width(const struct load_field *field);
+/* Sets the extreme's value from its plain bytes. False if they are none, or NaN. */
+bool load_footer_decode(const struct load_field *field, const unsigned char *at, size_t len,
+                        struct load_extreme *extreme);
 
 #endif

@@ -5,6 +5,7 @@
 #include "load_input.h"
 
 #include "load_dialect.h"
+#include "load_spread.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -217,6 +218,15 @@ static bool start_text(struct load_input *input, struct load_fault *fault)
     return load_csv_open(&input->csv, reading, input->file->format, &input->text, fault);
 }
 
+static bool check_spread(struct load_input *input, struct load_fault *fault)
+{
+    struct load_source *source = &input->source;
+    if (!source->is_file || input->reading->table.is_earlier)
+        return true;
+    return load_spread_check(input->reading, input->file, source, fault) &&
+           (load_source_rewind(source) || load_fail(fault, CHXA_ERR_CANCELLED, "cannot rewind it"));
+}
+
 bool load_input_start(struct load_input *input, bool as_is, struct load_fault *fault)
 {
     const struct load_file *file = input->file;
@@ -224,6 +234,8 @@ bool load_input_start(struct load_input *input, bool as_is, struct load_fault *f
         return load_refuse(
             fault, 0, "use --setting, such as format_csv_delimiter=';'",
             "with a Tuple column, CSV is sent as it is, so --delimiter and the like do not apply");
+    if (!as_is && has_spread_tuple(input) && !check_spread(input, fault))
+        return false;
     as_is = as_is || input->reading->table.n_expected == 0 || has_spread_tuple(input);
     input->family = as_is ? LOAD_AS_IS : file->format.family;
     if (input->family == LOAD_AS_IS) {
@@ -346,7 +358,7 @@ const char *load_input_describe(const struct load_input *input)
                       tool_printf("spare key \"%s\"%s (not loaded)", load_excerpt(key, strlen(key)),
                                   json_object_size(keys->unknown) > 1 ? " and more" : ""));
     if (has_spread_tuple(input))
-        tool_list_add(&facts, "a Tuple column, so the file is sent unchecked");
+        tool_list_add(&facts, "a Tuple column, so most values are sent unchecked");
     const char *text = facts.n ? facts.items[0] : NULL;
     for (size_t i = 1; i < facts.n; i++)
         text = tool_printf("%s, %s", text, facts.items[i]);

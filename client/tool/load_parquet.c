@@ -6,6 +6,7 @@
 #include "load_parquet.h"
 
 #include "load_extreme.h"
+#include "load_pages.h"
 #include "tool.h"
 
 #include <inttypes.h>
@@ -32,6 +33,7 @@ struct binding {
 
 struct check {
     const struct load_table *table;
+    const struct load_source *source;
     struct load_footer footer;
     struct binding *bindings; /* of each field */
     struct load_parquet *parquet;
@@ -269,6 +271,14 @@ static bool check_extreme(void *context, const struct load_extreme *extreme)
                        flaw.shown, flaw.problem);
 }
 
+static bool check_chunk(void *context, const struct load_chunk *chunk)
+{
+    const struct check *check = context;
+    const struct load_column *column = check->bindings[chunk->field].column;
+    return column == NULL || !load_extreme_has_holes(column, &check->footer.fields[chunk->field]) ||
+           load_pages_visit(check->source, &check->footer, chunk, check_extreme, context);
+}
+
 /* ---- the file ---- */
 
 static bool measure_footer(const struct load_source *source, size_t *ret_len,
@@ -289,7 +299,7 @@ static bool measure_footer(const struct load_source *source, size_t *ret_len,
 bool load_parquet_check(struct load_parquet *parquet, const struct load_table *table,
                         const struct load_source *source, struct load_fault *fault)
 {
-    struct check check = {.table = table, .parquet = parquet, .fault = fault};
+    struct check check = {.table = table, .source = source, .parquet = parquet, .fault = fault};
     size_t whole = 0;
     if (!measure_footer(source, &whole, fault))
         return false;
@@ -303,7 +313,8 @@ bool load_parquet_check(struct load_parquet *parquet, const struct load_table *t
         load_refuse(fault, 0, NULL, "the footer of the Parquet file is damaged");
     check.bindings = tool_alloc((check.footer.n_fields + 1) * sizeof *check.bindings);
     is_good = is_good && bind_level(&check, (struct level){table, .end = check.footer.n_fields}) &&
-              (table->is_earlier || load_footer_visit(&check.footer, check_extreme, &check));
+              (table->is_earlier || (load_footer_visit(&check.footer, check_extreme, &check) &&
+                                     load_footer_chunks(&check.footer, check_chunk, &check)));
     if (is_good)
         plan_names(parquet, &check, source->size, whole);
     free(bytes);

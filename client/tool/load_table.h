@@ -67,7 +67,8 @@ struct load_column {
     bool lacks_zero;  /* it is, or has, an Enum that cannot be read if ClickHouse fills in a 0 */
     bool is_opaque;   /* no part needs a check */
     bool is_wide;     /* Date32, DateTime64 */
-    unsigned scale;   /* digits after the second */
+    bool is_decimal;
+    unsigned scale;   /* digits after the second, or after a Decimal's point */
     unsigned bits;    /* of an integer */
     const char *most; /* its largest value, or that of 64 bits */
     size_t most_digits;

@@ -164,6 +164,14 @@ static void read_integer(struct load_column *column, const char *bits)
     column->most_digits = strlen(column->most);
 }
 
+static void read_decimal(struct load_column *column, const char *rest)
+{
+    const char *comma = strchr(rest, ',');
+    column->kind = LOAD_REAL;
+    column->is_decimal = true;
+    column->scale = comma ? (unsigned)strtoul(comma + 1, NULL, 10) : 0;
+}
+
 static void set_days(struct load_column *column, enum load_kind kind, bool is_wide, bool is_old)
 {
     column->kind = kind;
@@ -206,8 +214,10 @@ static void read_kind(struct load_column *column, const struct load_table *table
 {
     if ((take(&type, "UInt") || take(&type, "Int")) && load_is_digit(*type))
         read_integer(column, type);
-    else if (take(&type, "Float") || take(&type, "BFloat") || take(&type, "Decimal"))
+    else if (take(&type, "Float") || take(&type, "BFloat"))
         column->kind = LOAD_REAL;
+    else if (take(&type, "Decimal"))
+        read_decimal(column, type);
     else if (take(&type, "DateTime"))
         read_time(column, table, type);
     else if (take(&type, "Date"))

@@ -2,16 +2,18 @@
 """chxa load with values that ClickHouse misreads or refuses, each version in its own way; as an ordinary user."""
 
 import datetime
+import gzip
 import io
 import json
 import random
+import types
 
 import pytest
 
 import servers
 import versions
 from loading import PEOPLE, Loader
-from python_package import library
+from python_package import Tap, library
 from rest import Client
 from tables import Engine
 
@@ -378,3 +380,81 @@ def test_a_load_of_the_earlier_reading_is_resumed(make, engine, state):
         done = table.run("a.csv", "id,at,n\n" + row, ("--txn", xid), 5 if is_refused else 0)
         assert ("may have misread" in done.err) == is_refused
     assert [row[0] for row in table.take_rows()] == ([1, 2] if state == "Committed" else [1])
+
+
+@modern
+def test_numbers_between_the_extremes_of_parquet(make):
+    grades = "Enum8('a' = -1, 'b' = 1, 'z' = 5)"
+    facts = make("between", f"e {grades}, n Nullable(Int32), d Nullable(Decimal(9, 2)), es Array({grades})")
+    arrow, polars = library("pyarrow"), library("polars")
+
+    def written(options, **columns):
+        data = io.BytesIO()
+        library("pyarrow.parquet").write_table(arrow.table(columns), data, **options)
+        return data.getvalue()
+
+    ways = [{"compression": codec} for codec in ("none", "snappy", "gzip", "zstd", "lz4", "brotli")]
+    ways += [{**way, "data_page_version": v, "use_dictionary": False} for way in ways[:2] for v in ("1.0", "2.0")]
+    good = {"e": [-1, 5, 1], "n": [1.0, None, 2.0], "d": [0.5, None, 1.234], "es": [[1], [], [5, -1]]}
+    paths = []
+    for i, way in enumerate(ways):
+        way |= {"data_page_size": 2000, "write_batch_size": 100}
+        facts.refuses("a.parquet", written(way, e=[-1, 5] * 500 + [3]), 0, "3 is none of the Enum's")
+        paths.append(facts.file(f"{i}.parquet", written(way, **{name: good[name] * 100 for name in good})))
+    for way in ({}, {"use_dictionary": False}):
+        for columns, cause in (
+            ({"e": [-1, 0, 1]}, "0 is none of the Enum's"),
+            ({"es": [[1], [], [3, 5]]}, "3 is none of the Enum's"),
+            ({"n": [1.0, None, 1.5, 2.0]}, "1.5 is not a whole number"),
+            ({"d": [1.0, None, 19.99, 20.0]}, "19.99 is a float"),
+            ({"d": arrow.array([-1.0, -0.53, 1.0], arrow.float32())}, "-0.53 is a float"),
+        ):
+            facts.refuses("a.parquet", written(way, **columns), 0, cause)
+    facts.tool(*facts.words, *paths)
+    rows = [["a", 1, 0.5, ["b"]], ["b", 2, 1.23, ["z", "a"]], ["z", None, None, []]]
+    assert facts.take_rows() == [row for row in rows for _ in range(100 * len(ways))]
+    # The reason for the refusal: ClickHouse still loses the cent.
+    facts.loads("a.parquet", parquet(e=["a"], d=[19.99]), [["a", None, 19.98, []]], "--as-is")
+    # Polars keeps a value in memory where it has set a NULL.
+    masked = make("masked", f"e Nullable({grades})")
+    frame = polars.DataFrame({"e": [1, 3, 5] * 100})
+    bad, good = io.BytesIO(), io.BytesIO()
+    frame.write_parquet(bad)
+    frame.select(polars.when(polars.col("e") != 3).then("e")).write_parquet(good)
+    masked.refuses("a.parquet", bad.getvalue(), 0, "3 is none of the Enum's")
+    masked.loads("a.parquet", good.getvalue(), [["b"]] * 100 + [["z"]] * 100 + [[None]] * 100)
+
+
+def test_csv_with_a_tuple_spread_over_fields(make, engine_name):
+    spread = make("spread", f"id UInt8, t Tuple(Int8, String), v {LEVEL}")
+    good = '1,-2,"a,\nb",low\n'
+    spread.loads("a.csv", good, [[1, [-2, "a,\nb"], "low"]], says="unchecked")
+    spread.refuses("a.csv", good + "2,3,x,\n", 3, "the Enum has none")
+    spread.refuses("a.csv.gz", gzip.compress(good.encode() * 20000 + b"2,3,x,\\N"), 40001, "the Enum has none")
+    spread.refuses("a.csv", "1;300;x;low\n", 1, '"300" is out of range', "--setting", "format_csv_delimiter=;")
+    if engine_name != "18.16":
+        named = ("--format", "CSVWithNames")
+        spread.loads("a.csv", "v,t,id\nhigh,1,,200\n", [[200, [1, ""], "high"]], *named)
+        spread.refuses("a.csv", "v,t,id\n,1,x,2\n", 2, "the Enum has none", *named)
+
+
+def test_the_totals_of_a_rollup_are_no_rows(make):
+    sums = make("sums", "region Nullable(String), city Nullable(String), n Int32")
+    rollup = "region,city,n\nN,a,1\nN,b,2\nN,NULL,3\nS,a,3\nS,b,7\nS,NULL,10\nNULL,NULL,13\n"
+    for null in ("NULL", "\\N"):
+        sums.refuses("a.csv", rollup.replace("NULL", null), 4, "looks like totals")
+    sums.loads("a.csv", "N,a,1\nN,b,2\nN,\\N,4\n", [["N", "a", 1], ["N", "b", 2], ["N", None, 4]])
+
+
+@modern
+def test_a_dry_run_asks_once_for_a_right_that_the_user_lacks(make):
+    versions.skip_unless_users(versions.CHOSEN)
+    people = make("people")
+    tap = Tap(types.SimpleNamespace(url=people.tool.environment["CHXA_URL"]))
+    try:
+        path = people.file("a.csv", "Ann,Oslo\n")
+        done = people.tool(*people.words, "--dry-run", path, CHXA_URL=tap.url)
+    finally:
+        tap.close()
+    assert "as they would be sent" in done.out
+    assert tap.sent.count(b"CREATE TEMPORARY TABLE") == 1

@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Checks CSV in which a Tuple is spread over several fields. Such a file is sent unchanged, so this
+ * is a pass of its own, and it refuses only what ClickHouse is sure to store wrongly: a gap for an
+ * Enum that has no value for it, and a number or date that is out of range.
+ */
+#ifndef CHXA_TOOL_LOAD_SPREAD_H
+#define CHXA_TOOL_LOAD_SPREAD_H
+
+#include "load_plan.h"
+#include "load_source.h"
+
+/* The source is a file, and must be rewound afterwards. What cannot be read is left to ClickHouse. */
+bool load_spread_check(const struct load_reading *reading, const struct load_file *file,
+                       struct load_source *source, struct load_fault *fault);
+
+#endif
