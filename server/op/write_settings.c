@@ -220,6 +220,13 @@ int write_settings_check(const struct write_insert *insert, const struct caller_
                              "chxad's account and not user %s: let it read a column instead, or "
                              "write with views=skip",
                              view->database, view->name, other_user);
+        if (other_user && asks_for_user(view->reached))
+            return error_set(
+                error, CHXA_E_TARGET_HAS_VIEWS,
+                "the materialized view %s.%s reads a view or an ALIAS column that asks "
+                "who the user is, and would see chxad's account and not user %s: let "
+                "it read a stored column instead, or write with views=skip",
+                view->database, view->name, other_user);
     }
     for (size_t i = 0; other_user && i < graph->n_tables; i++)
         if (check_columns(insert, profile, i, other_user, error) ||
@@ -264,7 +271,8 @@ int write_settings_check_request(const struct write_insert *insert,
                          "write with views=skip",
                          caller->user);
     for (size_t i = 0; i < graph->n_views; i++)
-        if (strstr(graph->views[i].definition, HEADER_FUNCTION))
+        if (strstr(graph->views[i].definition, HEADER_FUNCTION) ||
+            strstr(graph->views[i].reached, HEADER_FUNCTION))
             return error_set(error, CHXA_E_TARGET_HAS_VIEWS,
                              "the materialized view %s.%s reads a header of the request, and would "
                              "see chxad's: let it read a column instead, or write with views=skip",

@@ -74,6 +74,7 @@ void view_graph_release(struct view_graph *graph)
         free(view->from_database);
         free(view->from_table);
         free(view->definition);
+        free(view->reached);
         free(view->identity);
     }
     free(graph->tables);
@@ -134,6 +135,14 @@ static void want(struct graph_load *load, const char *database, const char *name
     load->wanted = mem_realloc(load->wanted, (load->n_wanted + 2) * sizeof *load->wanted);
     load->wanted[load->n_wanted++] = mem_strdup(database);
     load->wanted[load->n_wanted++] = mem_strdup(name);
+}
+
+static const char *find_or_want(void *arg, const char *database, const char *name)
+{
+    const json_t *definition = find_definition(arg, database, name);
+    if (definition == NULL)
+        want(arg, database, name);
+    return definition ? member_at(definition, CREATE) : "";
 }
 
 static size_t ensure_table(struct view_graph *graph, const char *database, const char *table)
@@ -227,6 +236,7 @@ static int add_view(struct graph_load *load, const json_t *definition, const cha
                           .target = ensure_table(graph, to_database, to_table)};
     free(to_database);
     free(to_table);
+    view->reached = view_text_reached(view->definition + select, find_or_want, load);
     return check_select(load, view);
 }
 
@@ -252,6 +262,7 @@ static void add_alias(struct view_graph *graph, const json_t *source)
                           .from_table = mem_strdup(name),
                           .definition = buf_take(&text),
                           .select = select,
+                          .reached = mem_strdup(""),
                           .identity = mem_strdup(member_at(source, IDENTITY)),
                           .target = ensure_table(graph, to_database, to_table)};
         free(to_database);
@@ -598,8 +609,11 @@ void view_graph_load(struct ch_client *client, struct table_cache *tables,
     ch_table_copy(table, &load->root);
     for (size_t i = 0; known && i < known->n_tables; i++)
         want(load, known->tables[i].database, known->tables[i].table);
-    for (size_t i = 0; known && i < known->n_views; i++)
-        want(load, known->views[i].database, known->views[i].name);
+    for (size_t i = 0; known && i < known->n_views; i++) {
+        const struct view *view = &known->views[i];
+        want(load, view->database, view->name);
+        free(view_text_reached(view->definition + view->select, find_or_want, load));
+    }
     step(load);
 }
 

@@ -22,6 +22,7 @@ struct view {
     char *from_database, *from_table; /* its source: a table or a view */
     char *definition; /* may contain secrets (table_file.h); the SELECT begins at `select` */
     size_t select;
+    char *reached;  /* the plain views and ALIAS columns that run with the SELECT: view_text.h */
     char *identity; /* changes when the view is dropped and created again */
     size_t target;  /* index into graph->tables */
 };

@@ -4,8 +4,11 @@
  */
 #include "sql/view_text.h"
 
+#include "base/mem.h"
+#include "proto/text.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
+#include "sql/table_engine.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -116,4 +119,79 @@ bool view_text_move(const char *select, const char *database, const char *table,
     }
     buf_puts(out, select + done);
     return token.kind == TOKEN_END;
+}
+
+/* ---- what a SELECT reaches ---- */
+
+static bool has_name(const char *text, const char *name)
+{
+    struct insert_lexer lexer = {.text = text, .len = strlen(text)};
+    for (struct token token = insert_lexer_next(&lexer);
+         token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(&lexer))
+        if (token_names(&lexer, &token, name))
+            return true;
+    return false;
+}
+
+/* Each piece is a line, and is added once. */
+static void reach(struct buf *reached, const char *piece, size_t len)
+{
+    char *line = mem_printf("\n%.*s\n", (int)len, piece);
+    if (!strstr(buf_str(reached), line))
+        buf_puts(reached, line);
+    free(line);
+}
+
+static void reach_aliases(struct buf *reached, const char *text, const char *create)
+{
+    char *columns = strstr(create, " ALIAS ") ? table_engine_columns_of(create) : NULL;
+    const char *end = columns ? columns + strlen(columns) : NULL, *next;
+    for (const char *at = columns; at && at < end; at = next + 1) {
+        next = table_text_element(at, end);
+        if (next == NULL)
+            break;
+        struct insert_lexer lexer = {.text = at, .len = (size_t)(next - at)};
+        struct token first = insert_lexer_next(&lexer);
+        char *name = token_name(&lexer, &first);
+        if (name && table_text_behind(at, next, "ALIAS") && has_name(text, name))
+            reach(reached, at, lexer.len);
+        free(name);
+    }
+    free(columns);
+}
+
+/* Adds what the text reaches in one step. */
+static void reach_tables(struct buf *reached, const char *text, view_text_find_cb *find, void *arg)
+{
+    struct insert_lexer lexer = {.text = text, .len = strlen(text)};
+    enum token_kind kind;
+    do {
+        struct insert_lexer ahead = lexer;
+        char *database, *table;
+        if (read_names(&ahead, &database, &table) && database) {
+            const char *create = find(arg, database, table);
+            const char *select =
+                chxa_has_prefix(create, "CREATE VIEW ") ? view_text_select(create) : NULL;
+            if (select)
+                reach(reached, select, strlen(select));
+            else
+                reach_aliases(reached, text, create);
+        }
+        free(database);
+        free(table);
+        kind = insert_lexer_next(&lexer).kind;
+    } while (kind != TOKEN_END && kind != TOKEN_ERROR);
+}
+
+char *view_text_reached(const char *select, view_text_find_cb *find, void *arg)
+{
+    struct buf reached = {0};
+    size_t before;
+    do {
+        before = reached.len;
+        char *text = mem_printf("%s%s", select, buf_str(&reached));
+        reach_tables(&reached, text, find, arg);
+        free(text);
+    } while (reached.len > before);
+    return buf_take(&reached);
 }

@@ -24,4 +24,12 @@ const char *view_text_select(const char *attach);
 bool view_text_move(const char *select, const char *database, const char *table, const char *mirror,
                     struct buf *out, size_t *ret_reads);
 
+/* Returns a table's create_table_query, or "". The text must outlive view_text_reached. */
+typedef const char *view_text_find_cb(void *arg, const char *database, const char *table);
+
+/* Returns what else runs with the SELECT, for the caller to free: the SELECTs of the plain views that
+ * it reads, and the ALIAS columns that it names, at any depth. `find` is also asked for pairs of
+ * names that are no table, such as an alias and its column. */
+char *view_text_reached(const char *select, view_text_find_cb *find, void *arg);
+
 #endif

@@ -271,6 +271,28 @@ def test_the_current_user(only_26, engine, node):
         engine.query(f"DROP VIEW {engine.table('v')}")
 
 
+def test_the_current_user_behind_what_a_view_reads(only_26, engine, node):
+    guest, own = client_of(node, "single"), client_of(node, "default")
+    columns = "k UInt8, who String ALIAS currentUser(), via String ALIAS lower(who), n String ALIAS toString(k)"
+    joined, inner, outer, plain = engine.make("j", columns, PLAIN), *map(engine.table, ("inner", "outer", "plain"))
+    engine.query(f"INSERT INTO {joined} VALUES (1)")
+    engine.query(f"CREATE VIEW {inner} AS SELECT k, currentUser() AS s FROM {joined}")
+    engine.query(f"CREATE VIEW {outer} AS SELECT * FROM {inner}")
+    engine.query(f"CREATE VIEW {plain} AS SELECT k, n AS s FROM {joined}")
+    cases = [(outer, "s", "default"), (joined, "via", "default"), (joined, "n", "1"), (plain, "s", "1")]
+    for i, (right, column, value) in enumerate(cases):
+        source, target = engine.make(f"t{i}", "k UInt8", PLAIN), engine.make(f"u{i}", "k UInt8, s String", PLAIN)
+        select = f"SELECT l.k AS k, r.{column} AS s FROM {source} AS l JOIN {right} AS r ON l.k = r.k"
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table(f'v{i}')} TO {target} AS {select}")
+        insert = f"INSERT INTO {source} FORMAT CSV"
+        assert staged(own, insert, [b"1\n"], False) is None
+        assert taken(engine, target) == [["1", value]]
+        answer = staged(guest, insert, [b"1\n"], False)
+        if value == "default":
+            assert "a view or an ALIAS column" in answer.fails("TARGET_HAS_VIEWS").error["message"]
+        assert taken(engine, target) == ([] if value == "default" else [["1", value]])
+
+
 @pytest.mark.slow
 def test_on_shards(only_26, start_shards):
     shards = start_shards(**accounts(BOTH | NEWER))

@@ -89,8 +89,42 @@ START_TEST(broken)
     buf_clear(&out);
 }
 
+static const char *find(void *arg, const char *database, const char *table)
+{
+    static const char *const known[][2] = {
+        {"j", "CREATE TABLE w.j (`k` UInt8 DEFAULT f(1, 2), `a b` String ALIAS user(), "
+              "`c` String ALIAS `a b`, `d` String COMMENT ' ALIAS ') ENGINE = Log"},
+        {"v", "CREATE VIEW w.v (`c` String) AS SELECT c FROM w.j"},
+        {"circle", "CREATE VIEW w.circle (`k` UInt8) AS SELECT k FROM w.circle"},
+    };
+    (void)arg;
+    for (size_t i = 0; i < sizeof known / sizeof *known; i++)
+        if (strcmp(database, "w") == 0 && strcmp(table, known[i][0]) == 0)
+            return known[i][1];
+    return "";
+}
+
+static const struct {
+    const char *select, *reached;
+} reaches[] = {
+    {"SELECT k, d, 'c', x.y FROM w.j", ""},
+    {"SELECT c, 'w.v' FROM other.v", ""},
+    {"SELECT x.`a b` FROM w.j AS x", "\n `a b` String ALIAS user()\n"},
+    {"SELECT 1 IN (w.v)",
+     "\nSELECT c FROM w.j\n\n `c` String ALIAS `a b`\n\n `a b` String ALIAS user()\n"},
+    {"SELECT * FROM w.circle", "\nSELECT k FROM w.circle\n"},
+    {"SELECT 'x FROM w.v", ""},
+};
+
+START_TEST(reached)
+{
+    char *text = view_text_reached(reaches[_i].select, find, NULL);
+    ck_assert_str_eq(text, reaches[_i].reached);
+    free(text);
+}
+
 int main(void)
 {
     return suite_main(0, NULL, NULL, {definition, ROWS(definitions)}, {moved, ROWS(selects)},
-                      {odd_names, 1}, {broken, 1});
+                      {odd_names, 1}, {broken, 1}, {reached, ROWS(reaches)});
 }
