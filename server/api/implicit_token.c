@@ -428,7 +428,9 @@ static bool deduplicates(const struct search *search, const struct caller_profil
         return false;
     if (has_value(search, profile, "deduplicate_insert", "enable disable"))
         return has_value(search, profile, "deduplicate_insert", "enable");
-    bool is_async = !selects && has_value(search, profile, "async_insert", "1 true");
+    /* On servers without deduplicate_insert, insert_deduplicate rules asynchronous INSERTs too. */
+    bool is_async = !selects && has_value(search, profile, "async_insert", "1 true") &&
+                    has_value(search, profile, "deduplicate_insert", "backward_compatible_choice");
     return has_value(search, profile, is_async ? "async_insert_deduplicate" : "insert_deduplicate",
                      "1 true");
 }

@@ -10,6 +10,7 @@ from rest import Client, at_once
 pytestmark = [pytest.mark.versions, pytest.mark.parametrize("engine_name", ["26.7"])]
 
 WINDOW = "SETTINGS non_replicated_deduplication_window = 2"
+ASYNC = {"async_insert": 1}
 # A step is a token, with more parameters or other rows; or a statement.
 STORIES = {
     "repeats": ["a", "a", "b", "a", "b"],
@@ -17,6 +18,8 @@ STORIES = {
     "truncated": ["a", "b", "TRUNCATE TABLE {t}", "a", "b", "a"],
     "merged": ["a", "b", "OPTIMIZE TABLE {t} FINAL", "a"],
     "switched off": ["a", ("a", {"insert_deduplicate": 0, "deduplicate_insert": "disable"}), "a"],
+    "asynchronous": [("a", ASYNC), ("a", ASYNC), ("a", ASYNC | {"rows": b"2\n"}), ("b", ASYNC)],
+    "asynchronous, switched off": [("a", ASYNC | {"insert_deduplicate": 0, "deduplicate_insert": "disable"})] * 2,
 }
 
 
