@@ -288,6 +288,18 @@ static int check_query(const struct write_params *params, const struct api_call 
     return error->code;
 }
 
+/* A version of the write's own undoes the defaults that the session's has brought, but not what SET
+ * has changed. A look cannot tell the two apart. */
+static bool changes_compatibility(const struct write_params *params, const struct api_call *call)
+{
+    const struct session *session = &call->session;
+    for (size_t i = 0; i < session->n_settings; i++)
+        if (strcmp(session->settings[i].name, "compatibility") == 0)
+            return strcmp(session->settings[i].value,
+                          write_params_setting(params, call, "compatibility")) != 0;
+    return false;
+}
+
 static int check_session(const struct write_params *params, const struct api_call *call,
                          struct error *error)
 {
@@ -303,6 +315,10 @@ static int check_session(const struct write_params *params, const struct api_cal
         return error_set(error, CHXA_E_SETTING_REFUSED,
                          "the session runs as another user, or has an open transaction of "
                          "ClickHouse's own: write in another session");
+    if (changes_compatibility(params, call))
+        return error_set(error, CHXA_E_SETTING_REFUSED,
+                         "the write and its session have different values of compatibility, which "
+                         "chxad cannot combine: set it in one place only");
     if (write_params_is_temporary(params, call))
         return error_set(
             error, CHXA_E_TARGET_UNSUPPORTED,

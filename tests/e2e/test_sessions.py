@@ -58,6 +58,21 @@ def test_the_time_zone_and_a_profile(only_26, engine, node):
         assert stored[0] and stored == [stored[0]] * 3, held
 
 
+def test_another_compatibility_than_the_sessions(only_26, engine, node):
+    table = engine.make("t", "k UInt8, s String DEFAULT 'd'", PLAIN)
+    statement, row = f"INSERT INTO {table} FORMAT TSV", b"1\t\\N\n"
+    parameters = session(node.url, "SET compatibility = '20.8'")
+    for way in WAYS:
+        insert(way, engine, node, statement, row, compatibility="20.8", **parameters).ok()
+        assert taken(engine, table) == [b"1\t"], way
+    insert("direct", engine, node, statement, row, compatibility="24.1", **parameters).ok()
+    assert taken(engine, table) == [b"1\td"]
+    for way in WAYS[1:]:
+        for version in ("24.1", ""):
+            refused(insert(way, engine, node, statement, row, compatibility=version, **parameters), "one place only")
+    assert taken(engine, table) == []
+
+
 def test_temporary_tables(engine, node):
     table = engine.make("t", "k UInt8", PLAIN)
     made = ("CREATE TEMPORARY TABLE t (k UInt8)", "CREATE TEMPORARY TABLE alone (k UInt8)")
