@@ -470,7 +470,8 @@ public final class ChxaClient {
 
     /** An error from a proxy, or from another server. A proxy's 5xx says nothing about what happened behind it, and may pass. */
     private static ChxaException foreign(HttpExchange.Answer answer) {
-        boolean mayPass = answer.status >= 500 || answer.status == 408 || answer.status == 429;
+        boolean mayPass = answer.status >= 500 && answer.status != 501 // ClickHouse's answer to a PUT
+            || answer.status == 408 || answer.status == 429;
         return new ChxaException(mayPass ? ErrorCode.LOST : ErrorCode.BAD_ANSWER,
             answer.node + " answered HTTP " + answer.status + ", but not as chxad does: " + answer.body.strip().lines().findFirst().orElse("")
                 + (mayPass ? "" : ". Check the address: it must be chxad's, not ClickHouse's"), null, null);
