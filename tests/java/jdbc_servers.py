@@ -93,6 +93,7 @@ def steps_at(node):
 
     return {
         "roll back what is open": roll_back,
+        "commit what is open": lambda: client.commit(the_open_one()).ok(),
         "begin anew what is open": begin_anew,
         "wait for an idle time-out": wait_for_a_time_out,
     }

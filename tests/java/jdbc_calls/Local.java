@@ -15,6 +15,7 @@ import java.sql.SQLException;
 import java.sql.SQLTransactionRollbackException;
 import java.sql.Statement;
 import java.sql.Timestamp;
+import java.time.Instant;
 import java.util.List;
 
 /** Transactions without a manager. The arguments name methods; each begins with empty tables a and b. */
@@ -213,6 +214,71 @@ public final class Local {
             limited.commit();
         }
         expectRows("[]", "a");
+    }
+
+    /** Beside an expression, a time is stored as with autocommit, or refused. */
+    static void sessionTimeZone() throws Exception {
+        String tokyo = "?clickhouse_setting_session_timezone=Asia/Tokyo";
+        String text = "'2024-05-05 05:05:05'";
+        for (String table : List.of("official", "ours")) {
+            Setup.run(administrator, "CREATE OR REPLACE TABLE " + table + " (n Int8, at DateTime, many "
+                + "Array(DateTime64(3)), zoned DateTime64(3, 'America/Lima')) ENGINE = MergeTree ORDER BY n");
+        }
+        for (String parameters : List.of("", tokyo)) {
+            try (Connection official = Setup.official(parameters); Connection ours = manual(parameters)) {
+                for (Connection connection : List.of(official, ours)) {
+                    String into = "INSERT INTO " + (connection == ours ? "ours" : "official");
+                    Setup.run(connection, into + " (n, at) VALUES (1, " + text + ")");
+                    PreparedStatement insert = connection.prepareStatement(into + " VALUES (abs(2), ?, ?, ?)");
+                    insert.setObject(1, parameters.isEmpty() ? "2024-05-05 05:05:05" : Instant.ofEpochSecond(99_999));
+                    insert.setObject(2, List.of(Instant.ofEpochSecond(99_999)));
+                    insert.setTimestamp(3, new Timestamp(1_700_000_000_000L));
+                    insert.execute();
+                }
+                ours.commit();
+            }
+        }
+        try (Connection inUrl = manual(tokyo); Connection plain = manual("")) {
+            for (String values : List.of(text + ", []", "today(), []", "0, [" + text + "]")) {
+                String sql = "INSERT INTO ours %s VALUES (abs(3), " + values + ", 0)";
+                Setup.fails(SQLException.class, "has no time zone", () -> Setup.run(inUrl, String.format(sql, "")));
+                Setup.fails(SQLException.class, "has no time zone",
+                    () -> Setup.run(plain, String.format(sql, "SETTINGS session_timezone = 'Asia/Tokyo'")));
+            }
+            inUrl.commit();
+            plain.commit();
+        }
+        String select = "SELECT toString(tuple(*)) AS row FROM %s ORDER BY row";
+        List<String> wanted = Setup.column(administrator, String.format(select, "official"));
+        Setup.expect(4, wanted.size());
+        Setup.expect(wanted, Setup.column(administrator, String.format(select, "ours")));
+    }
+
+    static void addresses() throws Exception {
+        String other = "?database=" + Setup.DATABASE + "_other";
+        try (Connection official = Setup.official(other); Connection ours = manual(other)) {
+            Setup.expect(Setup.DATABASE + "_other", Setup.value(official, "SELECT currentDatabase()"));
+            Setup.expect(Setup.DATABASE + "_other", Setup.value(ours, "SELECT currentDatabase()"));
+        }
+        String url = "jdbc:chxa:" + System.getProperty("clickhouse") + "/" + Setup.DATABASE;
+        try (Connection connection = DriverManager.getConnection(url, Setup.USER, Setup.PASSWORD)) {
+            connection.setAutoCommit(false);
+            Setup.fails(SQLException.class, "it must be chxad's",
+                () -> Setup.run(connection, "INSERT INTO a VALUES (1, '')"));
+        }
+        expectRows("[]", "a");
+    }
+
+    static void lateRollback() throws Exception {
+        try (Connection connection = manual("")) {
+            Setup.run(connection, "INSERT INTO a VALUES (1, '')");
+            Setup.ask("commit what is open");
+            Setup.expect("25000", Setup.fails(SQLException.class, "its rows stay", connection::rollback).getSQLState());
+            Setup.run(connection, "INSERT INTO a VALUES (2, '')");
+            Setup.ask("roll back what is open");
+            connection.rollback();
+        }
+        expectRows("[1]", "a");
     }
 
     /** Many blocks, and more text than a query may have. Of rows with one key, the last one stays. */

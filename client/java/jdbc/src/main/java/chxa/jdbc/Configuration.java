@@ -63,13 +63,15 @@ final class Configuration {
     /** Returns the nodes, and adds the database and the parameters to the properties. No error shows a value. */
     private List<String> parse(String url) {
         String[] parts = url.split("\\?", 2);
+        Properties named = new Properties();
         for (String parameter : parts.length < 2 || parts[1].isEmpty() ? new String[0] : parts[1].split("&")) {
             String[] pair = parameter.split("=", 2);
             if (pair.length < 2) {
                 throw new IllegalArgumentException("a parameter of the URL has no '='. Write a '&' in a value as %26");
             }
-            official.setProperty(decode(pair[0]), decode(pair[1]));
+            named.setProperty(decode(pair[0]), decode(pair[1]));
         }
+        official.putAll(named);
         List<String> found = new ArrayList<>();
         boolean ssl = Boolean.parseBoolean(official.getProperty("ssl"));
         String scheme = ssl ? "https:" : "http:";
@@ -83,7 +85,7 @@ final class Configuration {
                 || hasDatabase && (path[1].contains("/") || found.size() < addresses.length - 1)) {
                 throw new IllegalArgumentException("the URL must look like jdbc:chxa:http://a:8124,b:8124/database");
             }
-            if (hasDatabase) {
+            if (hasDatabase && !named.containsKey("database")) { // as in the official driver
                 official.setProperty("database", decode(path[1].replace("+", "%2B")));
             }
             found.add(scheme + "//" + path[0] + (path[0].matches(".*:[0-9]+") ? "" : ":" + USUAL_PORT));

@@ -37,6 +37,10 @@ final class Evaluation {
     private static final Pattern BOUND_CALL = Pattern.compile("(fromUnixTimestamp64Nano|unhex)\\(['\\w-]*\\)");
     private static final Pattern NULLABLE =
         Pattern.compile("(LowCardinality\\(|SimpleAggregateFunction\\(\\w+, )?Nullable");
+    private static final Pattern TIME_WITHOUT_ZONE = Pattern.compile("\\bDateTime(64\\(\\d\\)|\\b(?!\\())");
+    /** The pieces of a value that mean the same instant in every time zone. */
+    private static final Pattern SAME_IN_EVERY_ZONE = Pattern.compile(
+        "(?i)fromUnixTimestamp64Nano\\(-?\\d+\\)|now(64)?\\(\\d?\\)|DEFAULT|NULL|[-\\d.\\[\\],\\s]");
 
     private final Client client;
     private final QuerySettings settings;
@@ -75,6 +79,7 @@ final class Evaluation {
         for (int place = 0; place < rows.size(); place++) {
             append(rows.get(place), place, values);
         }
+        refuseUnclearTimes(rows);
         binary = joined(select("concat(" + String.join(", ", pieces) + ")", structure, values), rows.size());
     }
 
@@ -190,6 +195,39 @@ final class Evaluation {
             tokens.next();
         }
         return !tokens.atEnd();
+    }
+
+    /**
+     * A column without a time zone keeps the one in which its table was loaded, but external data gets the session's.
+     * If these differ, we cannot tell which instant an INSERT makes of a date or of text.
+     */
+    private void refuseUnclearTimes(List<ValuesInsert.Row> rows) throws SQLException {
+        Json column = columnWithLocalTimes(rows);
+        if (column == null) {
+            return;
+        }
+        QuerySettings with = forReading(ClickHouseFormat.JSONEachRow);
+        insert.settings.forEach(with::serverSetting);
+        Json zones = Json.parse(new String(read("SELECT timezone() AS session, timezoneOf(any(time)) AS tables FROM "
+            + "(SELECT metadata_modification_time AS time FROM system.tables LIMIT 0)", with), StandardCharsets.UTF_8));
+        if (!zones.text("session").equals(zones.text("tables"))) {
+            throw new SQLException("the column " + column.text("name") + " has no time zone, and session_timezone is "
+                + zones.text("session") + ", not " + zones.text("tables") + ". Beside an expression, its time could be "
+                + "stored in the wrong zone. Bind an Instant, name a zone in the column's type, or compute the "
+                + "expressions first", "0A000");
+        }
+    }
+
+    /** Null if there is none. */
+    private Json columnWithLocalTimes(List<ValuesInsert.Row> rows) {
+        for (int i = 0; i < columns.size(); i++) {
+            int place = i;
+            if (TIME_WITHOUT_ZONE.matcher(columns.get(i).text("type")).find() && rows.stream()
+                .anyMatch(row -> !SAME_IN_EVERY_ZONE.matcher(row.values.get(place)).replaceAll("").isEmpty())) {
+                return columns.get(i);
+            }
+        }
+        return null;
     }
 
     /** The strings of a RowBinary answer, one after the other. A limit in the user's settings must not lose any. */

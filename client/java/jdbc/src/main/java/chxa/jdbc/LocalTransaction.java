@@ -86,25 +86,37 @@ final class LocalTransaction {
             + why + (notUndone == null ? "" : ". " + notUndone), "40000", cause);
     }
 
-    /** Throws if the transaction has run a statement that stays in effect. Its rows are gone all the same. */
+    /**
+     * Throws if somebody else has committed the transaction. Also if it has run a statement that stays in effect; its
+     * rows are then gone all the same.
+     */
     void rollback() throws SQLException {
         Work ended = take();
         if (ended == null) {
             return;
         }
-        discard(ended);
+        if (!discard(ended)) {
+            throw new SQLNonTransientException("somebody else has committed transaction " + ended.id
+                + ", so its rows stay. Check with: chxa show " + ended.id, "25000");
+        }
         if (ended.notUndone() != null) {
             throw new SQLNonTransientException(ended.notUndone(), "25000");
         }
     }
 
-    private void discard(Work ended) {
+    /** Returns false if it is too late: the commit is decided. */
+    private boolean discard(Work ended) {
         try {
             if (ended.hasBegun()) {
                 ended.transaction(client.impatient(ROLLBACK_DEADLINE)).rollback();
             }
-        } catch (ChxaException e) { // nobody will commit it
+        } catch (ChxaException e) {
+            if (e.code() == ErrorCode.WRONG_STATE && !Work.isAborted(e.answer())) {
+                return false;
+            }
+            // Nobody will commit it.
             ChxaConnection.LOG.log(System.Logger.Level.INFO, "cannot roll back " + ended.id + ": " + e.getMessage());
         }
+        return true;
     }
 }
