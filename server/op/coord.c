@@ -244,6 +244,7 @@ struct coord *coord_new(uv_loop_t *loop, const struct config *config, const char
         .tables = coord->tables,
         .tables_max = config->scratch_tables_max,
         .idle_ms = config->scratch_idle_ms,
+        .rows_idle_ms = config->scratch_rows_idle_ms,
         .parts_max = config->scratch_parts_max,
         .fsync = config->fsync,
         .timeout_ms = config->clickhouse_timeout_ms,

@@ -34,7 +34,6 @@
 #define RETRY_MS_MIN  250u
 #define RETRY_MS_MAX  30000u
 #define BOUND_IDLE_MS 1000u
-#define ROWS_IDLE_MS  5000u
 #define UNBIND_MS     2000u
 
 #define CH_UNKNOWN_TABLE  60
@@ -604,9 +603,10 @@ static bool has_expired(const struct entry *entry, uint64_t now)
 
 static void tend_idle(struct entry *entry, uint64_t now)
 {
+    uint64_t rows_ms = entry->pool->config.rows_idle_ms;
     if (has_expired(entry, now)) {
         entry_drop(entry);
-    } else if (has_more_parts(entry, 0) && now - entry->since_ms >= ROWS_IDLE_MS) {
+    } else if (rows_ms && has_more_parts(entry, 0) && now - entry->since_ms >= rows_ms) {
         make_successor(entry->pool, entry);
         entry_drop(entry);
     }

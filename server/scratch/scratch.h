@@ -25,7 +25,7 @@
  * needs no query. A table with more than parts_max parts is dropped; its replacement is created in
  * advance. With tables_max tables, an acquire waits up to timeout_ms for a release, then gets BUSY.
  * An idle table is dropped after idle_ms, or (longest idle first) when another target needs room.
- * One with rows is replaced after five idle seconds, so that a quiet server holds none of ours.
+ * One with rows is replaced after rows_idle_ms, so that a quiet server holds none of ours.
  *
  * A copy binds if it names a dictionary, a Join or a Set table: ClickHouse then refuses to drop
  * these, or their database. Such a copy stays idle only for a second, which serves a stream of
@@ -47,6 +47,7 @@ struct scratch_config {
     struct table_cache *tables;
     size_t tables_max;
     uint64_t idle_ms;
+    uint64_t rows_idle_ms; /* 0: no limit */
     size_t parts_max;
     uint64_t timeout_ms; /* per statement */
     bool fsync;
