@@ -383,11 +383,13 @@ static void blocked_told(struct commit *commit)
     struct txn *txn = op->txn;
     struct error blocked = {0};
     bool decided = commit_is_decided(commit);
+    /* Only the words of a branch tell of its doubt. */
+    bool may_be_visible =
+        set_back_reason(txn) || (commit->round && strstr(commit->block, "hazard"));
     error_set(&blocked, CHXA_E_BLOCKED,
-              decided ? "the commit is decided but blocked: %s"
-              : strstr(commit->block, "hazard")
-                  ? "the commit is blocked: %s"
-                  : "the commit is blocked, and nothing of it is visible: %s",
+              decided          ? "the commit is decided but blocked: %s"
+              : may_be_visible ? "the commit is blocked: %s"
+                               : "the commit is blocked, and nothing of it is visible: %s",
               commit->block);
     txn_answer_error(txn, TXN_COMMIT, &blocked);
     error_clear(&blocked);
