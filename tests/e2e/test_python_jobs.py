@@ -121,8 +121,10 @@ def test_the_message_says_how_to_free_a_name(shop, node, first, name):
     assert shop.numbers() == [*first, 2]
 
 
-def test_only_a_living_transaction_outlasts_the_idle_time_out(engine, start_node):
-    node = start_node(engine, "sqlite", idle_timeout_ms=1500)
+def test_only_a_living_transaction_outlasts_the_idle_time_out(engine, start_node, request):
+    gc.freeze()  # a collection of all that pytest holds would stop the threads for longer than the time-out
+    request.addfinalizer(gc.unfreeze)
+    node = start_node(engine, "sqlite", idle_timeout_ms=3000)
     table, client = engine.make("t", "n UInt64", "ENGINE = MergeTree ORDER BY n"), Client(node.url)
     url = chxa.Node(node.url)
     with chxa.transaction(url, "slow") as txn, chxa.Sink(url, "job").transaction({"next": 1}) as of_sink:
