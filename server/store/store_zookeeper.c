@@ -38,6 +38,8 @@
 #define RETRY_MS      250u
 #define REOPEN_MS     1000u
 #define CLOSE_WAIT_MS 500u
+/* Whoever has deleted our lock may want another process to take it. */
+#define RETAKE_MS 3000u
 
 static void session_drop(struct zk_store *zk, uint64_t reopen_ms);
 static void lock_begin(struct zk_store *zk);
@@ -78,7 +80,12 @@ static bool is_listed_as_live(const struct store *store)
 /* A node that cannot tell what the others read must not write. */
 static void resurveyed(struct zk_store *zk, bool good)
 {
-    if (good && !is_listed_as_live(&zk->base) && !zk->base.closing) {
+    bool is_gone = good && !is_listed_as_live(&zk->base) && !zk->base.closing;
+    uint64_t now_ms = clock_monotonic_ms();
+    zk->retake_ms = !is_gone ? 0 : zk->retake_ms ? zk->retake_ms : now_ms + RETAKE_MS;
+    if (is_gone && zk->base.ready && now_ms < zk->retake_ms) {
+        retry_in(zk, zk->retake_ms - now_ms);
+    } else if (is_gone) {
         lost(zk, "somebody has deleted this node's lock: taking it again");
         session_drop(zk, 0);
     } else if (good && !zk->base.ready) {
@@ -369,6 +376,8 @@ static void retry_fired(uv_timer_t *timer)
             lock_look(zk); /* only a read; even a refused create would cost a write */
         else if (!zk->base.ready)
             lock_begin(zk);
+        else if (zk->retake_ms && !zk_survey_repeat(zk))
+            zk_survey(zk, resurveyed);
     } else if (session_is_stale(zk)) {
         session_drop(zk, 0);
     } else {

@@ -92,6 +92,7 @@ struct zk_store {
     struct zk_survey *survey; /* the last one, until it has ended */
     int32_t format_version;   /* of the znode `format`, at the last survey */
     bool has_about;           /* our `about` existed then */
+    uint64_t retake_ms;       /* monotonic: when to take our deleted lock again; else 0 */
     uint64_t older_seen_ms;   /* monotonic: our start, or when an older node last ran */
     uint64_t reader_seen_ms;  /* likewise, for one that cannot read the newest records */
     char *done_folders[2];    /* the last ones used, by `checkpointed` */
