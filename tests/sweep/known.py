@@ -3,6 +3,7 @@
 
 Names are regular expressions for a whole entry of a catalogue, or for "CASE on ROUTE".
 """
+import os
 import re
 
 OUTSIDE = "it names another service, or a file outside the test's folders"
@@ -16,8 +17,15 @@ SETTINGS_LEFT_OUT = {
 }
 LEFT_OUT = {
     "types": {r"(Dynamic with )?Tuple\(\) on shards": "on 25.8, a direct INSERT fails within ClickHouse"},
+    "states": {"timeSeriesPredictLinearToGrid": "25.8 refuses a column of the type that it names for this state"}
+    if os.environ.get("CHXA_CLICKHOUSE") == "25.8"
+    else {},
     "formats": {"AvroConfluent": "it asks a schema registry"},
-    "callers": SETTINGS_LEFT_OUT | {"insert_quorum = auto on replicas": "with one replica, a direct INSERT hangs"},
+    "callers": SETTINGS_LEFT_OUT
+    | {
+        "insert_quorum = auto on replicas": "with one replica, a direct INSERT hangs",
+        "max_network_bytes = 1 on shards": "ClickHouse keeps it on the pooled connection, so later direct INSERTs fail",
+    },
     "accounts": SETTINGS_LEFT_OUT,
     "tables": {
         "fault_probability_.*": RANDOM,
