@@ -22,8 +22,9 @@ def released():
 
 @pytest.mark.slow
 @pytest.mark.big
-@pytest.mark.parametrize(("revision", "version"), [("7a0c8d8", "0.1.0"), ("7470137", "0.2.0")])
-def test_released_offsets(revision, version, engine, start_node, connect, released):
+@pytest.mark.parametrize(("revision", "version", "left_open"), [("7a0c8d8", "0.1.0", 1), ("7470137", "0.2.0", 0)])
+def test_released_offsets(revision, version, left_open, engine, start_node, connect, released):
+    """0.2.0 has not begun a transaction for ten small records when it crashes."""
     java = released.checkout(revision) / "client" / "java"
     jar = java / "connect" / "target" / f"kafka-connect-chxa-{version}.jar"
     if not jar.exists():
@@ -40,7 +41,7 @@ def test_released_offsets(revision, version, engine, start_node, connect, releas
     task.send("poll", records=100)
     old.crash()
     assert engine.count(table) == 10
-    assert len(Client(node.url).list(unfinished=1).ok()["transactions"]) == 1
+    assert len(Client(node.url).list(unfinished=1).ok()["transactions"]) == left_open
     node.stop()
 
     node = start_node(engine, "sqlite")
