@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Alerts for Prometheus; deploy/operations.md says what each means and what to do.
+# Alerts for Prometheus; deploy/docs/operations.md says what each means and what to do.
 groups:
   - name: chxad
     rules:

@@ -199,6 +199,6 @@ start_cluster() {
     done
     say "Use:   export CHXA=$chxad CHXA_URL=$chxad PATH=$build:\$PATH"
     say "       chxa list --all --branches"
-    say "       The cluster's name in ClickHouse is two_shards. deploy/cluster.md says more."
+    say "       The cluster's name in ClickHouse is two_shards. deploy/docs/cluster.md says more."
     say "Stop:  deploy/quickstart stop"
 }

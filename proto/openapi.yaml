@@ -696,7 +696,7 @@ paths:
     get:
       tags: [health]
       operationId: metrics
-      summary: Prometheus text format; deploy/metrics.md lists the metrics
+      summary: Prometheus text format; deploy/docs/metrics.md lists the metrics
       responses:
         "200":
           description: The page.

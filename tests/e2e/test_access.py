@@ -32,7 +32,7 @@ GRANTS = {
     "olga": ("chxa", ["INSERT ON chxa.operators"]),
 }
 # May read everything but what the documented commands take away.
-READER = ("GRANT SELECT ON *.*", *re.findall("^(REVOKE .*) FROM bob;", (servers.ROOT / "deploy" / "install.md").read_text(), re.M))
+READER = ("GRANT SELECT ON *.*", *re.findall("^(REVOKE .*) FROM bob;", (servers.ROOT / "deploy" / "docs" / "install.md").read_text(), re.M))
 # ClickHouse takes any password from this user.
 NO_PASSWORD = "<open><no_password/><networks><ip>::/0</ip></networks><profile>default</profile><quota>default</quota></open>"
 

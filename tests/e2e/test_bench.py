@@ -27,10 +27,10 @@ def test_every_comparison(tmp_path):
 
 
 def test_page_holds_what_was_measured(tmp_path):
-    deploy = servers.ROOT / "deploy"
+    docs = servers.ROOT / "deploy" / "docs"
     page = tmp_path / "measurements.md"
-    shutil.copy(deploy / "measurements.md", page)
-    subprocess.run([BENCH, "--from", deploy / "plots" / "result.json", "--page", page], check=True, capture_output=True)
-    assert page.read_text() == (deploy / "measurements.md").read_text()
+    shutil.copy(docs / "measurements.md", page)
+    subprocess.run([BENCH, "--from", docs / "plots" / "result.json", "--page", page], check=True, capture_output=True)
+    assert page.read_text() == (docs / "measurements.md").read_text()
     for plot in re.findall(r"\]\((plots/.*?)\)", page.read_text()):
-        assert (deploy / plot).exists(), plot
+        assert (docs / plot).exists(), plot

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The recipes of deploy/maintenance.md."""
+"""The recipes of deploy/docs/maintenance.md."""
 
 import itertools
 import signal

@@ -9,7 +9,7 @@ from rest import Client, at_once
 
 
 MB = 1 << 20
-# What deploy/tuning.md says is enough.
+# What deploy/docs/tuning.md says is enough.
 LIMIT = 64 * MB
 # Rows of 16 numbers: 128 bytes. Compressible, so that the disk is not what is measured.
 COLUMNS = ", ".join(f"c{i} UInt64" for i in range(16))

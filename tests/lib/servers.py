@@ -344,7 +344,7 @@ CONFIG_26 = """<clickhouse>
 </clickhouse>
 """
 
-# Besides the default user, the service account with no more rights than deploy/operations.md gives it. The setting is on wherever
+# Besides the default user, the service account with no more rights than deploy/docs/operations.md gives it. The setting is on wherever
 # a profile has a `compatibility` before 22.4.
 USERS_26 = """<clickhouse>
   <profiles><default><allow_settings_after_format_in_insert>1</allow_settings_after_format_in_insert></default></profiles>
@@ -362,9 +362,9 @@ USERS_26 = """<clickhouse>
 
 def documented_grants():
     """Its example database is every test's."""
-    text = (ROOT / "deploy" / "operations.md").read_text()
+    text = (ROOT / "deploy" / "docs" / "operations.md").read_text()
     found = re.findall(r"^GRANT .* TO chxa;$", text, re.M)
-    assert len(found) > 2, "deploy/operations.md has no grants for the service account"
+    assert len(found) > 2, "deploy/docs/operations.md has no grants for the service account"
     return [grant.removesuffix(" TO chxa;").replace("shop.*", "db*.*") for grant in found]
 
 
