@@ -9,7 +9,7 @@
  * duplicates, and the tool waits for a decided transaction to finish.
  */
 #include "ask.h"
-#include "load.h"
+#include "load/load.h"
 #include "proto/text.h"
 #include "text.h"
 #include "waiting.h"

@@ -3,8 +3,8 @@
  * Fuzz target of the texts that chxa load takes apart: its --query, and ClickHouse's errors. A
  * statement that it puts together has the same table and columns.
  */
-#include "client/tool/load_query.h"
-#include "client/tool/load_rejection.h"
+#include "client/tool/load/load_query.h"
+#include "client/tool/load/load_rejection.h"
 #include "fuzz/target.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -5,7 +5,7 @@
 #ifndef CHXA_TESTS_LIB_LOADER_H
 #define CHXA_TESTS_LIB_LOADER_H
 
-#include "client/tool/load_input.h"
+#include "client/tool/load/load_input.h"
 
 #include <assert.h>
 #include <sys/mman.h>

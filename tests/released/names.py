@@ -193,7 +193,7 @@ def tool_names(root: pathlib.Path) -> Names:
         if field in by_field and by_field[field][1] == name and by_field[field][2] != "0":
             options.append((f"-{by_field[field][2][1]}", expression))
     yield from ((f"option of chxa {command}", name) for name, expression in options for command in takers(expression))
-    yield from each("environment of chxa", r'getenv\("(\w+)"\)', read(root, "client/tool/*.c"))
+    yield from each("environment of chxa", r'getenv\("(\w+)"\)', read(root, "client/tool/**/*.c"))
     yield from each("exit code of chxa", r"^    (TOOL_\w+ = \d+)", read(root, "client/tool/tool.h"))
     schema = yaml.safe_load(read(root, "deploy/chxa.schema.json"))
     yield from (("output of chxa --json", name) for name in members(schema, schema, False))

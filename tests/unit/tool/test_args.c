@@ -3,7 +3,7 @@
  * The command line of chxa: commands, options in every form, durations, what is refused and why; and the plan of a load.
  */
 #include "client/tool/args.h"
-#include "client/tool/load_plan.h"
+#include "client/tool/load/load_plan.h"
 #include "client/tool/tool.h"
 #include "lib/suite.h"
 

@@ -2,8 +2,8 @@
  *
  * The statement of a load, and ClickHouse's answer to its rows.
  */
-#include "client/tool/load_query.h"
-#include "client/tool/load_rejection.h"
+#include "client/tool/load/load_query.h"
+#include "client/tool/load/load_rejection.h"
 #include "lib/suite.h"
 
 START_TEST(a_plain_insert_is_taken_apart)

@@ -4,10 +4,10 @@
  */
 #include "load_extreme.h"
 
+#include "client/tool/tool.h"
 #include "load_gap.h"
 #include "load_stamp.h"
 #include "load_time.h"
-#include "tool.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -4,9 +4,9 @@
  */
 #include "load_nested.h"
 
+#include "client/tool/tool.h"
 #include "load_gap.h"
 #include "load_stamp.h"
-#include "tool.h"
 
 #include <stdlib.h>
 

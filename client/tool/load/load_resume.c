@@ -9,11 +9,11 @@
  * so only the same files in the same order can resume it, and they are divided as before. No file's
  * own id has that form.
  */
-#include "ask.h"
+#include "client/tool/ask.h"
+#include "client/tool/text.h"
 #include "load.h"
 #include "proto/advice.h"
 #include "proto/text.h"
-#include "text.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

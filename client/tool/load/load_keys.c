@@ -4,7 +4,7 @@
  */
 #include "load_keys.h"
 
-#include "tool.h"
+#include "client/tool/tool.h"
 
 #include <stdlib.h>
 

@@ -4,7 +4,7 @@
  */
 #include "load_document.h"
 
-#include "tool.h"
+#include "client/tool/tool.h"
 
 #define KEYS_SAMPLED 1000U
 

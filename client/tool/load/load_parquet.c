@@ -5,9 +5,9 @@
  */
 #include "load_parquet.h"
 
+#include "client/tool/tool.h"
 #include "load_extreme.h"
 #include "load_pages.h"
-#include "tool.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -5,11 +5,11 @@
  * A fault in a file cancels the upload, so the node keeps none of that write's rows. The library
  * repeats a write that the node could not take; the body then starts again at its first file.
  */
-#include "ask.h"
+#include "client/tool/ask.h"
+#include "client/tool/text.h"
 #include "load.h"
 #include "load_rejection.h"
 #include "load_siblings.h"
-#include "text.h"
 
 #include <inttypes.h>
 

@@ -13,8 +13,8 @@
 #ifndef CHXA_TOOL_LOAD_H
 #define CHXA_TOOL_LOAD_H
 
+#include "client/tool/progress.h"
 #include "load_input.h"
-#include "progress.h"
 
 struct load {
     struct tool *tool;

@@ -4,7 +4,7 @@
  */
 #include "load_plan.h"
 
-#include "tool.h"
+#include "client/tool/tool.h"
 
 #include <ctype.h>
 #include <inttypes.h>

@@ -8,7 +8,7 @@
 #ifndef CHXA_TOOL_LOAD_QUERY_H
 #define CHXA_TOOL_LOAD_QUERY_H
 
-#include "tool.h"
+#include "client/tool/tool.h"
 
 struct load_query {
     const char *database; /* unquoted; NULL: the default */

@@ -4,8 +4,8 @@
  */
 #include "load_gap.h"
 
+#include "client/tool/tool.h"
 #include "load_type.h"
-#include "tool.h"
 
 #include <strings.h>
 

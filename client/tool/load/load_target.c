@@ -2,7 +2,7 @@
  *
  * Asks the node for the table's columns, ClickHouse's settings and the node's limits.
  */
-#include "ask.h"
+#include "client/tool/ask.h"
 #include "load.h"
 
 #include <stdlib.h>

@@ -2,9 +2,9 @@
  *
  * What a load says about its files. An error starts with one short line; advice follows, indented.
  */
-#include "ask.h"
+#include "client/tool/ask.h"
+#include "client/tool/text.h"
 #include "load.h"
-#include "text.h"
 
 #include <inttypes.h>
 #include <unistd.h>

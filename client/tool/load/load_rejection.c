@@ -9,8 +9,8 @@
  */
 #include "load_rejection.h"
 
+#include "client/tool/tool.h"
 #include "load_bytes.h"
-#include "tool.h"
 
 #include <stdlib.h>
 

@@ -4,7 +4,7 @@
  */
 #include "load_source.h"
 
-#include "tool.h"
+#include "client/tool/tool.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -4,9 +4,9 @@
  */
 #include "load_table.h"
 
+#include "client/tool/tool.h"
 #include "load_bytes.h"
 #include "load_type.h"
-#include "tool.h"
 
 #include <strings.h>
 #include <wctype.h>

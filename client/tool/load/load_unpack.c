@@ -5,8 +5,8 @@
  */
 #include "load_unpack.h"
 
+#include "client/tool/tool.h"
 #include "load_bytes.h"
-#include "tool.h"
 
 #include <stdlib.h>
 #include <string.h>

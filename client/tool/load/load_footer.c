@@ -5,7 +5,7 @@
  */
 #include "load_footer.h"
 
-#include "tool.h"
+#include "client/tool/tool.h"
 
 #include <string.h>
 

@@ -4,7 +4,7 @@
  */
 #include "load_object.h"
 
-#include "tool.h"
+#include "client/tool/tool.h"
 
 #include <stdlib.h>
 

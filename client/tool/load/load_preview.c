@@ -5,11 +5,11 @@
  * ClickHouse parses those rows into a temporary table with the target's columns and defaults. If it
  * does not allow that, the rows are shown as they would be sent.
  */
-#include "ask.h"
+#include "client/tool/ask.h"
+#include "client/tool/text.h"
 #include "load.h"
 #include "load_rejection.h"
 #include "load_siblings.h"
-#include "text.h"
 
 #include <stdlib.h>
 

@@ -4,10 +4,10 @@
  */
 #include "load_value.h"
 
+#include "client/tool/tool.h"
 #include "load_date.h"
 #include "load_gap.h"
 #include "load_integer.h"
-#include "tool.h"
 
 #include <ctype.h>
 #include <float.h>
