@@ -111,7 +111,7 @@ foreach(source ${tool_tests})
   target_link_libraries(unit_tool_${name} PRIVATE chxa_tool_files)
 endforeach()
 
-# A transaction manager over the XA switch, driven by tests/e2e/test_xa.py; against the shared library, as others will be.
+# A transaction manager over the XA switch, driven by tests/e2e/client/test_xa.py; against the shared library, as others will be.
 add_executable(xa_tm lib/client/xa_tm.c)
 target_link_libraries(xa_tm PRIVATE chxa_flags chxa_shared Threads::Threads)
 

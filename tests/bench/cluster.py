@@ -8,7 +8,7 @@ from lab import COLUMNS, ENGINES, MANY_PARTS, NO_MERGES, LoadFailed, load, with_
 from parts import BODY_COLUMNS, MB
 from rounds import Cell
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e" / "fixtures"))
 from shards import ClickHouses, Shards
 
 COUNTED = 20  # transactions whose requests are counted

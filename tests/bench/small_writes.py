@@ -10,7 +10,7 @@ import urllib.request
 from lab import MANY_PARTS, LoadFailed, load, servers, with_settings
 from rounds import Cell
 
-sys.path.insert(0, str(servers.ROOT / "tests" / "e2e"))
+sys.path.insert(0, str(servers.ROOT / "tests" / "e2e" / "fixtures"))
 import small_inserts  # noqa: E402
 
 ROWS = 1000

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Programs of users of earlier releases, against today's shared library. tests/e2e/test_old_programs.py runs them.
+# Programs of users of earlier releases, against today's shared library. tests/e2e/releases/test_old_programs.py runs them.
 #   binary_7a0c8d8   built with that revision's header
 #   source_7a0c8d8   the same source, built with today's
 #   source_8f42924   built with today's

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# curl, by hand, against chxad: see tests/e2e/test_clients.py for what is expected of it.
+# curl, by hand, against chxad: see tests/e2e/api/test_clients.py for what is expected of it.
 #
 # usage: client.sh URL DATABASE. Prints one JSON object: what each step gave.
 set -euo pipefail

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// clickhouse-go, unchanged, against chxad: see tests/e2e/go_client.py for what is expected of it.
+// clickhouse-go, unchanged, against chxad: see tests/e2e/api/go_client.py for what is expected of it.
 //
 // Usage: client URL DATABASE. Prints one JSON object: what each step gave.
 package main

@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!-- SPDX-License-Identifier: Apache-2.0 -->
-<!-- The real Java clients against chxad; see tests/e2e/test_clients.py. -->
+<!-- The real Java clients against chxad; see tests/e2e/api/test_clients.py. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>chxa</groupId>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// @clickhouse/client, unchanged, against chxad: see tests/e2e/test_clients.py for what is expected of it.
+// @clickhouse/client, unchanged, against chxad: see tests/e2e/api/test_clients.py for what is expected of it.
 //
 // Usage: node client.mjs URL DATABASE. Prints one JSON object: what each step gave.
 import { createClient, ClickHouseError } from '@clickhouse/client'

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""clickhouse-connect, unchanged, against chxad: see tests/e2e/test_clients.py for what is expected of it.
+"""clickhouse-connect, unchanged, against chxad: see tests/e2e/api/test_clients.py for what is expected of it.
 
 Usage: client.py URL DATABASE. Prints one JSON object: what each step gave.
 """

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Many small inserts with clickhouse-connect. tests/e2e/small_inserts.py sends the orders."""
+"""Many small inserts with clickhouse-connect. tests/e2e/fixtures/small_inserts.py sends the orders."""
 import functools
 import sys
 import urllib.parse

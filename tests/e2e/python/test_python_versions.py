@@ -33,7 +33,7 @@ def test_all_works_with(end):
     options = ["-p", "no:cacheprovider", "-c", folder / "pytest.ini", "--rootdir", folder.parent, "-m", "not slow"]
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     done = subprocess.run(
-        [sys.executable, "-B", "-m", "pytest", *options, *(folder / name for name in FILES)],
+        [sys.executable, "-B", "-m", "pytest", *options, *(folder / "python" / name for name in FILES)],
         env={**environment, "CHXA_CLICKHOUSE_CONNECT": end},
         capture_output=True,
         text=True,

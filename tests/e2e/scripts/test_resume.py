@@ -29,7 +29,7 @@ def test_only_what_has_not_passed_runs_again(tmp_path):
     def run():
         (tmp_path / "ran").write_text("")
         command = [sys.executable, "-B", "-m", "pytest", "-p", "resume", "--continue-from=passed"]
-        here = str(pathlib.Path(__file__).parent)
+        here = str(pathlib.Path(__file__).parents[1] / "fixtures")
         environment = {**os.environ, "PYTHONPATH": here, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
         code = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, check=False).returncode
         return code, (tmp_path / "ran").read_text().split()

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Questions about callers that end with the client. What ClickHouse answers is in tests/e2e/test_access.py.
+ * Questions about callers that end with the client. What ClickHouse answers is in tests/e2e/api/test_access.py.
  */
 #include "base/config.h"
 #include "ch/access.h"

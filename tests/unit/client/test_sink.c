@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The sink against a scripted server: out of memory at every allocation in turn, and what is repeated after a lost answer.
- * What the calls do to a real node is in tests/e2e/test_sink_calls.py.
+ * What the calls do to a real node is in tests/e2e/client/test_sink_calls.py.
  */
 #include "lib/suite.h"
 #include "unit/client/fake.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Definitions of materialized views as both reference engines print them. That they do is in tests/e2e/test_views.py.
+ * Definitions of materialized views as both reference engines print them. That they do is in tests/e2e/tables/test_views.py.
  */
 #include "base/mem.h"
 #include "lib/suite.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// clickhouse-java's jdbc-v2, unchanged, against chxad: see tests/e2e/test_clients.py for what is expected of it.
+// clickhouse-java's jdbc-v2, unchanged, against chxad: see tests/e2e/api/test_clients.py for what is expected of it.
 //
 // Usage: java JdbcV2 URL DATABASE. Prints one JSON object: what each step gave.
 import com.clickhouse.jdbc.Driver;

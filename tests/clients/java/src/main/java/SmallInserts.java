@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Many small inserts of objects with client-v2. tests/e2e/small_inserts.py sends the orders.
+// Many small inserts of objects with client-v2. tests/e2e/fixtures/small_inserts.py sends the orders.
 import com.clickhouse.client.api.Client;
 import com.clickhouse.client.api.insert.InsertSettings;
 import java.io.BufferedReader;
