@@ -16,7 +16,7 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "ch/account_reload.h"
-#include "op/peers.h"
+#include "op/shards/peers.h"
 
 #include <jansson.h>
 #include <signal.h>

@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/metrics.h"
-#include "op/peers.h"
+#include "op/shards/peers.h"
 #include "proto/json_exact.h"
 #include "proto/text.h"
 

@@ -8,8 +8,8 @@
 #ifndef CHXA_HTTP_API_H
 #define CHXA_HTTP_API_H
 
+#include "callers/session.h"
 #include "ch/ch_http.h"
-#include "ch/session.h"
 #include "http/http.h"
 #include "op/coord.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * /v1/branches/{xid}: what a root's node asks of the nodes that hold its branches (op/branch.h).
+ * /v1/branches/{xid}: what a root's node asks of the nodes that hold its branches (op/shards/branch.h).
  */
 #include "api/api_private.h"
 #include "base/record_branch.h"

@@ -7,7 +7,7 @@
  *   SNIFFING ──an INSERT──> WRITING ──> answered as ClickHouse would
  *      └──anything else──> FORWARDING ──> ClickHouse's own answer
  *
- * A request with a session may be WAITING before either (ch/session.h).
+ * A request with a session may be WAITING before either (callers/session.h).
  *
  * An INSERT with a transaction of its own (implicit) is also begun, committed, and rolled back when
  * it fails:
@@ -25,7 +25,7 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "http/reply.h"
-#include "op/peers.h"
+#include "op/shards/peers.h"
 #include "sql/insert_head.h"
 
 #include <ctype.h>

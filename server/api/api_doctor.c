@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The endpoints of `chxa doctor`. The checks are in op/doctor.h.
+ * The endpoints of `chxa doctor`. The checks are in op/doctor/doctor.h.
  */
 #include "api/api_private.h"
-#include "op/doctor.h"
+#include "op/doctor/doctor.h"
 
 static void checked(void *arg, json_t *answer)
 {

@@ -13,10 +13,10 @@
  * However many transactions there are, a page has at most PAGE_RECORDS of them.
  */
 #include "api/api_private.h"
-#include "api/page.h"
 #include "base/clock.h"
 #include "base/mem.h"
-#include "op/peers.h"
+#include "op/shards/peers.h"
+#include "page/page.h"
 #include "proto/advice.h"
 #include "proto/advice_shards.h"
 #include "proto/member.h"

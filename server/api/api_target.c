@@ -11,7 +11,7 @@
 #include "api/write_params.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
-#include "op/write_settings.h"
+#include "op/write/write_settings.h"
 #include "proto/member.h"
 #include "sql/insert_head.h"
 #include "sql/sql.h"

@@ -11,7 +11,7 @@
 #ifndef CHXA_HTTP_CALLER_H
 #define CHXA_HTTP_CALLER_H
 
-#include "ch/access.h"
+#include "callers/access.h"
 #include "http/http.h"
 
 /* The URL parameters that name the sender, on every path. */

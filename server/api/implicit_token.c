@@ -7,9 +7,9 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/record_summary.h"
-#include "ch/table_window.h"
-#include "op/write_settings.h"
+#include "op/write/write_settings.h"
 #include "sql/sql.h"
+#include "tables/table_window.h"
 
 #include <stdlib.h>
 #include <string.h>

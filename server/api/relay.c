@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/metrics.h"
-#include "op/peers.h"
+#include "op/shards/peers.h"
 
 #include <stdlib.h>
 #include <string.h>

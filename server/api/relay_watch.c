@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
-#include "op/peers.h"
+#include "op/shards/peers.h"
 
 #include <stdlib.h>
 

@@ -7,9 +7,9 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
-#include "ch/table.h"
 #include "proto/member.h"
 #include "sql/sql.h"
+#include "tables/table.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -11,7 +11,7 @@
 #include <jansson.h>
 
 /* Adds the field to `answer` if the table is Distributed. answer must live until the callback.
- * Errors as in ch/cluster.h. */
+ * Errors as in tables/cluster.h. */
 typedef void target_route_cb(void *arg, int code, struct error *error);
 void target_route_add(struct ch_client *client, const char *database, const char *table,
                       uint64_t timeout_ms, json_t *answer, target_route_cb *done, void *arg);

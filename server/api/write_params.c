@@ -92,7 +92,7 @@ static int judge_setting(const struct write_params *params, struct access_caller
                          caller->user);
     if (strcmp(name, "additional_table_filters") == 0 && strcmp(setting->value, "{}") != 0)
         caller->has_filters = true;
-    /* Those of VALUES are safe behind op/write_values.h. */
+    /* Those of VALUES are safe behind op/write/write_values.h. */
     *ret_applies = chxa_has_prefix(name, "input_format_values_") && params->is_parsed &&
                    insert_head_has_values(&params->head);
     return 0;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Fault points: a test can inject a fault at every step of every operation. The step driver
- * (op/step.c) visits the points. The three kinds of effect (worker thread, ClickHouse request,
+ * (op/txn/step.c) visits the points. The three kinds of effect (worker thread, ClickHouse request,
  * store request) ask here how they should end. Operations know nothing of this. Compiled in only
  * with -DCHXA_FAULTS=ON, never in a release.
  *

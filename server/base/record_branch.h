@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a record says about a transaction over several nodes. op/branch.h has the protocol.
+ * What a record says about a transaction over several nodes. op/shards/branch.h has the protocol.
  *
  *   root    The client's transaction. It has a `token` and no `parent`.
  *   branch  What another node holds of it: a transaction with the same token, and the root's xid as

@@ -16,8 +16,8 @@
 #define CHXA_OP_COORD_H
 
 #include "base/error.h"
-#include "ch/access.h"
-#include "ch/caller_profile.h"
+#include "callers/access.h"
+#include "callers/caller_profile.h"
 #include "core/txn_state.h"
 #include "scratch/scratch.h"
 #include "store/store.h"
@@ -76,7 +76,7 @@ struct coord_reply {
     uint64_t body_bytes; /* size of that batched write */
     bool replay;         /* an earlier request already did the work */
     bool pending;        /* still running after wait_ms: ask again */
-    json_t *share;       /* for a share, in place of `write`: the answer of op/share.h */
+    json_t *share;       /* for a share, in place of `write`: the answer of op/shards/share.h */
 };
 /* The reply and what it points to are valid during the call. */
 typedef void coord_cb(void *arg, const struct coord_reply *reply);
@@ -157,7 +157,7 @@ const struct ch_caps *coord_caps(const struct coord *coord);
 /* A new operation id, "<node>-<epoch>-<process>-<n>", for the caller to free. */
 char *coord_op_id(struct coord *coord);
 
-/* ---- branches (op/branch.h); the HTTP layer admits operators only ---- */
+/* ---- branches (op/shards/branch.h); the HTTP layer admits operators only ---- */
 
 /* Prepares a branch. keep: the write ids of the shares that count, with spaces between them. It drops
  * the others. PARTS_LOST: one is missing, or the branch was prepared with others. */
@@ -254,7 +254,7 @@ struct coord_writer {
 
 #define COORD_HOPS_MAX 5u /* ClickHouse's default max_distributed_depth */
 
-/* Marks a write as a share: rows that an outbox sends to their shard (op/share.h). */
+/* Marks a write as a share: rows that an outbox sends to their shard (op/shards/share.h). */
 struct coord_share {
     unsigned hop;     /* the Distributed tables that the rows have passed; 0: it is no share */
     size_t copies;    /* cluster_shard_copies of the shard */

@@ -36,9 +36,9 @@
 #ifndef CHXA_CH_SCRATCH_H
 #define CHXA_CH_SCRATCH_H
 
-#include "ch/table.h"
 #include "scratch/scratch_table.h"
 #include "scratch/view_graph.h"
+#include "tables/table.h"
 
 struct scratch_pool;
 

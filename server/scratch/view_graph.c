@@ -10,11 +10,11 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_bytes.h"
-#include "ch/table_file.h"
 #include "proto/member.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 #include "sql/view_text.h"
+#include "tables/table_file.h"
 
 #include <jansson.h>
 #include <stdlib.h>

@@ -15,7 +15,7 @@
 #ifndef CHXA_CH_VIEW_GRAPH_H
 #define CHXA_CH_VIEW_GRAPH_H
 
-#include "ch/table.h"
+#include "tables/table.h"
 
 struct view {
     char *database, *name;

@@ -7,7 +7,7 @@
 #ifndef CHXA_CH_VIEW_PROBE_H
 #define CHXA_CH_VIEW_PROBE_H
 
-#include "ch/table.h"
+#include "tables/table.h"
 
 /* Creates this database for the test, and drops it afterwards; it must not exist. A refused
  * statement is not an error; the reason goes into caps->views_trouble. Errors:

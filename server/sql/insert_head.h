@@ -116,7 +116,7 @@ size_t insert_head_rows(const char *text, size_t len, const struct insert_head *
  * could set them. They are left out of a client's URL, of its SETTINGS and of its profile. */
 bool insert_setting_refused(const char *name);
 /* True for `profile` and `compatibility`. They are refused, but the settings that they stand for
- * apply: see ch/caller_profile.h. */
+ * apply: see callers/caller_profile.h. */
 bool insert_setting_selects(const char *name);
 /* True for settings that let an INSERT read tables or files with the rights of its user. */
 bool insert_setting_reads(const char *name);

@@ -42,7 +42,7 @@ struct part_room {
      * has to itself. */
     uint64_t blocks;
     bool copy; /* another disk has an equal part: a storage policy moves a part by copying it */
-    bool ours; /* that copy has the part's mark; not set here, see op/commit_moved.h */
+    bool ours; /* that copy has the part's mark; not set here, see op/commit/commit_moved.h */
 };
 /* Looks only at the block numbers after `above`. */
 int table_room_for(const struct part_list *list, char *const *paths, const struct chxa_part *part,

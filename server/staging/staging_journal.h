@@ -18,7 +18,7 @@
  *   sent 1000 1001 above 16 ;  an ALTER that attaches these parts is about to be sent to a plain
  *                              table, whose highest block number is 16 (format 1 lacks that)
  *   sent 1000 log 17 ids 30 ;  the same for a replica, with the positions of the log and the
- *                              deduplication ids in ZooKeeper at that time (ch/replica.h)
+ *                              deduplication ids in ZooKeeper at that time (tables/replica.h)
  *   clone 1000 inode 4711 birth 17… hash a1e1… made 8123@4f2c… ;
  *                              ClickHouse gets a clone of the part, not the part itself
  *   seen 1000 all_17_17_0 ;    the name that the clone had in the table

@@ -70,7 +70,7 @@ _numbers = itertools.count(1)
 def steps_in_code():
     """{"commit.attach", …} from the tables in server/op."""
     found = set()
-    for path in sorted((ROOT / "server" / "op").glob("*.c")):
+    for path in sorted((ROOT / "server" / "op").rglob("*.c")):
         text = path.read_text()
         for name, table in re.findall(r"struct op_step (\w+)_steps\[\] = \{(.*?)\n\};", text, re.S):
             found |= {f"{name}.{step}" for step in re.findall(r'\{"(\w+)",', table)}

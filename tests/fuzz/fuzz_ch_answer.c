@@ -5,10 +5,10 @@
  * of a body is kept.
  */
 #include "ch/ch_response.h"
-#include "ch/table.h"
 #include "fuzz/target.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
+#include "tables/table.h"
 
 #define PIECE_BYTES 7u
 

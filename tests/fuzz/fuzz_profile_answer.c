@@ -4,7 +4,7 @@
  * halves of the input are the caller's list and the node's. No setting that the node overrides may
  * come out.
  */
-#include "ch/profile_compare.h"
+#include "callers/profile_compare.h"
 #include "fuzz/target.h"
 #include "sql/insert_head.h"
 #include "sql/view_groups.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Batched writes (server/op/batch.h), for the model checker spin: one transaction begun with `batch`, its client with
+ * Batched writes (server/op/write/batch.h), for the model checker spin: one transaction begun with `batch`, its client with
  * WRITES writes, its node, which may die and start again at any time, the store, and ClickHouse, which may refuse an INSERT.
  * tests/model/run checks it.
  *

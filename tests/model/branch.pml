@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A root and its branches (server/op/branch.h), for the model checker spin. tests/model/run checks it.
+ * A root and its branches (server/op/shards/branch.h), for the model checker spin. tests/model/run checks it.
  *
  * One client sends one write, in up to two attempts. Each attempt sends shares to any of two members, as a key like
  * rand() does. Then the client prepares and commits, commits in one phase, or rolls back. A request between nodes may

@@ -34,7 +34,7 @@
  * A commit that finds the table unsuitable before it is decided is blocked: it is tried again, also by a process that was
  * started since, and gives way to a rollback. So is one that was answered 202.
  *
- * A replicated target (REPLICATED), op/commit_replica.c: when its ZooKeeper fails it within an ATTACH, the part
+ * A replicated target (REPLICATED), op/commit/commit_replica.c: when its ZooKeeper fails it within an ATTACH, the part
  * may be attached all the same, stand in the table's folder unknown to ZooKeeper (319), or be taken out and deleted (244).
  * Newer servers (MARKED) delete nothing, but may put the clone back into detached/ though it is published ("both"). They miss
  * its files later, and fetch them, or put an empty part in their place. While they remember a clone's hash, which its mark
@@ -92,7 +92,7 @@
  *   QUEUED_ALTER      what was sent to ClickHouse is in system.processes, or will never run. (It may wait for a
  *                     thread while another connection is answered.)
  *   STRANDED          a process whose node lock another one has got while it lived ends itself. (It keeps the staged
- *                     area's lock, for which the other one waits: op/coord.c, STORE_REFUSED.)
+ *                     area's lock, for which the other one waits: op/node/coord.c, STORE_REFUSED.)
  */
 
 #ifdef MARKED
@@ -330,7 +330,7 @@ inline tell(me, what)
     fi
 }
 
-/* ---- changes in the store: store/store_settle.c, op/coord.c (txn_store_state) ---- */
+/* ---- changes in the store: store/store_settle.c, op/node/coord.c (txn_store_state) ---- */
 
 #define DONE        1
 #define CONFLICT    2
@@ -407,7 +407,7 @@ inline take_record(me) /* txn_take_record; recover.c journals */
     N.stale = false
 }
 
-inline all_staged(me) /* op/prepare.c: drain, limits, check, sync */
+inline all_staged(me) /* op/commit/prepare.c: drain, limits, check, sync */
 {
     assert(!N.recorded[0] || place[0] == STAGED);
     assert(!N.recorded[1] || place[1] == STAGED)
@@ -470,8 +470,8 @@ inline commit_attached_all(me)
 #endif
 #define waits(i) (place[i] == DETACHED || displaced(i))
 
-/* What ZooKeeper tells of a clone: op/commit_replica.c judge_by_name, judge_by_hash; or a plain table's folder, or its operator:
- * op/commit_plain.c */
+/* What ZooKeeper tells of a clone: op/commit/commit_replica.c judge_by_name, judge_by_hash; or a plain table's folder, or its operator:
+ * op/commit/commit_plain.c */
 #ifdef TRUST_SERVED
 #define seems_published(i) (place[i] == DOUBTFUL)
 #elif defined(TRUST_GONE)
@@ -619,7 +619,7 @@ proctype Node(byte me)
 {
 end:
     do
-    /* -- start: store_open, then op/recover.c -- */
+    /* -- start: store_open, then op/node/recover.c -- */
 
     /* store_zookeeper.c lock_take: lock and epoch in one multi. The second process is started while the first one
      * still lives, but has lost its session. */
@@ -668,7 +668,7 @@ end:
         fi;
         i = 0 }
 
-    /* -- between operations: op/txn.c -- */
+    /* -- between operations: op/txn/txn.c -- */
 
     /* pump_one: a record in doubt is read before anything else */
     :: d_step { N.at == IDLE && N.stale && reads_store(me) -> take_record(me) }
@@ -689,7 +689,7 @@ end:
         request = NONE;
         if
         :: N.serves == WRITE && N.state == INITIALIZED ->
-            /* op/write.c admit, compare: is the write id known? */
+            /* op/write/write.c admit, compare: is the write id known? */
             if
             :: (!second && (N.recorded[0] || (same_write && N.recorded[1]))) ||
                (second && !same_write && N.recorded[1]) -> tell(me, OK)
@@ -728,7 +728,7 @@ end:
     /* … or a commit that is blocked before its decision: answer_beside_blocked, txn_give_way */
     :: d_step { N.at == CHECK && blocked && request == COMMIT -> N.serves = COMMIT; request = NONE }
     :: d_step { N.at == CHECK && blocked && request == ROLLBACK -> N.at = IDLE }
-    /* op/coord.c sweep: idle or total time-out */
+    /* op/node/coord.c sweep: idle or total time-out */
 #ifdef TIMEOUT_PREPARED
     :: d_step { N.at == IDLE && !N.stale && (N.state == INITIALIZED || N.state == PREPARED) ->
 #else
@@ -736,7 +736,7 @@ end:
 #endif
         N.at = ABORT_DECIDE }
 
-    /* -- op/write.c -- */
+    /* -- op/write/write.c -- */
 
     /* link: rows are in a scratch table only, until here */
     :: d_step { N.at == WRITE_LINK ->
@@ -813,11 +813,11 @@ end:
             fi
         fi }
 
-    /* -- op/commit.c; decide and record are changes in the store, see above -- */
+    /* -- op/commit/commit.c; decide and record are changes in the store, see above -- */
 
     /* check, look: nothing is decided before every table and part was looked at */
     :: d_step { N.at == CHECK && clickhouse_up && suits -> all_staged(me); N.at = DECIDE }
-    /* op/promise.c: the request is on the disk before its 202 */
+    /* op/txn/promise.c: the request is on the disk before its 202 */
     :: d_step { N.at == CHECK && N.serves == COMMIT && state == PREPARED && !calm -> blocked = true; tell(me, UNKNOWN) }
     /* … block: of one phase nothing was promised (refuse_one_phase) */
     :: d_step { N.at == CHECK && !suits ->
@@ -994,7 +994,7 @@ end:
         }
         i = 0;
         N.at = SETTLE }
-    /* op/commit_settle.c sync, settle: the journal says done; or the clone's line is void, so that another is made */
+    /* op/commit/commit_settle.c sync, settle: the journal says done; or the clone's line is void, so that another is made */
     :: d_step { N.at == SETTLE ->
         moved = false; /* look again? */
         for (i : 0 .. 1) {
@@ -1064,7 +1064,7 @@ end:
         N.at = IDLE;
         tell(me, OK) }
 
-    /* -- op/rollback.c; decide and record are changes in the store, see above -- */
+    /* -- op/commit/rollback.c; decide and record are changes in the store, see above -- */
 
     :: d_step { N.at == ABORT_CLEAR ->
         for (i : 0 .. 1) {
@@ -1236,7 +1236,7 @@ proctype World()
     :: d_step { place[1] == DOUBTFUL -> assert(state != COMMITTED); place[1] = IGNORED }
 #endif
 #ifdef OWNER_LOST
-    /* op/abandon.c, at another node: one change that proves that the lock is free, and raises the owner's epoch */
+    /* op/repair/abandon.c, at another node: one change that proves that the lock is free, and raises the owner's epoch */
 #ifdef ABANDON_ALIVE
     :: d_step { !abandoned && !calm && state < COMMITTED ->
 #else

@@ -8,10 +8,10 @@
 
 #include "base/mem.h"
 #include "ch/ch_http.h"
-#include "ch/table.h"
 #include "lib/loop.h"
 #include "lib/suite.h"
 #include "sql/sql.h"
+#include "tables/table.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -2,8 +2,8 @@
  *
  * What is put into a page stays text, whatever it is.
  */
-#include "api/html.h"
 #include "lib/suite.h"
+#include "page/html.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -3,7 +3,7 @@
  * Questions about callers that end with the client. What ClickHouse answers is in tests/e2e/api/test_access.py.
  */
 #include "base/config.h"
-#include "ch/access.h"
+#include "callers/access.h"
 #include "lib/loop.h"
 #include "lib/suite.h"
 

@@ -2,7 +2,7 @@
  *
  * Which of a caller's settings an INSERT of the node's account gets.
  */
-#include "ch/profile_compare.h"
+#include "callers/profile_compare.h"
 #include "lib/suite.h"
 
 #include <string.h>

@@ -2,7 +2,7 @@
  *
  * When a part's absence from ZooKeeper's lists proves that it was never published.
  */
-#include "ch/replica.h"
+#include "tables/replica.h"
 
 #include "lib/suite.h"
 

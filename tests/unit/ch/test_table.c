@@ -3,10 +3,10 @@
  * The pure part of table.h: engine clauses, scratch DDL, and the comparison of structures.
  */
 #include "base/mem.h"
-#include "ch/table.h"
-#include "ch/table_schema.h"
 #include "lib/suite.h"
 #include "sql/table_engine.h"
+#include "tables/table.h"
+#include "tables/table_schema.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -2,7 +2,7 @@
  *
  * Stamps of a definition's file: what takes its place shows.
  */
-#include "ch/table_stamp.h"
+#include "tables/table_stamp.h"
 
 #include "base/mem.h"
 #include "lib/folder.h"

@@ -8,7 +8,7 @@
 
 #include "lib/loop.h"
 #include "lib/suite.h"
-#include "op/txn.h"
+#include "op/txn/txn.h"
 
 #define RETENTION_MS 20000u
 #define AGE_MS       (10 * RETENTION_MS)

@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "lib/loop.h"
 #include "lib/suite.h"
-#include "op/commit_private.h"
+#include "op/commit/commit_private.h"
 #include "store/store_impl.h"
 #include "unit/ch/fake_clickhouse.h"
 

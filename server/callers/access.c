@@ -1,0 +1,588 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See access.h.
+ *
+ * Callers that need the same check share one request to ClickHouse. Only a few checks run at once,
+ * so that a flood of wrong passwords does not delay the statements that finish transactions. The
+ * others wait in order; callers that have logged in before go first.
+ *
+ * The cache is a fixed-size hash table without chains. A collision evicts the older entry, which
+ * costs one more check.
+ */
+#include "callers/access.h"
+
+#include "base/buf.h"
+#include "base/clock.h"
+#include "base/hash.h"
+#include "base/mem.h"
+#include "base/record.h"
+#include "ch/ch_ask.h"
+#include "ch/ch_denial.h"
+#include "sql/sql.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/queue.h>
+#include <sys/random.h>
+
+/* Cache size; a power of two. */
+#define YES_MAX 4096u
+/* Concurrent checks. http_connections_max bounds the queue: a request has one check at a time. */
+#define RUNNING_MAX 8u
+/* A check of an unknown caller starts only while fewer than this many checks run. */
+#define STRANGERS_MAX 4u
+/* Per check. */
+#define TIMEOUT_MS 10000u
+/* How long a cached success stays valid while ClickHouse is down. Also the lifetime of a
+ * wrong-password test (needs_guess). */
+#define LONG_MS 3600000u
+
+/* ClickHouse error codes. */
+enum {
+    CH_UNKNOWN_TABLE = 60,
+    CH_UNKNOWN_DATABASE = 81,
+    CH_READONLY = 164,
+    CH_QUOTA_EXCEEDED = 201,
+    CH_TOO_MANY_PARTS = 252,
+    CH_DATABASE_ACCESS_DENIED = 291,
+    CH_ACCESS_DENIED = 497,
+};
+
+struct yes {
+    char key[HASH_HEX_BYTES + 1];
+    uint64_t told_ms;    /* when ClickHouse allowed it (monotonic); 0: free slot */
+    uint64_t until_ms;   /* no new check before this time */
+    uint64_t guessed_ms; /* when a wrong password was last refused */
+};
+
+struct asker {
+    TAILQ_ENTRY(asker) link;
+    struct access_caller *caller; /* a counted reference */
+    access_cb *done;
+    void *arg;
+};
+
+struct question {
+    TAILQ_ENTRY(question) link;
+    char key[HASH_HEX_BYTES + 1];
+    char *sql;
+    char *database, *table; /* the INSERT's target; NULL: a login check */
+    struct ch_param *settings;
+    size_t n_settings;
+    bool operates; /* the table is ACCESS_OPERATORS */
+    bool made;     /* this check has tried to create that table */
+    bool guesses;  /* the login succeeded; now trying a wrong password */
+    TAILQ_HEAD(, asker) askers;
+};
+TAILQ_HEAD(question_list, question);
+
+struct access {
+    struct ch_client *client;
+    const struct config *config;
+    bool everybody; /* access = none: no login is required */
+    bool local;     /* only this machine can connect */
+    unsigned char secret[32];
+    char guess[HASH_HEX_BYTES + 1];                   /* a random, wrong password */
+    struct yes *yes;                                  /* the cache: YES_MAX slots */
+    struct question_list running, waiting, strangers; /* strangers: the queue of unknown callers */
+    size_t n_running;
+};
+
+void access_new(struct ch_client *client, const struct config *config, struct access **ret_access)
+{
+    struct access *access = mem_alloc(sizeof *access);
+    access->client = client;
+    access->config = config;
+    access->everybody = config->access == CONFIG_ACCESS_NONE;
+    access->local = config_is_local(config);
+    access->yes = mem_array(YES_MAX, sizeof *access->yes);
+    if (getrandom(access->secret, sizeof access->secret, 0) != sizeof access->secret)
+        abort();
+    hash_of(access->secret, sizeof access->secret, access->guess);
+    TAILQ_INIT(&access->running);
+    TAILQ_INIT(&access->waiting);
+    TAILQ_INIT(&access->strangers);
+    *ret_access = access;
+}
+
+/* ---- callers ---- */
+
+/* True if the text is valid as an HTTP header value. */
+static bool is_sendable(const char *text)
+{
+    size_t len = strlen(text);
+    return len == 0 || (chxa_reason_valid(text) && *text != ' ' && text[len - 1] != ' ');
+}
+
+/* The time taken does not reveal where the strings differ. */
+static bool is_same_secret(const char *given, const char *secret)
+{
+    size_t len = strlen(secret);
+    unsigned char differs = strlen(given) != len;
+    for (size_t i = 0; i < len && given[i]; i++)
+        differs |= (unsigned char)(given[i] ^ secret[i]);
+    return !differs;
+}
+
+int access_caller_new(struct access *access, const struct access_credentials *from,
+                      struct access_caller **ret_caller, struct error *error)
+{
+    const char *user = from->user ? from->user : "default", *password = from->password;
+    bool is_login = *user && is_sendable(user) && is_sendable(password);
+    if (!access->everybody && !is_login)
+        return error_set(
+            error, CHXA_E_UNAUTHENTICATED,
+            "a user's name and password must be UTF-8 text of at most %u bytes, without "
+            "control characters and without blanks at their ends",
+            CHXA_REASON_BYTES_MAX);
+    if (!access->everybody && !access->local && *password == '\0')
+        return error_set(error, CHXA_E_UNAUTHENTICATED,
+                         "user %s gave no password: chxad requires one, because other machines can "
+                         "connect",
+                         user);
+    struct access_caller *caller = mem_alloc(sizeof *caller);
+    caller->references = 1;
+    caller->access = access;
+    caller->address = mem_strdup(from->address);
+    caller->anonymous = from->user == NULL;
+    caller->login = is_login ? mem_strdup(user) : NULL;
+    caller->password = mem_strdup(password);
+    if (access->everybody) {
+        caller->is_node = caller->is_operator = true;
+    } else {
+        caller->user = mem_strdup(user);
+        caller->is_node = strcmp(user, access->config->clickhouse_user) == 0 &&
+                          is_same_secret(password, access->config->clickhouse_password);
+        caller->is_operator = caller->is_node && access->local;
+        caller->signature = caller->is_node && *password == '\0' ? NULL : caller->user;
+    }
+    *ret_caller = caller;
+    return 0;
+}
+
+struct access_caller *access_hold(struct access_caller *caller)
+{
+    if (caller)
+        caller->references++;
+    return caller;
+}
+
+void access_release(struct access_caller *caller)
+{
+    if (caller == NULL || --caller->references > 0)
+        return;
+    if (caller->password)
+        explicit_bzero(caller->password, strlen(caller->password));
+    free(caller->password);
+    free(caller->user);
+    free(caller->login);
+    free(caller->address);
+    ch_params_free(caller->roles, caller->n_roles);
+    ch_params_free(caller->settings, caller->n_settings);
+    free(caller);
+}
+
+void access_take_roles(struct access_caller *caller, const char *const *roles, size_t n_roles)
+{
+    if (n_roles == 0 || caller->access->everybody)
+        return;
+    ch_params_free(caller->roles, caller->n_roles);
+    caller->roles = mem_array(n_roles, sizeof *caller->roles);
+    caller->n_roles = n_roles;
+    for (size_t i = 0; i < n_roles; i++)
+        caller->roles[i] = (struct ch_param){mem_strdup("role"), mem_strdup(roles[i])};
+    caller->is_node = false;
+}
+
+void access_take_settings(struct access_caller *caller, const struct ch_param *settings, size_t n)
+{
+    ch_params_free(caller->settings, caller->n_settings);
+    caller->settings = ch_params_copy(settings, n);
+    caller->n_settings = n;
+}
+
+size_t access_account(const struct access_caller *caller,
+                      struct ch_param ret_headers[ACCESS_ACCOUNT_HEADERS])
+{
+    ret_headers[0] = (struct ch_param){"X-ClickHouse-User", caller->login};
+    ret_headers[1] = (struct ch_param){"X-ClickHouse-Key", caller->password};
+    ret_headers[2] = (struct ch_param){"X-Forwarded-For", caller->address};
+    return ACCESS_ACCOUNT_HEADERS;
+}
+
+bool access_owns(struct access_caller *caller, const char *signature)
+{
+    if (caller == NULL || caller->is_operator || signature == NULL ||
+        (caller->signature && strcmp(caller->signature, signature) == 0))
+        return true;
+    caller->wants_operator = true;
+    return false;
+}
+
+/* ---- the cache ---- */
+
+static void make_key(const struct access_caller *caller, struct question *question)
+{
+    struct hash *hash = hash_new();
+    hash_update(hash, caller->access->secret, sizeof caller->access->secret);
+    hash_text(hash, caller->user);
+    hash_text(hash, caller->password);
+    hash_text(hash, caller->address);
+    hash_text(hash, question->sql);
+    for (size_t i = 0; i < question->n_settings; i++) {
+        hash_text(hash, question->settings[i].name);
+        hash_text(hash, question->settings[i].value);
+    }
+    hash_final(hash, question->key);
+}
+
+/* INSERT checks get their own half of the cache, so that INSERTs with ever-changing settings cannot
+ * evict logins and operators. */
+static struct yes *place_of(struct access *access, const struct question *question)
+{
+    char digits[8] = {0};
+    memcpy(digits, question->key, sizeof digits - 1);
+    size_t half = YES_MAX / 2, at = strtoul(digits, NULL, 16) % half;
+    return &access->yes[question->table && !question->operates ? half + at : at];
+}
+
+/* Returns the cached success, even if it has expired, or NULL. */
+static struct yes *find_yes(struct access *access, const struct question *question)
+{
+    struct yes *yes = place_of(access, question);
+    return yes->told_ms && strcmp(yes->key, question->key) == 0 ? yes : NULL;
+}
+
+/* ---- checks ---- */
+
+static void ask_next(struct access *access);
+
+/* The message also says how to allow the INSERT. */
+static int refuse_insert(const struct question *question, const struct access_caller *caller,
+                         const struct ch_answer *answer, struct error *error)
+{
+    const char *user = caller->user;
+    int ch_code = answer->ch_code;
+    char *rights = NULL, *object = NULL;
+    struct buf text = {0};
+    buf_printf(&text, "user %s may not insert into %s.%s. ", user, question->database,
+               question->table);
+    for (size_t i = 0; i < caller->n_roles; i++)
+        buf_printf(&text, "%s%s%s", i ? ", " : "The request or its session chooses the roles ",
+                   caller->roles[i].value,
+                   i + 1 == caller->n_roles ? "; others do not count. " : "");
+    if (ch_code == CH_READONLY)
+        buf_puts(&text, "ClickHouse lets this user only read (readonly in the user's profile)");
+    else if (ch_code == CH_DATABASE_ACCESS_DENIED)
+        buf_printf(&text, "To allow it, add %s to the user's allow_databases in users.xml",
+                   question->database);
+    else if (ch_denial_read(error_message(answer->error), user, &rights, &object) &&
+             strcmp(rights, "INSERT") != 0) /* for a view or a default */
+        sql_put(&text, "To allow it: GRANT %s ON %s TO %i", rights, object, user);
+    else
+        sql_put(&text, "To allow it: GRANT INSERT ON %t TO %i", question->database, question->table,
+                user);
+    error_set(error, CHXA_E_ACCESS_DENIED, "%s", buf_str(&text));
+    buf_clear(&text);
+    free(rights);
+    free(object);
+    return error->code;
+}
+
+/* Translates ClickHouse's refusal into our error. */
+static int read_refusal(const struct question *question, const struct access_caller *caller,
+                        const struct ch_answer *answer, struct error *error)
+{
+    const char *user = caller->user, *text = error_message(answer->error);
+    if (ch_refuses_login(answer->ch_code))
+        return error_set(error, CHXA_E_UNAUTHENTICATED, "ClickHouse does not let user %s in: %s",
+                         user, text);
+    switch (answer->ch_code) {
+    case CH_READONLY:
+    case CH_DATABASE_ACCESS_DENIED:
+    case CH_ACCESS_DENIED:
+        if (question->table)
+            return refuse_insert(question, caller, answer, error);
+        break;
+    case CH_UNKNOWN_TABLE:
+    case CH_UNKNOWN_DATABASE:
+        return error_set(error, CHXA_E_TARGET_NOT_FOUND, "%s", text);
+    case CH_QUOTA_EXCEEDED:
+    case CH_TOO_MANY_PARTS: /* ClickHouse refuses even an INSERT without rows */
+        return error_set(error, CHXA_E_BUSY, "ClickHouse is overloaded: try again. %s", text);
+    }
+    if (answer->code == CHXA_E_CLICKHOUSE_REJECTED && !ch_refusal_passes(answer->ch_code))
+        return error_set(error, CHXA_E_CLICKHOUSE_REJECTED, "%s", text);
+    return error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                     "cannot ask ClickHouse what user %s may do: %s", user, text);
+}
+
+/* While ClickHouse is down, accepts a recent cached success or the node's own account. */
+static bool counts_unanswered(const struct access_caller *caller, struct yes *yes)
+{
+    uint64_t now_ms = clock_monotonic_ms();
+    if (yes == NULL || now_ms - yes->told_ms > LONG_MS)
+        return caller->is_node;
+    yes->until_ms = now_ms + caller->access->config->access_cache_ms;
+    return true;
+}
+
+static void question_free(struct question *question)
+{
+    ch_params_free(question->settings, question->n_settings);
+    free(question->sql);
+    free(question->database);
+    free(question->table);
+    free(question);
+}
+
+static void answered(void *arg, const struct ch_answer *answer);
+
+static void question_send(struct question *question)
+{
+    const struct access_caller *caller = TAILQ_FIRST(&question->askers)->caller;
+    struct ch_param account[ACCESS_ACCOUNT_HEADERS];
+    size_t n_account = access_account(caller, account);
+    if (question->guesses)
+        account[1].value = caller->access->guess;
+    const struct ch_statement statement = {
+        .sql = question->sql,
+        .params = question->settings,
+        .n_params = question->n_settings,
+        .account = account,
+        .n_account = n_account,
+        .timeout_ms = TIMEOUT_MS,
+    };
+    ch_query(caller->access->client, &statement, answered, question);
+}
+
+static void operators_made(void *arg, const struct ch_answer *answer)
+{
+    if (answer->code)
+        answered(arg, answer);
+    else
+        question_send(arg);
+}
+
+/* ClickHouse can check INSERT grants only on a table that exists. */
+static void make_operators(struct access *access, struct question *question)
+{
+    struct buf sql = {0};
+    sql_put(&sql, "CREATE TABLE IF NOT EXISTS %t (user String) ENGINE = Null", question->database,
+            question->table);
+    question->made = true;
+    ch_query(access->client, &(struct ch_statement){.sql = buf_str(&sql), .timeout_ms = TIMEOUT_MS},
+             operators_made, question);
+    buf_clear(&sql);
+}
+
+/* ClickHouse accepts any password for a user who has none. So if other machines can connect, we
+ * also try a wrong one. */
+static bool needs_guess(struct access *access, const struct question *question)
+{
+    const struct yes *yes = find_yes(access, question);
+    bool known = yes && yes->guessed_ms && clock_monotonic_ms() - yes->guessed_ms < LONG_MS;
+    return question->table == NULL && !access->local && !question->guesses && !known;
+}
+
+/* Evicts a success after a refusal, so that it cannot be used while ClickHouse is down. */
+static void forget(struct access *access, const struct question *question)
+{
+    struct yes *yes = find_yes(access, question);
+    if (yes)
+        yes->told_ms = 0;
+}
+
+/* Returns 0 if access is allowed. */
+static int read_answer(const struct question *question, const struct access_caller *caller,
+                       const struct ch_answer *answer, struct error *error)
+{
+    if (question->guesses && answer->code == 0) {
+        forget(caller->access, question);
+        return error_set(error, CHXA_E_UNAUTHENTICATED,
+                         "user %s has no password: chxad requires one, because other machines can "
+                         "connect",
+                         caller->user);
+    }
+    if (answer->code == 0 || (question->guesses && ch_refuses_login(answer->ch_code)))
+        return 0;
+    if (answer->code == CHXA_E_CANCELLED) /* do not allow it: the store is already closed */
+        return error_set(error, CHXA_E_NOT_READY, "the node is stopping");
+    int code = read_refusal(question, caller, answer, error);
+    if (code != CHXA_E_CLICKHOUSE_UNAVAILABLE) {
+        forget(caller->access, question);
+        return code;
+    }
+    return counts_unanswered(caller, find_yes(caller->access, question)) ? 0 : code;
+}
+
+/* ClickHouse has accepted the caller. While its password is changed, the node's account has two. */
+static void accepted(struct access_caller *caller)
+{
+    const struct config *config = caller->access->config;
+    if (*config->clickhouse_password && strcmp(caller->user, config->clickhouse_user) == 0 &&
+        caller->n_roles == 0)
+        caller->is_node = true;
+}
+
+static void answered(void *arg, const struct ch_answer *answer)
+{
+    struct question *question = arg;
+    struct asker *asker = TAILQ_FIRST(&question->askers);
+    struct access *access = asker->caller->access;
+    if (answer->ch_code == CH_UNKNOWN_TABLE && question->operates && !question->made) {
+        make_operators(access, question);
+        return;
+    }
+    if (answer->code == 0 && needs_guess(access, question)) {
+        question->guesses = true;
+        question_send(question);
+        return;
+    }
+    TAILQ_REMOVE(&access->running, question, link);
+    access->n_running--;
+    if (question->guesses ? ch_refuses_login(answer->ch_code) : answer->code == 0) {
+        struct yes *yes = place_of(access, question);
+        if (strcmp(yes->key, question->key) != 0)
+            yes->guessed_ms = 0;
+        memcpy(yes->key, question->key, sizeof yes->key);
+        yes->told_ms = clock_monotonic_ms();
+        yes->until_ms = yes->told_ms + access->config->access_cache_ms;
+        if (question->guesses)
+            yes->guessed_ms = yes->told_ms;
+    }
+    ask_next(access);
+    while ((asker = TAILQ_FIRST(&question->askers))) {
+        struct error error = {0};
+        int code = read_answer(question, asker->caller, answer, &error);
+        TAILQ_REMOVE(&question->askers, asker, link);
+        if (code == 0)
+            accepted(asker->caller);
+        asker->caller->is_operator |= question->operates && code == 0;
+        asker->done(asker->arg, code, &error);
+        access_release(asker->caller);
+        error_clear(&error);
+        free(asker);
+    }
+    question_free(question);
+}
+
+static void ask_next(struct access *access)
+{
+    while (access->n_running < RUNNING_MAX) {
+        struct question_list *from = &access->waiting;
+        if (TAILQ_EMPTY(from) && access->n_running < STRANGERS_MAX)
+            from = &access->strangers;
+        struct question *question = TAILQ_FIRST(from);
+        if (question == NULL)
+            break;
+        TAILQ_REMOVE(from, question, link);
+        TAILQ_INSERT_TAIL(&access->running, question, link);
+        access->n_running++;
+        question_send(question);
+    }
+}
+
+static struct question *find_question(struct question_list *list, const char *key)
+{
+    struct question *question;
+    TAILQ_FOREACH (question, list, link)
+        if (strcmp(question->key, key) == 0)
+            return question;
+    return NULL;
+}
+
+static void question_add(struct question *question, const char *name, const char *value)
+{
+    question->settings =
+        mem_realloc(question->settings, (question->n_settings + 1) * sizeof(struct ch_param));
+    question->settings[question->n_settings++] =
+        (struct ch_param){mem_strdup(name), mem_strdup(value)};
+}
+
+/* Takes ownership of `question`. Returns true on a cache hit, without calling done. */
+static bool ask(struct access_caller *caller, struct question *question, access_cb *done, void *arg)
+{
+    struct access *access = caller->access;
+    for (size_t i = 0; i < caller->n_roles; i++)
+        question_add(question, caller->roles[i].name, caller->roles[i].value);
+    make_key(caller, question);
+    const struct yes *yes = find_yes(access, question);
+    if (yes && clock_monotonic_ms() < yes->until_ms) {
+        question_free(question);
+        accepted(caller);
+        return true;
+    }
+    struct question *same = find_question(&access->running, question->key);
+    if (same == NULL)
+        same = find_question(&access->waiting, question->key);
+    if (same == NULL)
+        same = find_question(&access->strangers, question->key);
+    if (same) {
+        question_free(question);
+    } else {
+        same = question;
+        TAILQ_INIT(&same->askers);
+        /* A table check implies that the caller has already logged in. */
+        TAILQ_INSERT_TAIL(yes || same->table ? &access->waiting : &access->strangers, same, link);
+    }
+    struct asker *asker = mem_alloc(sizeof *asker);
+    *asker = (struct asker){.caller = access_hold(caller), .done = done, .arg = arg};
+    TAILQ_INSERT_TAIL(&same->askers, asker, link);
+    ask_next(access);
+    return false;
+}
+
+/* True if the caller needs no check: see access.h. */
+static bool is_known(const struct access_caller *caller)
+{
+    return caller == NULL || caller->access->everybody ||
+           (caller->is_node && caller->access->local);
+}
+
+bool access_proxy(struct access_caller *caller, access_cb *done, void *arg)
+{
+    return caller->access->local || access_enter(caller, done, arg);
+}
+
+bool access_enter(struct access_caller *caller, access_cb *done, void *arg)
+{
+    if (is_known(caller))
+        return true;
+    struct question *question = mem_alloc(sizeof *question);
+    question->sql = mem_strdup("SELECT 1");
+    return ask(caller, question, done, arg);
+}
+
+static struct question *question_insert(const struct access_insert *insert)
+{
+    struct question *question = mem_alloc(sizeof *question);
+    struct buf sql = {0};
+    sql_put(&sql, "INSERT INTO %t %s FORMAT TSV", insert->database, insert->table, insert->clauses);
+    question->sql = buf_take(&sql);
+    question->database = mem_strdup(insert->database);
+    question->table = mem_strdup(insert->table);
+    question->settings = ch_params_copy(insert->settings, insert->n_settings);
+    question->n_settings = insert->n_settings;
+    if (insert->current_database)
+        question_add(question, "database", insert->current_database);
+    return question;
+}
+
+bool access_insert(struct access_caller *caller, const struct access_insert *insert,
+                   access_cb *done, void *arg)
+{
+    return is_known(caller) || ask(caller, question_insert(insert), done, arg);
+}
+
+bool access_operate(struct access_caller *caller, access_cb *done, void *arg)
+{
+    if (caller == NULL || caller->is_operator)
+        return true;
+    const struct access_insert insert = {
+        .database = caller->access->config->database, .table = ACCESS_OPERATORS, .clauses = ""};
+    struct question *question = question_insert(&insert);
+    question->operates = true;
+    caller->is_operator = ask(caller, question, done, arg);
+    return caller->is_operator;
+}

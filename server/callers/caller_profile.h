@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The settings that a caller's own INSERT would have.
+ *
+ * A staged INSERT runs as the node's account, and inherits that account's profile. So we read
+ * system.settings with both logins, and the INSERT gets the caller's value wherever the two differ.
+ * The values are explicit: `profile` and `compatibility` are resolved by that query, and never reach
+ * the INSERT, where they could undo the node's overrides.
+ *
+ * What the caller's session has set goes into the URL of the caller's query, as do the roles.
+ *
+ * The caller's constraints are not our job: access.h runs an empty INSERT with the caller's login.
+ *
+ * An answer is cached for access_cache_ms; an error is not. Writes that need the same profile share
+ * one pair of queries.
+ *
+ * Threads: the loop's.
+ */
+#ifndef CHXA_CH_CALLER_PROFILE_H
+#define CHXA_CH_CALLER_PROFILE_H
+
+#include "callers/access.h"
+#include "tables/table.h"
+
+struct caller_profile {
+    /* What to add to an INSERT of the node's account. */
+    struct ch_param *differences;
+    size_t n_differences;
+    /* What that INSERT then has, as far as a profile has set it. Includes the differences. */
+    struct ch_param *settings;
+    size_t n_settings;
+    /* The caller's settings about deduplication, which a staged INSERT does not get. */
+    struct ch_param *deduplication;
+    size_t n_deduplication;
+    uint64_t partitions_max;  /* max_partitions_per_insert_block; 0: no limit */
+    bool may_lift_partitions; /* the node's account may set that limit to 0 */
+};
+
+/* Whose profile is wanted. */
+struct caller_profile_key {
+    const struct access_caller *caller;  /* has logged in; NULL: the node */
+    const char *profile, *compatibility; /* as the INSERT sets them, or NULL */
+};
+
+struct caller_profiles;
+
+/* The arguments must outlive the cache, which is never freed. */
+struct caller_profiles *caller_profiles_new(struct ch_client *client, const struct config *config,
+                                            const struct ch_caps *caps);
+
+/*
+ * The profile is valid during the call, and NULL after an error:
+ *   SETTING_REFUSED         the node's account may not have a value of the caller's, or the profile
+ *                           hides itself
+ *   ACCESS_DENIED           the profile is read-only
+ *   CLICKHOUSE_REJECTED     no such profile or version
+ *   CLICKHOUSE_UNAVAILABLE
+ */
+typedef void caller_profile_cb(void *arg, int code, struct error *error,
+                               const struct caller_profile *profile);
+/* Returns the cached profile, valid until the next turn, without calling done. Or returns NULL, and
+ * calls done on a later turn. The key is copied. */
+const struct caller_profile *caller_profile_get(struct caller_profiles *profiles,
+                                                const struct caller_profile_key *key,
+                                                caller_profile_cb *done, void *arg);
+
+#endif

@@ -1,0 +1,1000 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Commit: Prepared (or Initialized, checked by prepare.c) → Committing → Committed.
+ *
+ * The commit makes two passes over its tables. The first pass only checks them, and ends with the
+ * decision: the store records Committing. The second pass attaches the parts, one table at a time
+ * and one chunk (the parts of one ALTER) at a time. Recovery runs the same steps.
+ *
+ * Invariants
+ *   - Every table is checked before the decision. No row is visible before the decision.
+ *   - Committing only moves forward. No step leads to Aborting.
+ *   - After the decision, a blocked table does not hold up the other tables.
+ *   - A part is attached at most once. Before each ATTACH we know that none of our ALTERs is
+ *     running, and where every part is (part_todo). A part is identified by its directory's inode;
+ *     a staged one that was copied, by its checksums.
+ *   - ClickHouse only gets clones. The staged parts stay until Committed is recorded.
+ *   - Committed is recorded only when every part is accounted for: durably in its table and done in
+ *     the journal, or given up by an operator. A missing part or journal proves nothing.
+ *
+ * A root (branch.h) also asks its branches before the decision, and waits for them after it. A branch
+ * runs the first pass when it is asked. It commits only after its root's decision, so it then skips
+ * that pass.
+ *
+ * After a crash in  recovery finds
+ *   check … decide  the old state, or Committing with all parts staged.
+ *   clone, move     Committing, with clones staged or in detached/. It moves the rest and attaches.
+ *   send            the same, and the ALTER in the journal. From now on, a missing clone is in
+ *                   doubt: it may have been attached and merged.
+ *   attach … sync   the same, and clones in the table or in detached/ as attaching_N or ignored_N.
+ *                   It renames the latter back and attaches them. A power cut can break a clone in
+ *                   the table. ClickHouse then moves it to detached/, or deletes it.
+ *   settle, record  Committing, with the attached parts done in the journal. It records Committed.
+ *   gather, quorum  the same, but it first waits for the branches or the replicas again.
+ *   resolve         Committing. If `discarding` was not stored, the operator must ask again.
+ *   discard         Committing with `discarding`. It finds the unattachable parts again.
+ *   clear           Committed, with a staging folder. recover.c removes it or sets it aside.
+ */
+#include "op/commit/commit_moved.h"
+#include "op/commit/commit_private.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "op/commit/quorum.h"
+#include "op/shards/branch_round.h"
+#include "op/txn/promise.h"
+#include "sql/sql.h"
+#include "sql/table_engine.h"
+#include "staging/part_attached.h"
+#include "staging/part_mark.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+static op_step_run commit_decide, commit_attach, commit_verify, commit_record;
+
+/* A normal commit skips the steps marked "-". The commit_*.c files have the other steps. */
+static const struct op_step commit_steps[] = {
+    {"quiet", commit_quiet},     /* - after a crash or lost answer: wait for our ALTERs to end */
+    {"check", commit_check},     /* check that the table exists and its schema fits the parts */
+    {"replica", commit_replica}, /* - replicated: check that the replica is writable */
+    {"look", commit_look},       /* locate the parts, unless known, and plan the work */
+    {"explain", commit_explain}, /* after the last table: look for parts that the record lacks */
+    {"ask", commit_ask},         /* (a root: have each branch run this pass) */
+    {"decide", commit_decide},   /* record Committing; start pass two */
+    {"mend", commit_mend},       /* - after a crash: rename attaching_N and ignored_N back to N */
+    {"clone", commit_clone},     /* clone the parts; ClickHouse gets the clones */
+    {"move", commit_move},       /* rename the clones into the table's detached/ */
+    {"send", commit_send},       /* record the coming ALTER in the journal, durably */
+    {"attach", commit_attach},   /* ALTER TABLE … ATTACH PART …, ATTACH PART … */
+    {"verify", commit_verify},   /* find each part in the table */
+    {"confirm", commit_confirm}, /* - find out about parts that are in doubt */
+    {"sync", commit_sync},       /* fsync the attached parts and the table's folders */
+    {"settle", commit_settle},   /* journal them as done; then the next chunk or table */
+    {"retreat", commit_retreat}, /* - move unattached parts back to the staging area */
+    {"block", commit_block},     /* - record the reason, answer the waiters, retry later */
+    {"resolve", commit_resolve}, /* - record the operator's request to discard */
+    {"discard", commit_discard}, /* - give up the unattachable parts; continue with the rest */
+    {"gather", commit_gather},   /* (a root: wait until its branches have finished) */
+    {"follow", commit_follow},   /* - after a conversion: commit <xid>:converted */
+    {"quorum", commit_quorum},   /* (with a quorum: wait until enough replicas have the parts) */
+    {"record", commit_record},   /* record Committed */
+    {"clear", commit_clear},     /* remove the staging folder; given-up parts go to lost/ */
+};
+
+OP_KIND(commit);
+
+#define ALTER_BYTES_MAX 100000u  /* length of one ALTER, well below max_query_size */
+#define LONG_US         5000000u /* nobody restores a disk and restarts ClickHouse in less */
+#define CLEAR_TRIES     3u
+#define CLEAR_RETRY_MS  20u
+
+static void start(struct txn *txn, bool recovering, bool checks)
+{
+    struct commit *commit = mem_alloc(sizeof *commit);
+    commit->checks = checks;
+    commit->one_phase = txn->record.state == CHXA_INITIALIZED;
+    commit->obey = txn->record.state == CHXA_COMMITTED;
+    commit->epoch = store_epoch(txn->coord->store);
+    txn->op = &commit->op;
+    txn->commit_waits = txn->record.state == CHXA_PREPARED && txn->record.blocked;
+    op_start(&commit->op, &commit_kind, txn->coord, txn,
+             recovering || commit_needs_clickhouse(commit, txn) ? commit_quiet : commit_check);
+}
+
+void commit_start(struct txn *txn, bool recovering)
+{
+    start(txn, recovering, false);
+}
+
+void commit_start_check(struct txn *txn)
+{
+    start(txn, false, true);
+}
+
+bool commit_only_checks(const struct txn *txn)
+{
+    return txn->op && txn->op->kind == &commit_kind && ((const struct commit *)txn->op)->checks;
+}
+
+/* ---- iterating over the tables ---- */
+
+void commit_forget_tables(struct commit *commit)
+{
+    for (size_t i = 0; i < commit->n_tables; i++) {
+        struct commit_table *table = &commit->tables[i]; /* its target may be freed already */
+        for (size_t j = 0; j < table->n_parts; j++)
+            part_place_clear(&table->parts[j].place);
+        mem_free_texts(table->paths, table->n_paths);
+        ch_table_clear(&table->now);
+        ch_table_clear(&table->ahead);
+        free(table->parts);
+        replica_free(table->replica);
+        part_list_clear(&table->listed);
+        free(table->hashes);
+        error_clear(&table->trouble);
+    }
+    free(commit->tables);
+    free(commit->chunk);
+    commit->tables = NULL;
+    commit->chunk = NULL;
+    commit->n_tables = commit->at = commit->n_chunk = 0;
+    commit->n_lost = 0;
+    commit->hazard = commit->explained = commit->asked = commit->recheck = false;
+    error_clear(&commit->trouble);
+}
+
+static void read_tables(struct commit *commit)
+{
+    struct txn *txn = commit->op.txn;
+    size_t n_targets;
+    const struct chxa_target **targets = txn_targets(txn, &n_targets);
+    commit->tables = mem_array(n_targets, sizeof *commit->tables);
+    commit->chunk = mem_array(chxa_record_totals(&txn->record).parts, sizeof *commit->chunk);
+    for (size_t i = 0; i < n_targets; i++) {
+        struct commit_table *table = &commit->tables[commit->n_tables];
+        struct chxa_part *parts = record_parts(&txn->record, targets[i], &table->n_parts);
+        if (table->n_parts == 0) { /* nothing to attach: the table need not even exist */
+            free(parts);
+            continue;
+        }
+        commit->n_tables++;
+        table->target = targets[i];
+        table->parts = mem_array(table->n_parts, sizeof *table->parts);
+        for (size_t j = 0; j < table->n_parts; j++)
+            table->parts[j].part = parts[j];
+        free(parts);
+        table->now.metadata_version = TABLE_VERSION_UNREAD;
+        table->unsure = txn->record.state != CHXA_PREPARED && txn->record.state != CHXA_INITIALIZED;
+        /* A store that was set back may have forgotten the decision. */
+        table->unsent = !table->unsure && !txn->coord->set_back &&
+                        txn->record.created_ms >= txn->coord->history_ms && !txn->doubt;
+        commit_take_converted(commit, table);
+    }
+    free(targets);
+}
+
+static bool any_trouble(const struct commit *commit)
+{
+    for (size_t i = 0; i < commit->n_tables; i++)
+        if (commit->tables[i].trouble.code)
+            return true;
+    return commit->trouble.code != 0;
+}
+
+void commit_take_turn(struct commit *commit)
+{
+    struct op *op = &commit->op;
+    while (commit->at < commit->n_tables && commit->tables[commit->at].done)
+        commit->at++;
+    if (commit->at < commit->n_tables)
+        op_goto(op, commit_table(commit)->unsure ? commit_quiet : commit_check);
+    else if (!commit->explained && !commit->trouble.code && !commit->obey)
+        op_goto(op, commit_explain);
+    else if (commit_must_ask(commit))
+        op_goto(op, commit_ask);
+    else if (any_trouble(commit) && !(op->txn->decide_anyway && !commit_is_decided(commit)))
+        op_goto(op, commit_block);
+    else if (commit->checks)
+        op_end(op, 0);
+    else if (!commit_is_decided(commit))
+        op_goto(op, commit_decide);
+    else if (commit->obey)
+        op_goto(op, commit_clear);
+    else if (op->txn->record.branches && !commit->gathered)
+        op_goto(op, commit_gather);
+    else
+        op_goto(op, op->txn->record.converted_to ? commit_follow : commit_quorum);
+}
+
+void commit_next_table(struct commit *commit)
+{
+    commit->at++;
+    commit_take_turn(commit);
+}
+
+/* ---- check ---- */
+
+/* Returns the root of a disk that has staged parts but that the table no longer uses, or NULL. */
+static const char *lost_disk(const struct commit_table *table)
+{
+    for (size_t i = 0; i < table->n_parts; i++)
+        if (table->paths[table->parts[i].part.disk] == NULL)
+            return table->target->roots[table->parts[i].part.disk];
+    return NULL;
+}
+
+/* The table is gone, or can no longer hold these parts. */
+static void table_lost(struct commit *commit, struct error *error)
+{
+    struct commit_table *table = commit_table(commit);
+    bool any_open = false;
+    for (size_t i = 0; i < table->n_parts; i++) {
+        struct commit_part *part = &table->parts[i];
+        part_place_clear(&part->place);
+        part->hopeless = part->fate != FATE_SURE && part->fate != FATE_GIVEN_UP;
+        any_open = any_open || part->hopeless;
+    }
+    table->done = !any_open && commit->op.txn->record.discarding;
+    if (commit->obey || table->done)
+        commit_next_table(commit);
+    else
+        commit_trouble(commit, error);
+}
+
+static void table_found(struct commit *commit, const struct ch_table *found)
+{
+    struct commit_table *table = commit_table(commit);
+    mem_free_texts(table->paths, table->n_paths);
+    table->paths = table_paths_by_root(found, table->target);
+    table->n_paths = table->target->n_roots;
+    ch_table_clear(&table->now);
+    ch_table_copy(found, &table->now);
+    table->altered = false;
+}
+
+/* Such a table would refuse the ATTACH. Sets the error if so. */
+static bool is_set_read_only(const struct ch_table *table, struct error *error)
+{
+    uint64_t is_set = 0;
+    table_engine_number(table->engine_plain, "table_readonly", &is_set);
+    return is_set && ch_table_check_writable(table, error) != 0;
+}
+
+static void copy_work(struct op *op)
+{
+    ((struct commit *)op)->is_copy = staged_is_copy(&op->txn->record);
+}
+
+static void copy_known(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    commit->copy_known = true;
+    op->txn->copied = commit->is_copy;
+    op_goto(op, commit_check);
+}
+
+static void commit_checked(void *arg, int code, struct error *error, struct ch_table *found)
+{
+    struct commit *commit = arg;
+    struct op *op = &commit->op;
+    struct commit_table *table = commit_table(commit);
+    if (code == CHXA_E_CLICKHOUSE_UNAVAILABLE) {
+        commit_wait_for_clickhouse(commit, error);
+        return;
+    }
+    if (code == CHXA_E_TARGET_NOT_FOUND || code == CHXA_E_TARGET_UNSUPPORTED) {
+        table_lost(commit, error);
+        return;
+    }
+    if (code) {
+        commit_trouble(commit, error);
+        return;
+    }
+    /* A replica's schema is read after its metadata version, so an ALTER can come between the two.
+     * They are consistent once two checks in a row see the same version. */
+    bool is_new = table->refused || table->now.metadata_version != found->metadata_version;
+    table_found(commit, found);
+    const char *lost = lost_disk(table);
+    if (lost) {
+        error_set(error, CHXA_E_BLOCKED, "%s.%s is no longer on the disk at %s",
+                  table->target->database, table->target->table, lost);
+        table_lost(commit, error);
+        return;
+    }
+    table->refused = txn_check_schema(op->txn, table->target, found, &op->error) != 0;
+    if (table->refused && !commit->copy_known && !op->txn->copied &&
+        !table_schema_same_table(table->target->schema, found->schema)) {
+        op_blocking(op, copy_work, copy_known); /* it may be the same table in a copied folder */
+        return;
+    }
+    if (commit->overtaken && table->refused)
+        commit_tell_overtaken(commit);
+    commit->overtaken = false;
+    if (!commit_is_decided(commit) && (table->refused || is_set_read_only(found, &op->error)))
+        commit_trouble(commit, &op->error);
+    else if (table->now.replicated && !table->refused && is_new && commit_is_decided(commit))
+        op_goto(op, commit_check);
+    else if (table->now.replicated)
+        op_goto(op, commit_replica);
+    else
+        op_goto(op, commit_look);
+}
+
+void commit_check(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    if (restore_moves(op->coord, op->xid)) {
+        op_retry(op, NULL, RESTORE_POLL_MS);
+        return;
+    }
+    bool is_first = commit->tables == NULL;
+    if (is_first)
+        read_tables(commit);
+    if (op->txn->record.parent && !commit->checks && !commit_is_decided(commit)) {
+        op_goto(op, commit_decide);
+        return;
+    }
+    if (is_first && commit_loads_ahead(commit))
+        return;
+    if (commit->at >= commit->n_tables ||
+        commit_table(commit)->done) { /* no rows, or all converted */
+        commit_take_turn(commit);
+        return;
+    }
+    struct commit_table *table = commit_table(commit);
+    struct ch_table ahead = table->ahead;
+    struct error error = {0};
+    table->ahead = (struct ch_table){0};
+    if (ahead.table && !commit_is_decided(commit) && commit->blocks == 0)
+        commit_checked(commit, 0, &error, &ahead);
+    else
+        table_cache_load(op->coord->tables, &op->coord->caps,
+                         table->unsure ? TABLE_ANEW : TABLE_KNOWN, table->target->database,
+                         table->target->table, table->target->schema,
+                         op->coord->config->clickhouse_timeout_ms, commit_checked, commit);
+    ch_table_clear(&ahead);
+    error_clear(&error);
+}
+
+/* ---- look ---- */
+
+static void plan_part(const struct commit_table *table, struct commit_part *part)
+{
+    if (part->fate == FATE_SURE || part->fate == FATE_GIVEN_UP) {
+        part->todo = PART_DONE;
+        return;
+    }
+    if (table->unsent)
+        part->place.untold = false;
+    part->todo = part_todo(&part->place);
+    /* This also ends a FATE_AGAIN that the previous attempt could not settle. */
+    part->fate = part->todo == PART_DONE ? FATE_SURE : FATE_OPEN;
+}
+
+/* Locates the given parts (indexes NULL: all). This is safe on a worker thread: the record's writes
+ * no longer change, and the operation is waiting. */
+static void read_places(struct op *op, const size_t *indexes, size_t n)
+{
+    struct commit *commit = (struct commit *)op;
+    struct commit_table *table = commit_table(commit);
+    const struct chxa_target *target = table->target;
+    struct chxa_part *parts = mem_array(n, sizeof *parts);
+    struct part_place *places = mem_array(n, sizeof *places);
+    for (size_t i = 0; i < n; i++)
+        parts[i] = table->parts[indexes ? indexes[i] : i].part;
+    op->work_code = part_places_read(op->xid, parts, n, table->paths, target->roots,
+                                     target->n_roots, places, &op->work_error);
+    for (size_t i = 0; op->work_code == 0 && i < n; i++) {
+        struct commit_part *part = &table->parts[indexes ? indexes[i] : i];
+        if (part->fate == FATE_SURE && part->place.note.done && !places[i].note.done)
+            part->fate = FATE_OPEN; /* the disk has gone back */
+        part_place_clear(&part->place);
+        part->place = places[i];
+        if (places[i].copy) {
+            part->part.inode = places[i].copy;
+            part->copied = true;
+        }
+        plan_part(table, part);
+    }
+    free(places);
+    free(parts);
+}
+
+void commit_look_work(struct op *op)
+{
+    const struct commit *commit = (const struct commit *)op;
+    read_places(op, NULL, commit_table(commit)->n_parts);
+    if (commit->rejection.code || op->kind->steps[op->at].run == commit_look)
+        commit_note_seen(commit);
+}
+
+static bool is_settled(const struct commit_part *part)
+{
+    return part->place.active || part->todo == PART_DONE;
+}
+
+static size_t count_todo(const struct commit_table *table, enum part_todo todo, size_t *ret_first)
+{
+    size_t n = 0;
+    for (size_t i = table->n_parts; i > 0; i--)
+        if (table->parts[i - 1].todo == todo) {
+            *ret_first = i - 1;
+            n++;
+        }
+    return n;
+}
+
+static void commit_looked(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    const struct commit_table *table = commit_table(commit);
+    if (commit_work_failed(op))
+        return;
+    const char *staged = table->target->schema, *now = table->now.schema;
+    bool same_table = !table->refused || table_schema_same_table(staged, now);
+    /* Record on disk which parts are attached before the rest is given up or converted. */
+    size_t first;
+    bool doubted = count_todo(table, PART_DOUBTED, &first) != 0;
+    if (table->refused && same_table && !commit->obey && (doubted || commit_is_unsettled(table))) {
+        op_goto(op, doubted ? commit_confirm : commit_sync);
+        return;
+    }
+    bool all_settled = true;
+    for (size_t i = 0; table->refused && i < table->n_parts; i++) {
+        table->parts[i].hopeless = !is_settled(&table->parts[i]);
+        all_settled = all_settled && !table->parts[i].hopeless;
+    }
+    if (commit->obey || !all_settled)
+        op_goto(op, commit_retreat);
+    else
+        commit_plan(commit);
+}
+
+void commit_look(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    struct commit_table *table = commit_table(commit);
+    table->unsure = false;
+    if (table->looked && !table->refused && !commit->obey)
+        commit_plan(commit);
+    else
+        op_blocking(op, commit_look_work, commit_looked);
+}
+
+/* ---- planning ---- */
+
+/* Picks the next parts to attach, in write order, as many as fit in one ALTER. */
+static void choose_chunk(struct commit *commit)
+{
+    const struct commit_table *table = commit_table(commit);
+    size_t bytes = 0, most = commit->one_by_one ? 1 : commit->op.coord->config->attach_parts_max;
+    commit->n_chunk = 0;
+    for (size_t i = 0; i < table->n_parts && commit->n_chunk < most; i++) {
+        enum part_todo todo = table->parts[i].todo;
+        if (todo != PART_MOVE && todo != PART_ATTACH && todo != PART_RENAME)
+            continue;
+        bytes += strlen(table->parts[i].part.name) + sizeof "ATTACH PART '', ";
+        if (bytes > ALTER_BYTES_MAX && commit->n_chunk)
+            break;
+        commit->chunk[commit->n_chunk++] = i;
+    }
+}
+
+/* Nothing is moved before the decision: each part must be staged. */
+static void plan_undecided(struct commit *commit)
+{
+    const struct commit_table *table = commit_table(commit);
+    size_t n = 0, first = 0;
+    for (size_t i = table->n_parts; i > 0; i--)
+        if (!table->parts[i - 1].place.staged) {
+            first = i - 1;
+            n++;
+        }
+    if (n) {
+        commit_tell_vanished(commit, n, first);
+        commit_trouble(commit, &commit->op.error);
+    } else {
+        commit_next_table(commit);
+    }
+}
+
+void commit_plan(struct commit *commit)
+{
+    struct op *op = &commit->op;
+    struct commit_table *table = commit_table(commit);
+    size_t first, n_vanished = count_todo(table, PART_VANISHED, &first);
+    table->looked = true;
+    choose_chunk(commit);
+    if (!commit_is_decided(commit)) {
+        plan_undecided(commit);
+    } else if (n_vanished) {
+        for (size_t i = 0; i < table->n_parts; i++)
+            table->parts[i].hopeless = table->parts[i].todo == PART_VANISHED;
+        commit_tell_vanished(commit, n_vanished, first);
+        op_goto(op, commit_retreat);
+    } else if (commit->n_chunk) {
+        op_goto(op, commit_chunk_has(commit, PART_RENAME) ? commit_mend
+                    : commit_chunk_has(commit, PART_MOVE) ? commit_clone
+                                                          : commit_send);
+    } else {
+        op_goto(op, count_todo(table, PART_DOUBTED, &first) ? commit_confirm : commit_sync);
+    }
+}
+
+bool commit_chunk_has(const struct commit *commit, enum part_todo todo)
+{
+    for (size_t i = 0; i < commit->n_chunk; i++)
+        if (commit_table(commit)->parts[commit->chunk[i]].todo == todo)
+            return true;
+    return false;
+}
+
+/* Returns shallow copies of the chunk's parts that are on `disk` and have `todo` (PART_DONE matches
+ * any). The caller frees the array. */
+static struct chxa_part *commit_chunk_parts(const struct commit *commit, size_t disk,
+                                            enum part_todo todo, size_t *ret_n)
+{
+    struct chxa_part *parts = mem_array(commit->n_chunk, sizeof *parts);
+    *ret_n = 0;
+    for (size_t i = 0; i < commit->n_chunk; i++) {
+        const struct commit_part *part = &commit_table(commit)->parts[commit->chunk[i]];
+        if (part->part.disk == disk && (todo == PART_DONE || part->todo == todo))
+            parts[(*ret_n)++] = part->part;
+    }
+    return parts;
+}
+
+/* ---- decide ---- */
+
+static void commit_decided(struct op *op, int code)
+{
+    struct commit *commit = (struct commit *)op;
+    if (code == 0) {
+        if (op->txn->decide_anyway)
+            op->txn->discard_asked = false; /* stored with the decision */
+        op->txn->commit_waits = op->txn->decide_anyway = false;
+        if (op->txn->record.branches)
+            commit_tell_branches(commit);
+        commit_forget_troubles(commit);
+        commit->at = 0;
+        commit_take_turn(commit);
+    } else if (code == CHXA_E_STORE_CONFLICT) {
+        commit_restart(commit);
+    } else if (!txn_insists(op, code)) {
+        op_end(op, code);
+    } else {
+        txn_note(op->txn, "%s", error_message(&op->error));
+        commit_wait(commit, NULL);
+    }
+}
+
+static void commit_decide(struct op *op)
+{
+    if (promise_delays(op))
+        return;
+    if (op->txn->give_way)
+        txn_give_way(op);
+    else if (op->txn->decide_anyway)
+        txn_store_amended(op, CHXA_COMMITTING, op->txn->record.reason, true,
+                          commit_amend_discarding, commit_decided);
+    else
+        txn_store_state(op, CHXA_COMMITTING, NULL, false, commit_decided);
+}
+
+/* ---- clone, move, send ---- */
+
+/* Detects an ALTER since "check". Parts with a metadata version (replicas) say which ALTERs they
+ * have seen. All other parts must fit the table up to the last moment. */
+static void look_at_definition(struct commit_table *table)
+{
+    const struct ch_table *now = &table->now;
+    struct table_stamp stamp;
+    if (now->metadata_version == TABLE_VERSION_NONE && now->stamp.inode)
+        table->altered = table_stamp_read(now->definition, now->disks[0].table_path, &stamp)
+                             ? !table_stamp_equal(&stamp, &now->stamp)
+                             : errno != ENOENT;
+}
+
+/* Clones the chunk's PART_MOVE parts, or moves their clones to detached/. */
+static void hand_out(struct op *op, bool clones)
+{
+    const struct commit *commit = (const struct commit *)op;
+    const struct commit_table *table = commit_table(commit);
+    for (size_t disk = 0; op->work_code == 0 && disk < table->target->n_roots; disk++) {
+        const char *root = table->target->roots[disk];
+        size_t n;
+        struct chxa_part *parts = commit_chunk_parts(commit, disk, PART_MOVE, &n);
+        if (n && clones)
+            op->work_code =
+                staged_clone(root, op->xid, parts, n, op->coord->config->fsync, &op->work_error);
+        else if (n)
+            op->work_code =
+                staged_move_out(root, op->xid, parts, n, table->paths[disk], &op->work_error);
+        free(parts);
+    }
+}
+
+static void clone_work(struct op *op)
+{
+    hand_out(op, true);
+}
+
+static void move_work(struct op *op)
+{
+    hand_out(op, false);
+}
+
+static void send_work(struct op *op)
+{
+    const struct commit *commit = (const struct commit *)op;
+    struct commit_table *table = commit_table(commit);
+    uint64_t above = 0;
+    size_t n_paths;
+    char **paths = commit_all_paths(table, &n_paths);
+    if (!table->now.replicated)
+        op->work_code =
+            table_highest_block(paths, n_paths, table->now.old_syntax, &above, &op->work_error);
+    free(paths);
+    for (size_t disk = 0; op->work_code == 0 && disk < table->target->n_roots; disk++) {
+        size_t n;
+        struct chxa_part *parts = commit_chunk_parts(commit, disk, PART_DONE, &n);
+        for (size_t i = 0; op->work_code == 0 && table->now.replicated && i < n; i++)
+            op->work_code =
+                part_mark_version(table->paths[disk], &parts[i], table->now.metadata_version,
+                                  op->coord->config->fsync, &op->work_error);
+        if (n && op->work_code == 0)
+            op->work_code = staged_note_sent(table->target->roots[disk], op->xid, parts, n,
+                                             table->now.replicated ? &table->counts : NULL, above,
+                                             op->coord->config->fsync, &op->work_error);
+        free(parts);
+    }
+    look_at_definition(table);
+}
+
+static void handed_out(struct op *op)
+{
+    if (commit_work_failed(op))
+        return;
+    if (commit_table((struct commit *)op)->altered)
+        op_goto(op, commit_check);
+    else
+        op_next(op);
+}
+
+static void act(struct op *op, void (*work)(struct op *op))
+{
+    if (!commit_may_act((struct commit *)op))
+        return;
+    commit_table((struct commit *)op)->looked = false;
+    op_blocking(op, work, handed_out);
+    op_sent(op);
+}
+
+void commit_clone(struct op *op)
+{
+    act(op, clone_work);
+}
+
+void commit_move(struct op *op)
+{
+    act(op, move_work);
+}
+
+void commit_send(struct op *op)
+{
+    commit_table((struct commit *)op)->unsent = false;
+    act(op, send_work);
+}
+
+/* ---- attach ---- */
+
+/* True for transient errors, where ClickHouse lost its own ZooKeeper: NO_ZOOKEEPER,
+ * TABLE_IS_READ_ONLY, UNEXPECTED_ZOOKEEPER_ERROR, UNKNOWN_STATUS_OF_INSERT, KEEPER_EXCEPTION. Or
+ * it is overloaded. They say nothing about the parts. */
+static bool is_passing(int ch_code, const char *message)
+{
+    return ch_code == 225 || ch_code == 242 || ch_code == 244 || ch_code == 319 || ch_code == 999 ||
+           ch_is_overloaded(ch_code, message);
+}
+
+static void commit_attached(void *arg, const struct ch_answer *answer)
+{
+    struct commit *commit = arg;
+    error_clear(&commit->rejection);
+    if (answer->code && answer->code != CHXA_E_CLICKHOUSE_REJECTED) {
+        commit_wait_for_clickhouse(commit, answer->error);
+        return;
+    }
+    if (answer->code)
+        error_set(&commit->rejection, CHXA_E_BLOCKED, "%s", error_message(answer->error));
+    commit->passing =
+        answer->code && is_passing(answer->ch_code, error_message(&commit->rejection));
+    op_next(&commit->op);
+}
+
+static void commit_attach(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    if (!commit_may_act(commit))
+        return;
+    const struct commit_table *table = commit_table(commit);
+    struct buf sql = {0};
+    sql_put(&sql, "ALTER TABLE %t", table->target->database, table->target->table);
+    for (size_t i = 0; i < commit->n_chunk; i++)
+        sql_put(&sql, i ? ", ATTACH PART %q" : " ATTACH PART %q",
+                table->parts[commit->chunk[i]].part.name);
+    char *query_id = coord_query_id(op->coord, op->xid, "attach");
+    /* ClickHouse parses the parts' types, so it needs all that a CREATE needs. */
+    const struct ch_caps *caps = &op->coord->caps;
+    size_t n_params = caps->n_create_params;
+    struct ch_param *params = mem_array(n_params + 1, sizeof *params);
+    for (size_t i = 0; i < n_params; i++)
+        params[i] = caps->create_params[i];
+    /* The journal relies on the parts' ids, also if the account's profile has changed. */
+    if (table->now.replicated && caps->deduplicates)
+        params[n_params++] = (struct ch_param){"insert_deduplicate", "1"};
+    struct ch_statement statement = {
+        .sql = buf_str(&sql),
+        .query_id = query_id,
+        .params = params,
+        .n_params = n_params,
+        .timeout_ms = op->coord->config->clickhouse_timeout_ms,
+    };
+    ch_query(op->coord->client, &statement, commit_attached, commit);
+    op_sent(op);
+    free(params);
+    free(query_id);
+    buf_clear(&sql);
+}
+
+/* ---- verify ---- */
+
+/* Marks the part that ClickHouse refused, if its error tells which. A refusal does not prove that a
+ * missing part is not attached: the request may have been sent twice. "confirm" decides that. */
+static void find_refused(struct commit *commit)
+{
+    struct commit_table *table = commit_table(commit);
+    for (size_t i = 0; i < commit->n_chunk; i++) {
+        struct commit_part *part = &table->parts[commit->chunk[i]];
+        if (commit->n_chunk == 1 || strstr(commit->rejection.message, part->part.name)) {
+            part->hopeless = true;
+            return;
+        }
+    }
+}
+
+/* ClickHouse reported success: marks the chunk's parts as attached. Returns how many evidently are
+ * not, leaving out the clones that ZooKeeper must confirm. */
+static size_t trust_answer(struct commit *commit)
+{
+    struct commit_table *table = commit_table(commit);
+    size_t left = 0;
+    for (size_t i = 0; i < commit->n_chunk; i++) {
+        struct commit_part *part = &table->parts[commit->chunk[i]];
+        /* ClickHouse may have dropped the clone as a duplicate. Only ZooKeeper knows. */
+        bool unseen = part->place.kept && part->place.note.hash[0] && part->place.active == NULL;
+        if (!part->place.waits && !unseen && part->todo != PART_VANISHED &&
+            part->todo != PART_MOVE) {
+            part->fate = FATE_SURE;
+            part->todo = PART_DONE;
+        } else if (part->todo != PART_DOUBTED) {
+            part->hopeless = true;
+            left++;
+        }
+    }
+    return left;
+}
+
+#define VERIFY_TRIES    10u
+#define VERIFY_RETRY_MS 100u
+
+static void commit_verified(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    if (op->work_code && commit->rejection.code && op->tries < VERIFY_TRIES) {
+        op_retry(op, NULL, VERIFY_RETRY_MS); /* starting over would forget the refusal */
+        return;
+    }
+    if (commit_work_failed(op))
+        return;
+    size_t first, left = 0, n_vanished;
+    if (commit->rejection.code == 0)
+        left = trust_answer(commit);
+    else if (!commit->passing)
+        find_refused(commit);
+    if (left) {
+        error_set(&op->error, CHXA_E_BLOCKED,
+                  "ClickHouse accepted the ATTACH, but %zu parts stayed in detached/", left);
+        op_goto(op, commit_retreat);
+    } else if ((n_vanished = count_todo(commit_table(commit), PART_VANISHED, &first)) != 0) {
+        commit_tell_vanished(commit, n_vanished, first);
+        op_goto(op, commit_retreat);
+    } else if (commit->rejection.code && count_todo(commit_table(commit), PART_DOUBTED, &first)) {
+        op_next(op);
+    } else if (commit->rejection.code && commit_is_unsettled(commit_table(commit))) {
+        op_goto(op, commit_sync);
+    } else if (commit->rejection.code && commit->passing) {
+        commit_wait_for_clickhouse(commit, &commit->rejection);
+    } else if (commit->rejection.code) {
+        error_set(&op->error, CHXA_E_BLOCKED, "%s", error_message(&commit->rejection));
+        op_goto(op, commit_retreat);
+    } else {
+        commit->blocks = 0;
+        commit_table(commit)->looked = true;
+        choose_chunk(commit);
+        commit->overtaken = commit_table(commit)->altered;
+        commit->recheck = commit->n_chunk || commit->overtaken;
+        if (commit->recheck)
+            op_goto(op, commit_sync);
+        else
+            commit_plan(commit);
+    }
+}
+
+/* Locates only the chunk's parts. The others are where "look" found them: only this operation and
+ * its ALTER move parts, and the next move fails if a part is not where it is expected. */
+static void verify_work(struct op *op)
+{
+    const struct commit *commit = (const struct commit *)op;
+    read_places(op, commit->chunk, commit->n_chunk);
+    look_at_definition(commit_table(commit));
+}
+
+/* Locates all parts again after a refusal, and for a replica, which may have moved others too. */
+static void commit_verify(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    bool all = commit->rejection.code || commit_table(commit)->now.replicated;
+    op_blocking(op, all ? commit_look_work : verify_work, commit_verified);
+}
+
+/* ---- record ---- */
+
+static void commit_recorded(struct op *op, int code)
+{
+    struct commit *commit = (struct commit *)op;
+    if (code == 0) {
+        txn_note(op->txn, NULL);
+        op_next(op);
+    } else if (code == CHXA_E_STORE_CONFLICT) {
+        commit_restart(commit);
+    } else {
+        txn_note(op->txn, "cannot record the commit in the store yet: %s",
+                 error_message(&op->error));
+        commit_wait(commit, NULL);
+    }
+}
+
+static void amend_outcome(struct op *op, struct chxa_record *record)
+{
+    commit_outcome(op, record);
+    commit_outcome_of_branches((const struct commit *)op, record);
+}
+
+static void store_outcome(struct op *op)
+{
+    const struct commit *commit = (const struct commit *)op;
+    txn_store_amended(op, CHXA_COMMITTED,
+                      commit->unexplained ? commit->unexplained : commit->remark, false,
+                      amend_outcome, commit_recorded);
+}
+
+static void recall_work(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    commit->forgotten = false;
+    for (size_t at = 0; at < commit->n_tables; at++) {
+        const struct commit_table *table = &commit->tables[at];
+        uint64_t *numbers = mem_array(table->n_parts, sizeof *numbers);
+        for (size_t disk = 0; disk < table->target->n_roots; disk++) {
+            size_t n = 0;
+            for (size_t i = 0; i < table->n_parts; i++)
+                if (table->parts[i].part.disk == disk && table->parts[i].place.note.done)
+                    numbers[n++] = table->parts[i].part.number;
+            if (n && staged_forgot_done(table->target->roots[disk], op->xid, numbers, n))
+                commit->forgotten = true;
+        }
+        free(numbers);
+    }
+}
+
+static void recalled(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    if (!commit->forgotten) {
+        store_outcome(op);
+        return;
+    }
+    log_warn("the disk has forgotten attached parts: the commit starts over", "xid=%s", op->xid);
+    commit_restart(commit);
+}
+
+/* While a commit waits, its disk may be restored. The journal then knows better than we do. */
+static void commit_record(struct op *op)
+{
+    if (((struct commit *)op)->next_ms || clock_monotonic_us() - op->started_us > LONG_US)
+        op_blocking(op, recall_work, recalled);
+    else
+        store_outcome(op);
+}
+
+/* ---- clear ---- */
+
+static void clear_work(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    const struct chxa_record *record = &op->txn->record;
+    op->work_code = commit->obey || commit->n_lost || record->n_discarded || record->heuristic
+                        ? commit_set_aside(commit, &op->work_error)
+                        : staged_remove(op->xid, commit->roots, commit->n_roots, &op->work_error);
+}
+
+/* A few tries are enough: the next start removes any leftovers. */
+static void commit_cleared(struct op *op)
+{
+    if (op->work_code && op->tries < CLEAR_TRIES) {
+        op_retry(op, NULL, CLEAR_RETRY_MS);
+        return;
+    }
+    if (op->work_code)
+        log_warn("cannot remove the staging folder of a committed transaction",
+                 "xid=%s error=\"%s\"", txn_xid(op->txn), error_message(&op->work_error));
+    op_next(op);
+}
+
+void commit_find_roots(struct commit *commit, bool with_node)
+{
+    mem_free_texts(commit->roots, commit->n_roots);
+    commit->roots = txn_roots(commit->op.txn, with_node, &commit->n_roots);
+}
+
+/* True for a Committed record that was read back from the store, with a summary of its writes. */
+static bool lacks_disks(const struct chxa_record *record)
+{
+    for (size_t i = 0; i < record->n_writes; i++)
+        if (record->writes[i].parts_dropped)
+            return true;
+    return record->has_writes && record->n_writes == 0;
+}
+
+void commit_clear(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    if (promise_delays(op))
+        return;
+    const struct chxa_record *record = &op->txn->record;
+    commit_find_roots(commit, lacks_disks(record) || record->heuristic == CHXA_HEURISTIC_HAZARD);
+    if (commit->n_roots == 0) {
+        op_next(op);
+        return;
+    }
+    op_blocking(op, clear_work, commit_cleared);
+    op_sent(op);
+}
+
+/* ---- the end ---- */
+
+static void commit_finished(struct op *op, int code)
+{
+    struct commit *commit = (struct commit *)op;
+    branch_round_free(commit->round);
+    txn_op_finished(op->txn, op, commit->checks ? TXN_PREPARE : TXN_COMMIT, code);
+}
+
+static void commit_release(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    commit_forget_tables(commit);
+    mem_free_texts(commit->roots, commit->n_roots);
+    error_clear(&commit->rejection);
+    error_clear(&commit->doubt);
+    free(commit->unexplained);
+    free(commit->remark);
+    free(commit->lost);
+    free(commit->block);
+    free(commit);
+}

@@ -1,0 +1,298 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The commit steps of a root (branch.h). The step table is in commit.c.
+ *
+ *   ask     Before the decision, every branch runs the first pass over its own tables. A refusal, or
+ *           no answer, blocks the commit. A branch that is still at it answers 202, and the next
+ *           request joins its check. It changes nothing.
+ *   gather  After the decision the branches are told to look, and attach their parts while the root
+ *           attaches its own. Then the root waits until each one is finished. If a node does not
+ *           answer, the store shows its branch, which an operator may have abandoned. A root
+ *           that was converted, or whose quorum was waived, passes that request on.
+ *
+ * After a crash in "gather", recovery finds Committing, and gathers again. The branches have
+ * continued meanwhile.
+ */
+#include "op/commit/commit_private.h"
+#include "op/shards/branch_round.h"
+
+#include "base/buf.h"
+#include "base/mem.h"
+
+#include <stdlib.h>
+
+#define PAUSE_FIRST_MS 10u
+#define PAUSE_MAX_MS   1000u
+/* A check for a quorum starts over with each request, so a slow one needs ever longer. */
+#define CHECK_WAIT_MAX_MS 160000u
+/* A branch may still end a try that began before its root was discarded. */
+#define DISCARD_TRIES 10u
+
+static void forget_round(struct commit *commit)
+{
+    branch_round_free(commit->round);
+    commit->round = NULL;
+    commit->sent = SENT_NOTHING;
+}
+
+static void new_round(struct commit *commit)
+{
+    forget_round(commit);
+    commit->round =
+        branch_round_new(commit->op.coord, chxa_branches_elsewhere(&commit->op.txn->record));
+}
+
+/* ---- ask ---- */
+
+bool commit_needs_clickhouse(const struct commit *commit, const struct txn *txn)
+{
+    return txn->record.state == CHXA_PREPARED && txn->record.total_parts > 0 &&
+           (commit->checks || (txn->record.branches && !txn->decide_anyway));
+}
+
+bool commit_must_ask(const struct commit *commit)
+{
+    const struct txn *txn = commit->op.txn;
+    /* In one phase, the branches were checked a moment ago, but not for the request's quorum. */
+    return chxa_record_is_root(&txn->record) && !commit_is_decided(commit) && !commit->asked &&
+           !commit->trouble.code && !txn->decide_anyway &&
+           (txn->record.state == CHXA_PREPARED || txn->new_quorum > txn->record.quorum);
+}
+
+static void send_check(struct commit *commit)
+{
+    const struct txn *txn = commit->op.txn;
+    uint64_t quorum = txn->new_quorum > txn->record.quorum ? txn->new_quorum : txn->record.quorum;
+    struct branch_request request = {
+        .action = "check",
+        .wait_ms = quorum > 1 ? commit->check_wait_ms : BRANCH_COMMIT_WAIT_MS,
+        .quorum = quorum,
+    };
+    if (commit->round)
+        branch_round_send(commit->round, &request);
+    if (request.quorum > 1 && commit->check_wait_ms < CHECK_WAIT_MAX_MS)
+        commit->check_wait_ms *= 2;
+    commit->sent = SENT_CHECK;
+}
+
+static void start_checks(struct commit *commit)
+{
+    if (commit->round == NULL)
+        new_round(commit);
+    for (size_t i = 0; commit->round && i < commit->round->n_replies; i++)
+        commit->round->replies[i].settled = false; /* an earlier yes may be outdated */
+    commit->check_wait_ms = BRANCH_PREPARE_WAIT_MS;
+    send_check(commit);
+}
+
+/* Returns the code of a refusal, or 0. *ret_pending: some are still at it. */
+static int judge_checks(struct branch_round *round, bool *ret_pending)
+{
+    int code = 0;
+    *ret_pending = false;
+    for (size_t i = 0; round && i < round->n_replies; i++) {
+        struct branch_reply *reply = &round->replies[i];
+        *ret_pending = *ret_pending || reply->pending;
+        reply->settled = reply->error.code == 0 && !reply->pending;
+        if (reply->error.code && code != CHXA_E_SETTING_REFUSED)
+            code = reply->error.code;
+    }
+    return code;
+}
+
+void commit_ask(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    struct txn *txn = op->txn;
+    if (txn->give_way) {
+        txn_give_way(op);
+        return;
+    }
+    if (commit->sent != SENT_CHECK) {
+        start_checks(commit);
+        op_sent(op);
+    }
+    if (commit->round && branch_round_awaits(commit->round, op))
+        return;
+    bool pending;
+    int code = judge_checks(commit->round, &pending);
+    if (code == 0 && pending) {
+        send_check(commit);
+        op_retry(op, NULL, PAUSE_FIRST_MS);
+        return;
+    }
+    commit->sent = SENT_NOTHING;
+    commit->asked = true;
+    txn_note(txn, NULL);
+    if (code) {
+        char *whom = branch_round_explain(commit->round);
+        error_set(&commit->trouble, code, "%s", whom);
+        free(whom);
+    }
+    if (code == CHXA_E_SETTING_REFUSED && txn->new_quorum > txn->record.quorum)
+        op_next_or_end(op, code, &commit->trouble); /* the request is wrong, not the transaction */
+    else
+        commit_take_turn(commit);
+}
+
+/* ---- gather ---- */
+
+/* A blocked branch of a converted root gets one try to convert its rows too, and another one
+ * whenever an operator asks again. */
+static bool is_to_convert(const struct chxa_record *root, const struct branch_reply *reply)
+{
+    return root->converted_to && !root->discarding && reply->blocked && !reply->settled &&
+           reply->unconverted == NULL;
+}
+
+static bool is_asked_to_convert(const struct txn *txn)
+{
+    const struct waiter *waiter;
+    TAILQ_FOREACH (waiter, &txn->waiters, link)
+        if (waiter->resolve == COORD_RESOLVE_CONVERT)
+            return true;
+    return false;
+}
+
+/* The operator's request that the branches need, or NULL. A branch that has no use for it refuses,
+ * and looks at its root by itself. */
+static json_t *resolution(struct commit *commit)
+{
+    const struct txn *txn = commit->op.txn;
+    struct branch_round *round = commit->round;
+    round->converts = false;
+    bool anew = commit->op.tries == 1 && is_asked_to_convert(txn);
+    for (size_t i = 0; i < round->n_replies; i++) {
+        if (anew)
+            mem_replace(&round->replies[i].unconverted, NULL);
+        round->converts = round->converts || is_to_convert(&txn->record, &round->replies[i]);
+    }
+    if (round->converts)
+        return json_pack("{s:s,s:s*}", "action", "convert", "reason", txn->record.given_reason);
+    return txn->waiver ? json_pack("{s:s,s:s}", "action", "waive_quorum", "reason", txn->waiver)
+                       : NULL;
+}
+
+static void send_look(struct commit *commit)
+{
+    const struct txn *txn = commit->op.txn;
+    /* A look that waits makes a blocked branch retry at once. That is for a client to ask. */
+    bool only_polls = txn->record.blocked && TAILQ_EMPTY(&txn->waiters);
+    struct branch_request request = {
+        .action = "look", .wait_ms = only_polls ? 0 : BRANCH_COMMIT_WAIT_MS, .reads = true};
+    json_t *body = resolution(commit);
+    if (body) {
+        request.action = "resolve";
+        request.ordinary = true;
+        request.wait_ms = BRANCH_COMMIT_WAIT_MS;
+        request.body = body;
+    }
+    branch_round_send(commit->round, &request);
+    commit->sent = SENT_LOOK;
+    json_decref(body);
+}
+
+void commit_tell_branches(struct commit *commit)
+{
+    new_round(commit);
+    commit->tells = true;
+    if (commit->round)
+        send_look(commit);
+}
+
+/* Returns true if the branch needs an operator. */
+static bool judge_end(const struct commit *commit, struct branch_reply *reply)
+{
+    reply->settled = chxa_state_kind(reply->state) == CHXA_KIND_FINAL ||
+                     (reply->missing && commit->op.txn->record.discarding);
+    if (commit->round->converts && reply->error.code == CHXA_E_BLOCKED)
+        mem_replace(&reply->unconverted, error_message(&reply->error));
+    bool answers = reply->error.code == 0 || reply->error.code == CHXA_E_BLOCKED;
+    if (reply->settled || (answers && is_to_convert(&commit->op.txn->record, reply)))
+        return false;
+    if (commit->op.txn->record.discarding && commit->op.tries < DISCARD_TRIES)
+        return false;
+    if (reply->missing)
+        error_set(&reply->error, CHXA_E_BLOCKED,
+                  "the store has lost its branch %s. Restore its rows from lost/ at that node, or "
+                  "discard them",
+                  reply->xid);
+    else if (reply->blocked && reply->unconverted)
+        error_set(&reply->error, CHXA_E_BLOCKED,
+                  "its branch %s is blocked: %s. It was not converted: %s", reply->xid,
+                  reply->reason ? reply->reason : "", reply->unconverted);
+    else if (reply->blocked)
+        error_set(&reply->error, CHXA_E_BLOCKED, "its branch %s is blocked: %s", reply->xid,
+                  reply->reason ? reply->reason : "");
+    return reply->missing || reply->blocked;
+}
+
+void commit_gather(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    if (!commit->tells)
+        commit_tell_branches(commit);
+    else if (commit->round && commit->sent != SENT_LOOK)
+        send_look(commit);
+    struct branch_round *round = commit->round;
+    op_sent(op);
+    if (round && branch_round_awaits(round, op))
+        return;
+    bool blocked = false, finished = true;
+    commit->sent = SENT_NOTHING;
+    for (size_t i = 0; round && i < round->n_replies; i++) {
+        blocked = judge_end(commit, &round->replies[i]) || blocked;
+        finished = finished && round->replies[i].settled;
+    }
+    char *whom = finished ? NULL : branch_round_explain(round);
+    commit->gathered = finished;
+    if (blocked)
+        error_set(&commit->trouble, CHXA_E_BLOCKED, "%s", whom);
+    else
+        txn_note(op->txn, finished ? NULL : "waiting for %s", whom);
+    free(whom);
+    if (finished || blocked)
+        commit_take_turn(commit);
+    else
+        op_retry(op, NULL, op_backoff_ms(op->tries, PAUSE_FIRST_MS, PAUSE_MAX_MS));
+}
+
+/* ---- the outcome ---- */
+
+static enum chxa_heuristic outcome_of(const struct branch_reply *reply)
+{
+    return reply->missing                 ? CHXA_HEURISTIC_HAZARD
+           : reply->state == CHXA_ABORTED ? CHXA_HEURISTIC_ROLLED_BACK
+                                          : reply->heuristic;
+}
+
+static enum chxa_heuristic combine(enum chxa_heuristic a, enum chxa_heuristic b)
+{
+    if (a == CHXA_HEURISTIC_HAZARD || b == CHXA_HEURISTIC_HAZARD)
+        return CHXA_HEURISTIC_HAZARD;
+    return a == b ? a : CHXA_HEURISTIC_MIXED;
+}
+
+void commit_outcome_of_branches(const struct commit *commit, struct chxa_record *record)
+{
+    const struct branch_round *round = commit->round;
+    bool counts = record->total_parts > 0 || record->heuristic; /* the root has an outcome itself */
+    struct buf reason = {0};
+    for (size_t i = 0; round && i < round->n_replies; i++) {
+        const struct branch_reply *reply = &round->replies[i];
+        enum chxa_heuristic outcome = outcome_of(reply);
+        record->heuristic = counts ? combine(record->heuristic, outcome) : outcome;
+        counts = true;
+        const char *before = reason.len ? "; " : "";
+        if (outcome)
+            buf_printf(&reason, "%s%s: its branch %s ended %s", before, reply->name, reply->xid,
+                       chxa_heuristic_name(outcome));
+        else if (reply->reason)
+            buf_printf(&reason, "%s%s: %s", before, reply->name, reply->reason);
+    }
+    if (reason.len && record->reason)
+        buf_printf(&reason, "; %s", record->reason);
+    if (reason.len)
+        mem_replace(&record->reason, buf_str(&reason));
+    buf_clear(&reason);
+}

@@ -1,0 +1,230 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The state of a commit. Private to commit.c (the main path), the commit_*.c files with its other
+ * steps, and convert.c.
+ */
+#ifndef CHXA_OP_COMMIT_PRIVATE_H
+#define CHXA_OP_COMMIT_PRIVATE_H
+
+#include "op/txn/txn.h"
+
+#include "staging/part_attached.h"
+#include "tables/replica.h"
+
+/* What we know about a part besides its location. */
+enum part_fate {
+    FATE_OPEN,
+    FATE_SURE,     /* attached, as the ATTACH's answer, ZooKeeper or the table's folder showed */
+    FATE_AGAIN,    /* the table does not have it: send another clone */
+    FATE_ANEW,     /* the same, but an identical clone would be dropped as a duplicate */
+    FATE_GIVEN_UP, /* by an operator */
+};
+
+struct commit_part {
+    struct chxa_part part; /* shallow */
+    struct part_place place;
+    enum part_todo todo;
+    enum part_fate fate;
+    struct replica_trace trace; /* kept until the lists are read, which must happen after it */
+    struct part_room room;      /* where a plain table may have it by now */
+    bool shared;                /* after a reboot: its files have other links */
+    bool copied;                /* what is staged is a copy; part.inode is the copy's */
+    bool hopeless;              /* this attempt showed that the part cannot be attached */
+};
+
+struct commit_table {
+    const struct chxa_target *target;
+    struct commit_part *parts; /* in write order */
+    size_t n_parts;
+    char **paths; /* the table's folder on each root */
+    size_t n_paths;
+    struct ch_table now;     /* as of the last check */
+    struct ch_table ahead;   /* loaded for the first check (commit_ahead.c); no name: it was not */
+    bool altered;            /* the table was altered after that check */
+    struct replica *replica; /* NULL: not loaded yet */
+    struct part_list listed; /* a read-only replica's parts, while ZooKeeper is asked */
+    char *hashes;            /* at "confirm", see commit_moved.h */
+    struct replica_counts counts; /* ZooKeeper's list lengths before this attempt's ALTERs */
+    bool unsure;                  /* one of our ALTERs may still be running: start at "quiet" */
+    bool unsent;                  /* no part has left the staging area, whatever the disk says */
+    bool looked;                  /* the parts' locations are up to date */
+    bool refused;                 /* the table's schema does not fit the parts */
+    bool done;                    /* every part is attached or given up */
+    struct error trouble;         /* why the table is blocked; code 0: it is not */
+};
+
+struct commit {
+    struct op op;
+    bool obey;      /* abandoned while this node was down: attach nothing, set the parts aside */
+    bool one_phase; /* it has started from Initialized */
+    bool checks;    /* for a branch's root: run the first pass only, and change nothing */
+    uint64_t epoch; /* the node's epoch when the record was read; reread it if that changes */
+    struct commit_table *tables;
+    size_t n_tables, at;
+    size_t next_ahead, n_ahead; /* the next table to load ahead, and those that are being loaded */
+    size_t *chunk; /* the parts of the current ALTER, as indexes into the table's parts */
+    size_t n_chunk;
+    struct error rejection;   /* ClickHouse's error for that ALTER */
+    struct error doubt;       /* why clones are still in doubt after "confirm" */
+    bool passing;             /* the rejection is transient: ClickHouse lost its ZooKeeper */
+    bool one_by_one;          /* attach parts singly, to find out which one to discard */
+    bool copy_known, is_copy; /* this attempt has looked whether the staged parts are copies */
+    bool forgotten;           /* at "record": the journal lacks parts that it had as done */
+    bool recheck;             /* after "settle", check the table before the next ALTER */
+    bool explained;           /* "explain" has run */
+    char *unexplained;        /* what it found, or NULL */
+    struct error trouble;     /* why the commit is blocked, besides its tables' reasons */
+    bool overtaken;   /* the table was altered between the last check and the end of the ATTACH */
+    char *remark;     /* stored with the outcome if that ALTER does not fit the parts */
+    unsigned blocks;  /* failed attempts in a row */
+    uint64_t next_ms; /* monotonic: time of the next retry */
+    char *block;      /* the reason that was last reported */
+    bool unfollowed;  /* <xid>:converted was rolled back, so the converted rows are lost */
+    uint64_t *lost;   /* numbers of the given-up parts, across all tables */
+    size_t n_lost;
+    bool hazard;  /* a given-up part may be in its table */
+    char **roots; /* disks with staged parts */
+    size_t n_roots;
+    /* A root's branches (commit_branches.c) */
+    struct branch_round *round;                        /* the last requests to them; or NULL */
+    enum { SENT_NOTHING, SENT_CHECK, SENT_LOOK } sent; /* … if their answers are not judged yet */
+    uint64_t check_wait_ms;                            /* for the next request of "ask" */
+    bool asked;                                        /* "ask" has run in this attempt */
+    bool tells;                                        /* the round is the one after the decision */
+    bool gathered;                                     /* all have finished */
+    bool only_branches; /* none of its own tables blocked the last attempt */
+};
+
+/* Before the decision, the commit changes neither disks nor tables. */
+static inline bool commit_is_decided(const struct commit *commit)
+{
+    enum chxa_state state = commit->op.txn->record.state;
+    return state == CHXA_COMMITTING || state == CHXA_COMMITTED;
+}
+
+static inline struct commit_table *commit_table(const struct commit *commit)
+{
+    return &commit->tables[commit->at];
+}
+
+static inline bool commit_is_in_doubt(const struct commit_part *part)
+{
+    return part->fate == FATE_OPEN && part->todo == PART_DOUBTED;
+}
+
+/* ---- commit.c ---- */
+
+op_step_run commit_check, commit_clear, commit_clone, commit_look, commit_move, commit_send;
+
+/* Continues with the first unfinished table from `at` on, or ends the pass. */
+void commit_take_turn(struct commit *commit);
+/* The same from the next table on. */
+void commit_next_table(struct commit *commit);
+/* Chooses the next step for the current table. The parts' locations must be up to date. */
+void commit_plan(struct commit *commit);
+/* Locates all parts of the current table. Runs on a worker thread, like every *_work. */
+void commit_look_work(struct op *op);
+/* Frees the tables, which point into the record. Call it whenever the record is reread. */
+void commit_forget_tables(struct commit *commit);
+bool commit_chunk_has(const struct commit *commit, enum part_todo todo);
+/* Sets commit->roots, as txn_roots finds them. */
+void commit_find_roots(struct commit *commit, bool with_node);
+
+/* ---- commit_ahead.c ---- */
+
+/* Call it in "check", with the tables just read. Returns false if there is nothing to gain.
+ * Otherwise it loads what the first pass needs, and runs the step again. */
+bool commit_loads_ahead(struct commit *commit);
+
+/* ---- commit_explain.c ---- */
+
+op_step_run commit_explain;
+
+/* ---- commit_branches.c ---- */
+
+op_step_run commit_ask, commit_gather;
+/* True if ClickHouse must answer before the decision, in "quiet". A table's check may need no query,
+ * and a shard whose server is down would then be missing while the others show their rows. */
+bool commit_needs_clickhouse(const struct commit *commit, const struct txn *txn);
+/* True if the step "ask" is due. */
+bool commit_must_ask(const struct commit *commit);
+/* Tells the branches of the decision. "gather" collects their answers. */
+void commit_tell_branches(struct commit *commit);
+/* Adds the outcomes of the gathered branches to the root's own. */
+void commit_outcome_of_branches(const struct commit *commit, struct chxa_record *record);
+
+/* ---- commit_settle.c ---- */
+
+/* What "confirm" finds out about a part in doubt. commit_replica.c explains BOTH and STRAY. */
+enum verdict {
+    VERDICT_ATTACHED,
+    VERDICT_AGAIN, /* not attached, and never will be */
+    VERDICT_ANEW,  /* published, but ClickHouse has since replaced it with an empty part */
+    VERDICT_BOTH,
+    VERDICT_STRAY,
+    VERDICT_UNKNOWN,
+    VERDICT_COUNT
+};
+
+/* The number of parts with one verdict, and the first of them. */
+struct tally {
+    size_t n;
+    const struct commit_part *first;
+};
+
+op_step_run commit_sync, commit_settle;
+/* Sets the part's fate, and counts it in tallies[verdict]. */
+void commit_give_verdict(struct commit_part *part, enum verdict verdict, struct tally *tallies);
+/* Sets commit->doubt if parts must wait for ClickHouse or for an operator. */
+void commit_tell_doubts(struct commit *commit, const struct tally *tallies);
+/* True if the steps "sync" and "settle" have work to do. */
+bool commit_is_unsettled(const struct commit_table *table);
+
+/* ---- commit_plain.c ---- */
+
+/* Runs the step "confirm" for a table that is not replicated. */
+void commit_confirm_plain(struct commit *commit);
+
+/* ---- commit_replica.c ---- */
+
+op_step_run commit_replica, commit_confirm;
+/* Writes the clones' names in the table to the journal, so that we can ask ZooKeeper about them
+ * after they are gone. Best effort. Worker thread. */
+void commit_note_seen(const struct commit *commit);
+
+/* ---- commit_blocked.c ---- */
+
+op_step_run commit_quiet, commit_mend, commit_retreat, commit_block, commit_resolve, commit_discard,
+    commit_follow;
+
+/* Call before handing parts to ClickHouse. Returns false, and takes over ending the step, if the
+ * node lock is not held or the record may be outdated (another process may have replaced us). */
+bool commit_may_act(struct commit *commit);
+/* Starts over after the record was reread. */
+void commit_restart(struct commit *commit);
+/* Runs the step (NULL: the current one) later, with backoff. */
+void commit_wait(struct commit *commit, op_step_run *step);
+/* Retries from "quiet" because ClickHouse is unavailable. Does not mark the commit as blocked. */
+void commit_wait_for_clickhouse(struct commit *commit, const struct error *error);
+/* Blocks the current table until the next attempt and moves on, or goes to "discard" if an operator
+ * asked for that. Takes ownership of the error's text. */
+void commit_trouble(struct commit *commit, struct error *error);
+/* Sets op->error: n parts of the table are missing. `first` is the index of the first one. */
+void commit_tell_vanished(struct commit *commit, size_t n, size_t first);
+/* Adds op->error to the outcome as a warning: the table was altered during the ATTACH, which cannot
+ * be undone. */
+void commit_tell_overtaken(struct commit *commit);
+/* Clears the tables' errors and rewinds to the first unfinished table, for another attempt. */
+void commit_forget_troubles(struct commit *commit);
+/* If the worker thread failed, passes its error to commit_trouble and returns true. */
+bool commit_work_failed(struct op *op);
+/* Adds the operator's discard request to the record. */
+txn_amend commit_amend_discarding;
+/* Marks the table's converted parts as given up, so that they are never attached. */
+void commit_take_converted(struct commit *commit, struct commit_table *table);
+/* Adds the given-up parts and the heuristic outcome, if any, to the record. */
+txn_amend commit_outcome;
+/* Moves the given-up parts to lost/. Worker thread. */
+int commit_set_aside(struct commit *commit, struct error *error);
+
+#endif

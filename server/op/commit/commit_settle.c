@@ -1,0 +1,279 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The commit steps that keep what an ATTACH has achieved. The step table is in commit.c.
+ *
+ * ClickHouse's answer or the step "confirm" gives each part a fate. "sync" makes the attached parts
+ * durable, and only then "settle" writes them into the journal as done. From then on it does not
+ * matter what becomes of them. A part that is certainly not attached is made ready for another clone.
+ */
+#include "op/commit/commit_private.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "staging/part_attached.h"
+#include "tables/merge_wake.h"
+
+#include <stdlib.h>
+
+/* ---- verdicts ---- */
+
+void commit_give_verdict(struct commit_part *part, enum verdict verdict, struct tally *tallies)
+{
+    /* In a copied folder the clone has another inode, so we may have overlooked it. */
+    const struct staged_note *note = &part->place.note;
+    if (verdict == VERDICT_AGAIN && part->copied && note->sent && (note->plain || !note->hash[0]))
+        verdict = VERDICT_UNKNOWN;
+    part->fate = verdict == VERDICT_ATTACHED ? FATE_SURE
+                 : verdict == VERDICT_AGAIN  ? FATE_AGAIN
+                 : verdict == VERDICT_ANEW   ? FATE_ANEW
+                                             : FATE_OPEN;
+    part->hopeless = verdict == VERDICT_UNKNOWN;
+    if (tallies[verdict].n++ == 0)
+        tallies[verdict].first = part;
+}
+
+static void tell_unknown(struct commit *commit, const struct tally *tally)
+{
+    const struct chxa_target *target = commit_table(commit)->target;
+    const struct chxa_part *part = &tally->first->part;
+    unsigned long long number = part->number;
+    char name[STAGING_DIR_BYTES_MAX + 1];
+    staging_dir_name(commit->op.xid, name);
+    error_set(&commit->doubt, CHXA_E_BLOCKED,
+              "hazard: it is no longer known whether %zu parts of %s.%s were attached; the first "
+              "is %s (%llu rows). Look for its rows in the table, and add a line to the file "
+              "%s/chxa/%s/journal. If they are there: 'done %llu ;'. If not, remove what the table "
+              "has of them in detached/, and add 'back %llu ;'%s",
+              tally->n, target->database, target->table, part->name, (unsigned long long)part->rows,
+              target->roots[part->disk], name, number, number,
+              tally->first->place.kept ? ": the rows are still staged" : "");
+}
+
+void commit_tell_doubts(struct commit *commit, const struct tally *tallies)
+{
+    const struct chxa_target *target = commit_table(commit)->target;
+    const struct tally *both = &tallies[VERDICT_BOTH], *stray = &tallies[VERDICT_STRAY];
+    error_clear(&commit->doubt);
+    if (stray->n)
+        error_set(
+            &commit->doubt, CHXA_E_BLOCKED,
+            "%zu parts of %s.%s, the first is %s, are on this replica, but not in its "
+            "ZooKeeper. ClickHouse may move them to detached/ within minutes. If it does not, "
+            "run SYSTEM RESTART REPLICA %s.%s, at least 40 s after ClickHouse has started. "
+            "The commit then continues",
+            stray->n, target->database, target->table, stray->first->part.name, target->database,
+            target->table);
+    if (both->n)
+        error_set(&commit->doubt, CHXA_E_BLOCKED,
+                  "%zu parts of %s.%s, the first is %s, are published, but ClickHouse has moved "
+                  "their files back to "
+                  "detached/. ClickHouse repairs this within minutes, and the commit then "
+                  "continues",
+                  both->n, target->database, target->table, both->first->part.name);
+    if (tallies[VERDICT_UNKNOWN].n)
+        tell_unknown(commit, &tallies[VERDICT_UNKNOWN]);
+    if (tallies[VERDICT_AGAIN].n + tallies[VERDICT_ANEW].n)
+        log_warn("ClickHouse dropped parts during ATTACH; retrying",
+                 "xid=%s table=\"%s.%s\" parts=%zu", commit->op.xid, target->database,
+                 target->table, tallies[VERDICT_AGAIN].n + tallies[VERDICT_ANEW].n);
+}
+
+/* ---- sync ---- */
+
+static bool is_newly_attached(const struct commit_part *part)
+{
+    return part->fate == FATE_SURE && !part->place.note.done;
+}
+
+static bool work_failed(struct commit *commit)
+{
+    if (commit->op.work_code) { /* neither may carry over to the next table */
+        error_clear(&commit->doubt);
+        commit->recheck = false;
+    }
+    return commit_work_failed(&commit->op);
+}
+
+static void sync_work(struct op *op)
+{
+    const struct commit_table *table = commit_table((struct commit *)op);
+    struct attached_part *parts = mem_array(table->n_parts, sizeof *parts);
+    for (size_t disk = 0; op->work_code == 0 && disk < table->target->n_roots; disk++) {
+        size_t n = 0;
+        bool any = false;
+        for (size_t i = 0; i < table->n_parts; i++) {
+            const struct commit_part *part = &table->parts[i];
+            if (part->part.disk != disk || !is_newly_attached(part))
+                continue;
+            any = true;
+            if (part->place.active)
+                parts[n++] = (struct attached_part){part->part.number, part->place.active};
+        }
+        if (any)
+            op->work_code =
+                attached_sync(table->target->roots[disk], op->xid, table->paths[disk], parts, n,
+                              op->coord->config->sync_files_max, &op->work_error);
+    }
+    free(parts);
+}
+
+static void synced(struct op *op)
+{
+    if (!work_failed((struct commit *)op))
+        op_next(op);
+}
+
+void commit_sync(struct op *op)
+{
+    if (op->coord->config->fsync && commit_is_unsettled(commit_table((struct commit *)op))) {
+        op_blocking(op, sync_work, synced);
+        op_sent(op);
+    } else {
+        op_next(op);
+    }
+}
+
+/* ---- settle ---- */
+
+static bool goes_again(const struct commit_part *part)
+{
+    return part->fate == FATE_AGAIN || part->fate == FATE_ANEW;
+}
+
+/* ClickHouse may have detached a missing clone since we searched for it. Cancels the retry of such
+ * a part: it is not lost, and the next "look" finds it. */
+static int keep_what_came_back(struct commit *commit, struct error *error)
+{
+    struct commit_table *table = commit_table(commit);
+    const struct chxa_target *target = table->target;
+    struct chxa_part *parts = mem_array(table->n_parts, sizeof *parts);
+    struct part_place *now = mem_array(table->n_parts, sizeof *now);
+    size_t n = 0, at = 0;
+    for (size_t i = 0; i < table->n_parts; i++)
+        if (goes_again(&table->parts[i]))
+            parts[n++] = table->parts[i].part;
+    int code = part_places_read(commit->op.xid, parts, n, table->paths, target->roots,
+                                target->n_roots, now, error);
+    for (size_t i = 0; code == 0 && i < table->n_parts; i++) {
+        struct commit_part *part = &table->parts[i];
+        if (!goes_again(part))
+            continue;
+        if (part->place.waits == NULL && (now[at].waits || now[at].active))
+            part->fate = FATE_OPEN;
+        part_place_clear(&now[at++]);
+    }
+    free(parts);
+    free(now);
+    return code;
+}
+
+static int take_back(const struct commit *commit, const struct commit_part *part,
+                     struct error *error)
+{
+    const struct commit_table *table = commit_table(commit);
+    const char *root = table->target->roots[part->part.disk];
+    bool fsync = commit->op.coord->config->fsync;
+    int code = 0;
+    if (part->place.waits)
+        code = staged_move_back(root, commit->op.xid, &part->part, table->paths[part->part.disk],
+                                part->place.waits, error);
+    else if (part->copied)
+        code = detached_remove_copy(table->paths[part->part.disk], &part->part, error);
+    if (code == 0 && (part->place.waits == NULL || part->fate == FATE_ANEW))
+        code = staged_note_back(root, commit->op.xid, &part->part, part->fate == FATE_ANEW, fsync,
+                                error);
+    return code;
+}
+
+static int note_done(const struct commit *commit, size_t disk, struct error *error)
+{
+    const struct commit_table *table = commit_table(commit);
+    struct chxa_part *parts = mem_array(table->n_parts, sizeof *parts);
+    size_t n = 0;
+    int code = 0;
+    for (size_t i = 0; code == 0 && i < table->n_parts; i++) {
+        const struct commit_part *part = &table->parts[i];
+        if (part->part.disk != disk || !is_newly_attached(part))
+            continue;
+        parts[n++] = part->part;
+        /* The table has another copy, fetched from a replica that received the part in time. */
+        if (table->now.replicated && part->place.waits && part->place.kept)
+            code = detached_remove(table->paths[disk], part->place.waits, part->place.inode, error);
+    }
+    if (code == 0 && n)
+        code = staged_note_done(table->target->roots[disk], commit->op.xid, parts, n,
+                                commit->op.coord->config->fsync, error);
+    free(parts);
+    return code;
+}
+
+static void settle_work(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    const struct commit_table *table = commit_table(commit);
+    op->work_code = keep_what_came_back(commit, &op->work_error);
+    for (size_t i = 0; op->work_code == 0 && i < table->n_parts; i++)
+        if (goes_again(&table->parts[i]))
+            op->work_code = take_back(commit, &table->parts[i], &op->work_error);
+    for (size_t disk = 0; op->work_code == 0 && disk < table->target->n_roots; disk++)
+        op->work_code = note_done(commit, disk, &op->work_error);
+}
+
+static void settled(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    struct commit_table *table = commit_table(commit);
+    bool left = false, progress = false, recheck = commit->recheck;
+    if (work_failed(commit))
+        return;
+    commit->recheck = false;
+    for (size_t i = 0; i < table->n_parts; i++) {
+        struct commit_part *part = &table->parts[i];
+        progress = progress || is_newly_attached(part);
+        if (part->fate == FATE_SURE)
+            part->place.note.done = true;
+        else if (part->fate != FATE_GIVEN_UP)
+            left = true;
+        if (goes_again(part))
+            part->fate = FATE_OPEN;
+    }
+    if (commit->doubt.code) {
+        commit_trouble(commit, &commit->doubt);
+    } else if (recheck) {
+        op_goto(op, commit_check);
+    } else if (!left) {
+        table->done = true;
+        merge_wakes_add(op->coord->wakes, &table->now);
+        error_clear(&commit->rejection);
+        commit_next_table(commit);
+    } else if (commit->rejection.code && !commit->passing) {
+        error_set(&op->error, CHXA_E_BLOCKED, "%s", error_message(&commit->rejection));
+        op_next(op); /* retreat */
+    } else {
+        table->unsure = true;
+        table->looked = false;
+        if (progress)
+            op_goto(op, commit_quiet);
+        else
+            commit_wait(commit, commit_quiet);
+    }
+}
+
+bool commit_is_unsettled(const struct commit_table *table)
+{
+    for (size_t i = 0; i < table->n_parts; i++)
+        if (goes_again(&table->parts[i]) || is_newly_attached(&table->parts[i]))
+            return true;
+    return false;
+}
+
+void commit_settle(struct op *op)
+{
+    if (commit_is_unsettled(commit_table((struct commit *)op))) {
+        op_blocking(op, settle_work, settled);
+        op_sent(op);
+    } else {
+        op->work_code = 0;
+        settled(op);
+    }
+}

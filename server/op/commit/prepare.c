@@ -1,0 +1,561 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Prepare: Initialized → Prepared. A one-phase commit runs the same checks.
+ *
+ * The store receives the list of writes in the same change as Prepared (or as the one-phase
+ * decision). Until then only this node has it. Once the prepare is acknowledged, the rows survive
+ * any process crash and a power cut.
+ *
+ * After a crash      recovery finds
+ *   before "record"  Initialized, unchanged. Syncing twice is harmless. A transaction with `batch`
+ *                    is now rollback-only (batch.h).
+ *   during "sync"    Initialized, but the fsync result is unknown (staged_sync). As after a failed
+ *                    fsync, the parts are deleted (throw_away). The client rolls back and replays.
+ *                    After a store was restored from a backup, see leave_to_operator.
+ *   after "record"   Prepared.
+ *
+ * branch_prepare.h describes the steps of a root or a branch.
+ */
+#include "op/commit/unbind.h"
+#include "op/shards/branch_prepare.h"
+#include "op/txn/txn.h"
+#include "op/write/batch.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "tables/table_room.h"
+#include "tables/table_size.h"
+#include "tables/table_types.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+struct prepare {
+    struct op op;
+    bool one_phase;
+    bool again; /* the store may have lost an earlier prepare, which promised the rows */
+    uint64_t drain_until_ms;
+    const struct chxa_target **targets;
+    size_t n_targets, at;
+    struct ch_table table;   /* the current target */
+    struct chxa_part *parts; /* the current target's parts; shallow copies */
+    size_t n_parts;
+    char **table_paths; /* by root */
+    size_t n_paths;
+    struct branch_round *round; /* a root's requests to its branches; or NULL */
+    bool ask_again;             /* their answers are judged, and some were not yes */
+    bool noted;                 /* the record and its writes are saved beside the staged rows */
+};
+
+static op_step_run prepare_drain, prepare_keep, prepare_branches, prepare_check, prepare_limits,
+    prepare_sync, prepare_record;
+
+static const struct op_step prepare_steps[] = {
+    {"drain", prepare_drain},   /* refuse new writes, end batches, wait (bounded) for the rest */
+    {"keep", prepare_keep},     /* (drop writes that do not count; a root asks its branches) */
+    {"check", prepare_check},   /* per target: check that schema and views fit the staged rows */
+    {"limits", prepare_limits}, /* per target: wait or refuse if it is full, or ATTACH would fail */
+    {"sync", prepare_sync},     /* per target: find and fsync every staged part; back to check */
+    {"branches", prepare_branches}, /* (a root: wait until its branches are prepared) */
+    {"record", prepare_record},     /* record Prepared (a one-phase commit decides next instead) */
+};
+
+OP_KIND(prepare);
+
+/* A fallback: the last write to end wakes the operation. */
+#define DRAIN_POLL_MS 50u
+/* A replica is read-only for a moment when ClickHouse starts, or renews its session. */
+#define STOPPED_POLL_MS 200u
+#define STOPPED_TRIES   25u
+#define RETRY_MAX_MS    10000u
+
+/* Fails with op->error, or retries if a client already got 202. */
+static void prepare_failed(struct op *op, int code)
+{
+    if (!txn_insists(op, code)) {
+        op_end(op, code);
+    } else if (op->txn->give_way) {
+        txn_give_way(op);
+    } else {
+        txn_note(op->txn, "%s", error_message(&op->error));
+        txn_pump(op->txn); /* a rollback need not wait for this */
+        op_retry(op, NULL,
+                 op_backoff_ms(op->tries, op->coord->config->commit_retry_ms, RETRY_MAX_MS));
+    }
+}
+
+void prepare_start(struct txn *txn, bool one_phase)
+{
+    struct prepare *prepare = mem_alloc(sizeof *prepare);
+    prepare->one_phase = one_phase;
+    prepare->drain_until_ms = clock_monotonic_ms() + txn->coord->config->drain_timeout_ms;
+    prepare->again = txn->noted != NULL;
+    if (prepare->again && txn->new_meta == NULL)
+        txn->new_meta = restore_meta(txn->noted); /* from the prepare that the store lost */
+    if (txn->record.parent) /* the shares that count were answered before the root asked */
+        write_cancel_all(txn);
+    else if (txn->named)
+        write_cancel_unlisted(txn);
+    txn->op = &prepare->op;
+    op_start(&prepare->op, &prepare_kind, txn->coord, txn, NULL);
+}
+
+bool prepare_runs(const struct txn *txn)
+{
+    return txn->op && txn->op->kind == &prepare_kind;
+}
+
+bool prepare_drains(const struct txn *txn)
+{
+    return prepare_runs(txn) && prepare_steps[txn->op->at].run == prepare_drain &&
+           txn->writes_in_flight > 0;
+}
+
+static void start_targets(struct prepare *prepare)
+{
+    struct op *op = &prepare->op;
+    prepare->targets = txn_targets(op->txn, &prepare->n_targets);
+    op_goto(op, prepare->n_targets ? prepare_check : prepare_record);
+}
+
+static void drained(struct prepare *prepare)
+{
+    struct op *op = &prepare->op;
+    if (unbind_delays(op))
+        return;
+    mem_replace(&op->txn->encoded, NULL); /* left by a failed prepare; may be outdated */
+    if (op->txn->named || shares_matter(op->txn))
+        op_next(op);
+    else
+        start_targets(prepare);
+}
+
+static void prepare_drain(struct op *op)
+{
+    struct prepare *prepare = (struct prepare *)op;
+    struct txn *txn = op->txn;
+    int lost = batch_check(txn, &op->error);
+    batch_end(txn);
+    if (lost)
+        op_end(op, lost);
+    else if (txn->give_way)
+        txn_give_way(op);
+    else if (txn->writes_in_flight == 0)
+        drained(prepare);
+    else if (clock_monotonic_ms() >= prepare->drain_until_ms)
+        op_fail(op, CHXA_E_BUSY, "%zu writes are still running: prepare when they have ended",
+                txn->writes_in_flight);
+    else
+        op_retry(op, NULL, DRAIN_POLL_MS);
+}
+
+static void keep_work(struct op *op)
+{
+    op->work_code = shares_remove(op->txn, &op->work_error);
+}
+
+/* The branches prepare while the root checks and syncs its own parts. */
+static void kept(struct op *op)
+{
+    struct prepare *prepare = (struct prepare *)op;
+    if (op->work_code) {
+        error_move(&op->error, &op->work_error);
+        prepare_failed(op, op->work_code);
+        return;
+    }
+    shares_drop(op->txn);
+    prepare->round = branches_prepare(op->txn);
+    start_targets(prepare);
+}
+
+static void prepare_keep(struct op *op)
+{
+    if (shares_choose(op->txn, &op->error)) {
+        op_end(op, op->error.code);
+        return;
+    }
+    op_blocking(op, keep_work, kept);
+    op_sent(op);
+}
+
+static void target_done(struct prepare *prepare)
+{
+    mem_free_texts(prepare->table_paths, prepare->n_paths);
+    free(prepare->parts);
+    ch_table_clear(&prepare->table);
+    prepare->table_paths = NULL;
+    prepare->parts = NULL;
+}
+
+/* True if every write that fed views was staged under the stamp `views`: no view was created,
+ * dropped or altered since. With NULL, true if no write depends on views at all. */
+static bool views_hold(const struct prepare *prepare, const char *views)
+{
+    const struct chxa_record *record = &prepare->op.txn->record;
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_target *staged = &record->writes[i].target;
+        if (staged->views && target_equal(staged, prepare->targets[prepare->at]) &&
+            (views == NULL || strcmp(staged->views, views) != 0))
+            return false;
+    }
+    return true;
+}
+
+static int views_changed(const struct prepare *prepare, const char *what, struct error *error)
+{
+    const struct chxa_target *target = prepare->targets[prepare->at];
+    return error_set(error, CHXA_E_SCHEMA_CHANGED,
+                     "%s after rows for %s.%s were staged, and a commit does not feed views: roll "
+                     "back and write again",
+                     what, target->database, target->table);
+}
+
+static void table_good(struct prepare *prepare)
+{
+    txn_note(prepare->op.txn, NULL);
+    op_next(&prepare->op);
+}
+
+static void views_loaded(void *arg, int code, struct error *error, struct view_graph *now)
+{
+    struct prepare *prepare = arg;
+    struct op *op = &prepare->op;
+    const struct txn_target *seen = txn_find_target(op->txn, prepare->targets[prepare->at]);
+    if (code == CHXA_E_TARGET_HAS_VIEWS) {
+        char *what =
+            mem_printf("a materialized view was created or altered (%s)", error_message(error));
+        code = views_changed(prepare, what, &op->error);
+        free(what);
+    } else if (code) {
+        error_move(&op->error, error);
+    } else if (!views_hold(prepare, now->stamp)) {
+        char *what = seen ? view_graph_changed(seen->graph ? seen->graph : seen->alone, now) : NULL;
+        code = views_changed(prepare, what ? what : "a materialized view was created or altered",
+                             &op->error);
+        free(what);
+    }
+    if (code)
+        prepare_failed(op, code);
+    else
+        table_good(prepare);
+}
+
+/* The table's disks must not have changed. All parts are located by the roots of the first write,
+ * and we would have missed parts that ClickHouse put on a disk added during staging. */
+static int check_disks(const struct prepare *prepare, const struct ch_table *table,
+                       struct error *error)
+{
+    const struct chxa_record *record = &prepare->op.txn->record;
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_target *staged = &record->writes[i].target;
+        if (!target_equal(staged, prepare->targets[prepare->at]))
+            continue;
+        bool same =
+            staged->n_roots == table->n_disks &&
+            (staged->schema == NULL || !table->tiered || table_schema_is_tiered(staged->schema));
+        for (size_t j = 0; same && j < staged->n_roots; j++)
+            same = strcmp(staged->roots[j], table->disks[j].root) == 0;
+        if (!same)
+            return error_set(error, CHXA_E_SCHEMA_CHANGED,
+                             "%s.%s got other disks after rows were staged: roll back and write "
+                             "again",
+                             table->database, table->table);
+    }
+    return 0;
+}
+
+/* A read-only replica may never take the rows, so promise nothing. A one-phase commit waits for the
+ * replica by itself, before its decision. */
+static void wait_for_replica(struct op *op, const struct ch_table *table)
+{
+    if (op->tries < STOPPED_TRIES && !op->coord->stopping)
+        op_retry(op, NULL, STOPPED_POLL_MS);
+    else
+        prepare_failed(op, error_set(&op->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                                     "%s.%s is read-only, so it could not take the rows: try "
+                                     "again. If that lasts, see system.replicas",
+                                     table->database, table->table));
+}
+
+static void prepare_checked(void *arg, int code, struct error *error, struct ch_table *table)
+{
+    struct prepare *prepare = arg;
+    struct op *op = &prepare->op;
+    const struct chxa_target *target = prepare->targets[prepare->at];
+    if (code == 0) {
+        code = txn_check_schema(op->txn, target, table, &op->error);
+        code = code ? code : check_disks(prepare, table, &op->error);
+        code = code ? code : ch_table_check_writable(table, &op->error);
+    } else if (code == CHXA_E_TARGET_NOT_FOUND ||
+               (code == CHXA_E_TARGET_UNSUPPORTED && target->n_roots == 0)) { /* another route */
+        error_set(&op->error, code = CHXA_E_SCHEMA_CHANGED, "%s", error_message(error));
+    } else {
+        error_move(&op->error, error);
+    }
+    if (code) {
+        prepare_failed(op, code);
+        return;
+    }
+    if (table->is_stopped && prepare->n_parts && !prepare->one_phase && !prepare->again) {
+        wait_for_replica(op, table);
+        return;
+    }
+    prepare->table_paths = table_paths_by_root(table, target);
+    prepare->n_paths = target->n_roots;
+    ch_table_copy(table, &prepare->table);
+    /* The table fits the rows. Now check its views. */
+    struct coord *coord = op->coord;
+    const struct txn_target *seen = txn_find_target(op->txn, prepare->targets[prepare->at]);
+    if (views_hold(prepare, NULL) || (table->n_views == 0 && views_hold(prepare, VIEW_STAMP_NONE)))
+        table_good(prepare);
+    else
+        view_graph_load(coord->client, coord->tables, &coord->caps, table,
+                        seen ? seen->graph : NULL, coord->config->clickhouse_timeout_ms,
+                        views_loaded, prepare);
+}
+
+static void prepare_check(struct op *op)
+{
+    struct prepare *prepare = (struct prepare *)op;
+    const struct chxa_target *target = prepare->targets[prepare->at];
+    target_done(prepare); /* clean up after a failed attempt */
+    prepare->parts = record_parts(&op->txn->record, target, &prepare->n_parts);
+    table_cache_load(op->coord->tables, &op->coord->caps,
+                     views_hold(prepare, NULL) ? TABLE_KNOWN : TABLE_VIEWS, target->database,
+                     target->table, target->schema, op->coord->config->clickhouse_timeout_ms,
+                     prepare_checked, prepare);
+}
+
+static void room_known(void *arg, int code, struct error *error, uint64_t delay_ms)
+{
+    struct op *op = arg;
+    if (code) {
+        error_move(&op->error, error);
+        prepare_failed(op, code);
+        return;
+    }
+    txn_note(op->txn, NULL);
+    if (delay_ms == 0) {
+        op_next(op);
+        return;
+    }
+    txn_pump(op->txn); /* a rollback that came during the check need not wait for the delay */
+    op_retry(op, prepare_sync, delay_ms);
+}
+
+static void check_room(struct prepare *prepare)
+{
+    struct op *op = &prepare->op;
+    struct coord *coord = op->coord;
+    if (coord->rooms == NULL)
+        coord->rooms = table_rooms_new();
+    if (table_room_check(coord->rooms, coord->client, &coord->caps, &prepare->table,
+                         prepare->n_parts, coord->config->clickhouse_timeout_ms, room_known, op))
+        op_next(op);
+}
+
+static void size_known(void *arg, int code, struct error *error)
+{
+    struct prepare *prepare = arg;
+    if (code == 0) {
+        check_room(prepare);
+        return;
+    }
+    error_move(&prepare->op.error, error);
+    prepare_failed(&prepare->op, code);
+}
+
+/* Adds the target's parts that this node has promised, or may be about to. That includes ours. Of
+ * two prepares that overlap, at least the later one sees the other. */
+static void add_promised(const struct prepare *prepare, struct table_size *size)
+{
+    const struct txn *txn;
+    TAILQ_FOREACH (txn, &prepare->op.coord->txns, link) {
+        const struct chxa_record *record = &txn->record;
+        bool promised = record->state == CHXA_PREPARED || record->state == CHXA_COMMITTING ||
+                        (record->state == CHXA_INITIALIZED && txn->op);
+        for (size_t i = 0; promised && txn_is_ours(txn) && i < record->n_writes; i++)
+            if (target_equal(&record->writes[i].target, prepare->targets[prepare->at]))
+                table_size_add(size, record->xid, &record->writes[i], txn == prepare->op.txn);
+    }
+}
+
+static void types_known(void *arg, int code, struct error *error)
+{
+    struct op *op = arg;
+    if (code == 0) {
+        op_retry(op, NULL, 0);
+        return;
+    }
+    error_move(&op->error, error);
+    prepare_failed(op, code);
+}
+
+/* The last chance to refuse or to slow down: once the rows are promised, they must be attached. */
+static void prepare_limits(struct op *op)
+{
+    struct prepare *prepare = (struct prepare *)op;
+    struct coord *coord = op->coord;
+    if (prepare->n_parts == 0 || prepare->again) {
+        op_next(op);
+        return;
+    }
+    if (!table_types_check(coord->types, coord->client, &coord->caps, &prepare->table,
+                           coord->config->clickhouse_timeout_ms, types_known, op))
+        return;
+    struct table_size *size = table_size_new(&coord->caps, &prepare->table);
+    if (size == NULL) {
+        check_room(prepare);
+        return;
+    }
+    add_promised(prepare, size);
+    table_size_check(size, coord->client, coord->config->clickhouse_timeout_ms, size_known, op);
+}
+
+/* Deletes the parts after a failed fsync. The next prepare, even after a restart, must find them
+ * missing rather than trust a second fsync. The transaction is Initialized: nothing was
+ * promised. */
+static void throw_away(struct prepare *prepare, const struct chxa_target *target)
+{
+    struct error error = {0};
+    if (staged_remove(prepare->op.xid, target->roots, target->n_roots, &error) != 0)
+        log_error("cannot remove staged parts that may not be on disk", "xid=%s error=\"%s\"",
+                  prepare->op.xid, error_message(&error));
+    error_clear(&error);
+}
+
+/* Rows that may have been promised are not deleted. The file "syncing" fails every prepare. */
+static void leave_to_operator(struct op *op)
+{
+    log_error("hazard: cannot prepare again: see operations.md before you roll back",
+              "xid=%s cause=\"%s\"", op->xid, error_message(&op->work_error));
+    error_set(&op->work_error, CHXA_E_PARTS_LOST,
+              "cannot prepare again: an fsync failed or was interrupted. The rows stay staged: see "
+              "operations.md before you roll back");
+}
+
+/* Worker thread. The record's writes do not change, because new writes are refused. */
+static void sync_work(struct op *op)
+{
+    struct prepare *prepare = (struct prepare *)op;
+    const struct chxa_target *target = prepare->targets[prepare->at];
+    const struct config *config = op->coord->config;
+    const struct chxa_record *record = &op->txn->record;
+    char **encoded = &op->txn->encoded;
+    if (*encoded == NULL)
+        op->work_code = chxa_writes_encode(record->writes, record->n_writes, encoded);
+    if (op->work_code)
+        error_set(&op->work_error, op->work_code, "%s", chxa_error_text(op->work_code));
+    if (op->work_code || prepare->n_parts == 0)
+        return;
+    struct part_place *places = mem_array(prepare->n_parts, sizeof *places);
+    op->work_code =
+        part_places_read(op->xid, prepare->parts, prepare->n_parts, prepare->table_paths,
+                         target->roots, target->n_roots, places, &op->work_error);
+    /* A copy of an open transaction may lack its later writes. */
+    for (size_t i = 0; op->work_code == 0 && i < prepare->n_parts; i++)
+        if (!places[i].staged || (places[i].copy && !prepare->again))
+            op->work_code = error_set(
+                &op->work_error, CHXA_E_PARTS_LOST,
+                "the staged part %llu of %s.%s is %s: roll back and write the rows again",
+                (unsigned long long)prepare->parts[i].number, target->database, target->table,
+                places[i].copy ? "a copy from before the prepare" : "missing on disk");
+    if (op->work_code == 0 && !prepare->noted) {
+        op->work_code = restore_note(op->txn, *encoded, &op->work_error);
+        prepare->noted = op->work_code == 0;
+    }
+    if (op->work_code == 0 && config->fsync) {
+        op->work_code = staged_sync(op->xid, target->roots, target->n_roots, prepare->parts,
+                                    prepare->n_parts, config->sync_files_max, &op->work_error);
+        if (op->work_code == CHXA_E_PARTS_LOST && prepare->again)
+            leave_to_operator(op);
+        else if (op->work_code == CHXA_E_PARTS_LOST)
+            throw_away(prepare, target);
+    }
+    for (size_t i = 0; i < prepare->n_parts; i++)
+        part_place_clear(&places[i]);
+    free(places);
+}
+
+static void prepare_synced(struct op *op)
+{
+    struct prepare *prepare = (struct prepare *)op;
+    if (op->work_code) {
+        error_move(&op->error, &op->work_error);
+        prepare_failed(op, op->work_code);
+        return;
+    }
+    target_done(prepare);
+    if (++prepare->at < prepare->n_targets)
+        op_goto(op, prepare_check);
+    else
+        op_goto(op, prepare->round ? prepare_branches : prepare_record);
+}
+
+static void prepare_sync(struct op *op)
+{
+    op_blocking(op, sync_work, prepare_synced);
+    op_sent(op);
+}
+
+static void prepare_branches(struct op *op)
+{
+    struct prepare *prepare = (struct prepare *)op;
+    if (op->txn->give_way) {
+        txn_give_way(op);
+        return;
+    }
+    if (prepare->ask_again)
+        branches_prepare_again(prepare->round);
+    prepare->ask_again = false;
+    op_sent(op);
+    if (branch_round_awaits(prepare->round, op))
+        return;
+    int code = branches_prepared(prepare->round, &prepare->ask_again, &op->error);
+    if (code) {
+        prepare_failed(op, code);
+    } else if (prepare->ask_again) {
+        op_retry(op, NULL, DRAIN_POLL_MS);
+    } else {
+        txn_note(op->txn, NULL);
+        op_next(op);
+    }
+}
+
+/* Once the state is no longer Initialized, for any reason, the state table answers the waiters. */
+static void prepare_recorded(struct op *op, int code)
+{
+    if (op->txn->record.state != CHXA_INITIALIZED)
+        op_next(op);
+    else if (code == CHXA_E_STORE_CONFLICT) /* an earlier change, whose answer was lost */
+        op_retry(op, NULL, 0);
+    else
+        prepare_failed(op, code);
+}
+
+static void prepare_record(struct op *op)
+{
+    if (((struct prepare *)op)->one_phase)
+        op_next(op);
+    else
+        txn_store_state(op, CHXA_PREPARED, NULL, false, prepare_recorded);
+}
+
+static void prepare_finished(struct op *op, int code)
+{
+    struct prepare *prepare = (struct prepare *)op;
+    branch_round_free(prepare->round);
+    if (code == 0 && prepare->one_phase)
+        commit_start(op->txn, false);
+    else
+        txn_op_finished(op->txn, op, prepare->one_phase ? TXN_COMMIT : TXN_PREPARE, code);
+}
+
+static void prepare_release(struct op *op)
+{
+    struct prepare *prepare = (struct prepare *)op;
+    target_done(prepare);
+    free(prepare->targets);
+    free(prepare);
+}

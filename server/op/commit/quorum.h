@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Quorums: a commit succeeds only when enough replicas have its rows. Private to server/op.
+ *
+ * A table's quorum is the largest of the record's (from the begin or a commit request) and those of
+ * its writes (insert_quorum). The commit waits for it before it records Committed. So Committed
+ * implies the quorum for everybody who reads the record or its sink's last commit, and whatever
+ * resumes a Committing transaction also resumes the wait.
+ */
+#ifndef CHXA_OP_QUORUM_H
+#define CHXA_OP_QUORUM_H
+
+#include "op/txn/txn.h"
+#include "tables/replica_quorum.h"
+
+/* The table's quorum in this transaction; below 2: none. The record must have its writes. */
+uint64_t quorum_of(const struct chxa_record *record, const struct chxa_target *target);
+
+/* The commit's step (commit_quorum.c). */
+op_step_run commit_quorum;
+
+/* The tables that something waits for. */
+struct quorum_wait;
+
+struct quorum_wait *quorum_wait_new(void);
+/* No look may be running. NULL is fine. */
+void quorum_wait_free(struct quorum_wait *wait);
+/* Adds a table. The wait owns the watch, to which the caller may add parts. */
+struct replica_watch *quorum_wait_add(struct quorum_wait *wait, const struct ch_table *table,
+                                      uint64_t quorum);
+/* Looks at the tables that have not reached their quorum. why: what is missing, or NULL if all
+ * have; valid during the call. If none is left, done is called at once. */
+typedef void quorum_wait_cb(void *arg, const char *why);
+void quorum_wait_look(struct quorum_wait *wait, struct coord *coord, quorum_wait_cb *done,
+                      void *arg);
+/* The pause after look number `tries`. */
+uint64_t quorum_pause_ms(unsigned tries);
+
+#endif

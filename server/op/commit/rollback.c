@@ -1,0 +1,209 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Rollback: Initialized or Prepared → Aborting → Aborted.
+ *
+ * After a crash      recovery finds
+ *   before "decide"  the transaction unchanged.
+ *   after "decide"   Aborting. It resumes at "clear", which removes any remaining parts.
+ *
+ * A root tells its branches after the decision (branch.h). A branch may hold promised rows if the
+ * store has lost its root or its prepare. Its record then lists them as discarded, and "clear" moves
+ * them to lost/. set_back.h has the rules for a transaction that may have been committed.
+ */
+#include "op/commit/unbind.h"
+#include "op/shards/branch.h"
+#include "op/txn/promise.h"
+#include "op/txn/set_back.h"
+#include "op/txn/txn.h"
+#include "op/write/batch.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+
+#include <stdlib.h>
+
+struct rollback {
+    struct op op;
+    char *reason;
+    char **roots; /* every disk that may have staged parts */
+    size_t n_roots;
+};
+
+static op_step_run rollback_drain, rollback_decide, rollback_clear, rollback_record;
+
+static const struct op_step rollback_steps[] = {
+    {"drain", rollback_drain},   /* cancel the writes in flight, wait until they have ended */
+    {"decide", rollback_decide}, /* record Aborting; only Aborted can follow */
+    {"clear", rollback_clear},   /* remove the staging folder */
+    {"record", rollback_record}, /* record Aborted */
+};
+
+OP_KIND(rollback);
+
+/* Joins the reason and why the transaction is rollback-only; malloc'd, or NULL. Call it before the
+ * drain: the batches that the drain cancels are not the cause. */
+static char *whole_reason(const struct txn *txn, const char *reason)
+{
+    struct error lost = {0};
+    if (txn->record.state != CHXA_INITIALIZED || batch_check(txn, &lost) == 0)
+        return mem_strdup(reason);
+    char *whole = mem_printf("%s%s%s", reason ? reason : "", reason ? "; before that: " : "",
+                             error_message(&lost));
+    error_clear(&lost);
+    return whole;
+}
+
+void rollback_start(struct txn *txn, const char *reason)
+{
+    struct rollback *rollback = mem_alloc(sizeof *rollback);
+    rollback->reason = whole_reason(txn, reason);
+    txn->op = &rollback->op;
+    op_start(&rollback->op, &rollback_kind, txn->coord, txn,
+             txn->record.state == CHXA_ABORTING ? rollback_clear : rollback_drain);
+}
+
+/* A fallback: the last write to end wakes the operation. */
+#define DRAIN_POLL_MS 50u
+
+static void rollback_drain(struct op *op)
+{
+    if (op->tries == 1)
+        write_cancel_all(op->txn);
+    if (op->txn->writes_in_flight)
+        op_retry(op, NULL, DRAIN_POLL_MS);
+    else
+        op_next(op);
+}
+
+static void rollback_later(struct op *op)
+{
+    op_retry(op, NULL, op_backoff_ms(op->tries, op->coord->config->commit_retry_ms, 60000));
+}
+
+static void rollback_decided(struct op *op, int code)
+{
+    enum chxa_state state = op->txn->record.state;
+    if (state == CHXA_ABORTING) {
+        if (op->txn->record.token)
+            branches_tell(op->txn);
+        op_next(op);
+    } else if (state != CHXA_INITIALIZED && state != CHXA_PREPARED) {
+        op_end(op, 0);                          /* somebody else ended it */
+    } else if (code == CHXA_E_STORE_CONFLICT) { /* an earlier change, whose answer was lost */
+        op_retry(op, NULL, 0);
+    } else if (!txn_insists(op, code)) {
+        op_end(op, code);
+    } else {
+        txn_note(op->txn, "%s", error_message(&op->error));
+        rollback_later(op);
+    }
+}
+
+static void encode_work(struct op *op)
+{
+    const struct chxa_record *record = &op->txn->record;
+    /* The list only shows what was rolled back. If encoding fails, roll back without it. */
+    (void)chxa_writes_encode(record->writes, record->n_writes, &op->txn->encoded);
+}
+
+static void amend_outcome(struct op *op, struct chxa_record *record)
+{
+    const struct txn *txn = op->txn;
+    bool promised = txn->record.state == CHXA_PREPARED ? txn->orphaned : txn->noted != NULL;
+    set_back_amend(op, record);
+    if (!promised || (record->parent == NULL && !op->coord->history.rebooted))
+        return;
+    record_discard_all(record, &txn->record);
+    if (record->parent)
+        log_error("hazard: the store has lost the root or the prepare of a branch: its rows move "
+                  "to lost/",
+                  "xid=%s root=%s", op->xid, record->parent);
+    else
+        log_error("hazard: the store may have lost a prepare, and the machine was restarted: the "
+                  "rows move to lost/",
+                  "xid=%s", op->xid);
+}
+
+static void encoded(struct op *op)
+{
+    txn_store_amended(op, CHXA_ABORTING, ((struct rollback *)op)->reason, false, amend_outcome,
+                      rollback_decided);
+}
+
+static void rollback_decide(struct op *op)
+{
+    const struct chxa_record *record = &op->txn->record;
+    mem_replace(&op->txn->encoded, NULL);
+    if (record->state == CHXA_INITIALIZED && record->n_writes)
+        op_blocking(op, encode_work, encoded);
+    else
+        encoded(op);
+}
+
+static void clear_work(struct op *op)
+{
+    struct rollback *rollback = (struct rollback *)op;
+    const struct chxa_record *record = &op->txn->record;
+    if (record->n_discarded == 0)
+        op->work_code = staged_remove(op->xid, rollback->roots, rollback->n_roots, &op->work_error);
+    for (size_t i = 0; record->n_discarded && op->work_code == 0 && i < rollback->n_roots; i++) {
+        bool kept;
+        op->work_code =
+            restore_put_away(rollback->roots[i], op->xid, record, &kept, &op->work_error);
+    }
+}
+
+static void rollback_cleared(struct op *op)
+{
+    if (op->work_code == 0) {
+        txn_note(op->txn, NULL);
+        op_next(op);
+        return;
+    }
+    txn_note(op->txn, "cannot remove the staged rows yet: %s", error_message(&op->work_error));
+    rollback_later(op);
+}
+
+static void rollback_clear(struct op *op)
+{
+    struct rollback *rollback = (struct rollback *)op;
+    if (promise_delays(op) || unbind_delays(op))
+        return;
+    if (restore_moves(op->coord, op->xid)) {
+        op_retry(op, NULL, RESTORE_POLL_MS);
+        return;
+    }
+    if (rollback->roots == NULL)
+        rollback->roots = txn_roots(op->txn, true, &rollback->n_roots);
+    op_blocking(op, clear_work, rollback_cleared);
+    op_sent(op);
+}
+
+static void rollback_recorded(struct op *op, int code)
+{
+    if (op->txn->record.state != CHXA_ABORTING) {
+        op_next(op);
+        return;
+    }
+    txn_note(op->txn, "cannot record the rollback in the store yet: %s",
+             coord_error_text(op->coord, code));
+    rollback_later(op);
+}
+
+static void rollback_record(struct op *op)
+{
+    txn_store_state(op, CHXA_ABORTED, op->txn->record.reason, false, rollback_recorded);
+}
+
+static void rollback_finished(struct op *op, int code)
+{
+    txn_op_finished(op->txn, op, TXN_ROLLBACK, code);
+}
+
+static void rollback_release(struct op *op)
+{
+    struct rollback *rollback = (struct rollback *)op;
+    mem_free_texts(rollback->roots, rollback->n_roots);
+    free(rollback->reason);
+    free(rollback);
+}

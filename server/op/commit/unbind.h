@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * After a prepare or a rollback, the user may drop whatever an INSERT would have let them drop. So
+ * both first drop the scratch tables that depend on the user's objects (scratch_unbind).
+ *
+ * Threads: the loop's.
+ */
+#ifndef CHXA_OP_UNBIND_H
+#define CHXA_OP_UNBIND_H
+
+#include "op/txn/step.h"
+
+/* Call it in a step, once no write is in flight. True: the step will run again. */
+bool unbind_delays(struct op *op);
+
+#endif

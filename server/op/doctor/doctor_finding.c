@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The doctor's findings, and the GRANT statements that would mend them (doctor_private.h).
+ */
+#include "op/doctor/doctor_private.h"
+
+#include "base/mem.h"
+#include "ch/ch_denial.h"
+#include "ch/ch_version.h"
+#include "proto/member.h"
+#include "scratch/mirror.h"
+#include "sql/sql.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static const char *const status_names[] = {
+    [DOCTOR_OK] = "ok",
+    [DOCTOR_SKIPPED] = "skipped",
+    [DOCTOR_WARNING] = "warning",
+    [DOCTOR_FAILED] = "failed",
+};
+
+/* Names and ClickHouse's messages may have any bytes. Takes ownership of text. */
+static json_t *text_json(char *text)
+{
+    json_t *json = json_string(text);
+    for (char *at = text; json == NULL && *at; at++)
+        if ((unsigned char)*at >= 0x80)
+            *at = '?';
+    json = json ? json : json_string(text);
+    free(text);
+    return json;
+}
+
+json_t *finding_new(const char *name)
+{
+    return json_pack("{s:o, s:s, s:s, s:[]}", "name", text_json(mem_strdup(name)), "status",
+                     status_names[DOCTOR_OK], "message", "", "grants");
+}
+
+enum doctor_status finding_status(const json_t *finding)
+{
+    enum doctor_status status = DOCTOR_OK;
+    while (status < DOCTOR_FAILED &&
+           strcmp(status_names[status], member_text(finding, "status")) != 0)
+        status++;
+    return status;
+}
+
+void finding_set(json_t *finding, enum doctor_status status, const char *format, ...)
+{
+    if (status < finding_status(finding))
+        return;
+    va_list args;
+    va_start(args, format);
+    json_object_set_new(finding, "message", text_json(mem_vprintf(format, args)));
+    va_end(args);
+    json_object_set_new(finding, "status", json_string(status_names[status]));
+}
+
+void finding_grant(json_t *finding, const char *format, ...)
+{
+    struct buf sql = {0};
+    va_list args;
+    va_start(args, format);
+    sql_vput(&sql, format, args);
+    va_end(args);
+    json_t *grants = json_object_get(finding, "grants"), *grant = text_json(buf_take(&sql));
+    size_t i = 0;
+    while (i < json_array_size(grants) && !json_equal(json_array_get(grants, i), grant))
+        i++;
+    if (i == json_array_size(grants))
+        json_array_append(grants, grant);
+    json_decref(grant);
+}
+
+void finding_grant_need(json_t *finding, const struct coord *coord, enum doctor_need need,
+                        const char *version)
+{
+    const char *user = coord->config->clickhouse_user, *database = coord->config->database;
+    if (need == NEED_SCRATCH)
+        finding_grant(finding, "GRANT ALL ON %i.* TO %i", database, user);
+    else if (need == NEED_SYSTEM)
+        finding_grant(finding, "GRANT SELECT ON system.* TO %i", user);
+    else if (need == NEED_ENGINES)
+        finding_grant(finding, "GRANT TABLE ENGINE ON * TO %i", user);
+    else if (ch_version_compare(version, "24.10") >= 0)
+        finding_grant(finding, "GRANT ALL ON %s_s_*.* TO %i", database, user);
+    else /* a grant has no wildcard within a name yet */
+        finding_grant(
+            finding,
+            "GRANT CREATE DATABASE, DROP DATABASE, CREATE TABLE, DROP TABLE, CREATE VIEW, "
+            "DROP VIEW, SELECT, INSERT ON *.* TO %i",
+            user);
+}
+
+static void grant_of_clickhouse(json_t *finding, const struct coord *coord, const char *message)
+{
+    char *what, *object;
+    if (!ch_denial_read(message, NULL, &what, &object))
+        return;
+    char *database = mem_strndup(object, strcspn(object, "."));
+    const char *version = coord->caps.version ? coord->caps.version : "";
+    if (strcmp(database, coord->config->database) == 0)
+        finding_grant_need(finding, coord, NEED_SCRATCH, version);
+    else if (mirror_owns(coord->config->database, database))
+        finding_grant_need(finding, coord, NEED_MIRRORS, version);
+    else if (strcmp(what, "TABLE ENGINE") == 0)
+        finding_grant_need(finding, coord, NEED_ENGINES, version);
+    else if (strcmp(database, "system") == 0)
+        finding_grant_need(finding, coord, NEED_SYSTEM, version);
+    else
+        finding_grant(finding, "GRANT %s ON %s TO %i", what, object,
+                      coord->config->clickhouse_user);
+    free(database);
+    free(object);
+    free(what);
+}
+
+static void finding_grant_of(json_t *finding, const struct coord *coord, const char *message)
+{
+    static const char advice[] = "To allow it: GRANT "; /* our own messages end like this */
+    const char *own = strstr(message, advice);
+    if (own)
+        finding_grant(finding, "GRANT %s", own + strlen(advice));
+    else
+        grant_of_clickhouse(finding, coord, message);
+}
+
+void finding_fail(json_t *finding, const struct coord *coord, const struct error *error)
+{
+    finding_set(finding, DOCTOR_FAILED, "%s", error_message(error));
+    json_object_set_new(finding, "code", json_string(chxa_error_name(error->code)));
+    finding_grant_of(finding, coord, error_message(error));
+}

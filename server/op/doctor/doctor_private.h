@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What the doctor's checks share. Private to op/doctor_*.c.
+ */
+#ifndef CHXA_OP_DOCTOR_PRIVATE_H
+#define CHXA_OP_DOCTOR_PRIVATE_H
+
+#include "op/doctor/doctor.h"
+#include "op/txn/txn.h"
+
+/* ---- findings (doctor_finding.c) ---- */
+
+enum doctor_status { DOCTOR_OK, DOCTOR_SKIPPED, DOCTOR_WARNING, DOCTOR_FAILED };
+
+/* A new finding: {"name", "status", "message", "grants"}. It is ok, and has no message yet. */
+json_t *finding_new(const char *name);
+enum doctor_status finding_status(const json_t *finding);
+/* Replaces status and message, unless the finding is worse already. */
+void finding_set(json_t *finding, enum doctor_status status, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Adds a statement, once. The format is that of sql_put. */
+void finding_grant(json_t *finding, const char *format, ...);
+/* Fails the finding, and adds the grant that the error asks for, if any. ClickHouse's own messages
+ * are taken to be about the node's account. */
+void finding_fail(json_t *finding, const struct coord *coord, const struct error *error);
+
+/* What the node's account needs whatever its tables are. */
+enum doctor_need { NEED_SCRATCH, NEED_MIRRORS, NEED_SYSTEM, NEED_ENGINES, NEED_COUNT };
+/* version: ClickHouse's. */
+void finding_grant_need(json_t *finding, const struct coord *coord, enum doctor_need need,
+                        const char *version);
+
+/* ---- statements and transactions (doctor_trial.c) ---- */
+
+/* True if the caller is the node's own account. */
+bool doctor_is_node(const struct doctor_request *request);
+/* The user whom ClickHouse sees in the caller's statements. */
+const char *doctor_user(const struct doctor_request *request);
+/* Runs a statement as the caller, or with NULL as the node. Clears sql. */
+void doctor_ask(struct coord *coord, const struct access_caller *caller, struct buf *sql,
+                ch_answer_cb *done, void *arg);
+
+/* Asks ClickHouse which of the request's tables the caller sees: [{"database", "table", "engine"}],
+ * for the callback to own; NULL after an error. Views and the like are listed only when named. */
+typedef void doctor_tables_cb(void *arg, json_t *tables, const struct error *error);
+void doctor_list_tables(const struct doctor_request *request, doctor_tables_cb *done, void *arg);
+
+/* error: NULL on success. */
+typedef void doctor_trial_cb(void *arg, const struct error *error);
+/* Begins a transaction as the caller, and writes these TSV rows into the request's table. The
+ * arguments must live until the callback. */
+void doctor_write(const struct doctor_request *request, const char *xid, const char *rows,
+                  doctor_trial_cb *done, void *arg);
+/* Prepares, commits or rolls back, and waits for the end. */
+void doctor_finish(const struct doctor_request *request, const char *xid, enum txn_event event,
+                   doctor_trial_cb *done, void *arg);
+/* Ends the transaction in whatever state it is, and removes its record. */
+void doctor_remove(const struct doctor_request *request, const char *xid, doctor_trial_cb *done,
+                   void *arg);
+
+/* ---- the self-test's database (doctor_database.c) ---- */
+
+/* database: NULL after an error, or if the node's account has its grants in none. */
+typedef void doctor_database_cb(void *arg, const char *database, const struct error *error);
+/* Chooses a database for the request's table. The request must live until the callback. */
+void doctor_choose_database(const struct doctor_request *request, doctor_database_cb *done,
+                            void *arg);
+
+/* ---- shards (doctor_shards.c) ---- */
+
+/* Appends a finding for each shard of the graph's Distributed tables. All arguments must live until
+ * the callback. Returns false, without calling done, if there is none. */
+bool doctor_shards(const struct doctor_request *request, const struct view_graph *graph,
+                   json_t *shards, void (*done)(void *arg), void *arg);
+
+#endif

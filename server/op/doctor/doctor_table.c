@@ -1,0 +1,408 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The doctor's check of one table (doctor.h). It calls what a write and a prepare call, so that the
+ * two cannot disagree.
+ *
+ * Engines and views are checked before any INSERT is tried: even one without rows could make a URL
+ * or S3 table send a request.
+ */
+#include "op/doctor/doctor_private.h"
+
+#include "base/mem.h"
+#include "proto/member.h"
+#include "sql/sql.h"
+#include "sql/table_engine.h"
+#include "tables/replica.h"
+#include "tables/table_room.h"
+#include "tables/table_size.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+enum { CH_UNKNOWN_IDENTIFIER = 47, CH_UNKNOWN_TABLE = 60, CH_ACCESS_DENIED = 497 };
+
+/* Each level multiplies the requests, and Distributed tables may form a circle. */
+#define HOPS_MAX    2u
+#define ALIASES_MAX 16u
+
+struct exam {
+    struct doctor_request request;
+    struct coord *coord;
+    size_t at;
+    json_t *finding;
+    char *database, *table; /* the request's, or those behind an Alias */
+    unsigned n_aliases;
+    struct view_graph *graph;
+    size_t filled;       /* the graph's table that a step for each table is at */
+    size_t view;         /* the graph's view that check_select is at */
+    bool view_is_broken; /* check_select has said so */
+    char *xid;
+};
+
+typedef void exam_step(struct exam *exam);
+static exam_step check_seen, check_table, check_views, check_select, check_write, check_grant,
+    check_replica, check_size, check_room, check_shards;
+
+static const struct {
+    exam_step *run;
+    bool for_each;     /* table of the graph that stores rows here */
+    bool finds_grants; /* it also runs after a failure, so that one run shows all missing grants */
+} steps[] = {
+    {check_seen, false, false},   /* the caller may know that the table exists */
+    {check_table, false, false},  /* its engine and disks */
+    {check_views, false, false},  /* its views and their targets */
+    {check_select, false, false}, /* the views can still run */
+    {check_grant, true, true},    /* the node's account may attach parts */
+    {check_write, false, true},   /* all else that a write checks, and the INSERT into a copy */
+    {check_replica, true, false}, /* the replica is not read-only */
+    {check_size, true, false},    /* the table is not over a size limit */
+    {check_room, true, false},    /* nor over a limit on parts */
+    {check_shards, false, true},  /* the same on each shard */
+};
+#define N_STEPS (sizeof steps / sizeof steps[0])
+
+static void exam_end(struct exam *exam)
+{
+    if (exam->coord->halted)
+        finding_set(exam->finding, DOCTOR_FAILED, "the node is stopping");
+    exam->request.done(exam->request.arg, exam->finding);
+    view_graph_release(exam->graph);
+    free(exam->database);
+    free(exam->table);
+    free(exam->xid);
+    free(exam);
+}
+
+/* True if the step at `at` has anything to do. Moves `filled` to its next table. */
+static bool step_applies(struct exam *exam)
+{
+    const struct view_graph *graph = exam->graph;
+    if (finding_status(exam->finding) == DOCTOR_FAILED && !(graph && steps[exam->at].finds_grants))
+        return false;
+    if (!steps[exam->at].for_each || graph == NULL)
+        return true;
+    while (exam->filled < graph->n_tables && graph->tables[exam->filled].n_disks == 0)
+        exam->filled++;
+    return exam->filled < graph->n_tables;
+}
+
+static void exam_run(struct exam *exam)
+{
+    for (; exam->at < N_STEPS && !exam->coord->halted; exam->at++, exam->filled = 0)
+        if (step_applies(exam)) {
+            steps[exam->at].run(exam);
+            return;
+        }
+    exam_end(exam);
+}
+
+/* Ends a step. error: NULL, or why it has failed. */
+static void exam_next(struct exam *exam, const struct error *error)
+{
+    if (error)
+        finding_fail(exam->finding, exam->coord, error);
+    if (steps[exam->at].for_each)
+        exam->filled++;
+    else
+        exam->at++;
+    exam_run(exam);
+}
+
+void doctor_table(const struct doctor_request *request)
+{
+    struct exam *exam = mem_alloc(sizeof *exam);
+    char *name = mem_printf("%s.%s", request->database, request->table);
+    exam->request = *request;
+    exam->coord = request->coord;
+    exam->database = mem_strdup(request->database);
+    exam->table = mem_strdup(request->table);
+    exam->finding = finding_new(name);
+    free(name);
+    exam_run(exam);
+}
+
+static void grant_database(struct exam *exam, const char *database)
+{
+    finding_grant(exam->finding, "GRANT SELECT, INSERT, dictGet ON %i.* TO %i", database,
+                  exam->coord->config->clickhouse_user);
+    finding_grant(exam->finding, "GRANT OPTIMIZE, SYSTEM MERGES ON %i.* TO %i", database,
+                  exam->coord->config->clickhouse_user);
+}
+
+/* ---- the table and its views ---- */
+
+static void seen(void *arg, json_t *tables, const struct error *error)
+{
+    struct exam *exam = arg;
+    const struct doctor_request *request = &exam->request;
+    struct error missing = {0};
+    if (json_array_size(tables))
+        json_object_set(exam->finding, "engine",
+                        json_object_get(json_array_get(tables, 0), "engine"));
+    else if (error == NULL)
+        error_set(&missing, CHXA_E_TARGET_NOT_FOUND,
+                  "table %s.%s does not exist, or user %s has no grant on it", request->database,
+                  request->table, doctor_user(request));
+    if (missing.code && request->hop) /* its name is no typing mistake */
+        finding_grant(exam->finding, "GRANT INSERT ON %t TO %i", request->database, request->table,
+                      doctor_user(request));
+    exam_next(exam, missing.code ? &missing : error);
+    error_clear(&missing);
+    json_decref(tables);
+}
+
+static void check_seen(struct exam *exam)
+{
+    doctor_list_tables(&exam->request, seen, exam);
+}
+
+static void table_loaded(void *arg, int code, struct error *error, struct ch_table *table)
+{
+    struct exam *exam = arg;
+    char *database, *name;
+    if (code == 0 && table->n_views == 0 && exam->n_aliases++ < ALIASES_MAX &&
+        table_engine_alias(table->engine_plain, table->database, &database, &name)) {
+        free(exam->database);
+        free(exam->table);
+        exam->database = database;
+        exam->table = name;
+        exam_run(exam);
+        return;
+    }
+    if (code == 0) {
+        json_object_set_new(exam->finding, "replicated", json_boolean(table->replicated));
+        exam->graph = view_graph_alone(table);
+        finding_set(exam->finding, DOCTOR_OK, "writable");
+    } else if (code == CHXA_E_TARGET_NOT_FOUND && !doctor_is_node(&exam->request)) {
+        error_set(error, code, "chxad's account %s has no grant on %s.%s",
+                  exam->coord->config->clickhouse_user, exam->database, exam->table);
+        grant_database(exam, exam->database);
+    } else if (strstr(error_message(error), TABLE_UNSHOWN)) {
+        grant_database(exam, exam->database);
+    }
+    exam_next(exam, code ? error : NULL);
+}
+
+static void check_table(struct exam *exam)
+{
+    struct coord *coord = exam->coord;
+    table_cache_load(coord->tables, &coord->caps, TABLE_ANEW, exam->database, exam->table, NULL,
+                     coord->config->clickhouse_timeout_ms, table_loaded, exam);
+}
+
+static void views_loaded(void *arg, int code, struct error *error, struct view_graph *graph)
+{
+    struct exam *exam = arg;
+    view_graph_release(exam->graph);
+    exam->graph = code ? NULL : view_graph_hold(graph);
+    if (code == 0)
+        finding_set(exam->finding, DOCTOR_OK, "writable, with %zu materialized view%s",
+                    graph->n_views, graph->n_views == 1 ? "" : "s");
+    exam_next(exam, code ? error : NULL);
+}
+
+static void check_views(struct exam *exam)
+{
+    struct coord *coord = exam->coord;
+    const struct ch_table *table = &exam->graph->tables[0];
+    if (table->n_views)
+        view_graph_load(coord->client, coord->tables, &coord->caps, table, NULL,
+                        coord->config->clickhouse_timeout_ms, views_loaded, exam);
+    else
+        exam_next(exam, NULL);
+}
+
+/* ClickHouse's message is left out, because it quotes the SELECT, which may have secrets. */
+static void select_described(void *arg, const struct ch_answer *answer)
+{
+    struct exam *exam = arg;
+    const struct view *view = &exam->graph->views[exam->view++];
+    bool is_sure = true; /* a view can read an EPHEMERAL column, and a plain SELECT cannot */
+    for (size_t i = 0; i < exam->graph->n_tables; i++) {
+        const char *schema = exam->graph->tables[i].schema;
+        is_sure = is_sure && !(schema && strstr(schema, "EPHEMERAL"));
+    }
+    bool fails = answer->ch_code == CH_UNKNOWN_IDENTIFIER || answer->ch_code == CH_UNKNOWN_TABLE;
+    exam->view_is_broken |= fails && is_sure;
+    if (fails)
+        finding_set(exam->finding, is_sure ? DOCTOR_FAILED : DOCTOR_WARNING,
+                    "the materialized view %s.%s reads a %s that ClickHouse does not find, so "
+                    "INSERTs %sfail, also direct ones: mend or drop the view",
+                    view->database, view->name,
+                    answer->ch_code == CH_UNKNOWN_TABLE ? "table" : "column",
+                    is_sure ? "" : "may ");
+    exam_run(exam);
+}
+
+/* An INSERT without rows does not run the views. */
+static void check_select(struct exam *exam)
+{
+    if (exam->view == exam->graph->n_views) {
+        exam_next(exam, NULL);
+        return;
+    }
+    const struct view *view = &exam->graph->views[exam->view];
+    char *sql = mem_printf("DESCRIBE (%s)", view->definition + view->select);
+    const struct ch_statement statement = {
+        .sql = sql,
+        .params = &(struct ch_param){"database", view->database},
+        .n_params = 1,
+        .timeout_ms = exam->coord->config->clickhouse_timeout_ms,
+    };
+    ch_query(exam->coord->client, &statement, select_described, exam);
+    free(sql);
+}
+
+/* ---- the write ---- */
+
+static void grant_tried(void *arg, const struct ch_answer *answer)
+{
+    struct exam *exam = arg;
+    const struct ch_table *table = &exam->graph->tables[exam->filled];
+    struct error error = {0};
+    /* Other refusals are of an INSERT, and say nothing about an ATTACH. */
+    if (answer->ch_code == CH_ACCESS_DENIED &&
+        strstr(error_message(answer->error), "grant INSERT")) {
+        error_set(&error, CHXA_E_ACCESS_DENIED, "chxad's account %s may not insert into %s.%s",
+                  exam->coord->config->clickhouse_user, table->database, table->table);
+        grant_database(exam, table->database);
+    }
+    exam_next(exam, error.code ? &error : NULL);
+    error_clear(&error);
+}
+
+static void check_grant(struct exam *exam)
+{
+    struct coord *coord = exam->coord;
+    const struct ch_table *table = &exam->graph->tables[exam->filled];
+    struct buf sql = {0};
+    sql_put(&sql, "INSERT INTO %t FORMAT TSV", table->database, table->table);
+    const struct ch_statement statement = {
+        .sql = buf_str(&sql),
+        .params = coord->caps.insert_params,
+        .n_params = coord->caps.n_insert_params,
+        .timeout_ms = coord->config->clickhouse_timeout_ms,
+    };
+    ch_query(coord->client, &statement, grant_tried, exam);
+    buf_clear(&sql);
+}
+
+static void removed(void *arg, const struct error *error)
+{
+    struct exam *exam = arg;
+    exam_next(exam, finding_status(exam->finding) == DOCTOR_FAILED ? NULL : error);
+}
+
+static void written(void *arg, const struct error *error)
+{
+    struct exam *exam = arg;
+    if (error && error->code == CHXA_E_CLICKHOUSE_REJECTED && exam->view_is_broken)
+        error = NULL; /* the same fault, in words about a scratch table */
+    if (error)
+        finding_fail(exam->finding, exam->coord, error);
+    if (exam->coord->halted)
+        exam_end(exam);
+    else
+        doctor_remove(&exam->request, exam->xid, removed, exam);
+}
+
+static void check_write(struct exam *exam)
+{
+    char *id = coord_op_id(exam->coord);
+    exam->xid = mem_printf("chxa-doctor:%s", id);
+    free(id);
+    doctor_write(&exam->request, exam->xid, "", written, exam);
+}
+
+/* ---- prepare and commit ---- */
+
+static void replica_loaded(void *arg, int code, struct error *error, struct replica *replica)
+{
+    if (code == 0 && replica->readonly)
+        code = error_set(error, CHXA_E_BLOCKED,
+                         "%s.%s is read-only, so a commit would wait: see system.replicas, and "
+                         "ClickHouse's connection to ZooKeeper",
+                         replica->database, replica->table);
+    replica_free(replica);
+    exam_next(arg, code ? error : NULL);
+}
+
+static void check_replica(struct exam *exam)
+{
+    struct coord *coord = exam->coord;
+    const struct ch_table *table = &exam->graph->tables[exam->filled];
+    if (table->replicated)
+        replica_load(coord->client, &coord->caps, table->database, table->table,
+                     coord->config->clickhouse_timeout_ms, replica_loaded, exam);
+    else
+        exam_next(exam, NULL);
+}
+
+static void size_known(void *arg, int code, struct error *error)
+{
+    exam_next(arg, code ? error : NULL);
+}
+
+static void check_size(struct exam *exam)
+{
+    struct coord *coord = exam->coord;
+    struct table_size *size = table_size_new(&coord->caps, &exam->graph->tables[exam->filled]);
+    if (size)
+        table_size_check(size, coord->client, coord->config->clickhouse_timeout_ms, size_known,
+                         exam);
+    else
+        exam_next(exam, NULL);
+}
+
+static void room_known(void *arg, int code, struct error *error, uint64_t delay_ms)
+{
+    struct exam *exam = arg;
+    const struct ch_table *table = &exam->graph->tables[exam->filled];
+    if (code == 0 && delay_ms)
+        finding_set(exam->finding, DOCTOR_WARNING,
+                    "writable, but slowed down: merges are behind in %s.%s", table->database,
+                    table->table);
+    exam_next(exam, code ? error : NULL);
+}
+
+static void check_room(struct exam *exam)
+{
+    struct coord *coord = exam->coord;
+    if (coord->rooms == NULL)
+        coord->rooms = table_rooms_new();
+    if (table_room_check(coord->rooms, coord->client, &coord->caps,
+                         &exam->graph->tables[exam->filled], 1,
+                         coord->config->clickhouse_timeout_ms, room_known, exam))
+        exam_next(exam, NULL);
+}
+
+/* ---- shards ---- */
+
+static void shards_checked(void *arg)
+{
+    struct exam *exam = arg;
+    const json_t *shards = json_object_get(exam->finding, "shards"), *shard;
+    size_t i, n_failed = 0, n_warned = 0;
+    json_array_foreach (shards, i, shard) {
+        n_failed += finding_status(shard) == DOCTOR_FAILED;
+        n_warned += finding_status(shard) == DOCTOR_WARNING;
+    }
+    if (n_failed && finding_status(exam->finding) != DOCTOR_FAILED)
+        finding_set(exam->finding, DOCTOR_FAILED, "not writable on %zu of %zu shards", n_failed,
+                    json_array_size(shards));
+    else if (n_warned)
+        finding_set(exam->finding, DOCTOR_WARNING, "writable, but see its shards");
+    exam_next(exam, NULL);
+}
+
+static void check_shards(struct exam *exam)
+{
+    json_t *shards = json_array();
+    if (exam->request.hop < HOPS_MAX &&
+        doctor_shards(&exam->request, exam->graph, shards, shards_checked, exam)) {
+        json_object_set_new(exam->finding, "shards", shards);
+        return;
+    }
+    json_decref(shards);
+    exam_next(exam, NULL);
+}

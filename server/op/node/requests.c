@@ -1,0 +1,756 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Requests: queues them per transaction and applies the state table to them.
+ *
+ * A request becomes a waiter on its transaction, and txn_pump schedules that transaction. On the
+ * next turn, answer_waiter takes each waiter in order: it answers, starts an operation, or leaves
+ * the waiter queued. So no callback runs inside the call that started it. Requests keep their order
+ * of arrival, except for reads and for a rollback that overtakes an undecided operation.
+ */
+#include "op/shards/branch.h"
+#include "op/txn/promise.h"
+#include "op/txn/set_back.h"
+#include "op/txn/stated.h"
+#include "op/txn/txn.h"
+#include "op/write/batch.h"
+#include "store/store_settle.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/metrics.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- answers ---- */
+
+static void waiter_closed(uv_handle_t *handle)
+{
+    struct waiter *waiter = handle->data;
+    chxa_record_clear(&waiter->begin);
+    free(waiter->meta);
+    json_decref(waiter->keep);
+    json_decref(waiter->stated.names);
+    free(waiter->given_reason);
+    access_release(waiter->caller);
+    free(waiter);
+}
+
+static void waiter_answer(struct waiter *waiter, struct coord_reply *reply)
+{
+    TAILQ_REMOVE(&waiter->txn->waiters, waiter, link);
+    if (reply->code)
+        metrics_error(reply->code);
+    if (!waiter->told)
+        waiter->done(waiter->arg, reply);
+    uv_close((uv_handle_t *)&waiter->timer, waiter_closed);
+}
+
+static void waiter_answer_error(struct waiter *waiter, int code, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+static void waiter_answer_error(struct waiter *waiter, int code, const char *format, ...)
+{
+    struct txn *txn = waiter->txn;
+    va_list args;
+    va_start(args, format);
+    char *message = mem_vprintf(format, args);
+    va_end(args);
+    struct error error = {code, message};
+    struct coord_reply reply = {
+        .code = code,
+        .error = &error,
+        .record = txn->loaded && txn->record.state != CHXA_UNKNOWN ? &txn->record : NULL,
+    };
+    waiter_answer(waiter, &reply);
+    error_clear(&error);
+}
+
+/* True if an identical request got 202 and is still queued. */
+static bool is_repeated(const struct waiter *waiter)
+{
+    const struct waiter *other;
+    TAILQ_FOREACH (other, &waiter->txn->waiters, link)
+        if (other->told && other->event == waiter->event && other->resolve == waiter->resolve &&
+            other->role == waiter->role)
+            return true;
+    return false;
+}
+
+static void overtake(struct waiter *waiter);
+
+static void waiter_answer_record(struct waiter *waiter, bool replay, bool pending)
+{
+    struct txn *txn = waiter->txn;
+    struct chxa_record shown = txn->record; /* a copy: a worker may be reading the original */
+    struct coord_reply reply = {.record = &shown, .replay = replay, .pending = pending};
+    bool in_line = pending && !waiter->started && !waiter->joined;
+    shown.reason = txn_reason(txn);
+    txn->promised = txn->promised || (pending && !in_line && txn->op);
+    if (in_line && !is_repeated(waiter)) {
+        /* It is queued behind another operation. A 202 is a promise, so it stays queued. */
+        waiter->done(waiter->arg, &reply);
+        waiter->told = true;
+        overtake(waiter); /* now: the next turn may be too late */
+    } else {
+        waiter_answer(waiter, &reply);
+    }
+    free(shown.reason);
+}
+
+/* Includes dry runs. */
+static bool wants_convert(const struct waiter *waiter)
+{
+    return waiter->resolve == COORD_RESOLVE_CONVERT || waiter->resolve == COORD_RESOLVE_TRY;
+}
+
+static void answer_error_to(struct txn *txn, enum txn_event event, bool converts,
+                            const struct error *error)
+{
+    struct waiter *waiter, *next;
+    for (waiter = TAILQ_FIRST(&txn->waiters); waiter; waiter = next) {
+        next = TAILQ_NEXT(waiter, link);
+        bool of_convert = txn->convert && wants_convert(waiter);
+        bool comes_later = txn->discard_asked && waiter->resolve == COORD_RESOLVE_DISCARD;
+        bool is_heard = waiter->started || waiter->joined; /* the others have not had their turn */
+        if (waiter->event == event && !waiter->read_only && of_convert == converts &&
+            !comes_later && is_heard)
+            waiter_answer_error(waiter, error->code, "%s", error_message(error));
+    }
+}
+
+void txn_answer_error(struct txn *txn, enum txn_event event, const struct error *error)
+{
+    answer_error_to(txn, event, false, error);
+}
+
+void txn_answer_not_converted(struct txn *txn, const struct error *error)
+{
+    answer_error_to(txn, TXN_COMMIT, true, error);
+}
+
+void txn_answer_tried(struct txn *txn)
+{
+    struct waiter *waiter, *next;
+    for (waiter = TAILQ_FIRST(&txn->waiters); waiter; waiter = next) {
+        next = TAILQ_NEXT(waiter, link);
+        if (waiter->resolve == COORD_RESOLVE_TRY && waiter->joined)
+            waiter_answer_record(waiter, false, false);
+    }
+}
+
+static void refuse(struct waiter *waiter, struct txn_cell cell)
+{
+    struct txn *txn = waiter->txn;
+    char *state = txn_state_text(txn);
+    if (cell.error == CHXA_E_TXN_NOT_FOUND)
+        waiter_answer_error(waiter, cell.error, "transaction %s does not exist", txn_xid(txn));
+    else
+        waiter_answer_error(waiter, cell.error, "%s is not possible: transaction %s is %s%s",
+                            txn_event_name(waiter->event), txn_xid(txn), state,
+                            waiter->event == TXN_BEGIN ? "; use a new id for new rows" : "");
+    free(state);
+}
+
+/* Checks for lost writes up front, so that even a request that does not wait gets the error. */
+static bool refuse_lost(struct waiter *waiter)
+{
+    struct txn *txn = waiter->txn;
+    struct error lost = {0};
+    bool promises = waiter->event == TXN_PREPARE || waiter->event == TXN_COMMIT;
+    if (!promises || txn->record.state != CHXA_INITIALIZED || batch_check(txn, &lost) == 0)
+        return false;
+    waiter_answer_error(waiter, lost.code, "%s", error_message(&lost));
+    error_clear(&lost);
+    return true;
+}
+
+static void start_operation(struct waiter *waiter)
+{
+    struct txn *txn = waiter->txn;
+    waiter->started = true;
+    txn->promised = waiter->told; /* it got 202 while queued */
+    mem_replace(&txn->given_reason, waiter->given_reason);
+    txn_set_ender(txn, waiter->caller);
+    txn->new_quorum = waiter->quorum;
+    json_decref(txn->named);
+    txn->named = json_incref(waiter->stated.names);
+    if (waiter->event != TXN_BEGIN)
+        mem_replace(&txn->new_meta, waiter->meta);
+    switch (waiter->event) {
+    case TXN_BEGIN:
+        if (txn->coord->n_txns > txn->coord->config->transactions_max) {
+            waiter_answer_error(waiter, CHXA_E_BUSY,
+                                "the node has %zu open transactions (transactions_max)",
+                                txn->coord->n_txns - 1);
+            txn->loaded = false; /* a begin skips the read; the next waiter needs it */
+            txn_pump(txn);
+        } else {
+            begin_start(txn, waiter);
+        }
+        break;
+    case TXN_PREPARE:
+        if (waiter->keep) {
+            json_decref(txn->keep);
+            txn->keep = json_incref(waiter->keep);
+        }
+        if (waiter->role == WAITER_CHECKS)
+            commit_start_check(txn);
+        else if (waiter->role == WAITER_TRIES)
+            convert_start_trial(txn);
+        else
+            prepare_start(txn, false);
+        break;
+    case TXN_COMMIT:
+        if (txn->record.state == CHXA_INITIALIZED)
+            prepare_start(txn, true);
+        else
+            commit_start(txn, false);
+        break;
+    case TXN_ROLLBACK:
+        rollback_start(txn, NULL);
+        break;
+    default:
+        abort();
+    }
+}
+
+/* Refuses requests for another node's open transaction. Finished ones never change, so any node can
+ * answer for them. */
+static bool answer_foreign(struct waiter *waiter)
+{
+    struct txn *txn = waiter->txn;
+    if (txn->record.state == CHXA_UNKNOWN || txn_is_ours(txn) || waiter->event == TXN_BEGIN ||
+        chxa_state_kind(txn->record.state) == CHXA_KIND_FINAL)
+        return false;
+    waiter_answer_error(waiter, CHXA_E_NOT_OWNER, "transaction %s is owned by node %s at %s",
+                        txn_xid(txn), txn->record.owner, txn->record.owner_url);
+    return true;
+}
+
+static void forgotten(void *arg, const struct store_result *result)
+{
+    struct waiter *waiter = arg;
+    struct txn *txn = waiter->txn;
+    if (result->code == 0) {
+        log_info("transaction forgotten", "xid=%s", txn_xid(txn));
+        waiter_answer_record(waiter, false, false);
+    } else {
+        waiter_answer_error(waiter, result->code, "%s", chxa_error_text(result->code));
+    }
+    txn->stale = true;
+    txn_pump(txn);
+}
+
+static void remove_record(void *arg, int code, const struct error *error)
+{
+    struct waiter *waiter = arg;
+    struct txn *txn = waiter->txn;
+    if (code) {
+        waiter_answer_error(waiter, code, "transaction %s cannot be forgotten yet: %s",
+                            txn_xid(txn), error_message(error));
+        txn_pump(txn);
+        return;
+    }
+    store_settle_remove(txn->coord->store, txn_xid(txn), waiter->begin.version,
+                        clock_monotonic_ms() + txn->coord->config->store_timeout_ms, forgotten,
+                        waiter);
+}
+
+static void answer_forget(struct waiter *waiter)
+{
+    struct txn *txn = waiter->txn;
+    if (chxa_state_kind(txn->record.state) != CHXA_KIND_FINAL) {
+        waiter_answer_error(waiter, CHXA_E_WRONG_STATE,
+                            "only a finished transaction can be forgotten: %s is %s", txn_xid(txn),
+                            chxa_state_name(txn->record.state));
+        return;
+    }
+    waiter->started = true;
+    waiter->begin.version = txn->record.version;
+    if (!branch_may_hold(txn->coord, &txn->record, remove_record, waiter))
+        remove_record(waiter, 0, NULL);
+}
+
+/* The removal was sent to the store. Only `forgotten` may answer this waiter. */
+static bool is_being_forgotten(const struct waiter *waiter)
+{
+    return waiter->forget && waiter->started;
+}
+
+static void answer_read(struct waiter *waiter)
+{
+    struct txn *txn = waiter->txn;
+    if (is_being_forgotten(waiter))
+        return;
+    if (txn->record.state == CHXA_UNKNOWN)
+        waiter_answer_error(waiter, CHXA_E_TXN_NOT_FOUND, "transaction %s does not exist",
+                            txn_xid(txn));
+    else if (waiter->forget)
+        answer_forget(waiter);
+    else
+        waiter_answer_record(waiter, false, false);
+}
+
+/* A repeated begin is a replay only if it comes from the same writer. */
+static bool refuse_other_writer(struct waiter *waiter)
+{
+    const struct txn *txn = waiter->txn;
+    const struct chxa_record *record = &txn->record, *asked = &waiter->begin;
+    const char *has = record->sink ? record->sink : "";
+    bool same_sink = strcmp(asked->sink ? asked->sink : "", has) == 0;
+    if (same_sink && (record->sink == NULL || asked->sink_epoch == record->sink_epoch))
+        return false;
+    if (same_sink && asked->sink_epoch < record->sink_epoch)
+        waiter_answer_error(waiter, CHXA_E_FENCED,
+                            "transaction %s was begun by epoch %llu of sink %s", txn_xid(txn),
+                            (unsigned long long)record->sink_epoch, has);
+    else
+        waiter_answer_error(waiter, CHXA_E_WRONG_STATE,
+                            "begin is not possible: transaction %s was begun by %s%s, epoch %llu",
+                            txn_xid(txn), record->sink ? "sink " : "a writer without a sink", has,
+                            (unsigned long long)record->sink_epoch);
+    return true;
+}
+
+/* A repeated begin changes nothing, so it must not seem to grant a larger quorum. */
+static bool refuse_other_quorum(struct waiter *waiter)
+{
+    const struct txn *txn = waiter->txn;
+    if (waiter->begin.quorum <= 1 || waiter->begin.quorum <= txn->record.quorum)
+        return false;
+    waiter_answer_error(waiter, CHXA_E_WRONG_STATE,
+                        "begin is not possible: transaction %s was begun with quorum %llu",
+                        txn_xid(txn), (unsigned long long)txn->record.quorum);
+    return true;
+}
+
+static void answer_waive(struct waiter *waiter)
+{
+    struct txn *txn = waiter->txn;
+    bool has_branches = txn->record.branches && txn->record.state == CHXA_COMMITTING && txn->op;
+    if (txn->quorum_wait == NULL && !has_branches) {
+        waiter_answer_error(waiter, CHXA_E_WRONG_STATE, "transaction %s does not wait for a quorum",
+                            txn_xid(txn));
+        return;
+    }
+    mem_replace(&txn->waiver, waiter->given_reason);
+    waiter->joined = true;
+    op_wake(txn->op);
+}
+
+/* Applies an operator's action to a decided or blocked commit. */
+static void answer_resolve(struct waiter *waiter)
+{
+    struct txn *txn = waiter->txn;
+    const struct chxa_record *record = &txn->record;
+    bool waits = record->state == CHXA_PREPARED && record->blocked;
+    bool discards = waiter->resolve == COORD_RESOLVE_DISCARD;
+    bool tries = waiter->resolve == COORD_RESOLVE_TRY;
+    bool converts = wants_convert(waiter) && record->converted_to == NULL;
+    if (record->state == CHXA_UNKNOWN) {
+        waiter_answer_error(waiter, CHXA_E_TXN_NOT_FOUND, "transaction %s does not exist",
+                            txn_xid(txn));
+    } else if (record->state == CHXA_COMMITTED) {
+        waiter_answer_record(waiter, true, false);
+    } else if (waiter->resolve == COORD_RESOLVE_WAIVE) {
+        answer_waive(waiter);
+    } else if (record->state != CHXA_COMMITTING && !waits) {
+        waiter_answer_error(waiter, CHXA_E_WRONG_STATE,
+                            "only a blocked commit can be resolved: transaction %s is %s",
+                            txn_xid(txn), chxa_state_name(record->state));
+    } else if ((converts || discards) && !record->blocked && !record->discarding) {
+        waiter_answer_error(waiter, CHXA_E_WRONG_STATE,
+                            "transaction %s is not blocked: there is nothing to %s", txn_xid(txn),
+                            discards ? "give up" : "convert");
+    } else if (converts && record->discarding) {
+        waiter_answer_error(
+            waiter, CHXA_E_WRONG_STATE,
+            "an operator has given up the rows of transaction %s that cannot be attached",
+            txn_xid(txn));
+    } else if (converts && txn->convert && txn->convert_tries != tries) {
+        waiter_answer_error(waiter, CHXA_E_BUSY,
+                            "another conversion of transaction %s is running, or being tried",
+                            txn_xid(txn));
+    } else {
+        if (discards && !record->discarding) {
+            txn->discard_asked = true;
+            mem_replace(&txn->given_reason, waiter->given_reason);
+            txn_set_ender(txn, waiter->caller);
+        }
+        if (waits && discards)
+            txn->decide_anyway = true;
+        waiter->joined = true;
+        if (converts && txn->convert == NULL && !txn->coord->stopping)
+            convert_start(txn, waiter->given_reason, tries);
+        else if (txn->op)
+            op_wake(txn->op);
+    }
+}
+
+/* Serves a waiter while an undecided commit is blocked. Returns true if it was handled. */
+static bool answer_beside_blocked(struct waiter *waiter)
+{
+    struct txn *txn = waiter->txn;
+    if (waiter->resolve) {
+        answer_resolve(waiter);
+    } else if (waiter->event == TXN_COMMIT) {
+        waiter->joined = true;
+        op_wake(txn->op);
+    } else {
+        return waiter->event == TXN_ROLLBACK; /* it waits until the commit has given way */
+    }
+    return true;
+}
+
+/* A rollback overtakes an undecided operation that is waiting. Once the rollback got 202, it
+ * overtakes any undecided operation: its client must never find the rows in the tables. */
+static void overtake(struct waiter *waiter)
+{
+    struct txn *txn = waiter->txn;
+    enum chxa_state state = txn->record.state;
+    if (waiter->event != TXN_ROLLBACK || waiter->started || txn->op == NULL ||
+        (state != CHXA_INITIALIZED && state != CHXA_PREPARED) ||
+        (!txn->commit_waits && !op_sleeps(txn->op) && !waiter->told))
+        return;
+    txn->give_way = true;
+    TAILQ_REMOVE(&txn->waiters, waiter, link);
+    TAILQ_INSERT_HEAD(&txn->waiters, waiter, link);
+    op_wake(txn->op);
+}
+
+/* Reading is allowed for every user. */
+static bool refuse_other_user(struct waiter *waiter)
+{
+    const struct txn *txn = waiter->txn;
+    const struct chxa_record *record = &txn->record;
+    bool looks = waiter->read_only && !waiter->forget;
+    if (looks || waiter->started || waiter->joined || record->state == CHXA_UNKNOWN ||
+        access_owns(waiter->caller, record->user))
+        return false;
+    waiter_answer_error(waiter, CHXA_E_ACCESS_DENIED, TXN_OTHER_USER, txn_xid(txn), record->user,
+                        waiter->caller->user);
+    return true;
+}
+
+/* Does not wait for the request's turn: a 202 would promise what can never be done. */
+static bool refuse_at_once(struct waiter *waiter)
+{
+    struct error error = {0};
+    if (branch_refuses(waiter, &error) == 0 && stated_check(waiter, &error) == 0 &&
+        set_back_check(waiter, &error) == 0)
+        return false;
+    waiter_answer_error(waiter, error.code, "%s", error_message(&error));
+    error_clear(&error);
+    return true;
+}
+
+/* Returns true if the following waiters may be served. */
+static bool answer_waiter(struct waiter *waiter)
+{
+    struct txn *txn = waiter->txn;
+    if (waiter->read_only) {
+        if (!txn->loaded || (txn->op && txn->record.state == CHXA_UNKNOWN))
+            return false; /* a begin has not yet learned what the store has */
+        answer_read(waiter);
+        return true;
+    }
+    if (txn->newer) {
+        waiter_answer_error(waiter, CHXA_E_INVALID_RECORD, "%s", txn->newer);
+        return true;
+    }
+    if ((waiter->role == WAITER_TRIES && txn->op && txn->op == txn->convert) ||
+        (waiter->role == WAITER_CHECKS && commit_only_checks(txn)))
+        waiter->started = true; /* its root asks again after a 202 */
+    if (waiter->joined && txn->op)
+        return true;
+    if (txn->op && txn->commit_waits && txn->record.state == CHXA_PREPARED) {
+        if (answer_beside_blocked(waiter))
+            return true;
+    } else if (txn->op) {
+        enum chxa_state_kind kind = chxa_state_kind(txn->record.state);
+        bool decided = kind == CHXA_KIND_IN_DOUBT && txn->record.state != CHXA_PREPARED;
+        if (!decided || waiter->started)
+            return decided;
+    }
+    if (answer_foreign(waiter))
+        return true;
+    if (waiter->resolve && !waiter->joined) {
+        answer_resolve(waiter);
+        return true;
+    }
+    /* The commit ended meanwhile. A dry run must not start another. */
+    if (waiter->resolve == COORD_RESOLVE_TRY) {
+        waiter_answer_record(waiter, false, false);
+        return true;
+    }
+    struct txn_cell cell = txn_next(txn->record.state, waiter->event);
+    if (waiter->event == TXN_BEGIN && cell.verdict == TXN_REPLAY && !waiter->started &&
+        (refuse_other_writer(waiter) || refuse_other_quorum(waiter)))
+        return true;
+    if ((waiter->role == WAITER_CHECKS || waiter->role == WAITER_TRIES) &&
+        cell.verdict == TXN_REPLAY && !waiter->started)
+        cell.verdict = TXN_GO;
+    switch (cell.verdict) {
+    case TXN_GO:
+        if (refuse_lost(waiter))
+            return true;
+        start_operation(waiter);
+        return txn->op == NULL && txn->loaded;
+    case TXN_REPLAY:
+        waiter_answer_record(waiter, !waiter->started, false);
+        return true;
+    case TXN_JOIN:
+        waiter->joined = true;
+        if (txn->op) /* none while the node stops */
+            op_wake(txn->op);
+        return true;
+    case TXN_REFUSE:
+        refuse(waiter, cell);
+        return true;
+    }
+    abort();
+}
+
+/* Once a waiter has to wait, only reads and unauthorized requests behind it are answered. */
+static void answer_waiters(struct txn *txn)
+{
+    struct waiter *waiter, *next;
+    bool in_line = false;
+    for (waiter = TAILQ_FIRST(&txn->waiters); waiter; waiter = next) {
+        next = TAILQ_NEXT(waiter, link);
+        if (refuse_other_user(waiter) || refuse_at_once(waiter))
+            continue;
+        overtake(waiter);
+        if (!in_line || (waiter->read_only && !waiter->forget))
+            in_line = !answer_waiter(waiter) || in_line;
+    }
+}
+
+/* Waiters that got 202 keep their turn: the sweep retries the read. */
+static void fail_waiters(struct txn *txn)
+{
+    struct waiter *waiter, *next;
+    for (waiter = TAILQ_FIRST(&txn->waiters); waiter; waiter = next) {
+        next = TAILQ_NEXT(waiter, link);
+        if (!is_being_forgotten(waiter) && !(waiter->told && txn_is_ours(txn)))
+            waiter_answer_error(waiter, txn->load_error.code, "%s",
+                                error_message(&txn->load_error));
+    }
+}
+
+static bool is_wanted_aborted(const struct txn *txn)
+{
+    const struct waiter *waiter;
+    TAILQ_FOREACH (waiter, &txn->waiters, link)
+        if (waiter->event == TXN_ROLLBACK)
+            return true;
+    return false;
+}
+
+/* Resumes a decided transaction (after a lost answer or a restart) or a blocked commit, whatever
+ * the request. Waits for recovery to finish, because the rows may still be in lost/. */
+static void resume_decided(struct txn *txn)
+{
+    if (txn->op || txn->newer || !txn_is_ours(txn) || txn->coord->stopping ||
+        !txn->coord->recovered)
+        return;
+    bool obeys = txn->obey && txn->record.state == CHXA_COMMITTED;
+    txn->obey = false;
+    if (txn->record.state == CHXA_COMMITTING || obeys)
+        commit_start(txn, true);
+    else if (txn->record.state == CHXA_PREPARED && txn->record.blocked && !is_wanted_aborted(txn))
+        commit_start(txn, false);
+    else if (txn->record.state == CHXA_ABORTING)
+        rollback_start(txn, NULL);
+}
+
+/* Our open transactions stay in memory. All others are freed when idle. */
+static void txn_drop_if_idle(struct txn *txn)
+{
+    if (txn->op || txn->convert || txn->promise || txn->loading || txn->writes_in_flight ||
+        txn->obey || !TAILQ_EMPTY(&txn->waiters))
+        return;
+    if (txn_is_open(txn) && txn_is_ours(txn))
+        return;
+    struct coord *coord = txn->coord;
+    bool ended_elsewhere = txn->ended_elsewhere;
+    txn_free(txn);
+    if (ended_elsewhere)
+        recover_again(coord);
+}
+
+static void pump_one(struct txn *txn)
+{
+    if (txn->load_error.code) {
+        fail_waiters(txn);
+        error_clear(&txn->load_error);
+        txn_drop_if_idle(txn);
+        return;
+    }
+    bool fresh = txn->loaded && !(txn->stale && txn->op == NULL && txn->writes_in_flight == 0);
+    if (txn->loading)
+        return;
+    if (!fresh) {
+        if (!TAILQ_EMPTY(&txn->waiters) || (txn_is_open(txn) && txn_is_ours(txn)))
+            txn_load(txn);
+        else
+            txn_drop_if_idle(txn);
+        return;
+    }
+    resume_decided(txn);
+    answer_waiters(txn);
+    txn_drop_if_idle(txn);
+}
+
+static void pump_fired(uv_timer_t *timer)
+{
+    struct coord *coord = timer->data;
+    if (coord->halted)
+        return;
+    TAILQ_HEAD(, txn) now;
+    TAILQ_INIT(&now);
+    TAILQ_CONCAT(&now, &coord->pumps, pump_link);
+    struct txn *txn;
+    while ((txn = TAILQ_FIRST(&now)) != NULL) {
+        TAILQ_REMOVE(&now, txn, pump_link);
+        txn->pumping = false;
+        pump_one(txn);
+    }
+}
+
+void txn_pump(struct txn *txn)
+{
+    if (txn->pumping)
+        return;
+    struct coord *coord = txn->coord;
+    txn->pumping = true;
+    TAILQ_INSERT_TAIL(&coord->pumps, txn, pump_link);
+    if (!uv_is_active((uv_handle_t *)&coord->pump_timer))
+        uv_timer_start(&coord->pump_timer, pump_fired, 0, 0);
+}
+
+#define OVERDUE_POLL_MS 10u
+
+/* wait_ms has passed. It only limits the wait for the operation. There is no true answer yet while
+ * the record is being read (that has its own deadline), before the waiter was examined, or for a
+ * rollback while a commit decision is being stored. */
+static void waiter_timed_out(uv_timer_t *timer)
+{
+    struct waiter *waiter = timer->data;
+    struct txn *txn = waiter->txn;
+    bool too_late = waiter->event == TXN_ROLLBACK && txn->deciding;
+    if (txn->loading || !txn->loaded || txn->pumping || too_late) {
+        uv_timer_start(timer, waiter_timed_out, OVERDUE_POLL_MS, 0);
+        return;
+    }
+    if (waiter->role != WAITER_OBEYS && promise_is_pending(waiter)) /* the root has that request */
+        return;
+    if (waiter->unpromised)
+        waiter_answer_error(waiter, CHXA_E_STORE_UNKNOWN,
+                            "the request is not done yet, and cannot be noted on the disk: send it "
+                            "again");
+    else if (txn->record.state != CHXA_UNKNOWN)
+        waiter_answer_record(waiter, false, true);
+    else
+        waiter_answer_error(waiter, CHXA_E_STORE_UNAVAILABLE,
+                            "the store did not answer within wait_ms");
+    txn_pump(txn);
+}
+
+void txn_hurry(struct waiter *waiter)
+{
+    uv_timer_start(&waiter->timer, waiter_timed_out, 0, 0);
+}
+
+static struct waiter *waiter_add(struct coord *coord, struct access_caller *caller, const char *xid,
+                                 enum txn_event event, coord_cb *done, void *arg)
+{
+    struct txn *txn = txn_ensure(coord, xid);
+    struct waiter *waiter = mem_alloc(sizeof *waiter);
+    waiter->txn = txn;
+    waiter->event = event;
+    waiter->caller = access_hold(caller);
+    waiter->done = done;
+    waiter->arg = arg;
+    uv_timer_init(coord->loop, &waiter->timer);
+    waiter->timer.data = waiter;
+    TAILQ_INSERT_TAIL(&txn->waiters, waiter, link);
+    txn_pump(txn);
+    return waiter;
+}
+
+void coord_begin(struct coord *coord, const char *xid, const struct coord_begin *params,
+                 coord_cb *done, void *arg)
+{
+    const struct access_caller *caller = params->caller;
+    struct waiter *waiter = waiter_add(coord, params->caller, xid, TXN_BEGIN, done, arg);
+    waiter->txn->touched_ms = clock_monotonic_ms(); /* coord_get does not reset the idle time */
+    waiter->begin = (struct chxa_record){
+        .user = mem_strdup(caller ? caller->signature : params->user),
+        .address = mem_strdup(caller && *caller->address ? caller->address : NULL),
+        .timeout_ms = params->timeout_ms,
+        .sink = mem_strdup(params->sink),
+        .sink_epoch = params->epoch,
+        .meta = mem_strdup(params->meta),
+        .batch = params->batch,
+        .checkpointed = params->checkpointed,
+        .quorum = params->quorum,
+        .token = mem_strdup(params->token),
+        .parent = mem_strdup(params->parent),
+        .parent_owner = mem_strdup(params->parent_owner),
+    };
+    /* A begin skips the read: if the xid exists, the create returns its record. */
+    struct txn *txn = waiter->txn;
+    if (!txn->loaded && !txn->loading && TAILQ_FIRST(&txn->waiters) == waiter)
+        txn->loaded = true;
+}
+
+struct waiter *txn_request(struct coord *coord, struct access_caller *caller, const char *xid,
+                           enum txn_event event, const char *reason, const char *meta,
+                           uint64_t wait_ms, coord_cb *done, void *arg)
+{
+    struct waiter *waiter = waiter_add(coord, caller, xid, event, done, arg);
+    waiter->given_reason = mem_strdup(reason);
+    waiter->meta = mem_strdup(meta);
+    waiter->txn->touched_ms = clock_monotonic_ms();
+    uv_timer_start(&waiter->timer, waiter_timed_out, wait_ms, 0);
+    return waiter;
+}
+
+void coord_finish(struct coord *coord, struct access_caller *caller, const char *xid,
+                  enum txn_event event, const char *reason, const char *meta, uint64_t wait_ms,
+                  coord_cb *done, void *arg)
+{
+    txn_request(coord, caller, xid, event, reason, meta, wait_ms, done, arg);
+}
+
+void coord_prepare(struct coord *coord, struct access_caller *caller, const char *xid,
+                   struct coord_stated stated, const char *meta, uint64_t wait_ms, coord_cb *done,
+                   void *arg)
+{
+    json_incref(stated.names);
+    txn_request(coord, caller, xid, TXN_PREPARE, NULL, meta, wait_ms, done, arg)->stated = stated;
+}
+
+void coord_resolve(struct coord *coord, struct access_caller *caller, const char *xid,
+                   enum coord_resolve action, const char *reason, uint64_t wait_ms, coord_cb *done,
+                   void *arg)
+{
+    struct waiter *waiter = waiter_add(coord, caller, xid, TXN_COMMIT, done, arg);
+    waiter->resolve = action;
+    waiter->given_reason = mem_strdup(reason);
+    uv_timer_start(&waiter->timer, waiter_timed_out, wait_ms, 0);
+}
+
+void coord_get(struct coord *coord, const char *xid, coord_cb *done, void *arg)
+{
+    waiter_add(coord, NULL, xid, TXN_BEGIN, done, arg)->read_only = true;
+}
+
+void coord_forget(struct coord *coord, struct access_caller *caller, const char *xid,
+                  coord_cb *done, void *arg)
+{
+    struct waiter *waiter = waiter_add(coord, caller, xid, TXN_BEGIN, done, arg);
+    waiter->read_only = waiter->forget = true;
+}

@@ -1,0 +1,802 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Convert: unblocks a commit whose table was altered after the rows were staged.
+ *
+ * The staged parts are attached to a temporary table with the old schema. An ordinary INSERT copies
+ * them into a second transaction, <xid>:converted, which is then prepared. Finally, one change to
+ * the blocked transaction's record says that the second transaction replaces those parts. The
+ * commit waits in "quiet" while txn->convert is set, so it attaches none of them meanwhile.
+ *
+ * A SELECT reads parts in any order. If the engine's merges go by the order of the rows, the parts
+ * are therefore copied in rounds, each with at most one part of a partition.
+ *
+ * After a crash      recovery finds
+ *   before "record"  the commit still blocked. <xid>:converted may be Initialized, and times out;
+ *                    or Prepared, and the next convert rolls it back. The temporary tables are
+ *                    scratch tables, which are dropped at startup.
+ *   after "record"   a commit that can continue. It never attaches the converted parts, even if the
+ *                    table is altered back. It commits <xid>:converted before it records Committed
+ *                    (commit_follow in commit_blocked.c).
+ *
+ * A dry run jumps from the last "drop" to "undo". It prepares and records nothing, so a crash is
+ * the same as one before "record". A prepared branch makes one for its root (branch_convert.h). No
+ * commit runs on it then, so the dry run is its exclusive operation.
+ */
+#include "op/commit/commit_private.h"
+#include "op/commit/quorum.h"
+#include "op/repair/branch_convert.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/record_branch.h"
+#include "proto/text.h"
+#include "sql/sql.h"
+#include "tables/table_convert.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define HOLD_POLL_MS 20u
+#define END_WAIT_MS  60000u
+
+struct convert {
+    struct op op;
+    char *other; /* <xid>:converted */
+    char *reason;
+    const struct chxa_target **targets;
+    size_t n_targets, at;
+    struct ch_table now;     /* current definition of the target at `at` */
+    struct chxa_part *parts; /* its parts, shallow; after "look", only the unattached ones */
+    size_t n_parts, next_part;
+    size_t first, end;  /* the parts of this round */
+    uint64_t rows;      /* their rows */
+    char **table_paths; /* by root: the target's, then the old table's */
+    size_t n_paths;
+    char *name; /* the temporary table with the old schema, or NULL */
+    char *columns;
+    struct coord_write *write;
+    uint64_t *numbers; /* numbers of all converted parts */
+    size_t n_numbers;
+    struct error failure; /* if set: undo, then report it */
+    bool tries;           /* dry run: always undo */
+    struct branch_trial trial;
+};
+
+static op_step_run convert_hold, convert_branches, convert_clean, convert_forget, convert_begin,
+    convert_target, convert_look, convert_create, convert_path, convert_fill, convert_attach,
+    convert_count, convert_write, convert_drop, convert_prepare, convert_record, convert_undo;
+
+static const struct op_step convert_steps[] = {
+    {"hold", convert_hold},         /* wait until the commit sleeps, with its parts staged */
+    {"branches", convert_branches}, /* (an undecided root: see that its branches can follow) */
+    {"clean", convert_clean},       /* roll back <xid>:converted from an earlier attempt */
+    {"forget", convert_forget},     /* remove its record */
+    {"begin", convert_begin},       /* begin <xid>:converted */
+    {"target", convert_target},   /* find the next table that its parts do not fit, or "prepare" */
+    {"look", convert_look},       /* find its staged parts */
+    {"create", convert_create},   /* create a temporary table with the old schema */
+    {"path", convert_path},       /* look up that table's folders */
+    {"fill", convert_fill},       /* link the parts into its detached/ */
+    {"attach", convert_attach},   /* ALTER TABLE … ATTACH PART … */
+    {"count", convert_count},     /* check that it has all rows */
+    {"write", convert_write},     /* INSERT INTO the target SELECT … FROM it */
+    {"drop", convert_drop},       /* drop it; back to "create", or to "target" */
+    {"prepare", convert_prepare}, /* prepare <xid>:converted */
+    {"record", convert_record},   /* decide: record that it replaces these parts */
+    {"undo", convert_undo},       /* after a failure or a dry run: roll it back */
+};
+
+OP_KIND(convert);
+
+void convert_start(struct txn *txn, const char *reason, bool tries)
+{
+    struct convert *convert = mem_alloc(sizeof *convert);
+    convert->other = mem_printf("%s" CHXA_TAIL_CONVERTED, txn_xid(txn));
+    convert->reason = mem_strdup(reason);
+    convert->tries = txn->convert_tries = tries;
+    txn->convert = &convert->op;
+    op_start(&convert->op, &convert_kind, txn->coord, txn, NULL);
+}
+
+void convert_start_trial(struct txn *txn)
+{
+    convert_start(txn, NULL, true);
+    txn->op = txn->convert;
+}
+
+/* Keeps the first failure, and starts to undo the conversion. */
+static void convert_failed(struct convert *convert, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+static void convert_failed(struct convert *convert, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    char *message = mem_vprintf(format, args);
+    va_end(args);
+    if (convert->failure.code == 0)
+        error_set(&convert->failure, CHXA_E_BLOCKED, "cannot convert the staged rows: %s", message);
+    free(message);
+    op_goto(&convert->op, convert_drop);
+}
+
+/* A rollback requested before the decision wins. Returns true if that failed the conversion. */
+static bool gives_way(struct convert *convert)
+{
+    const struct txn *txn = convert->op.txn;
+    if (!txn->give_way || txn->record.state != CHXA_PREPARED)
+        return false;
+    convert_failed(convert, "a rollback was asked for");
+    return true;
+}
+
+/* Call before using the pool or starting new work. Returns true if it failed the conversion. */
+static bool is_stopping(struct convert *convert)
+{
+    if (gives_way(convert))
+        return true;
+    if (!convert->op.coord->stopping)
+        return false;
+    convert_failed(convert, "the node is stopping");
+    return true;
+}
+
+/* ---- hold ---- */
+
+/* True if the blocked commit is in commit_quiet, where it stays while txn->convert is set. */
+static bool commit_sleeps(const struct txn *txn)
+{
+    const struct op *commit = txn->op;
+    return txn->record.blocked && op_sleeps(commit) &&
+           commit->kind->steps[commit->at].run == commit_quiet;
+}
+
+static void convert_hold(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    struct txn *txn = op->txn;
+    if (txn->op == NULL)
+        op_end(op, 0); /* the commit ended meanwhile */
+    else if (txn->record.converted_to)
+        op_end(op, 0); /* already converted */
+    else if (strlen(convert->other) > CHXA_XID_BYTES_MAX)
+        convert_failed(convert, "the transaction id is too long: the converted rows need one that "
+                                "is longer by \"" CHXA_TAIL_CONVERTED "\"");
+    else if (txn->op != op && !commit_sleeps(txn))
+        op_retry(op, NULL, HOLD_POLL_MS);
+    else if (txn->record.branches && txn->record.state == CHXA_PREPARED)
+        op_next(op);
+    else
+        op_goto(op, convert_clean);
+}
+
+static void convert_branches(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    struct error error = {0};
+    if (is_stopping(convert) || branch_trial_runs(&convert->trial, op, &error))
+        return;
+    if (error.code)
+        convert_failed(convert, "%s", error_message(&error));
+    else
+        op_next(op);
+    error_clear(&error);
+}
+
+/* True if a root goes on without parts of its own, so that its branches are converted. */
+static bool is_for_branches(const struct convert *convert)
+{
+    const struct chxa_record *record = &convert->op.txn->record;
+    return convert->trial.needed ||
+           (record->branches && record->state == CHXA_COMMITTING && !convert->tries);
+}
+
+/* ---- the other transaction ---- */
+
+static void other_gone(void *arg, const struct coord_reply *reply)
+{
+    struct convert *convert = arg;
+    if (reply->code == 0 && !reply->pending)
+        op_next(&convert->op);
+    else if (reply->code == CHXA_E_TXN_NOT_FOUND)
+        op_next(&convert->op);
+    else
+        convert_failed(convert, "transaction %s of an earlier conversion has not ended: %s",
+                       convert->other,
+                       reply->code ? error_message(reply->error) : "it is being rolled back");
+}
+
+static void convert_clean(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    coord_finish(op->coord, NULL, convert->other, TXN_ROLLBACK, "the rows are converted again",
+                 NULL, END_WAIT_MS, other_gone, convert);
+    op_sent(op);
+}
+
+static void convert_forget(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    coord_forget(op->coord, NULL, convert->other, other_gone, convert);
+    op_sent(op);
+}
+
+static void other_begun(void *arg, const struct coord_reply *reply)
+{
+    struct convert *convert = arg;
+    if (reply->code)
+        convert_failed(convert, "%s", error_message(reply->error));
+    else
+        op_next(&convert->op);
+}
+
+static void convert_begin(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    if (is_stopping(convert))
+        return;
+    char *meta = mem_printf("{\"converts\": \"%s\"}", op->xid);
+    coord_begin(op->coord, convert->other,
+                &(struct coord_begin){.meta = meta, .user = op->txn->record.user}, other_begun,
+                convert);
+    op_sent(op);
+    free(meta);
+}
+
+/* ---- target, look ---- */
+
+static void paths_clear(struct convert *convert)
+{
+    mem_free_texts(convert->table_paths, convert->n_paths);
+    convert->table_paths = NULL;
+}
+
+static void target_clear(struct convert *convert)
+{
+    paths_clear(convert);
+    free(convert->parts);
+    free(convert->columns);
+    ch_table_clear(&convert->now);
+    convert->now = (struct ch_table){0};
+    convert->parts = NULL;
+    convert->columns = NULL;
+    convert->n_parts = convert->first = convert->end = 0;
+}
+
+/* Returns true if it failed the conversion: the shard's servers would get a row twice, or not all. */
+static bool is_misplaced(struct convert *convert, const struct chxa_target *target)
+{
+    const struct chxa_record *record = &convert->op.txn->record;
+    bool has_shares = false;
+    char *why = NULL;
+    for (size_t i = 0; i < record->n_writes; i++)
+        has_shares |= target_equal(&record->writes[i].target, target) &&
+                      chxa_is_share(record, record->writes[i].write_id);
+    for (size_t i = 0; has_shares && why == NULL && i < record->n_writes; i++) {
+        const struct chxa_target *staged = &record->writes[i].target;
+        if (staged->schema && target_equal(staged, target))
+            why = table_schema_misplaced(staged->schema, &convert->now);
+    }
+    if (why == NULL)
+        return false;
+    convert_failed(convert, "%s.%s: %s", target->database, target->table, why);
+    free(why);
+    return true;
+}
+
+static void target_loaded(void *arg, int code, struct error *error, struct ch_table *table)
+{
+    struct convert *convert = arg;
+    struct op *op = &convert->op;
+    const struct chxa_target *target = convert->targets[convert->at];
+    if (code) {
+        convert_failed(convert, "%s", error_message(error));
+        return;
+    }
+    struct error why = {0};
+    if (txn_check_schema(op->txn, target, table, &why) == 0) {
+        convert->at++; /* its parts can be attached as they are */
+        op_goto(op, convert_target);
+        return;
+    }
+    error_clear(&why);
+    convert->now = *table;
+    *table = (struct ch_table){0};
+    convert->table_paths = table_paths_by_root(&convert->now, target);
+    convert->n_paths = target->n_roots;
+    for (size_t i = 0; i < convert->n_parts; i++)
+        if (convert->table_paths[convert->parts[i].disk] == NULL) {
+            convert_failed(convert, "%s.%s is no longer on the disk at %s", target->database,
+                           target->table, target->roots[convert->parts[i].disk]);
+            return;
+        }
+    op_next(op);
+}
+
+static void convert_target(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    if (is_stopping(convert))
+        return;
+    target_clear(convert);
+    if (convert->targets == NULL)
+        convert->targets = txn_targets(op->txn, &convert->n_targets);
+    if (convert->at < convert->n_targets) {
+        const struct chxa_target *target = convert->targets[convert->at];
+        convert->parts = record_parts(&op->txn->record, target, &convert->n_parts);
+        if (convert->n_parts == 0) { /* nothing to convert: the table need not even exist */
+            convert->at++;
+            op_goto(op, convert_target);
+            return;
+        }
+        table_cache_load(op->coord->tables, &op->coord->caps, TABLE_ANEW, target->database,
+                         target->table, target->schema, op->coord->config->clickhouse_timeout_ms,
+                         target_loaded, convert);
+    } else if (convert->n_numbers == 0 && !is_for_branches(convert)) {
+        convert_failed(convert, "the staged rows fit their tables: there is nothing to convert");
+    } else {
+        op_goto(op, convert->tries ? convert_undo : convert_prepare);
+    }
+}
+
+/* Keeps the unattached parts, which must all be staged. */
+static void look_work(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    const struct chxa_target *target = convert->targets[convert->at];
+    struct part_place *places = mem_array(convert->n_parts, sizeof *places);
+    op->work_code =
+        part_places_read(op->xid, convert->parts, convert->n_parts, convert->table_paths,
+                         target->roots, target->n_roots, places, &op->work_error);
+    size_t n = 0;
+    for (size_t i = 0; op->work_code == 0 && i < convert->n_parts; i++) {
+        enum part_todo todo = part_todo(&places[i]);
+        if (places[i].active || todo == PART_DONE)
+            continue;
+        if (todo == PART_DOUBTED || (places[i].untold && op->txn->record.state != CHXA_PREPARED))
+            op->work_code =
+                error_set(&op->work_error, CHXA_E_BLOCKED,
+                          "it is not known yet whether part %s is in the table: see the "
+                          "transaction's reason",
+                          convert->parts[i].name);
+        else if (!places[i].staged)
+            op->work_code =
+                error_set(&op->work_error, CHXA_E_BLOCKED, "the staged part %s is missing on disk",
+                          convert->parts[i].name);
+        if (places[i].copy)
+            convert->parts[i].inode = places[i].copy;
+        convert->parts[n++] = convert->parts[i];
+    }
+    for (size_t i = 0; i < convert->n_parts; i++)
+        part_place_clear(&places[i]);
+    free(places);
+    convert->n_parts = n;
+}
+
+static void looked(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    if (op->work_code) {
+        convert_failed(convert, "%s", error_message(&op->work_error));
+        return;
+    }
+    if (convert->n_parts == 0) {
+        convert->at++;
+        op_goto(op, convert_target);
+        return;
+    }
+    if (!is_misplaced(convert, convert->targets[convert->at]))
+        op_next(op);
+}
+
+static void convert_look(struct op *op)
+{
+    op_blocking(op, look_work, looked);
+}
+
+/* ---- create, path ---- */
+
+/* Returns a schema that fits all of the target's staged rows, malloc'd; NULL if there is none. */
+static char *staged_schema(const struct txn *txn, const struct chxa_target *target)
+{
+    char *schema = NULL;
+    for (size_t i = 0; i < txn->record.n_writes; i++) {
+        const struct chxa_target *staged = &txn->record.writes[i].target;
+        if (staged->schema == NULL || !target_equal(staged, target))
+            continue;
+        char *both =
+            schema ? table_schema_merge(schema, staged->schema) : mem_strdup(staged->schema);
+        free(schema);
+        if (both == NULL)
+            return NULL;
+        schema = both;
+    }
+    return schema;
+}
+
+/* In the old syntax, a part's name begins with a date, and its month is the partition. */
+static bool share_partition(const char *a, const char *b, bool old_syntax)
+{
+    return strncmp(a, b, old_syntax ? strlen("YYYYMM") : strcspn(a, "_") + 1) == 0;
+}
+
+/* True if the part at `end` can be read in any order with the round's other parts. */
+static bool fits_round(const struct convert *convert)
+{
+    const struct ch_table *now = &convert->now;
+    const char *name = convert->parts[convert->end].name;
+    if (convert->end == convert->first || strcmp(now->engine, "MergeTree") == 0)
+        return true;
+    for (size_t i = convert->first; i < convert->end; i++)
+        if (share_partition(convert->parts[i].name, name, now->old_syntax))
+            return false;
+    /* A table that was created again may have other partitions. */
+    return table_schema_same_table(convert->targets[convert->at]->schema, now->schema);
+}
+
+static void next_round(struct convert *convert)
+{
+    convert->first = convert->next_part = convert->end;
+    convert->rows = 0;
+    while (convert->end < convert->n_parts && fits_round(convert))
+        convert->rows += convert->parts[convert->end++].rows;
+    mem_replace(&convert->columns, NULL);
+}
+
+static void ran(void *arg, const struct ch_answer *answer)
+{
+    struct convert *convert = arg;
+    if (answer->code)
+        convert_failed(convert, "%s", error_message(answer->error));
+    else
+        op_next(&convert->op);
+}
+
+static void run(struct convert *convert, struct buf *sql, ch_answer_cb *done)
+{
+    const struct ch_caps *caps = &convert->op.coord->caps;
+    struct ch_statement statement = {
+        .sql = buf_str(sql),
+        .params = caps->create_params,
+        .n_params = caps->n_create_params,
+        .timeout_ms = convert->op.coord->config->clickhouse_timeout_ms,
+    };
+    ch_query(convert->op.coord->client, &statement, done, convert);
+    op_sent(&convert->op);
+    buf_clear(sql);
+}
+
+static void convert_create(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    if (is_stopping(convert))
+        return;
+    const struct chxa_target *target = convert->targets[convert->at];
+    next_round(convert);
+    char *staged = staged_schema(op->txn, target);
+    char *name = scratch_pool_name(op->coord->pool), *why = NULL;
+    struct buf sql = {0};
+    free(convert->name);
+    convert->name = name;
+    if (staged == NULL) {
+        convert_failed(convert,
+                       "the table %s.%s was altered between its writes, and rows of different "
+                       "structures cannot be converted together",
+                       target->database, target->table);
+    } else if (!table_schema_old_table(staged, &convert->now, op->coord->config->database, name,
+                                       &sql, &convert->columns, &why)) {
+        convert_failed(convert, "%s.%s: %s", target->database, target->table, why);
+        free(why);
+    } else {
+        run(convert, &sql, ran);
+    }
+    buf_clear(&sql);
+    free(staged);
+}
+
+static void path_loaded(void *arg, int code, struct error *error, struct ch_table *table)
+{
+    struct convert *convert = arg;
+    const struct chxa_target *target = convert->targets[convert->at];
+    if (code) {
+        convert_failed(convert, "%s", error_message(error));
+        return;
+    }
+    paths_clear(convert);
+    convert->table_paths = table_paths_by_root(table, target);
+    for (size_t i = 0; i < convert->n_parts; i++)
+        if (convert->table_paths[convert->parts[i].disk] == NULL) {
+            convert_failed(
+                convert,
+                "ClickHouse created the temporary table for the conversion on another disk than %s",
+                target->roots[convert->parts[i].disk]);
+            return;
+        }
+    op_next(&convert->op);
+}
+
+static void convert_path(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    table_cache_load(op->coord->tables, &op->coord->caps, TABLE_ANEW, op->coord->config->database,
+                     convert->name, NULL, op->coord->config->clickhouse_timeout_ms, path_loaded,
+                     convert);
+}
+
+/* ---- fill, attach, count ---- */
+
+static void fill_work(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    const struct chxa_target *target = convert->targets[convert->at];
+    for (size_t i = convert->first; op->work_code == 0 && i < convert->end; i++) {
+        const struct chxa_part *part = &convert->parts[i];
+        op->work_code = staged_link_out(target->roots[part->disk], op->xid, part,
+                                        convert->table_paths[part->disk], &op->work_error);
+    }
+}
+
+static void filled(struct op *op)
+{
+    if (op->work_code)
+        convert_failed((struct convert *)op, "%s", error_message(&op->work_error));
+    else
+        op_next(op);
+}
+
+static void convert_fill(struct op *op)
+{
+    op_blocking(op, fill_work, filled);
+    op_sent(op);
+}
+
+static void attached(void *arg, const struct ch_answer *answer)
+{
+    struct convert *convert = arg;
+    if (answer->code == 0 && convert->next_part < convert->end)
+        op_goto(&convert->op, convert_attach);
+    else
+        ran(arg, answer);
+}
+
+static void convert_attach(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    struct buf sql = {0};
+    sql_put(&sql, "ALTER TABLE %t", op->coord->config->database, convert->name);
+    for (size_t n = 0; n < op->coord->config->attach_parts_max && convert->next_part < convert->end;
+         n++)
+        sql_put(&sql, n ? ", ATTACH PART %q" : " ATTACH PART %q",
+                convert->parts[convert->next_part++].name);
+    run(convert, &sql, attached);
+}
+
+static void counted(void *arg, const struct ch_answer *answer)
+{
+    struct convert *convert = arg;
+    if (answer->code == 0 && strtoull(answer->body, NULL, 10) != convert->rows)
+        convert_failed(convert, "with the old table structure, ClickHouse reads %llu rows of %llu",
+                       strtoull(answer->body, NULL, 10), (unsigned long long)convert->rows);
+    else
+        ran(arg, answer);
+}
+
+static void convert_count(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    struct buf sql = {0};
+    sql_put(&sql, "SELECT count() FROM %t FORMAT TabSeparated", op->coord->config->database,
+            convert->name);
+    run(convert, &sql, counted);
+}
+
+/* ---- write ---- */
+
+static void written(void *arg, const struct coord_reply *reply)
+{
+    struct convert *convert = arg;
+    convert->write = NULL;
+    if (reply->code) {
+        convert_failed(convert, "%s", error_message(reply->error));
+        return;
+    }
+    size_t n = convert->n_numbers + convert->end - convert->first;
+    convert->numbers = mem_realloc(convert->numbers, n * sizeof *convert->numbers);
+    for (size_t i = convert->first; i < convert->end; i++)
+        convert->numbers[convert->n_numbers++] = convert->parts[i].number;
+    op_next(&convert->op);
+}
+
+/* The INSERT has no body, so end it as soon as one is requested. */
+static void flow(void *arg, bool want)
+{
+    struct convert *convert = arg;
+    if (want)
+        coord_write_end(convert->write);
+}
+
+static void convert_write(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    if (is_stopping(convert))
+        return;
+    const struct chxa_target *target = convert->targets[convert->at];
+    struct buf sql = {0};
+    sql_put(&sql, "INSERT INTO %t (%s) SELECT %s FROM %t", target->database, target->table,
+            convert->columns, convert->columns, op->coord->config->database, convert->name);
+    char *write_id = mem_printf("target-%zu-%zu", convert->at, convert->first);
+    char *quorum = mem_printf("%llu", (unsigned long long)quorum_of(&op->txn->record, target));
+    const struct ch_param settings[] = {{"insert_quorum", quorum},
+                                        {"insert_allow_materialized_columns", "1"},
+                                        {"max_threads", "1"}}; /* keeps a part's rows in order */
+    struct coord_write_params params = {
+        .xid = convert->other,
+        .query = buf_str(&sql),
+        .database = target->database, /* for short names: the writes' own is not recorded */
+        .write_id = write_id,
+        .skip_views = true,
+        .settings = settings,
+        .n_settings = sizeof settings / sizeof *settings,
+        .flow = flow,
+    };
+    convert->write = coord_write_start(op->coord, &params, written, convert);
+    op_sent(op);
+    free(write_id);
+    free(quorum);
+    buf_clear(&sql);
+}
+
+/* ---- drop ---- */
+
+static void dropped(void *arg, const struct ch_answer *answer)
+{
+    struct convert *convert = arg;
+    if (answer->code)
+        log_warn("cannot drop the temporary table of a conversion", "name=%s error=\"%s\"",
+                 convert->name, error_message(answer->error));
+    free(convert->name);
+    convert->name = NULL;
+    if (convert->failure.code) {
+        op_goto(&convert->op, convert_undo);
+    } else if (convert->end < convert->n_parts) {
+        op_goto(&convert->op, convert_create);
+    } else {
+        convert->at++;
+        op_goto(&convert->op, convert_target);
+    }
+}
+
+static void convert_drop(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    if (convert->name == NULL) {
+        op_goto(op, convert_undo); /* failed before the table was created */
+        return;
+    }
+    struct buf sql = {0};
+    sql_put(&sql, "DROP TABLE IF EXISTS %t", op->coord->config->database, convert->name);
+    run(convert, &sql, dropped);
+}
+
+/* ---- prepare, record ---- */
+
+static void other_prepared(void *arg, const struct coord_reply *reply)
+{
+    struct convert *convert = arg;
+    if (reply->code || reply->pending)
+        convert_failed(convert, "cannot prepare transaction %s: %s", convert->other,
+                       reply->code ? error_message(reply->error) : "it did not finish in time");
+    else
+        op_next(&convert->op);
+}
+
+static void convert_prepare(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    coord_finish(op->coord, NULL, convert->other, TXN_PREPARE, NULL, NULL, END_WAIT_MS,
+                 other_prepared, convert);
+    op_sent(op);
+}
+
+static void record_amend(struct op *op, struct chxa_record *record)
+{
+    const struct convert *convert = (const struct convert *)op;
+    mem_replace(&record->converted_to, convert->other);
+    if (convert->reason)
+        mem_replace(&record->given_reason, convert->reason);
+    chxa_record_set_discarded(record, &op->txn->record, convert->numbers, convert->n_numbers);
+}
+
+static void recorded(struct op *op, int code)
+{
+    struct convert *convert = (struct convert *)op;
+    if (code == 0) {
+        log_warn("staged rows converted", "xid=%s to=%s parts=%zu reason=\"%s\"", op->xid,
+                 convert->other, convert->n_numbers, convert->reason ? convert->reason : "");
+        op->txn->stale = true; /* makes the commit reread the record and start over */
+        op_end(op, 0);
+    } else if (code == CHXA_E_STORE_UNKNOWN) {
+        /* The change may be stored, so undo nothing. The commit rereads the record. */
+        error_set(&convert->failure, code, "cannot record the conversion in the store: %s",
+                  chxa_error_text(code));
+        op_end(op, 0);
+    } else {
+        convert_failed(convert, "cannot record it in the store: %s", chxa_error_text(code));
+    }
+}
+
+static void convert_record(struct op *op)
+{
+    const struct chxa_record *record = &op->txn->record;
+    if (gives_way((struct convert *)op))
+        return;
+    txn_store_amended(op, CHXA_COMMITTING, record->reason, record->blocked, record_amend, recorded);
+}
+
+/* ---- undo, the end ---- */
+
+static void undone(void *arg, const struct coord_reply *reply)
+{
+    struct convert *convert = arg;
+    (void)reply; /* on failure, the next attempt or the timeout rolls it back */
+    op_next(&convert->op);
+}
+
+static void rolled_back(void *arg, const struct coord_reply *reply)
+{
+    struct convert *convert = arg;
+    if (convert->tries)
+        coord_forget(convert->op.coord, NULL, convert->other, undone, convert);
+    else
+        undone(arg, reply);
+}
+
+static void convert_undo(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    if (strlen(convert->other) > CHXA_XID_BYTES_MAX) {
+        op_next(op);
+        return;
+    }
+    coord_finish(op->coord, NULL, convert->other, TXN_ROLLBACK,
+                 convert->tries ? "the conversion was only tried" : "could not be converted", NULL,
+                 END_WAIT_MS, rolled_back, convert);
+    op_sent(op);
+}
+
+static void convert_finished(struct op *op, int code)
+{
+    struct convert *convert = (struct convert *)op;
+    struct txn *txn = op->txn;
+    (void)code;
+    branch_round_free(convert->trial.round);
+    if (txn->op == op) {
+        txn->convert = NULL;
+        error_move(&op->error, &convert->failure);
+        txn_op_finished(txn, op, TXN_PREPARE, op->error.code);
+        return;
+    }
+    if (convert->failure.code) {
+        log_warn("cannot convert the staged rows", "xid=%s reason=\"%s\"", op->xid,
+                 error_message(&convert->failure));
+        txn_answer_not_converted(txn, &convert->failure);
+    } else if (convert->tries) {
+        txn_answer_tried(txn);
+    }
+    txn->convert = NULL;
+    if (txn->op)
+        op_wake(txn->op);
+    txn_pump(txn);
+}
+
+static void convert_release(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    target_clear(convert);
+    free(convert->targets);
+    free(convert->numbers);
+    free(convert->name);
+    free(convert->other);
+    free(convert->reason);
+    error_clear(&convert->failure);
+    free(convert);
+}

@@ -1,0 +1,202 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See branch_prepare.h.
+ */
+#include "op/shards/branch_prepare.h"
+
+#include "base/buf.h"
+#include "base/mem.h"
+#include "op/txn/stated.h"
+#include "proto/member.h"
+#include "staging/part_files.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- the shares at this node ---- */
+
+bool shares_matter(const struct txn *txn)
+{
+    bool matter = txn->record.token != NULL;
+    for (size_t i = 0; !matter && i < txn->record.n_writes; i++)
+        matter = txn->record.writes[i].shares != NULL;
+    return matter;
+}
+
+json_t *shares_parse(const char *keep)
+{
+    json_t *set = json_object();
+    for (const char *at = keep + strspn(keep, " "); *at; at += strspn(at, " ")) {
+        size_t len = strcspn(at, " ");
+        json_object_setn_new(set, at, len, json_true());
+        at += len;
+    }
+    return set;
+}
+
+static char *shares_text(const struct chxa_record *root, const char *node)
+{
+    json_t *ids = chxa_shares_at(root, node);
+    struct buf text = {0};
+    for (size_t i = 0; i < json_array_size(ids); i++)
+        buf_printf(&text, "%s ", member_at(ids, i));
+    json_decref(ids);
+    char *joined = mem_strdup(buf_str(&text));
+    buf_clear(&text);
+    return joined;
+}
+
+/* In a branch, nothing counts but what the root names. */
+static bool is_to_drop(const struct chxa_record *record, const json_t *keep,
+                       const struct chxa_write *write)
+{
+    return !write->dropped && (record->parent || chxa_is_share(record, write->write_id)) &&
+           json_object_get(keep, write->write_id) == NULL;
+}
+
+static int check_missing(const struct chxa_record *record, const json_t *keep, struct error *error)
+{
+    json_t *missing = json_deep_copy(keep);
+    for (size_t i = 0; i < record->n_writes; i++)
+        if (!record->writes[i].dropped)
+            json_object_del(missing, record->writes[i].write_id);
+    size_t n = json_object_size(missing);
+    json_decref(missing);
+    return n == 0 ? 0
+                  : error_set(error, CHXA_E_PARTS_LOST,
+                              "transaction %s lacks %zu of its %zu shares: roll back and write the "
+                              "rows again",
+                              record->xid, n, json_object_size(keep));
+}
+
+int shares_choose(struct txn *txn, struct error *error)
+{
+    struct chxa_record *record = &txn->record;
+    if (txn->named)
+        stated_drop_others(txn, txn->named);
+    if (!shares_matter(txn))
+        return 0;
+    if (record->token == NULL)
+        return error_set(error, CHXA_E_PARTS_LOST,
+                         "the store has lost the branches of transaction %s: roll back and write "
+                         "the rows again",
+                         record->xid);
+    if (record->parent == NULL) {
+        char *text = shares_text(record, record->owner);
+        json_decref(txn->keep);
+        txn->keep = shares_parse(text);
+        free(text);
+    }
+    if (check_missing(record, txn->keep, error))
+        return error->code;
+    for (size_t i = 0; i < record->n_writes; i++)
+        if (is_to_drop(record, txn->keep, &record->writes[i]))
+            record->writes[i].dropped = true;
+    return 0;
+}
+
+int shares_compare(const struct chxa_record *record, const json_t *keep, struct error *error)
+{
+    for (size_t i = 0; i < record->n_writes; i++)
+        if (is_to_drop(record, keep, &record->writes[i]))
+            return error_set(error, CHXA_E_PARTS_LOST,
+                             "transaction %s was prepared with other shares: roll back and write "
+                             "the rows again",
+                             record->xid);
+    return check_missing(record, keep, error);
+}
+
+/* A part that came back after a power cut would block the commit (commit_explain.c). */
+static int remove_parts(const struct txn *txn, const struct chxa_write *write, struct error *error)
+{
+    char name[STAGING_DIR_BYTES_MAX + 1];
+    int code = 0;
+    staging_dir_name(txn_xid(txn), name);
+    for (size_t disk = 0; code == 0 && disk < write->target.n_roots; disk++) {
+        const char *root = write->target.roots[disk];
+        bool any = false;
+        for (size_t i = 0; code == 0 && i < write->n_parts; i++)
+            if (write->parts[i].disk == disk) {
+                code = staged_remove_part(txn_xid(txn), root, write->parts[i].number, error);
+                any = true;
+            }
+        if (code == 0 && any && txn->coord->config->fsync) {
+            char *folder = mem_printf("%s/chxa/%s", root, name);
+            code = dir_sync(folder, error);
+            free(folder);
+        }
+    }
+    return code;
+}
+
+int shares_remove(const struct txn *txn, struct error *error)
+{
+    const struct chxa_record *record = &txn->record;
+    int code = 0;
+    for (size_t i = 0; code == 0 && i < record->n_writes; i++)
+        if (record->writes[i].dropped)
+            code = remove_parts(txn, &record->writes[i], error);
+    return code;
+}
+
+void shares_drop(struct txn *txn)
+{
+    for (size_t i = 0; i < txn->record.n_writes; i++) {
+        struct chxa_write *write = &txn->record.writes[i];
+        if (!write->dropped)
+            continue;
+        txn->n_parts -= write->n_parts;
+        while (write->n_parts)
+            chxa_part_clear(&write->parts[--write->n_parts]);
+        write->rows = write->bytes = write->quorum = 0;
+    }
+}
+
+/* ---- the root's branches ---- */
+
+struct branch_round *branches_prepare(struct txn *txn)
+{
+    struct branch_round *round =
+        branch_round_new(txn->coord, chxa_branches_elsewhere(&txn->record));
+    if (round == NULL)
+        return NULL;
+    for (size_t i = 0; i < round->n_replies; i++)
+        round->replies[i].keep = shares_text(&txn->record, round->replies[i].node);
+    branches_prepare_again(round);
+    return round;
+}
+
+void branches_prepare_again(struct branch_round *round)
+{
+    branch_round_send(
+        round, &(struct branch_request){.action = "prepare", .wait_ms = BRANCH_PREPARE_WAIT_MS});
+}
+
+/* The client's transaction exists and is Initialized, so these codes would mislead it. */
+static void translate(struct branch_reply *reply)
+{
+    if (reply->error.code == CHXA_E_TXN_NOT_FOUND || reply->error.code == CHXA_E_WRONG_STATE)
+        error_set(&reply->error, CHXA_E_PARTS_LOST,
+                  "its rows are lost (%s): roll back and write the rows again",
+                  error_message(&reply->error));
+}
+
+int branches_prepared(struct branch_round *round, bool *ret_pending, struct error *error)
+{
+    int code = 0;
+    *ret_pending = false;
+    for (size_t i = 0; i < round->n_replies; i++) {
+        struct branch_reply *reply = &round->replies[i];
+        translate(reply);
+        if (reply->error.code && (code == 0 || chxa_error_retryable(code)))
+            code = reply->error.code;
+        reply->settled = reply->error.code == 0 && !reply->pending && reply->state == CHXA_PREPARED;
+        *ret_pending = *ret_pending || !reply->settled;
+    }
+    if (code) {
+        char *whom = branch_round_explain(round);
+        error_set(error, code, "cannot prepare %s", whom);
+        free(whom);
+    }
+    return code;
+}

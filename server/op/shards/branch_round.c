@@ -1,0 +1,276 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See branch_round.h.
+ */
+#include "op/shards/branch_round.h"
+
+#include "base/buf.h"
+#include "base/clock.h"
+#include "base/mem.h"
+#include "base/metrics.h"
+#include "op/shards/peers.h"
+#include "proto/member.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define SLOW_MS   500u /* a round that takes longer shows in the reason and the metrics */
+#define NAMED_MAX 3u   /* branches in one reason */
+
+static char *name_of(const json_t *branch)
+{
+    const json_t *shards = json_object_get(branch, "shards");
+    size_t n = json_array_size(shards);
+    struct buf name = {0};
+    for (size_t i = 0; i < n; i++)
+        buf_printf(&name, "%s%lld",
+                   i       ? ", "
+                   : n > 1 ? "shards "
+                           : "shard ",
+                   (long long)json_integer_value(json_array_get(shards, i)));
+    buf_printf(&name, n ? " (node %s)" : "node %s", member_text(branch, "node"));
+    return buf_take(&name);
+}
+
+struct branch_round *branch_round_new(struct coord *coord, json_t *branches)
+{
+    size_t n = json_array_size(branches);
+    if (n == 0) {
+        json_decref(branches);
+        return NULL;
+    }
+    struct branch_round *round = mem_alloc(sizeof *round);
+    round->coord = coord;
+    round->started_ms = clock_monotonic_ms();
+    round->replies = mem_array(n, sizeof *round->replies);
+    round->n_replies = n;
+    TAILQ_INSERT_TAIL(&coord->rounds, round, link);
+    for (size_t i = 0; i < n; i++) {
+        const json_t *branch = json_array_get(branches, i);
+        round->replies[i] = (struct branch_reply){.round = round,
+                                                  .xid = mem_strdup(member_text(branch, "xid")),
+                                                  .node = mem_strdup(member_text(branch, "node")),
+                                                  .name = name_of(branch)};
+    }
+    json_decref(branches);
+    return round;
+}
+
+static void destroy(struct branch_round *round)
+{
+    for (size_t i = 0; i < round->n_replies; i++) {
+        struct branch_reply *reply = &round->replies[i];
+        free(reply->xid);
+        free(reply->node);
+        free(reply->name);
+        free(reply->keep);
+        free(reply->unconverted);
+        free(reply->reason);
+        error_clear(&reply->error);
+    }
+    free(round->replies);
+    free(round);
+}
+
+void branch_round_free(struct branch_round *round)
+{
+    if (round == NULL)
+        return;
+    TAILQ_REMOVE(&round->coord->rounds, round, link);
+    round->freed = true;
+    if (round->n_running == 0)
+        destroy(round);
+}
+
+/* ---- requests ---- */
+
+static void replied(struct branch_reply *reply)
+{
+    struct branch_round *round = reply->round;
+    reply->running = false;
+    if (--round->n_running > 0)
+        return;
+    if (round->freed)
+        destroy(round);
+    else if (round->sleeper)
+        op_wake(round->sleeper);
+}
+
+static void record_read(void *arg, const struct store_result *result)
+{
+    struct branch_reply *reply = arg;
+    const struct chxa_record *record = result->record;
+    reply->missing = result->code == CHXA_E_TXN_NOT_FOUND;
+    if (record) {
+        reply->state = record->state;
+        reply->heuristic = record->heuristic;
+        reply->blocked = record->blocked;
+        mem_replace(&reply->reason, record->reason);
+    }
+    replied(reply);
+}
+
+static void take_body(struct branch_reply *reply, const json_t *body)
+{
+    enum chxa_state state = chxa_state_from_name(member_text(body, "state"));
+    const char *heuristic = member_text(body, "heuristic"), *reason = member_text(body, "reason");
+    reply->state = state == CHXA_STATE_COUNT ? CHXA_UNKNOWN : state;
+    reply->heuristic = *heuristic ? chxa_heuristic_from_name(heuristic) : CHXA_HEURISTIC_NONE;
+    if (reply->heuristic == CHXA_HEURISTIC_COUNT) /* of a later release */
+        reply->heuristic = CHXA_HEURISTIC_HAZARD;
+    reply->blocked = member_true(body, "blocked");
+    /* Without a reason of its own, a record shows the given one. */
+    bool is_own = *reason && strcmp(reason, member_text(body, "given_reason")) != 0;
+    mem_replace(&reply->reason, is_own ? reason : NULL);
+}
+
+static void answered(void *arg, const struct peer_answer *answer)
+{
+    struct branch_reply *reply = arg;
+    struct branch_round *round = reply->round;
+    branch_count_request(round->action, answer->code);
+    error_clear(&reply->error);
+    if (answer->code)
+        error_move(&reply->error, answer->error);
+    reply->pending = answer->http_status == 202;
+    reply->missing = false;
+    take_body(reply, answer->body);
+    if (answer->code && round->reads && !round->freed && !round->coord->halted) {
+        reply->state = CHXA_UNKNOWN; /* an error has the state, but not the outcome */
+        store_get(round->coord->store, reply->xid, record_read, reply);
+    } else {
+        replied(reply);
+    }
+}
+
+static void send_one(struct branch_reply *reply, const struct branch_request *request)
+{
+    char *path = mem_printf("/v1/%s/%s/%s", request->ordinary ? "transactions" : "branches",
+                            reply->xid, request->action);
+    char *wait_ms = mem_printf("%llu", (unsigned long long)request->wait_ms);
+    char *quorum = mem_printf("%llu", (unsigned long long)request->quorum);
+    json_t *keep = reply->keep ? json_pack("{s:s}", "keep", reply->keep) : NULL;
+    const struct ch_param params[] = {{"wait_ms", wait_ms}, {"quorum", quorum}};
+    struct peer_request sent = {
+        .node = reply->node,
+        .method = "POST",
+        .path = path,
+        .params = params,
+        .n_params = request->quorum > 1 ? 2 : 1,
+        .body = keep ? keep : request->body,
+        .timeout_ms = request->wait_ms + BRANCH_GRACE_MS,
+    };
+    reply->running = true;
+    reply->round->n_running++;
+    peers_ask(reply->round->coord->peers, &sent, answered, reply);
+    json_decref(keep);
+    free(quorum);
+    free(wait_ms);
+    free(path);
+}
+
+void branch_round_send(struct branch_round *round, const struct branch_request *request)
+{
+    assert(round->n_running == 0);
+    round->action = request->action;
+    round->reads = request->reads;
+    round->sleeper = NULL;
+    for (size_t i = 0; i < round->n_replies; i++)
+        if (!round->replies[i].settled)
+            send_one(&round->replies[i], request);
+}
+
+/* ---- whom a round waits for ---- */
+
+static bool is_slow(const struct branch_round *round)
+{
+    return clock_monotonic_ms() >= round->started_ms + SLOW_MS;
+}
+
+static bool is_awaited(const struct branch_reply *reply)
+{
+    return reply->round->n_running ? reply->running : !reply->settled;
+}
+
+bool branch_round_awaits(struct branch_round *round, struct op *op)
+{
+    round->sleeper = round->n_running ? op : NULL;
+    if (round->sleeper == NULL)
+        return false;
+    /* A blocked commit has a better reason in its record. */
+    if (op->txn && !op->txn->record.blocked && is_slow(round)) {
+        char *whom = branch_round_explain(round);
+        txn_note(op->txn, "waiting for %s", whom);
+        free(whom);
+    }
+    if (op->txn)
+        txn_pump(op->txn); /* a rollback may be queued */
+    op_retry(op, NULL, SLOW_MS);
+    return true;
+}
+
+/* The reply's error or reason, or NULL. Its name has the node already. */
+static const char *why_of(const struct branch_reply *reply)
+{
+    const char *why = reply->error.code ? error_message(&reply->error) : reply->reason;
+    char *prefix = mem_printf("node %s: ", reply->node);
+    if (why && strncmp(why, prefix, strlen(prefix)) == 0)
+        why += strlen(prefix);
+    free(prefix);
+    return why;
+}
+
+char *branch_round_explain(const struct branch_round *round)
+{
+    struct buf text = {0};
+    size_t n = 0;
+    for (size_t i = 0; i < round->n_replies; i++) {
+        const struct branch_reply *reply = &round->replies[i];
+        if (!is_awaited(reply) || n++ >= NAMED_MAX)
+            continue;
+        const char *why = why_of(reply);
+        buf_printf(&text, "%s%s%s%s", n > 1 ? "; " : "", reply->name, why ? ": " : "",
+                   why ? why : "");
+    }
+    if (n > NAMED_MAX)
+        buf_printf(&text, "; and %zu more nodes", n - NAMED_MAX);
+    return buf_take(&text);
+}
+
+/* ---- metrics ---- */
+
+void branch_count_request(const char *action, int code)
+{
+    metrics_count(METRIC_branch_requests_total, 1, action, code ? chxa_error_name(code) : "ok");
+}
+
+/* coord->awaited remembers the nodes, so that their series return to 0. */
+static void count_awaited(struct coord *coord)
+{
+    const struct branch_round *round;
+    const char *node;
+    json_t *count;
+    coord->awaited = coord->awaited ? coord->awaited : json_object();
+    json_object_foreach (coord->awaited, node, count)
+        json_integer_set(count, 0);
+    TAILQ_FOREACH (round, &coord->rounds, link)
+        for (size_t i = 0; is_slow(round) && i < round->n_replies; i++) {
+            const struct branch_reply *reply = &round->replies[i];
+            bool waits = reply->running || reply->pending || reply->error.code || reply->blocked;
+            json_int_t n = member_number(coord->awaited, reply->node) + (waits && !reply->settled);
+            json_object_set_new(coord->awaited, reply->node, json_integer(n));
+        }
+    json_object_foreach (coord->awaited, node, count)
+        metrics_set(METRIC_roots_waiting, (double)json_integer_value(count), node);
+}
+
+void branch_collect_metrics(struct coord *coord)
+{
+    size_t n = 0;
+    const struct txn *txn;
+    TAILQ_FOREACH (txn, &coord->txns, link)
+        n += txn->record.parent && txn_is_ours(txn) && txn_is_open(txn);
+    metrics_set(METRIC_branches, (double)n, NULL);
+    count_awaited(coord);
+}

@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A round: the same request to every branch of a root, in parallel. Private to server/op.
+ *
+ * An operation sends a round, may do other work, and then awaits it. It marks the replies that it is
+ * content with as settled, and sends the round again to the other branches.
+ *
+ * Threads: the loop's.
+ */
+#ifndef CHXA_OP_BRANCH_ROUND_H
+#define CHXA_OP_BRANCH_ROUND_H
+
+#include "op/shards/branch.h"
+
+/* How long a branch may work before it answers 202, with the reason. */
+#define BRANCH_PREPARE_WAIT_MS 5000u
+#define BRANCH_COMMIT_WAIT_MS  1000u
+
+struct branch_reply {
+    struct branch_round *round;
+    char *xid, *node;
+    char *name; /* for messages: "shard 2 (node n2)" */
+    char *keep; /* sent as the field "keep"; owned; or NULL */
+    bool settled;
+    char *unconverted; /* why it could not convert its rows when it was asked to; or NULL */
+    /* The answer to the last request */
+    bool running;       /* there is none yet */
+    bool pending;       /* it was 202 */
+    struct error error; /* code 0: it was 2xx */
+    bool missing;       /* the store has no such record */
+    /* The branch's record, if the answer or the store has shown it; else the state is UNKNOWN */
+    enum chxa_state state;
+    enum chxa_heuristic heuristic;
+    bool blocked;
+    char *reason;
+};
+
+struct branch_round {
+    struct branch_reply *replies;
+    size_t n_replies;
+    size_t n_running;
+    bool converts; /* the caller's note: the last request was to convert */
+    /* private to branch_round.c */
+    TAILQ_ENTRY(branch_round) link;
+    struct coord *coord;
+    const char *action;
+    bool reads, freed;
+    struct op *sleeper;
+    uint64_t started_ms;
+};
+
+struct branch_request {
+    const char *action; /* POST /v1/branches/{xid}/<action>; a literal */
+    bool ordinary;      /* … or /v1/transactions/{xid}/<action> */
+    uint64_t wait_ms;
+    uint64_t quorum;    /* or 0 */
+    const json_t *body; /* or NULL */
+    bool reads;         /* after an error, read the branch's record from the store */
+};
+
+/* branches: entries as in a root's `branches`; the round takes the reference. NULL if it is empty. */
+struct branch_round *branch_round_new(struct coord *coord, json_t *branches);
+/* Running requests go on, and their answers are dropped. NULL is fine. */
+void branch_round_free(struct branch_round *round);
+
+/* Sends the request to the branches that are not settled. None may be running. */
+void branch_round_send(struct branch_round *round, const struct branch_request *request);
+/* Returns false if all have answered. Otherwise it ends the step, which runs again when they have,
+ * or earlier. The operation sleeps meanwhile, so a rollback can overtake it. */
+bool branch_round_awaits(struct branch_round *round, struct op *op);
+/* Names the branches that are not settled, each with its error or reason. The caller frees it. */
+char *branch_round_explain(const struct branch_round *round);
+
+#endif

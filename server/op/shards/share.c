@@ -1,0 +1,546 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See share.h. After a crash, recovery finds at most a branch, and a share that no write names.
+ *
+ * A share reads the outbox only while the member takes rows, so it holds two buffers at most.
+ */
+#include "op/shards/share.h"
+
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "op/shards/branch.h"
+#include "op/shards/peers.h"
+#include "op/shards/share_access.h"
+#include "op/shards/share_member.h"
+#include "op/shards/turn.h"
+#include "proto/member.h"
+#include "scratch/outbox.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* One try at one member. */
+struct attempt {
+    char *node, *write_id;
+    struct coord_write *write; /* at this node, or */
+    struct ch_request *upload; /* at another */
+    struct ch_request *download;
+    size_t at;           /* the part that is being read */
+    uint64_t part_bytes; /* of that part, so far */
+    uint64_t rows_read;  /* of the parts before, as ClickHouse says */
+    bool wanted;         /* the member takes rows now */
+    json_t *answer;
+    struct error failure; /* the first */
+};
+
+struct share {
+    struct op op;
+    const struct share_origin *origin;
+    const struct share_rows *rows;
+    const struct cluster_replica *replica;
+    share_cb *done;
+    void *arg;
+    struct attempt attempt;
+    struct turn turn;
+    json_t *failed; /* the nodes of earlier attempts, as keys; or NULL */
+    bool cancelled, spoiled, needs_all;
+    bool passed_read_only, takes_read_only; /* such a replica is the last choice */
+};
+
+static op_step_run share_choose, share_grant, share_branch, share_turn, share_send;
+
+static const struct op_step share_steps[] = {
+    {"choose", share_choose}, /* find the member */
+    {"grant", share_grant},   /* check that the caller may insert into the member's table */
+    {"branch", share_branch}, /* (another node: begin its branch) */
+    {"turn", share_turn},     /* wait while too many shares are under way */
+    {"send", share_send},     /* stream the rows from the outbox into a write at the member */
+};
+
+OP_KIND(share);
+
+struct share *share_start(const struct share_origin *origin, const struct share_rows *rows,
+                          const struct cluster_replica *replica, share_cb *done, void *arg)
+{
+    struct share *share = mem_alloc(sizeof *share);
+    share->origin = origin;
+    share->rows = rows;
+    share->replica = replica;
+    share->done = done;
+    share->arg = arg;
+    op_start(&share->op, &share_kind, origin->txn->coord, origin->txn, NULL);
+    return share;
+}
+
+static void attempt_clear(struct attempt *attempt)
+{
+    free(attempt->node);
+    free(attempt->write_id);
+    json_decref(attempt->answer);
+    error_clear(&attempt->failure);
+    *attempt = (struct attempt){0};
+}
+
+/* Ends the transfer early. Its callbacks then end the step. */
+static void attempt_stop(struct attempt *attempt, struct error *why)
+{
+    if (attempt->failure.code == 0)
+        error_move(&attempt->failure, why);
+    if (attempt->download)
+        ch_request_cancel(attempt->download);
+    if (attempt->upload)
+        ch_request_cancel(attempt->upload);
+    if (attempt->write)
+        write_cancel(attempt->write, CHXA_E_CANCELLED,
+                     "the write that sends this share has failed");
+}
+
+void share_cancel(struct share *share)
+{
+    share->cancelled = true;
+    attempt_stop(&share->attempt, &(struct error){.code = CHXA_E_CANCELLED});
+    op_wake(&share->op);
+}
+
+/* Returns true, and ends the step, if the share was cancelled. */
+static bool share_gave_up(struct share *share)
+{
+    if (share->cancelled)
+        op_fail(&share->op, CHXA_E_CANCELLED, "%s", chxa_error_text(CHXA_E_CANCELLED));
+    return share->cancelled;
+}
+
+static bool is_own(const struct share *share)
+{
+    return strcmp(share->attempt.node, share->op.coord->config->node) == 0;
+}
+
+/* True if the fault is that of one server, so that another replica may take the rows. */
+static bool is_members_fault(const struct error *error)
+{
+    return error->code == CHXA_E_MEMBER_UNAVAILABLE ||
+           error->code == CHXA_E_CLICKHOUSE_UNAVAILABLE || error->code == CHXA_E_TARGET_NOT_FOUND ||
+           (error->code == CHXA_E_CLICKHOUSE_REJECTED &&
+            strstr(error_message(error), "(TABLE_IS_READ_ONLY)"));
+}
+
+static void turn_away(struct share *share)
+{
+    if (share->failed == NULL)
+        share->failed = mem_made(json_object());
+    json_object_set_new(share->failed, share->attempt.node, json_true());
+    op_retry(&share->op, share_choose, 0);
+}
+
+static void choose_again(struct share *share)
+{
+    json_decref(share->failed);
+    share->failed = NULL;
+    op_retry(&share->op, share_choose, 0);
+}
+
+/* Ends the step, or tries another replica. */
+static void attempt_failed(struct share *share, struct error *error)
+{
+    struct op *op = &share->op;
+    int code = error->code;
+    bool turns = is_members_fault(error);
+    error_move(&op->error, error);
+    turn_leave(&share->turn);
+    if (!turns || share->replica || share->spoiled)
+        op_end(op, code);
+    else
+        turn_away(share);
+}
+
+/* ---- choose, grant, branch, turn ---- */
+
+static void share_choose(struct op *op)
+{
+    struct share *share = (struct share *)op;
+    const struct share_rows *rows = share->rows;
+    struct error error = {0};
+    if (share_gave_up(share))
+        return;
+    if (share->origin->as_share.hop == COORD_HOPS_MAX) {
+        op_fail(op, CHXA_E_TARGET_UNSUPPORTED,
+                "the rows have passed %u Distributed tables already: look for a loop of views",
+                COORD_HOPS_MAX);
+        return;
+    }
+    attempt_clear(&share->attempt);
+    char **node = &share->attempt.node;
+    int code = share->replica ? member_at_replica(op->coord, share->replica, node, &error)
+                              : member_choose(op->txn, rows->table->route, rows->shard,
+                                              share->failed, node, &error);
+    if (code && share->passed_read_only && !share->takes_read_only) {
+        share->takes_read_only = true;
+        choose_again(share);
+    } else if (code && share->failed && op->error.code) { /* the last attempt's error says more */
+        op_end(op, op->error.code);
+    } else {
+        op_next_or_end(op, code, &error);
+    }
+    error_clear(&error);
+}
+
+static void member_asked(void *arg, int code, struct error *error)
+{
+    struct share *share = arg;
+    if (code)
+        attempt_failed(share, error);
+    else
+        op_next(&share->op);
+}
+
+/* As in ClickHouse, nobody needs a grant on the target of a view. */
+static void share_grant(struct op *op)
+{
+    struct share *share = (struct share *)op;
+    if (share->rows->view || share_access(op->coord, share->origin->caller, share->rows->table,
+                                          share->attempt.node, member_asked, share))
+        op_next(op);
+}
+
+static void share_branch(struct op *op)
+{
+    struct share *share = (struct share *)op;
+    if (share_gave_up(share))
+        return;
+    if (is_own(share) || branch_begin(op->txn, share->attempt.node, member_asked, share))
+        op_next(op);
+}
+
+static void share_turn(struct op *op)
+{
+    struct share *share = (struct share *)op;
+    if (!share_gave_up(share) &&
+        turn_take(&share->turn, op, TURN_SHARE, share->origin->as_share.hop))
+        op_next(op);
+}
+
+/* ---- send ---- */
+
+static void share_staged(struct share *share)
+{
+    struct op *op = &share->op;
+    const struct share_rows *rows = share->rows;
+    const struct cluster_route *route = rows->table->route;
+    bool replicated = member_true(share->attempt.answer, "replicated");
+    turn_leave(&share->turn);
+    error_clear(&op->error);
+    int code = share->replica ? 0
+                              : cluster_shard_needs_all(route, rows->shard, replicated,
+                                                        &share->needs_all, &op->error);
+    if (code) {
+        op_end(op, code);
+    } else if (member_true(share->attempt.answer, "read_only") && !share->takes_read_only &&
+               !share->replica && !share->needs_all && rows->shard->n_replicas > 1) {
+        share->passed_read_only = true; /* its prepare would fail */
+        turn_away(share);
+    } else if (share->replica || share->needs_all ||
+               member_keep(op->txn, route, rows->shard, share->attempt.node)) {
+        op_next(op);
+    } else { /* a concurrent write has made another replica the member */
+        choose_again(share);
+    }
+}
+
+/* Ends the step once both ends of the transfer have ended. */
+static void send_settle(struct share *share)
+{
+    struct attempt *attempt = &share->attempt;
+    if (attempt->write || attempt->upload || attempt->download)
+        return;
+    if (attempt->failure.code)
+        attempt_failed(share, &attempt->failure);
+    else
+        share_staged(share);
+}
+
+static bool rows_came(void *arg, const void *data, size_t len)
+{
+    struct attempt *attempt = &((struct share *)arg)->attempt;
+    attempt->part_bytes += len;
+    if (attempt->failure.code)
+        return false;
+    if (attempt->write)
+        coord_write_data(attempt->write, data, len); /* may call member_wants */
+    else
+        attempt->wanted = ch_upload_write(attempt->upload, data, len);
+    return attempt->wanted;
+}
+
+static void read_on(struct share *share);
+
+/* A row policy or a limit of the node's account can shorten a SELECT without an error. */
+static int count_part(struct share *share, const struct ch_answer *answer, struct error *error)
+{
+    struct attempt *attempt = &share->attempt;
+    const struct share_rows *rows = share->rows;
+    uint64_t n = 0;
+    bool is_told = ch_answer_count(answer, "result_rows", &n);
+    attempt->rows_read += n;
+    bool is_last = attempt->at + 1 == rows->n_parts;
+    if (attempt->part_bytes == 0 && n) /* ClickHouse could not buffer its answer */
+        return error_set(error, CHXA_E_BUSY,
+                         "ClickHouse sent none of %llu rows: try again, and check that its "
+                         "tmp_path has room",
+                         (unsigned long long)n);
+    if (attempt->part_bytes && !(is_told && is_last && attempt->rows_read != rows->rows))
+        return 0;
+    if (!is_told)
+        return scratch_tampered(rows->outbox, "removed parts of", error);
+    return error_set(error, CHXA_E_CLICKHOUSE_REJECTED,
+                     "chxad's account sees only some of the %llu rows in the scratch table %s.%s: "
+                     "exempt it from row policies and limits on that database",
+                     (unsigned long long)rows->rows, rows->outbox->database, rows->outbox->name);
+}
+
+static int check_part(struct share *share, const struct ch_answer *answer, struct error *error)
+{
+    const struct scratch *outbox = share->rows->outbox;
+    const char *text = error_message(answer->error);
+    if (answer->code == 0)
+        return count_part(share, answer, error);
+    if (ch_is_overloaded(answer->ch_code, text))
+        return error_set(error, CHXA_E_BUSY, "ClickHouse is overloaded: try again. %s", text);
+    bool refused =
+        answer->code == CHXA_E_CLICKHOUSE_REJECTED && !scratch_is_missing(outbox, answer);
+    return error_set(error, refused ? CHXA_E_CLICKHOUSE_REJECTED : CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                     "cannot read the rows from the scratch table %s.%s: %s", outbox->database,
+                     outbox->name, text);
+}
+
+static void part_read(void *arg, const struct ch_answer *answer)
+{
+    struct share *share = arg;
+    struct attempt *attempt = &share->attempt;
+    struct error error = {0};
+    attempt->download = NULL;
+    if (attempt->failure.code == 0 && check_part(share, answer, &error)) {
+        share->spoiled = true;
+        attempt_stop(attempt, &error);
+    }
+    if (attempt->failure.code)
+        send_settle(share);
+    else if (++attempt->at < share->rows->n_parts)
+        read_on(share);
+    else if (attempt->write)
+        coord_write_end(attempt->write);
+    else
+        ch_upload_end(attempt->upload);
+}
+
+static void read_on(struct share *share)
+{
+    struct attempt *attempt = &share->attempt;
+    const struct share_rows *rows = share->rows;
+    struct coord *coord = share->op.coord;
+    if (!attempt->wanted || attempt->failure.code || attempt->at == rows->n_parts)
+        return;
+    if (attempt->download) {
+        ch_download_resume(attempt->download);
+        return;
+    }
+    struct buf sql = {0};
+    outbox_put_select(rows->table, &coord->caps, rows->outbox, rows->parts[attempt->at],
+                      share->origin->has_settings, &sql);
+    /* The SELECT names types, as the outbox's CREATE does. */
+    size_t n = outbox_wraps(rows->table) ? coord->caps.n_create_params : 0;
+    const struct ch_statement statement = {.sql = buf_str(&sql),
+                                           .params = coord->caps.create_params,
+                                           .n_params = n,
+                                           .timeout_ms = coord->config->clickhouse_timeout_ms};
+    attempt->part_bytes = 0;
+    attempt->download = ch_download(coord->client, &statement, rows_came, part_read, share);
+    buf_clear(&sql);
+}
+
+static void member_wants(void *arg, bool want)
+{
+    struct share *share = arg;
+    share->attempt.wanted = want;
+    read_on(share);
+}
+
+static void upload_drained(void *arg)
+{
+    member_wants(arg, true);
+}
+
+/* Some codes would tell the client something about its own transaction or body. */
+static int code_for_client(int code)
+{
+    switch (code) {
+    case CHXA_E_TXN_NOT_FOUND:
+    case CHXA_E_NOT_OWNER:
+        return CHXA_E_ROLLBACK_ONLY;
+    case CHXA_E_BODY_TRUNCATED:
+        return CHXA_E_MEMBER_UNAVAILABLE;
+    default:
+        return code;
+    }
+}
+
+static void check_count(const struct share *share, const json_t *answer, struct error *error)
+{
+    uint64_t sent = share->rows->rows, least = (uint64_t)member_number(answer, "rows_least"),
+             most = (uint64_t)member_number(answer, "rows_most");
+    if (json_object_get(answer, "rows_most") && (sent < least || sent > most))
+        error_set(error, CHXA_E_CLICKHOUSE_REJECTED,
+                  "node %s has read %llu rows, but %llu were sent: look for a full disk, and for "
+                  "limits in the profile of chxad's account",
+                  share->attempt.node, (unsigned long long)(sent < least ? least : most),
+                  (unsigned long long)sent);
+}
+
+static void member_answered(struct share *share, struct error *error, json_t *answer)
+{
+    struct attempt *attempt = &share->attempt;
+    attempt->write = NULL;
+    attempt->upload = NULL;
+    bool is_whole =
+        attempt->at == share->rows->n_parts && json_is_array(json_object_get(answer, "shares"));
+    if (error->code == 0 && !is_whole)
+        error_set(error, CHXA_E_MEMBER_UNAVAILABLE, "node %s did not confirm the rows",
+                  attempt->node);
+    if (error->code == 0)
+        check_count(share, answer, error);
+    if (error->code)
+        attempt_stop(attempt, error);
+    else
+        attempt->answer = json_incref(answer);
+    error_clear(error);
+    send_settle(share);
+}
+
+static void written_here(void *arg, const struct coord_reply *reply)
+{
+    struct share *share = arg;
+    struct error error = {0};
+    if (reply->code)
+        error_set(&error, reply->code, "node %s: %s", share->attempt.node,
+                  error_message(reply->error));
+    member_answered(share, &error, reply->share);
+}
+
+static void written_there(void *arg, const struct peer_answer *answer)
+{
+    struct error error = {0};
+    if (answer->code)
+        error_set(&error, code_for_client(answer->code), "%s", error_message(answer->error));
+    member_answered(arg, &error, answer->body);
+}
+
+static void write_there(struct share *share, const struct coord_write_params *write)
+{
+    char hop[16], types[24], copies[24];
+    snprintf(hop, sizeof hop, "%u", write->share.hop);
+    snprintf(types, sizeof types, "%llu", (unsigned long long)write->share.types);
+    snprintf(copies, sizeof copies, "%zu", write->share.copies);
+    const struct ch_param own[] = {
+        {"query", write->query},
+        {"write_id", write->write_id},
+        {"views", write->skip_views ? "skip" : NULL},
+        {"share_hop", hop},
+        {"share_copies", copies},
+        {"share_types", types},
+        {"share_view", write->share.view},
+        {"share_batched", write->share.batched ? "1" : NULL},
+    };
+    const size_t n_own = sizeof own / sizeof own[0];
+    struct ch_param *params = mem_array(n_own + write->n_settings, sizeof *params);
+    size_t n = 0;
+    for (size_t i = 0; i < n_own; i++)
+        if (own[i].value)
+            params[n++] = own[i];
+    for (size_t i = 0; i < write->n_settings; i++)
+        params[n++] = write->settings[i];
+    struct coord *coord = share->op.coord;
+    char *xid = branch_xid(share->op.txn, share->attempt.node);
+    char *path = mem_printf("/v1/transactions/%s/writes", xid);
+    const struct peer_request request = {
+        .node = share->attempt.node,
+        .method = "POST",
+        .path = path,
+        .params = params,
+        .n_params = n,
+        .timeout_ms = coord->config->clickhouse_timeout_ms,
+    };
+    share->attempt.upload =
+        peers_upload(coord->peers, &request, upload_drained, written_there, share);
+    free(path);
+    free(xid);
+    free(params);
+    member_wants(share, ch_upload_takes(share->attempt.upload));
+}
+
+static char *new_write_id(struct coord *coord, const char *token)
+{
+    char *prefix = chxa_share_prefix(token);
+    char *id = mem_printf("%s%llx.%llu", prefix, (unsigned long long)coord->random_id,
+                          (unsigned long long)++coord->op_counter);
+    free(prefix);
+    return id;
+}
+
+static void share_send(struct op *op)
+{
+    struct share *share = (struct share *)op;
+    const struct share_origin *origin = share->origin;
+    if (share_gave_up(share))
+        return;
+    struct buf insert = {0};
+    outbox_put_insert(share->rows->table, &insert);
+    share->attempt.write_id = new_write_id(op->coord, op->txn->record.token);
+    const struct coord_write_params write = {
+        .xid = op->xid,
+        .query = buf_str(&insert),
+        .write_id = share->attempt.write_id,
+        .skip_views = origin->skip_views,
+        .settings = origin->settings,
+        .n_settings = origin->n_settings,
+        .share = {.hop = origin->as_share.hop + 1,
+                  .copies = cluster_shard_copies(share->rows->shard),
+                  .types = outbox_types(share->rows->table),
+                  .view = share->rows->view,
+                  .batched = origin->as_share.batched},
+        .flow = member_wants,
+    };
+    if (is_own(share))
+        share->attempt.write = coord_write_start(op->coord, &write, written_here, share);
+    else
+        write_there(share, &write);
+    op_sent(op);
+    buf_clear(&insert);
+}
+
+/* ---- the end ---- */
+
+static void share_finished(struct op *op, int code)
+{
+    struct share *share = (struct share *)op;
+    const struct share_result result = {
+        .share = share,
+        .rows = share->rows,
+        .code = code,
+        .error = &op->error,
+        .spoiled = share->spoiled,
+        .node = share->attempt.node,
+        .write_id = share->attempt.write_id,
+        .answer = share->attempt.answer,
+        .needs_all = share->needs_all,
+    };
+    turn_leave(&share->turn);
+    share->done(share->arg, &result);
+}
+
+static void share_release(struct op *op)
+{
+    struct share *share = (struct share *)op;
+    attempt_clear(&share->attempt);
+    json_decref(share->failed);
+    free(share);
+}

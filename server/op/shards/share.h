@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Sends one share: the rows that an outbox has for one shard, to one member. Private to server/op.
+ *
+ * At the member, a share is an ordinary write (write.c) into the root or the branch. Its body is
+ * streamed from the outbox, part after part. Every attempt has a new write_id, and is never
+ * repeated. A share that fails, or whose answer is lost, may be staged all the same: no write names
+ * it, so the prepare drops it (base/record_branch.h).
+ *
+ * The rows are counted three times: in the outbox's parts, by the SELECTs that read them, and by the
+ * member's INSERT. A difference fails the share.
+ *
+ * The member answers with an object:
+ *   bytes, parts  what it has staged, for the table and its views
+ *   rows_least, rows_most
+ *                 bounds on the rows that it has read (write_count.h); 0.2.0 does not say
+ *   shares        the shares that these rows have caused in turn
+ *   room          the parts that still fit into the fullest partition (write_limits.h)
+ *   joins         its views, and those of later hops, allow batches (batch_rules.h)
+ *   replicated    the table is a Replicated one
+ *   distributed   the table is a Distributed one
+ *
+ * Threads: the loop's. The callback comes exactly once, on a later turn.
+ */
+#ifndef CHXA_OP_SHARE_H
+#define CHXA_OP_SHARE_H
+
+#include "op/txn/txn.h"
+#include "tables/cluster.h"
+
+/* The write that has filled the outbox. It is in flight until all its shares have ended. */
+struct share_origin {
+    struct txn *txn;
+    struct access_caller *caller; /* whose grants are checked; or NULL */
+    const struct ch_param *settings;
+    size_t n_settings;
+    struct coord_share as_share; /* hop 0: it is no share itself */
+    bool skip_views;
+    bool has_settings; /* its INSERT had some, also if members do not get them */
+};
+
+struct share_rows {
+    const struct ch_table *table; /* the Distributed table */
+    const struct scratch *outbox;
+    const struct cluster_shard *shard;
+    char *view;   /* the view that made the rows, here or at an earlier hop; or NULL */
+    char **parts; /* the outbox's, in the order of the INSERT */
+    size_t n_parts;
+    uint64_t rows;
+};
+
+struct share;
+
+/* Valid during the callback. */
+struct share_result {
+    struct share *share;
+    const struct share_rows *rows;
+    int code;
+    struct error *error; /* names neither shard nor table; may be moved out */
+    bool spoiled;        /* the outbox could not be read: do not use it again */
+    const char *node, *write_id;
+    const json_t *answer;
+    bool needs_all; /* the shard's other replicas must get these rows too */
+};
+typedef void share_cb(void *arg, const struct share_result *result);
+
+/* replica NULL: to the shard's member (share_member.h). If that fails before it has any rows of the
+ * transaction, another replica is tried. The arguments must live until the callback. */
+struct share *share_start(const struct share_origin *origin, const struct share_rows *rows,
+                          const struct cluster_replica *replica, share_cb *done, void *arg);
+/* The callback still comes, usually with CANCELLED. */
+void share_cancel(struct share *share);
+
+#endif

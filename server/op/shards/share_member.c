@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See share_member.h.
+ */
+#include "op/shards/share_member.h"
+
+#include "base/mem.h"
+#include "op/shards/peers.h"
+#include "proto/member.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static char *shard_key(const char *cluster, int64_t shard)
+{
+    return mem_printf("%lld %s", (long long)shard, cluster);
+}
+
+/* After a restart, the shares in the journal say who the members are. */
+static json_t *members_of(struct txn *txn)
+{
+    if (txn->members)
+        return txn->members;
+    txn->members = mem_made(json_object());
+    for (size_t i = 0; i < txn->record.n_writes; i++) {
+        const char *text = txn->record.writes[i].shares;
+        json_t *shares = text ? json_loads(text, 0, NULL) : NULL;
+        for (size_t j = 0; j < json_array_size(shares); j++) {
+            const json_t *share = json_array_get(shares, j);
+            char *key = shard_key(member_text(share, "cluster"), member_number(share, "shard"));
+            if (json_object_get(txn->members, key) == NULL)
+                json_object_set(txn->members, key, json_object_get(share, "node"));
+            free(key);
+        }
+        json_decref(shares);
+    }
+    return txn->members;
+}
+
+static bool is_replica(struct peers *peers, const struct cluster_shard *shard, const char *node)
+{
+    for (size_t i = 0; i < shard->n_replicas; i++)
+        if (peers_stands_at(peers, node, shard->replicas[i].address))
+            return true;
+    return false;
+}
+
+/* The shard's member so far, or NULL. */
+static const char *member_kept(struct txn *txn, const struct cluster_route *route,
+                               const struct cluster_shard *shard)
+{
+    if (shard->n_replicas == 1)
+        return NULL;
+    char *key = shard_key(route->cluster, shard->number);
+    const char *node = json_string_value(json_object_get(members_of(txn), key));
+    free(key);
+    return node;
+}
+
+bool member_keep(struct txn *txn, const struct cluster_route *route,
+                 const struct cluster_shard *shard, const char *node)
+{
+    const char *kept = member_kept(txn, route, shard);
+    if (kept || shard->n_replicas == 1)
+        return kept == NULL || strcmp(kept, node) == 0;
+    char *key = shard_key(route->cluster, shard->number);
+    json_object_set_new(members_of(txn), key, json_string(node));
+    free(key);
+    return true;
+}
+
+int member_at_replica(struct coord *coord, const struct cluster_replica *replica, char **ret_node,
+                      struct error *error)
+{
+    const char *address = replica->address;
+    return peers_choose(coord->peers, &address, 1, ret_node, error);
+}
+
+static bool has_failed(struct peers *peers, const json_t *failed, const char *address)
+{
+    json_t *nodes = (json_t *)(uintptr_t)failed; /* jansson iterates only over mutable objects */
+    for (void *at = json_object_iter(nodes); at; at = json_object_iter_next(nodes, at))
+        if (peers_stands_at(peers, json_object_iter_key(at), address))
+            return true;
+    return false;
+}
+
+static size_t first_replica(const struct chxa_record *record)
+{
+    char digits[5] = "0";
+    if (record->token)
+        memcpy(digits, record->token, sizeof digits - 1);
+    return strtoul(digits, NULL, 16);
+}
+
+static int choose_anew(struct txn *txn, const struct cluster_shard *shard, const json_t *failed,
+                       char **ret_node, struct error *error)
+{
+    struct peers *peers = txn->coord->peers;
+    const char *owner = txn->record.parent_owner;
+    if (owner && json_object_get(failed, owner) == NULL && is_replica(peers, shard, owner) &&
+        peers_is_live(peers, owner)) {
+        *ret_node = mem_strdup(owner);
+        return 0;
+    }
+    const char **addresses = mem_array(shard->n_replicas, sizeof *addresses);
+    size_t n = 0, first = first_replica(&txn->record);
+    for (size_t i = 0; i < shard->n_replicas; i++) {
+        const char *address = shard->replicas[(first + i) % shard->n_replicas].address;
+        if (!has_failed(peers, failed, address))
+            addresses[n++] = address;
+    }
+    int code = n ? peers_choose(peers, addresses, n, ret_node, error)
+                 : error_set(error, CHXA_E_MEMBER_UNAVAILABLE, "no replica takes rows");
+    free(addresses);
+    return code;
+}
+
+int member_choose(struct txn *txn, const struct cluster_route *route,
+                  const struct cluster_shard *shard, const json_t *failed, char **ret_node,
+                  struct error *error)
+{
+    const char *kept = member_kept(txn, route, shard);
+    if (kept == NULL)
+        return choose_anew(txn, shard, failed, ret_node, error);
+    bool is_own = strcmp(kept, txn->coord->config->node) == 0;
+    if (json_object_get(failed, kept) || !(is_own || peers_is_live(txn->coord->peers, kept)))
+        return error_set(error, CHXA_E_MEMBER_UNAVAILABLE,
+                         "node %s has the transaction's earlier rows, and is not running: start "
+                         "it, or roll back and write again",
+                         kept);
+    *ret_node = mem_strdup(kept);
+    return 0;
+}

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Chooses a shard's member: the node that takes the shard's rows in one transaction. Private to
+ * server/op.
+ *
+ * A transaction keeps the first member that has staged a share, because the order of its writes
+ * holds only within one node. Until then, any live replica will do: the root's owner, this node, or
+ * another one. The transaction's token says which, so all of its nodes tend to choose the same,
+ * while different transactions spread over the replicas.
+ *
+ * Threads: the loop's.
+ */
+#ifndef CHXA_OP_SHARE_MEMBER_H
+#define CHXA_OP_SHARE_MEMBER_H
+
+#include "op/txn/txn.h"
+#include "tables/cluster.h"
+
+/* failed: an object whose keys are nodes not to choose, or NULL. The caller frees *ret_node. Errors
+ * as of peers_choose; MEMBER_UNAVAILABLE also if the shard's member is not running. */
+int member_choose(struct txn *txn, const struct cluster_route *route,
+                  const struct cluster_shard *shard, const json_t *failed, char **ret_node,
+                  struct error *error);
+/* The node of one replica. */
+int member_at_replica(struct coord *coord, const struct cluster_replica *replica, char **ret_node,
+                      struct error *error);
+/* The node has staged a share. Makes it the shard's member; false if another node is that. */
+bool member_keep(struct txn *txn, const struct cluster_route *route,
+                 const struct cluster_shard *shard, const char *node);
+
+#endif

@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See share_take.h.
+ */
+#include "op/shards/share_take.h"
+
+#include "base/mem.h"
+#include "base/record_branch.h"
+#include "op/txn/write_limits.h"
+#include "op/write/batch.h"
+#include "scratch/outbox.h"
+
+#include <string.h>
+
+int share_admit(const struct txn *txn, struct access_caller *caller, const char *write_id,
+                const struct coord_share *share, struct error *error)
+{
+    const struct chxa_record *record = &txn->record;
+    if (share->hop && caller && !caller->is_node && !caller->is_operator) {
+        caller->wants_operator = true;
+        return error_set(error, CHXA_E_ACCESS_DENIED, "only nodes send shares, and user %s is none",
+                         caller->user);
+    }
+    if (share->hop == 0 && record->parent)
+        return error_set(error, CHXA_E_WRONG_STATE,
+                         "transaction %s is a branch: write into its root, %s", record->xid,
+                         record->parent);
+    if ((share->hop > 0) != chxa_is_share(record, write_id))
+        return error_set(error, CHXA_E_INVALID_REQUEST,
+                         share->hop ? "%s is not the id of a share of transaction %s"
+                                    : "the write_id %s is reserved for a share of transaction %s",
+                         write_id, record->xid);
+    if (share->hop && batch_find(txn, write_id))
+        return error_set(error, CHXA_E_WRITE_ID_REUSED, "the share %s was sent before", write_id);
+    return 0;
+}
+
+json_t *share_answer(const struct txn *txn, const struct txn_target *target,
+                     const struct view_graph *graph, const char *write_id, bool joins,
+                     struct write_count read)
+{
+    const struct ch_table *table = &target->alone->tables[0];
+    const struct chxa_record *record = &txn->record;
+    json_t *shares = NULL;
+    uint64_t bytes = 0, parts = 0;
+    size_t at = record->n_writes; /* its entries follow each other, usually at the end */
+    while (at && strcmp(record->writes[at - 1].write_id, write_id) != 0)
+        at--;
+    for (; at && strcmp(record->writes[at - 1].write_id, write_id) == 0; at--) {
+        const struct chxa_write *entry = &record->writes[at - 1];
+        bytes += entry->bytes;
+        parts += entry->n_parts;
+        if (entry->shares)
+            shares = mem_made(json_loads(entry->shares, 0, NULL));
+    }
+    return mem_made(json_pack(
+        "{s:I,s:I,s:o,s:I,s:b,s:b,s:b,s:I,s:I,s:b}", "bytes", (json_int_t)bytes, "parts",
+        (json_int_t)parts, "shares", shares ? shares : json_array(), "room",
+        (json_int_t)write_limits_room(txn, target), "replicated", outbox_replicates(graph),
+        "distributed", table->route != NULL, "joins", joins, "rows_least", (json_int_t)read.least,
+        "rows_most", (json_int_t)read.most, "read_only", table->is_stopped));
+}

@@ -1,0 +1,402 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See write_forward.h.
+ */
+#include "op/shards/write_forward.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "op/shards/peers.h"
+#include "op/shards/share_access.h"
+#include "op/shards/share_member.h"
+#include "op/txn/write_limits.h"
+#include "op/write/batch_rules.h"
+#include "proto/member.h"
+#include "scratch/outbox.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* How long, and for how many tables, the node remembers that their members allow batches. */
+#define JOINING_MS  60000u
+#define JOINING_MAX 10000u
+
+struct forward {
+    struct share_origin origin; /* its settings are ours */
+    struct ch_param *settings;
+    const struct view_graph *graph;
+    struct txn_target *target;
+    void *arg;
+    /* forward_is_ready */
+    forward_ready_cb *on_ready;
+    size_t n_asking;
+    bool unready;
+    /* the rows, by outbox and shard */
+    struct share_rows *rows;
+    size_t n_rows;
+    /* the shares */
+    forward_cb *done;
+    struct share **running;
+    size_t n_running;
+    json_t *staged;
+    struct error error; /* the first */
+    bool spoiled;
+    bool apart;      /* a member's views would treat joined writes differently */
+    size_t n_joined; /* the writes of its batch; 0: it is no batch */
+};
+
+/* ---- settings ---- */
+
+/* A share's rows are parsed already, and the member decides how it reads them. Other settings of
+ * formats go along, because functions in a shard's defaults and views obey them. */
+static bool is_for_members(const char *name)
+{
+    static const char *const prefixes[] = {"input_format_native_", "input_format_null_as_default",
+                                           "format_schema", "param_"};
+    for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++)
+        if (strncmp(name, prefixes[i], strlen(prefixes[i])) == 0)
+            return false;
+    return !insert_setting_refused(name);
+}
+
+/* A later value replaces an earlier one. */
+static void add_setting(struct forward *forward, const char *name, const char *value)
+{
+    size_t at = 0, *n = &forward->origin.n_settings;
+    if (!is_for_members(name))
+        return;
+    while (at < *n && strcmp(forward->settings[at].name, name) != 0)
+        at++;
+    if (at == *n) {
+        forward->settings = mem_grow(forward->settings, (*n)++, sizeof *forward->settings);
+        forward->settings[at].name = mem_strdup(name);
+    } else {
+        mem_free_text(forward->settings[at].value);
+    }
+    forward->settings[at].value = mem_strdup(value);
+}
+
+struct forward *forward_new(const struct share_origin *origin, const struct insert_head *head,
+                            const struct view_graph *graph, struct txn_target *target)
+{
+    struct forward *forward = mem_alloc(sizeof *forward);
+    forward->origin = *origin;
+    forward->origin.n_settings = 0;
+    forward->origin.has_settings = origin->n_settings > 0 || head->n_settings > 0;
+    forward->graph = graph;
+    forward->target = target;
+    for (size_t i = 0; i < origin->n_settings; i++)
+        add_setting(forward, origin->settings[i].name, origin->settings[i].value);
+    for (size_t i = 0; i < head->n_settings; i++) {
+        const char *name = head->settings[i].name;
+        add_setting(forward, name, insert_head_setting(head, name));
+    }
+    forward->origin.settings = forward->settings;
+    return forward;
+}
+
+void forward_free(struct forward *forward)
+{
+    if (forward == NULL)
+        return;
+    for (size_t i = 0; i < forward->n_rows; i++) {
+        mem_free_texts(forward->rows[i].parts, forward->rows[i].n_parts);
+        free(forward->rows[i].view);
+    }
+    free(forward->rows);
+    free(forward->running);
+    ch_params_free(forward->settings, forward->origin.n_settings);
+    json_decref(forward->staged);
+    error_clear(&forward->error);
+    free(forward);
+}
+
+int forward_check(const struct forward *forward, struct error *error)
+{
+    const struct share_origin *origin = &forward->origin;
+    if (origin->txn->coord->config->scratch_tables_max < 2)
+        return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                         "a write into a Distributed table needs two scratch tables: raise "
+                         "scratch_tables_max");
+    int code = 0;
+    for (size_t i = 0; code == 0 && i < origin->n_settings; i++)
+        code = outbox_check_setting(forward->graph, origin->settings[i].name,
+                                    origin->settings[i].value, error);
+    return code;
+}
+
+/* ---- before a batch takes the rows ---- */
+
+static char *joining_key(const struct forward *forward)
+{
+    const struct view_graph *graph = forward->graph;
+    return mem_printf("%d %s %s.%s", forward->origin.skip_views, graph->shape,
+                      graph->tables[0].database, graph->tables[0].table);
+}
+
+/* Only the members know their views, and they tell with each share. */
+static bool members_join(const struct forward *forward)
+{
+    char *key = joining_key(forward);
+    int64_t until_ms = member_number(forward->origin.txn->coord->joining, key);
+    free(key);
+    return (int64_t)clock_monotonic_ms() < until_ms;
+}
+
+/* A no is kept as a negative time. It outlasts the yes of writes that did not reach that member. */
+static void note_joining(const struct forward *forward)
+{
+    struct coord *coord = forward->origin.txn->coord;
+    int64_t now_ms = (int64_t)clock_monotonic_ms(), until_ms = now_ms + JOINING_MS;
+    char *key = joining_key(forward);
+    if (coord->joining == NULL)
+        coord->joining = mem_made(json_object());
+    if (json_object_size(coord->joining) >= JOINING_MAX)
+        json_object_clear(coord->joining);
+    if (forward->apart)
+        json_object_set_new(coord->joining, key, json_integer(-until_ms));
+    else if (-member_number(coord->joining, key) < now_ms)
+        json_object_set_new(coord->joining, key, json_integer(forward->error.code ? 0 : until_ms));
+    free(key);
+}
+
+static void member_told(void *arg, int code, struct error *error)
+{
+    struct forward *forward = arg;
+    (void)error; /* the write reports it later, if it has rows for that shard */
+    forward->unready |= code != 0;
+    if (--forward->n_asking == 0)
+        forward->on_ready(forward->arg, !forward->unready);
+}
+
+/* Any replica may become the member, and all of them may be needed. */
+static void ask_shard(struct forward *forward, const struct ch_table *table,
+                      const struct cluster_shard *shard, struct access_caller *caller)
+{
+    struct txn *txn = forward->origin.txn;
+    struct error ignored = {0};
+    char *node = NULL;
+    forward->unready |= member_choose(txn, table->route, shard, NULL, &node, &ignored) != 0;
+    for (size_t i = 0; i < shard->n_replicas && !forward->unready; i++) {
+        mem_replace(&node, NULL);
+        if (member_at_replica(txn->coord, &shard->replicas[i], &node, &ignored) == 0)
+            forward->n_asking +=
+                !share_access(txn->coord, caller, table, node, member_told, forward);
+        else
+            forward->unready = shard->replication != CLUSTER_INTERNAL;
+    }
+    free(node);
+    error_clear(&ignored);
+}
+
+bool forward_is_ready(struct forward *forward, bool *ret_ready, forward_ready_cb *done, void *arg)
+{
+    const struct view_graph *graph = forward->graph;
+    struct access_caller *caller = forward->origin.caller;
+    forward->on_ready = done;
+    forward->arg = arg;
+    forward->unready = !members_join(forward);
+    forward->target->has_guests |= share_access_applies(caller);
+    for (size_t i = 0; i < graph->n_tables; i++) {
+        const struct cluster_route *route = graph->tables[i].route;
+        for (size_t j = 0; route && j < route->n_shards && !forward->unready; j++)
+            if (route->shards[j].weight || route->n_shards == 1)
+                ask_shard(forward, &graph->tables[i], &route->shards[j], i ? NULL : caller);
+    }
+    if (forward->n_asking == 0)
+        *ret_ready = !forward->unready;
+    return forward->n_asking == 0;
+}
+
+void forward_note_batch(struct forward *forward, size_t n_writes, uint64_t partitions_max)
+{
+    forward->n_joined = n_writes;
+    if (partitions_max == 0 || n_writes == 0 || partitions_max > UINT32_MAX)
+        return;
+    char *most = mem_printf("%llu", (unsigned long long)partitions_max * n_writes);
+    add_setting(forward, BATCH_PARTITIONS_SETTING, most);
+    forward->origin.settings = forward->settings;
+    free(most);
+}
+
+bool forward_joins(const struct forward *forward)
+{
+    return forward == NULL || !forward->apart;
+}
+
+/* ---- the rows ---- */
+
+/* `like` has the table, the outbox and the shard. */
+static struct share_rows *rows_for(struct forward *forward, const struct share_rows *like,
+                                   const char *view)
+{
+    for (size_t i = forward->n_rows; i > 0; i--)
+        if (forward->rows[i - 1].outbox == like->outbox &&
+            forward->rows[i - 1].shard == like->shard)
+            return &forward->rows[i - 1];
+    forward->rows = mem_grow(forward->rows, forward->n_rows, sizeof *forward->rows);
+    struct share_rows *rows = &forward->rows[forward->n_rows++];
+    *rows = *like;
+    rows->view = mem_strdup(view);
+    return rows;
+}
+
+int forward_list(struct forward *forward, size_t i, struct scratch *outbox, const char *view,
+                 uint64_t *ret_rows, struct error *error)
+{
+    struct share_rows like = {.table = &forward->graph->tables[i], .outbox = outbox};
+    struct part_list fresh = {0};
+    uint64_t total = 0, n;
+    int code = scratch_list(outbox, &fresh, error);
+    for (size_t j = 0; code == 0 && j < fresh.n_entries; j++) {
+        const struct part_entry *part = &fresh.entries[j];
+        like.shard = outbox_shard(like.table, part->name);
+        if (like.shard == NULL) {
+            code = scratch_tampered(outbox, "added parts to", error);
+            break;
+        }
+        code = part_count_rows(outbox->paths[part->disk], part->name, &n, error);
+        if (code || n == 0)
+            continue;
+        struct share_rows *rows = rows_for(forward, &like, view);
+        rows->parts = mem_grow(rows->parts, rows->n_parts, sizeof *rows->parts);
+        rows->parts[rows->n_parts++] = mem_strdup(part->name);
+        rows->rows += n;
+        total += n;
+    }
+    part_list_clear(&fresh);
+    if (code == 0)
+        *ret_rows = total;
+    return code;
+}
+
+/* ---- the shares ---- */
+
+/* A message of ClickHouse stays in front, where clients look for its code. */
+static void name_place(struct error *error, const struct share_result *result)
+{
+    const struct cluster_route *route = result->rows->table->route;
+    const char *text = error_message(result->error), *theirs = strstr(text, "Code: ");
+    char *place = mem_printf("table %s.%s on shard %u of cluster %s", route->database, route->table,
+                             (unsigned)result->rows->shard->number, route->cluster);
+    if (result->code == CHXA_E_CLICKHOUSE_REJECTED && theirs && result->node)
+        error_set(error, result->code, "%s (%s, node %s)", theirs, place, result->node);
+    else
+        error_set(error, result->code, "%s: %s", place, text);
+    free(place);
+}
+
+void forward_cancel(struct forward *forward)
+{
+    if (forward->n_running && forward->error.code == 0)
+        forward->error.code = CHXA_E_CANCELLED;
+    for (size_t i = 0; i < forward->n_running; i++)
+        share_cancel(forward->running[i]);
+}
+
+static void share_ended(void *arg, const struct share_result *ended);
+
+static void send_rows(struct forward *forward, const struct share_rows *rows,
+                      const struct cluster_replica *replica)
+{
+    forward->running = mem_grow(forward->running, forward->n_running, sizeof *forward->running);
+    forward->running[forward->n_running++] =
+        share_start(&forward->origin, rows, replica, share_ended, forward);
+}
+
+/* The next hop runs with the nodes' account, and no longer knows the caller. */
+static int check_next_hop(const struct forward *forward, const struct share_result *result)
+{
+    const struct share_origin *origin = &forward->origin;
+    bool is_guest = share_access_applies(origin->caller) ||
+                    (origin->as_share.batched && forward->target->has_guests);
+    if (!is_guest || result->rows->view || !member_true(result->answer, "distributed") ||
+        origin->txn->coord->config->shard_access == CONFIG_SHARD_ACCESS_NODE)
+        return 0;
+    return error_set(result->error, CHXA_E_ACCESS_DENIED,
+                     "it is a Distributed table itself, so chxad cannot check the user's grants on "
+                     "the tables behind it: insert into it directly, or set shard_access = node");
+}
+
+static int check_joins(struct forward *forward, const struct share_result *result)
+{
+    bool apart = !member_true(result->answer, "joins");
+    forward->apart |= apart;
+    if (!apart || forward->n_joined < 2)
+        return 0;
+    return error_set(result->error, CHXA_E_SCHEMA_CHANGED,
+                     "node %s has a view or a default that treats a batch differently from its "
+                     "writes. The next writes are not batched",
+                     result->node);
+}
+
+/* As in a transaction's totals, only a client's rows count, and they count where they stay. */
+static void note_staged(struct forward *forward, const struct share_result *result)
+{
+    const struct share_rows *rows = result->rows;
+    const json_t *answer = result->answer;
+    bool counts = rows->view == NULL && !member_true(answer, "distributed");
+    json_array_append_new(forward->staged,
+                          json_pack("{s:s,s:s,s:s,s:I,s:I,s:I,s:I}", "node", result->node, "id",
+                                    result->write_id, "cluster", rows->table->route->cluster,
+                                    "shard", (json_int_t)rows->shard->number, "rows",
+                                    (json_int_t)(counts ? rows->rows : 0), "bytes",
+                                    (json_int_t)member_number(answer, "bytes"), "parts",
+                                    (json_int_t)member_number(answer, "parts")));
+    json_array_extend(forward->staged, json_object_get(answer, "shares"));
+    write_limits_note_room(forward->origin.txn, forward->target,
+                           (size_t)member_number(answer, "room"));
+}
+
+static void share_ended(void *arg, const struct share_result *ended)
+{
+    struct forward *forward = arg;
+    struct share_result result = *ended;
+    const struct cluster_shard *shard = result.rows->shard;
+    struct peers *peers = forward->origin.txn->coord->peers;
+    size_t at = 0;
+    while (forward->running[at] != result.share)
+        at++;
+    forward->running[at] = forward->running[--forward->n_running];
+    forward->spoiled |= result.spoiled;
+    if (result.code == 0)
+        result.code = check_next_hop(forward, &result);
+    if (result.code == 0)
+        result.code = check_joins(forward, &result);
+    if (forward->error.code == 0 && result.code) {
+        name_place(&forward->error, &result);
+        forward_cancel(forward);
+    } else if (forward->error.code == 0) {
+        note_staged(forward, &result);
+        for (size_t i = 0; result.needs_all && i < shard->n_replicas; i++)
+            if (!peers_stands_at(peers, result.node, shard->replicas[i].address))
+                send_rows(forward, result.rows, &shard->replicas[i]);
+    }
+    if (forward->n_running)
+        return;
+    note_joining(forward);
+    forward->done(forward->arg, &forward->error, forward->spoiled, forward->staged);
+}
+
+bool forward_start(struct forward *forward, forward_cb *done, void *arg)
+{
+    forward->done = done;
+    forward->arg = arg;
+    forward->staged = mem_made(json_array());
+    for (size_t i = 0; i < forward->n_rows; i++)
+        send_rows(forward, &forward->rows[i], NULL);
+    return forward->n_rows > 0;
+}
+
+void forward_add_totals(struct chxa_write *shown)
+{
+    json_t *shares = json_loads(shown->shares, 0, NULL);
+    for (size_t i = 0; i < json_array_size(shares); i++) {
+        const json_t *share = json_array_get(shares, i);
+        if (member_number(share, "rows")) {
+            shown->bytes += (uint64_t)member_number(share, "bytes");
+            shown->parts_dropped += (uint64_t)member_number(share, "parts");
+        }
+    }
+    json_decref(shares);
+}

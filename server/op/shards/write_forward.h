@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Forwards the rows that a write has left in its outboxes (scratch/outbox.h): each shard's as a
+ * share (share.h), all shards at once. Private to server/op.
+ *
+ * The result lists every share, those of later hops too. The write records that list in its line of
+ * the journal, and only then do the shares count. So a write that fails on one shard leaves no row
+ * on any, and its retry starts anew, even if the sharding key is random. The first failure cancels
+ * the other shares.
+ *
+ * Threads: the loop's, except for forward_list. Callbacks come exactly once, on a later turn.
+ */
+#ifndef CHXA_OP_WRITE_FORWARD_H
+#define CHXA_OP_WRITE_FORWARD_H
+
+#include "op/shards/share.h"
+#include "sql/insert_head.h"
+
+struct forward;
+
+/* origin has the write's settings from the URL; head has its statement's. The settings are copied.
+ * All else must live as long as the result. */
+struct forward *forward_new(const struct share_origin *origin, const struct insert_head *head,
+                            const struct view_graph *graph, struct txn_target *target);
+/* No callback may be pending. NULL is fine. */
+void forward_free(struct forward *forward);
+
+/* Checks the INSERT's settings: see outbox_check_setting. */
+int forward_check(const struct forward *forward, struct error *error);
+
+/* For a write that would be answered before it is forwarded: finds out whether every shard has a
+ * member that lets the caller insert, and whether a recent write has shown that the members' views
+ * allow batches. Returns true, with *ret_ready, if that is known at once. Otherwise done is
+ * called. */
+typedef void forward_ready_cb(void *arg, bool ready);
+bool forward_is_ready(struct forward *forward, bool *ret_ready, forward_ready_cb *done, void *arg);
+
+/* The write is the INSERT of a batch, which has joined so many writes. Each may fill partitions_max
+ * partitions; 0: the INSERT's own setting holds. */
+void forward_note_batch(struct forward *forward, size_t n_writes, uint64_t partitions_max);
+/* False if a member has said that its views allow no batches. NULL is fine. */
+bool forward_joins(const struct forward *forward);
+
+/* Notes the parts that the INSERT has left in the outbox of the graph's table i, and counts their
+ * rows. view: what wrote to that table, or NULL. Errors as of scratch_list. Worker thread. */
+int forward_list(struct forward *forward, size_t i, struct scratch *outbox, const char *view,
+                 uint64_t *ret_rows, struct error *error);
+
+/* The error names shard and node, and may be moved out. spoiled: retire the outboxes. shares: an
+ * array as in base/record_branch.h; valid during the call. */
+typedef void forward_cb(void *arg, struct error *error, bool spoiled, const json_t *shares);
+/* Returns false, without calling done, if the outboxes got no rows. */
+bool forward_start(struct forward *forward, forward_cb *done, void *arg);
+/* The callback still comes. Does nothing before the start, or after the callback. */
+void forward_cancel(struct forward *forward);
+
+/* For the client's answer: adds the bytes and parts that its rows take on their shards to a shallow
+ * copy of the write's entry. Pure. */
+void forward_add_totals(struct chxa_write *shown);
+
+#endif

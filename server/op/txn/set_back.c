@@ -1,0 +1,197 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See set_back.h.
+ */
+#include "op/txn/set_back.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "proto/text.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define TICK_MS 20 /* the times of files are coarse */
+
+static const char *const reasons[] = {
+    [DOUBT_NONE] = NULL,
+    [DOUBT_DECIDED] = ADVICE_FORGOTTEN ", and some of its rows may be in their tables",
+    [DOUBT_GONE] =
+        ADVICE_FOLDER_GONE ". If the store was restored from a backup, it may have been "
+                           "committed since: look for its rows in its tables before you end it",
+};
+
+static bool is_undecided(const struct chxa_record *record)
+{
+    return record->state == CHXA_INITIALIZED || record->state == CHXA_PREPARED;
+}
+
+const char *set_back_reason(const struct txn *txn)
+{
+    return is_undecided(&txn->record) ? reasons[txn->doubt] : NULL;
+}
+
+/* Since the first recovery, all our open transactions are in memory, except those whose begin or
+ * restore has just made them, or has failed. */
+static bool has_come_back(const struct txn *txn, const struct chxa_record *record)
+{
+    const struct coord *coord = txn->coord;
+    return coord->recovery && coord->noted_epoch && !coord->unsure_begins && txn->op == NULL &&
+           is_undecided(record) && record->given_reason == NULL &&
+           strcmp(record->owner, coord->config->node) == 0;
+}
+
+void set_back_notice(struct txn *txn, const struct chxa_record *record)
+{
+    const struct chxa_record *before = &txn->record;
+    if (before->created_ms != record->created_ms) {
+        txn->doubt = DOUBT_NONE;
+        txn->copied = false;
+        if (has_come_back(txn, record))
+            txn->coord->history.records_lost = true;
+        return;
+    }
+    if (!txn_is_ours(txn) || !is_undecided(record) || restore_is_incomplete(record))
+        return;
+    bool was_decided = before->state == CHXA_COMMITTING || before->state == CHXA_COMMITTED;
+    if (was_decided)
+        txn->doubt = DOUBT_DECIDED;
+    if (!was_decided && (before->state != CHXA_PREPARED || record->state != CHXA_INITIALIZED))
+        return;
+    txn->coord->history.records_lost = true;
+    if (txn->op || txn->coord->recovery == NULL) /* recovery has not seen it */
+        recover_again(txn->coord);
+}
+
+/* ---- recovery ---- */
+
+/* A restored transaction has the journal of the one whose rows it got. */
+void set_back_decided(struct txn *txn)
+{
+    if (txn->loaded && txn_is_ours(txn) && is_undecided(&txn->record) && !txn->deciding &&
+        txn->record.given_reason == NULL && (txn->op == NULL || txn->commit_waits))
+        txn->doubt = DOUBT_DECIDED;
+}
+
+static bool lacks_folder(const struct txn *txn)
+{
+    return txn->loaded && txn_is_ours(txn) && is_undecided(&txn->record) && txn->home == NULL &&
+           txn->op == NULL && txn->writes_in_flight == 0 && !txn->newer &&
+           !restore_is_incomplete(&txn->record);
+}
+
+/* True if a commit may have removed the folder. The disk of an Initialized transaction may also be
+ * from before its begin, or have lost the folder in a power cut. */
+static bool had_folder(const struct txn *txn, int64_t touched_ms)
+{
+    const struct chxa_record *record = &txn->record;
+    if (record->reason && strstr(record->reason, ADVICE_FOLDER_GONE))
+        return true;
+    if (record->state == CHXA_PREPARED)
+        return record->branches || chxa_record_totals(record).parts;
+    return record->has_writes && !txn->coord->history.rebooted &&
+           touched_ms + TICK_MS >= record->created_ms;
+}
+
+static void doubt_gone(struct txn *txn)
+{
+    if (txn->doubt == DOUBT_GONE)
+        return;
+    txn->doubt = DOUBT_GONE;
+    txn->coord->history.records_lost = true;
+    if (txn->record.state == CHXA_INITIALIZED)
+        mem_replace(&txn->lost, reasons[DOUBT_GONE]);
+    log_error("hazard: an undecided transaction has no folder: it may have been committed",
+              "xid=%s state=%s", txn_xid(txn), chxa_state_name(txn->record.state));
+}
+
+void set_back_survey(struct coord *coord, bool is_known, int64_t touched_ms)
+{
+    struct txn *txn;
+    TAILQ_FOREACH (txn, &coord->txns, link) {
+        if (txn->doubt == DOUBT_GONE && txn->home)
+            txn->doubt = DOUBT_NONE;
+        if (lacks_folder(txn) && had_folder(txn, touched_ms))
+            doubt_gone(txn);
+        else if (txn->doubt == DOUBT_DECIDED && is_undecided(&txn->record))
+            is_known = coord->history.records_lost = true;
+    }
+    /* Even its first write may be forgotten. */
+    TAILQ_FOREACH (txn, &coord->txns, link)
+        if (is_known && lacks_folder(txn) && txn->record.state == CHXA_INITIALIZED &&
+            txn->begun_ms != txn->record.created_ms)
+            doubt_gone(txn);
+}
+
+/* The transaction's state and reason tell the outcome. */
+static void committed(void *arg, const struct coord_reply *reply)
+{
+    (void)arg, (void)reply;
+}
+
+/* After a failure, only the owner shows the reason. */
+static void stored(void *arg, const struct store_result *result)
+{
+    (void)arg, (void)result;
+}
+
+static void store_reason(struct txn *txn)
+{
+    struct chxa_record record;
+    chxa_record_copy(&txn->record, &record);
+    mem_replace(&record.reason, reasons[txn->doubt]);
+    free(record.op_id);
+    record.op_id = coord_op_id(txn->coord);
+    store_cas(txn->coord->store, &record, NULL, false, stored, NULL);
+    chxa_record_clear(&record);
+    txn->stale = true;
+}
+
+void set_back_resume(struct txn *txn)
+{
+    const struct chxa_record *record = &txn->record;
+    if (set_back_reason(txn) == NULL)
+        return;
+    if (txn->doubt == DOUBT_DECIDED && record->parent == NULL) {
+        log_warn("the store has forgotten a commit: continuing it", "xid=%s", txn_xid(txn));
+        txn_request(txn->coord, NULL, txn_xid(txn), TXN_COMMIT, NULL, NULL, 0, committed, NULL);
+    } else if (record->reason == NULL && txn->op == NULL && !txn->stale) {
+        store_reason(txn);
+    }
+}
+
+/* ---- rollback ---- */
+
+void coord_rollback(struct coord *coord, struct access_caller *caller, const char *xid,
+                    const char *reason, bool checked, uint64_t wait_ms, coord_cb *done, void *arg)
+{
+    txn_request(coord, caller, xid, TXN_ROLLBACK, reason, NULL, wait_ms, done, arg)->checked =
+        checked;
+}
+
+int set_back_check(const struct waiter *waiter, struct error *error)
+{
+    const struct txn *txn = waiter->txn;
+    const struct chxa_record *record = &txn->record;
+    const char *reason = set_back_reason(txn);
+    if (waiter->event != TXN_ROLLBACK || waiter->started || waiter->checked || reason == NULL ||
+        record->parent || (record->state == CHXA_INITIALIZED && record->sink == NULL))
+        return 0;
+    return error_set(error, CHXA_E_WRONG_STATE,
+                     "transaction %s is not rolled back: %s. chxa show %s%s says what to do",
+                     txn_xid(txn), reason, chxa_dashes(txn_xid(txn)), txn_xid(txn));
+}
+
+void set_back_amend(struct op *op, struct chxa_record *record)
+{
+    const struct txn *txn = op->txn;
+    if (set_back_reason(txn) == NULL)
+        return;
+    record->heuristic = CHXA_HEURISTIC_HAZARD;
+    mem_replace(&record->reason, "hazard: it may have been committed before the store went back to "
+                                 "an earlier state, so its rows may be in their tables");
+    if (txn->doubt == DOUBT_DECIDED)
+        record_discard_all(record, &txn->record);
+    log_error("hazard: rolling back a transaction whose rows may be in their tables", "xid=%s",
+              op->xid);
+}

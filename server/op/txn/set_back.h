@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Undecided transactions that may have been committed. Private to server/op.
+ *
+ * A store that was restored from a backup calls a transaction Initialized or Prepared, although it
+ * has ended since. The store cannot know that. The staging folder can:
+ *
+ *   the folder                    so the transaction           and
+ *   is there, and untouched       is undecided                 ends as ever
+ *   has a journal of a commit     was decided (DOUBT_DECIDED)  this node continues the commit
+ *   is gone                       may have ended (DOUBT_GONE)  a person must look in its tables
+ *
+ * No time-out and no reboot ends such a transaction, and a rollback is refused until a person has
+ * checked the tables: a restarted writer rolls back whatever it finds, and repeats the rows. Two kinds
+ * need no person. A branch obeys its root. An Initialized transaction without a sink is rolled back
+ * by its own client only. Every rollback in doubt ends as `hazard`.
+ *
+ * A process that has had the transaction in memory all along knows that it has not ended, whatever
+ * became of its folder.
+ */
+#ifndef CHXA_OP_SET_BACK_H
+#define CHXA_OP_SET_BACK_H
+
+#include "op/txn/txn.h"
+#include "proto/advice.h"
+
+/* Call it before `record` replaces the one in memory. Notices a state that has gone back. */
+void set_back_notice(struct txn *txn, const struct chxa_record *record);
+
+/* For recovery: the transaction's folder has the journal of a commit. */
+void set_back_decided(struct txn *txn);
+
+/* For recovery, once each transaction that has a folder has its `home`. Sets txn->doubt, and
+ * history.records_lost. is_known: other evidence says that the store went back. touched_ms: the last
+ * time that a folder was created or removed in a staging area. */
+void set_back_survey(struct coord *coord, bool is_known, int64_t touched_ms);
+
+/* Continues a commit that the store has forgotten, or stores the reason for all nodes to show. */
+void set_back_resume(struct txn *txn);
+
+/* Why the transaction may have been committed; NULL if it is decided, or there is no doubt. */
+const char *set_back_reason(const struct txn *txn);
+
+/* WRONG_STATE for a rollback that must not be decided. */
+int set_back_check(const struct waiter *waiter, struct error *error);
+
+/* Marks a rollback in doubt as `hazard`. */
+txn_amend set_back_amend;
+
+#endif

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See write_count.h.
+ */
+#include "op/txn/write_count.h"
+
+#include <string.h>
+
+/* The copy of a Distributed table is a plain MergeTree, too. */
+static bool keeps_each_row(const struct ch_table *table)
+{
+    return table->route || strcmp(table->engine, "MergeTree") == 0;
+}
+
+bool write_count_rows(const struct view_graph *graph, const uint64_t *rows, uint64_t written,
+                      struct write_count *ret_read)
+{
+    bool own_is_exact = keeps_each_row(&graph->tables[0]), views_are_exact = true;
+    uint64_t of_views = 0;
+    for (size_t i = 1; i < graph->n_tables; i++) {
+        views_are_exact = views_are_exact && keeps_each_row(&graph->tables[i]);
+        of_views += rows[i];
+    }
+    struct write_count read = {rows[0], own_is_exact ? rows[0] : WRITE_COUNT_UNKNOWN};
+    if (written != WRITE_COUNT_UNKNOWN) {
+        if (rows[0] + of_views > written ||
+            (own_is_exact && views_are_exact && rows[0] + of_views != written))
+            return false;
+        read.most = own_is_exact ? rows[0] : written - of_views;
+        read.least = views_are_exact ? read.most : rows[0];
+    }
+    *ret_read = read;
+    return true;
+}

@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The node's limits on a transaction's parts. They refuse the write that would pass them, so the
+ * earlier writes can still be committed. Private to server/op.
+ */
+#ifndef CHXA_OP_WRITE_LIMITS_H
+#define CHXA_OP_WRITE_LIMITS_H
+
+#include "op/txn/txn.h"
+#include "staging/part_files.h"
+
+/* Checks the parts that one INSERT has left in a scratch table, before they are staged. 0 or
+ * TOO_MANY_PARTS. Any thread. */
+int write_limits_of_insert(const struct config *config, const struct part_list *parts,
+                           bool old_syntax, struct error *error);
+
+/* Staged entries that the record does not list yet. */
+struct write_pending {
+    const struct chxa_write **entries; /* the write's own, then those of writes being recorded */
+    size_t n_own, n;
+    bool answered; /* the INSERT of a batch: only the size of the record can refuse it */
+    bool is_share;
+};
+/* 0 or TOO_MANY_PARTS. With `batch`, and for a share, raises target->fullest. */
+int write_limits_check(const struct txn *txn, struct txn_target *target,
+                       const struct write_pending *pending, struct error *error);
+
+/* True if another batch might pass a limit. The write must then run by itself, because a batched
+ * write is answered before its parts are known. */
+bool write_limits_are_near(const struct txn *txn, const struct txn_target *target);
+
+/* A member tells how many more parts of the target fit, and the sender of the share notes that for
+ * its own target, the Distributed table. */
+size_t write_limits_room(const struct txn *txn, const struct txn_target *target);
+void write_limits_note_room(const struct txn *txn, struct txn_target *target, size_t room);
+
+#endif

@@ -1,0 +1,420 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See batch.h.
+ */
+#include "op/write/batch.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/metrics.h"
+#include "base/record_branch.h"
+
+#include <assert.h>
+#include <jansson.h>
+#include <search.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct batch {
+    TAILQ_ENTRY(batch) link;   /* in txn->batches */
+    TAILQ_ENTRY(batch) by_use; /* in coord->batches (LRU order) until it ends */
+    struct txn *txn;
+    uint64_t number; /* in the transaction, from 1 */
+    char *query, *client_database;
+    bool skip_views;
+    struct ch_param *settings;
+    size_t n_settings;
+    struct view_graph *graph; /* a counted reference */
+    struct batch_header header;
+    uint64_t partitions_max;
+    struct coord_write *insert; /* NULL: waiting for an earlier batch */
+    bool wants;                 /* the INSERT takes bytes now */
+    bool ending;                /* closed to new writes; the INSERT ends when the queue is empty */
+    bool ended;                 /* the INSERT's body is complete */
+    size_t n_taken;
+    uint64_t opened_ms, used_ms;
+    TAILQ_HEAD(batch_items, batch_item) queue;
+};
+
+/* ---- lost writes ---- */
+
+int batch_check(const struct txn *txn, struct error *error)
+{
+    if (txn->newer)
+        return error_set(error, CHXA_E_INVALID_RECORD, "%s", txn->newer);
+    if (txn->lost)
+        return error_set(error, CHXA_E_ROLLBACK_ONLY, "%s", txn->lost);
+    if (txn->unread)
+        return error_set(error, CHXA_E_NOT_READY, "the journal of transaction %s is being read",
+                         txn_xid(txn));
+    if (!txn->record.batch)
+        return 0;
+    if (txn->begun_ms != txn->record.created_ms)
+        return error_set(error, CHXA_E_ROLLBACK_ONLY,
+                         "the node restarted after transaction %s began, so rows of batched writes "
+                         "may be lost: roll back and write the rows again",
+                         txn_xid(txn));
+    return 0;
+}
+
+/* ---- known writes ---- */
+
+static int by_write_id(const void *a, const void *b)
+{
+    return strcmp(((const struct batch_known *)a)->write_id,
+                  ((const struct batch_known *)b)->write_id);
+}
+
+const struct batch_known *batch_find(const struct txn *txn, const char *write_id)
+{
+    struct batch_known probe = {.write_id = (char *)(uintptr_t)write_id};
+    void *node = tfind(&probe, &txn->known, by_write_id);
+    return node ? *(struct batch_known **)node : NULL;
+}
+
+void batch_remember(struct txn *txn, const struct batch_known *known)
+{
+    if (batch_find(txn, known->write_id))
+        return;
+    struct batch_known *copy = mem_alloc(sizeof *copy);
+    *copy = *known;
+    copy->write_id = mem_strdup(known->write_id);
+    mem_made(tsearch(copy, &txn->known, by_write_id));
+    txn->n_known += !chxa_is_share(&txn->record, known->write_id);
+}
+
+static void known_free(void *item)
+{
+    struct batch_known *known = item;
+    free(known->write_id);
+    free(known);
+}
+
+/* ---- one batch ---- */
+
+static void close_to_more(struct batch *batch)
+{
+    struct coord *coord = batch->txn->coord;
+    if (batch->ending)
+        return;
+    batch->ending = true;
+    TAILQ_REMOVE(&coord->batches, batch, by_use);
+    coord->n_batches--;
+}
+
+static void batch_free(struct batch *batch)
+{
+    close_to_more(batch);
+    TAILQ_REMOVE(&batch->txn->batches, batch, link);
+    ch_params_free(batch->settings, batch->n_settings);
+    free(batch->query);
+    free(batch->client_database);
+    view_graph_release(batch->graph);
+    free(batch);
+}
+
+/* Feeds queued bodies to the INSERT while it accepts them. Ends it once a closed batch is empty. */
+static void feed(struct batch *batch)
+{
+    struct batch_item *item;
+    while (batch->wants && !batch->ended && (item = TAILQ_FIRST(&batch->queue)) != NULL) {
+        TAILQ_REMOVE(&batch->queue, item, link);
+        size_t skipped = batch->n_taken++ ? item->header.bytes : 0;
+        if (batch->n_taken > 1 && item->header.gap)
+            coord_write_data(batch->insert, item->header.gap, strlen(item->header.gap));
+        coord_write_data(batch->insert, item->data + skipped, item->len - skipped);
+        metrics_count(METRIC_batched_writes_total, 1, NULL, NULL);
+        item->taken(item, 0, NULL);
+    }
+    if (batch->ending && batch->wants && !batch->ended && TAILQ_EMPTY(&batch->queue)) {
+        batch->ended = true;
+        write_note_batch(batch->insert, batch->n_taken, batch->partitions_max);
+        coord_write_end(batch->insert);
+    }
+}
+
+static void insert_flow(void *arg, bool want)
+{
+    struct batch *batch = arg;
+    batch->wants = want;
+    if (want)
+        feed(batch);
+}
+
+static void insert_done(void *arg, const struct coord_reply *reply);
+
+/* If the transaction is rollback-only, the INSERT fails with that error. */
+static void start_insert(struct batch *batch)
+{
+    struct ch_param *settings = mem_array(batch->n_settings + 1, sizeof *settings);
+    size_t n = 0;
+    for (size_t i = 0; i < batch->n_settings; i++)
+        if (!batch->partitions_max ||
+            strcmp(batch->settings[i].name, BATCH_PARTITIONS_SETTING) != 0)
+            settings[n++] = batch->settings[i];
+    if (batch->partitions_max)
+        settings[n++] = (struct ch_param){BATCH_PARTITIONS_SETTING, "0"};
+    struct coord_write_params params = {
+        .xid = txn_xid(batch->txn),
+        .query = batch->query,
+        .database = batch->client_database,
+        .skip_views = batch->skip_views,
+        .settings = settings,
+        .n_settings = n,
+        .flow = insert_flow,
+        .batches = true,
+    };
+    batch->insert = coord_write_start(batch->txn->coord, &params, insert_done, batch);
+    free(settings);
+}
+
+static void fail_queue(struct batch *batch, int code, const struct error *error)
+{
+    struct batch_item *item;
+    while ((item = TAILQ_FIRST(&batch->queue)) != NULL) {
+        TAILQ_REMOVE(&batch->queue, item, link);
+        item->taken(item, code, error);
+    }
+}
+
+/* If the failed INSERT had acknowledged writes, the transaction becomes rollback-only. Otherwise
+ * only the queued writes fail. */
+static void insert_failed(struct batch *batch, const struct coord_reply *reply)
+{
+    struct txn *txn = batch->txn;
+    struct error lost = {0};
+    if (batch->n_taken && txn->lost == NULL) {
+        txn->lost = mem_printf("the INSERT of a batch into %s.%s failed after its %zu writes were "
+                               "answered: roll back and write the rows again. %s",
+                               batch->graph->tables[0].database, batch->graph->tables[0].table,
+                               batch->n_taken, error_message(reply->error));
+        if (txn->op == NULL || prepare_runs(txn)) /* a rollback cancels it on purpose */
+            log_warn("the INSERT of batched writes failed", "xid=%s writes=%zu code=%s",
+                     txn_xid(txn), batch->n_taken, chxa_error_name(reply->code));
+    }
+    if (batch->n_taken) {
+        error_set(&lost, CHXA_E_ROLLBACK_ONLY, "%s", txn->lost);
+        fail_queue(batch, lost.code, &lost);
+        error_clear(&lost);
+    } else {
+        fail_queue(batch, reply->code, reply->error);
+    }
+}
+
+static size_t count_partitions(const struct chxa_write *entry)
+{
+    json_t *ids = json_object();
+    for (size_t i = 0; i < entry->n_parts; i++)
+        json_object_set_new(ids, entry->parts[i].partition_id, json_true());
+    size_t n = json_object_size(ids);
+    json_decref(ids);
+    return n;
+}
+
+/* The INSERT ran without max_partitions_per_insert_block. Fails it if it has so many partitions
+ * that one of its writes must have exceeded the limit. Its entries are the record's last ones. */
+static void check_partitions(struct batch *batch, const char *write_id)
+{
+    const struct chxa_record *record = &batch->txn->record;
+    for (size_t i = record->n_writes; i > 0; i--) {
+        const struct chxa_write *entry = &record->writes[i - 1];
+        struct error error = {0};
+        if (strcmp(entry->write_id, write_id) != 0)
+            return;
+        size_t n = entry->n_parts > batch->partitions_max ? count_partitions(entry) : 0;
+        if (n == 0 || (n - 1) / batch->n_taken < batch->partitions_max)
+            continue;
+        error_set(&error, CHXA_E_CLICKHOUSE_REJECTED,
+                  "Too many partitions for single INSERT block (more than %llu) in %s.%s: raise "
+                  "%s, or split the write",
+                  (unsigned long long)batch->partitions_max, entry->target.database,
+                  entry->target.table, BATCH_PARTITIONS_SETTING);
+        insert_failed(batch, &(struct coord_reply){.code = error.code, .error = &error});
+        error_clear(&error);
+    }
+}
+
+/* Starts the INSERT of a waiting batch, unless it must follow an earlier one. */
+static void start_if_first(struct batch *batch)
+{
+    const struct batch *earlier = TAILQ_FIRST(&batch->txn->batches);
+    while (earlier != batch && !batch_rules_meet(earlier->graph, batch->graph))
+        earlier = TAILQ_NEXT(earlier, link);
+    if (earlier == batch)
+        start_insert(batch);
+}
+
+static void insert_done(void *arg, const struct coord_reply *reply)
+{
+    struct batch *batch = arg, *next;
+    struct txn *txn = batch->txn;
+    txn->n_batch_inserts += reply->code == 0;
+    if (reply->code)
+        insert_failed(batch, reply);
+    else if (batch->partitions_max && batch->n_taken && reply->write)
+        check_partitions(batch, reply->write->write_id);
+    assert(TAILQ_EMPTY(&batch->queue));
+    batch_free(batch);
+    TAILQ_FOREACH (next, &txn->batches, link)
+        if (next->insert == NULL)
+            start_if_first(next);
+}
+
+/* ---- choosing a batch ---- */
+
+static void end_batch(struct batch *batch)
+{
+    close_to_more(batch);
+    if (batch->insert)
+        feed(batch);
+}
+
+static bool same_text(const char *a, const char *b)
+{
+    return strcmp(a ? a : "", b ? b : "") == 0;
+}
+
+static bool suits(const struct batch *batch, const struct coord_write_params *params,
+                  const struct batch_item *item)
+{
+    if (batch->ending || strcmp(batch->header.key, item->header.key) != 0 ||
+        strcmp(batch->graph->shape, item->graph->shape) != 0 ||
+        batch->partitions_max != item->partitions_max || batch->skip_views != params->skip_views ||
+        batch->n_settings != params->n_settings || strcmp(batch->query, params->query) != 0 ||
+        !same_text(batch->client_database, params->database))
+        return false;
+    for (size_t i = 0; i < batch->n_settings; i++)
+        if (strcmp(batch->settings[i].name, params->settings[i].name) != 0 ||
+            strcmp(batch->settings[i].value, params->settings[i].value) != 0)
+            return false;
+    return true;
+}
+
+void batch_sweep(struct coord *coord)
+{
+    uint64_t now_ms = clock_monotonic_ms();
+    struct batch *batch, *next;
+    for (batch = TAILQ_FIRST(&coord->batches); batch; batch = next) {
+        next = TAILQ_NEXT(batch, by_use);
+        if (now_ms - batch->used_ms >= coord->config->batch_idle_ms ||
+            now_ms - batch->opened_ms >= coord->config->batch_age_ms)
+            end_batch(batch);
+    }
+}
+
+/* Open batches must leave connections and scratch tables for ordinary writes. */
+static size_t batches_max(const struct config *config)
+{
+    size_t connections = config->clickhouse_connections_max * 3 / 8;
+    size_t tables = config->scratch_tables_max / 2, most = config->batches_max;
+    most = most < connections ? most : connections;
+    most = most < tables ? most : tables;
+    return most ? most : 1;
+}
+
+static struct batch *batch_new(struct txn *txn, const struct coord_write_params *params,
+                               const struct batch_item *item)
+{
+    struct coord *coord = txn->coord;
+    struct batch *batch = mem_alloc(sizeof *batch);
+    batch->txn = txn;
+    batch->number = ++txn->last_batch;
+    batch->query = mem_strdup(params->query);
+    batch->client_database = mem_strdup(params->database);
+    batch->skip_views = params->skip_views;
+    batch->settings = ch_params_copy(params->settings, params->n_settings);
+    batch->n_settings = params->n_settings;
+    batch->graph = view_graph_hold(item->graph);
+    batch->header = item->header;
+    batch->partitions_max = item->partitions_max;
+    batch->opened_ms = clock_monotonic_ms();
+    TAILQ_INIT(&batch->queue);
+    if (coord->n_batches >= batches_max(coord->config) && !TAILQ_EMPTY(&coord->batches))
+        end_batch(TAILQ_FIRST(&coord->batches));
+    TAILQ_INSERT_TAIL(&txn->batches, batch, link);
+    TAILQ_INSERT_TAIL(&coord->batches, batch, by_use);
+    coord->n_batches++;
+    return batch;
+}
+
+void batch_put(struct txn *txn, const struct coord_write_params *params, struct batch_item *item)
+{
+    /* A batch is open only until a later write meets it. So joining one overtakes no write. */
+    struct batch *batch;
+    TAILQ_FOREACH (batch, &txn->batches, link)
+        if (suits(batch, params, item))
+            break;
+    if (batch == NULL) {
+        batch_end_before(txn, item->graph, &(uint64_t){0});
+        batch = batch_new(txn, params, item);
+        start_if_first(batch);
+    }
+    TAILQ_INSERT_TAIL(&batch->queue, item, link);
+    struct coord *coord = batch->txn->coord;
+    batch->used_ms = clock_monotonic_ms();
+    TAILQ_REMOVE(&coord->batches, batch, by_use);
+    TAILQ_INSERT_TAIL(&coord->batches, batch, by_use);
+    if (prepare_runs(txn))
+        end_batch(batch);
+    else if (batch->insert)
+        feed(batch);
+}
+
+void batch_end(struct txn *txn)
+{
+    struct batch *batch;
+    TAILQ_FOREACH (batch, &txn->batches, link)
+        end_batch(batch);
+}
+
+bool batch_end_before(struct txn *txn, const struct view_graph *graph, uint64_t *behind)
+{
+    if (*behind == 0)
+        *behind = txn->last_batch;
+    struct batch *batch;
+    bool any = false;
+    TAILQ_FOREACH (batch, &txn->batches, link)
+        if (batch->number <= *behind && batch_rules_meet(batch->graph, graph)) {
+            end_batch(batch);
+            any = true;
+        }
+    return any;
+}
+
+size_t batch_count(const struct txn *txn)
+{
+    const struct batch *batch;
+    size_t n = 0;
+    TAILQ_FOREACH (batch, &txn->batches, link)
+        n++;
+    return n;
+}
+
+/* ---- lifecycle ---- */
+
+void batch_end_all(struct coord *coord)
+{
+    struct batch *batch;
+    while ((batch = TAILQ_FIRST(&coord->batches)) != NULL)
+        end_batch(batch);
+}
+
+void batch_begin(struct txn *txn)
+{
+    assert(TAILQ_EMPTY(&txn->batches));
+    batch_clear(txn);
+    txn->begun_ms = txn->record.created_ms;
+}
+
+void batch_clear(struct txn *txn)
+{
+    struct batch *batch;
+    while ((batch = TAILQ_FIRST(&txn->batches)) != NULL)
+        batch_free(batch);
+    tdestroy(txn->known, known_free);
+    txn->known = NULL;
+    txn->n_known = txn->n_batch_inserts = 0;
+    free(txn->lost);
+    txn->lost = NULL;
+}

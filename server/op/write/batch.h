@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Batching: in a transaction begun with `batch`, small writes share one INSERT. Each write is
+ * acknowledged once the INSERT's upload has its body. Private to server/op.
+ *
+ * The INSERT is an ordinary write (write.c). It ends when it is idle or too old, when another batch
+ * needs its slot, before a write that cannot join it, and before a prepare.
+ *
+ * Acknowledged rows can be lost until the INSERT is recorded. So the transaction is rollback-only
+ *   - in any process but the one that began it (txn->begun_ms). The record says `batch` from the
+ *     start, so no crash can hide an acknowledged write;
+ *   - after an INSERT with acknowledged writes has failed (txn->lost).
+ * batch_check tests both. It runs for every write, and before and after the drain of a prepare,
+ * which is the only way to Prepared and Committing.
+ *
+ * Invariants
+ *   - While a batch exists, its INSERT or one of its queued writes is in flight. That keeps the
+ *     transaction in memory.
+ *   - Batches whose rows meet in a table, also behind views, run one at a time. So the rows keep
+ *     their order.
+ *   - A batch only takes complete bodies. A client that disconnects cannot damage other writes.
+ *
+ * Threads: the loop's.
+ */
+#ifndef CHXA_OP_BATCH_H
+#define CHXA_OP_BATCH_H
+
+#include "op/txn/txn.h"
+#include "op/write/batch_rules.h"
+
+/* A whole body that waits for an INSERT. */
+struct batch_item {
+    TAILQ_ENTRY(batch_item) link;
+    const char *data; /* the caller's; valid until `taken` */
+    size_t len;
+    struct view_graph *graph; /* the tables that it fills */
+    struct batch_header header;
+    uint64_t partitions_max; /* from batch_rules_allow */
+    /* Code 0: an INSERT has the body. May be called before batch_put returns. */
+    void (*taken)(struct batch_item *item, int code, const struct error *error);
+};
+
+/* Returns 0, ROLLBACK_ONLY if acknowledged writes (batched or not) may be lost, or NOT_READY until
+ * recovery has read the journal. */
+int batch_check(const struct txn *txn, struct error *error);
+
+/* Queues a body. Writes share an INSERT if they have the same header and definitions, and their
+ * params the same query, database, settings and skip_views. */
+void batch_put(struct txn *txn, const struct coord_write_params *params, struct batch_item *item);
+/* Ends all of the transaction's batches. */
+void batch_end(struct txn *txn);
+/*
+ * Ends the current batches that a write with this graph must follow. Call it with *behind = 0,
+ * and repeat until it returns false. It ignores batches opened later, so the write cannot starve.
+ */
+bool batch_end_before(struct txn *txn, const struct view_graph *graph, uint64_t *behind);
+
+/* An acknowledged write of an Initialized transaction, batched or recorded, indexed to detect
+ * retries quickly. Hashes as in struct chxa_write. batch_find returns NULL for a new write_id. */
+struct batch_known {
+    char *write_id;
+    char query_hash[CHXA_HASH_HEX_BYTES + 1];
+    char body_hash[CHXA_HASH_HEX_BYTES + 1];
+    uint64_t body_bytes;
+};
+const struct batch_known *batch_find(const struct txn *txn, const char *write_id);
+/* Adds a copy to the index, unless the write_id is already there. */
+void batch_remember(struct txn *txn, const struct batch_known *known);
+
+/* Call after this process has created the transaction's record. */
+void batch_begin(struct txn *txn);
+/* Ends the batches that are idle or too old. Call it four times a second. */
+void batch_sweep(struct coord *coord);
+/* For txn_free and coord_stop. */
+void batch_clear(struct txn *txn);
+void batch_end_all(struct coord *coord);
+
+/* The batches whose rows are not staged yet. */
+size_t batch_count(const struct txn *txn);
+
+#endif

@@ -1,0 +1,222 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See batch_rules.h.
+ */
+#include "op/write/batch_rules.h"
+
+#include "base/mem.h"
+#include "format/batch_values.h"
+#include "proto/text.h"
+#include "sql/view_groups.h"
+#include "sql/view_rows.h"
+#include "sql/view_text.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+/* ClickHouse's default of max_partitions_per_insert_block. A lower limit was chosen on purpose, so
+ * each write must meet it exactly. */
+#define PARTITIONS_USUAL 100U
+/* Enough for the largest block that ClickHouse collects, and for sorting it. */
+#define MEMORY_BYTES_ENOUGH 1e9
+/* A limit on an INSERT's time must leave room for this many times batch_age_ms. */
+#define AGES_ENOUGH 3
+
+static bool is_values(const struct insert_head *head)
+{
+    return head->source == INSERT_VALUES ||
+           (head->source == INSERT_FORMAT && strcmp(head->format, "Values") == 0);
+}
+
+/* ---- tables and views ---- */
+
+/* False for engines whose merges keep one of several rows, or may. */
+static bool ignores_order(const struct ch_table *table)
+{
+    return strcmp(table->engine, "MergeTree") == 0 || strcmp(table->engine, TABLE_NULL) == 0;
+}
+
+static bool is_named(const struct ch_table *table, const char *database, const char *name)
+{
+    return strcmp(table->database, database) == 0 && strcmp(table->table, name) == 0;
+}
+
+bool batch_rules_meet(const struct view_graph *a, const struct view_graph *b)
+{
+    for (size_t i = 0; i < a->n_tables; i++)
+        for (size_t j = 0; j < b->n_tables; j++) {
+            const struct ch_table *left = &a->tables[i], *right = &b->tables[j];
+            if (left->route || right->route) /* we do not know the views on the shards */
+                return true;
+            if (is_named(left, right->database, right->table) &&
+                (i + j == 0 || !ignores_order(left)))
+                return true;
+        }
+    return false;
+}
+
+/* True if the view's table merges the groups of several INSERTs into those of one. */
+static bool merges_groups(const struct view_graph *graph, const struct view *view)
+{
+    const struct ch_table *table = &graph->tables[view->target];
+    for (size_t i = 0; i < graph->n_views; i++) {
+        const struct view *next = &graph->views[i];
+        if (is_named(table, next->from_database, next->from_table) ||
+            (strcmp(next->from_database, view->database) == 0 &&
+             strcmp(next->from_table, view->name) == 0))
+            return false; /* that view sees the groups before they are merged */
+    }
+    return view_groups_merge(view->definition + view->select, table->schema);
+}
+
+static bool reads_source_once(const struct view *view)
+{
+    struct buf moved = {0};
+    size_t reads = 0;
+    bool known = view_text_move(view->definition + view->select, view->from_database,
+                                view->from_table, view->from_database, &moved, &reads);
+    buf_clear(&moved);
+    return known && reads <= 1;
+}
+
+static bool view_joins(const struct view_graph *graph, const struct view *view)
+{
+    /* Two views would each add the rows of all writes, so the writes would lose their order. */
+    for (const struct view *other = graph->views; other < view; other++)
+        if (other->target == view->target && !ignores_order(&graph->tables[view->target]))
+            return false;
+    enum view_rows rows = view_rows_of(view->definition + view->select);
+    return (rows == VIEW_ROWS_EACH || (rows == VIEW_ROWS_GROUPS && merges_groups(graph, view))) &&
+           reads_source_once(view);
+}
+
+bool batch_rules_graph_joins(const struct view_graph *graph)
+{
+    for (size_t i = 0; i < graph->n_tables; i++)
+        if (view_rows_sees_block(graph->tables[i].schema))
+            return false;
+    for (size_t i = 0; i < graph->n_views; i++)
+        if (!view_joins(graph, &graph->views[i]))
+            return false;
+    return true;
+}
+
+static bool has_partitions(const struct view_graph *graph)
+{
+    for (size_t i = 0; i < graph->n_tables; i++)
+        if (graph->tables[i].route || !strstr(graph->tables[i].schema, "\"partition_key\":\"\""))
+            return true;
+    return false;
+}
+
+/* ---- settings ---- */
+
+/* False if joined writes could exceed this limit although none of them would alone. */
+static bool limit_joins(const struct write_insert *insert, const struct config *config,
+                        const char *name, const char *value)
+{
+    char *end;
+    double limit = strtod(value, &end);
+    if (limit == 0 && *end == '\0')
+        return true;
+    if (strcmp(name, "max_execution_time") == 0)
+        return limit * 1000 >= (double)(AGES_ENOUGH * config->batch_age_ms);
+    if (strcmp(name, "max_memory_usage") == 0)
+        return limit >= MEMORY_BYTES_ENOUGH;
+    /* These apply to the SELECTs of views. */
+    return insert->graph->n_views == 0 ||
+           !(chxa_has_prefix(name, "max_rows_to_") || chxa_has_prefix(name, "max_bytes_to_") ||
+             chxa_has_prefix(name, "max_rows_in_") || chxa_has_prefix(name, "max_bytes_in_"));
+}
+
+static bool setting_joins(const struct write_insert *insert, const struct config *config,
+                          const char *name, const char *value)
+{
+    const char *format = is_values(insert->head) ? "Values" : insert->head->format;
+    return batch_setting_joins(format, name, value) && limit_joins(insert, config, name, value);
+}
+
+static bool settings_join(const struct write_insert *insert, const struct caller_profile *profile,
+                          const struct config *config)
+{
+    const struct insert_head *head = insert->head;
+    for (size_t i = 0; i < head->n_settings; i++)
+        if (!setting_joins(insert, config, head->settings[i].name, head->settings[i].value))
+            return false;
+    for (size_t i = 0; i < insert->n_settings; i++)
+        if (!setting_joins(insert, config, insert->settings[i].name, insert->settings[i].value))
+            return false;
+    for (size_t i = 0; i < profile->n_settings; i++)
+        if (!setting_joins(insert, config, profile->settings[i].name, profile->settings[i].value))
+            return false;
+    return true;
+}
+
+static uint64_t partitions_max(const struct write_insert *insert,
+                               const struct caller_profile *profile)
+{
+    const char *throws = write_setting(insert, profile, "throw_on_" BATCH_PARTITIONS_SETTING);
+    const char *own = write_setting(insert, NULL, BATCH_PARTITIONS_SETTING);
+    if (!has_partitions(insert->graph) ||
+        (throws && (strcmp(throws, "0") == 0 || strcasecmp(throws, "false") == 0)))
+        return 0;
+    return own ? strtoull(own, NULL, 10) : profile->partitions_max;
+}
+
+bool batch_rules_allow(const struct write_insert *insert, const struct caller_profile *profile,
+                       const struct config *config, uint64_t *ret_partitions_max)
+{
+    const struct insert_head *head = insert->head;
+    const char *rest = insert->query + head->data_begin; /* a newline would start a row */
+    uint64_t most = partitions_max(insert, profile);
+    *ret_partitions_max = most;
+    if (most && (most < PARTITIONS_USUAL || !profile->may_lift_partitions ||
+                 insert_head_setting(head, BATCH_PARTITIONS_SETTING)))
+        return false;
+    /* A query over input() sees all rows of the INSERT. */
+    return (is_values(head) ||
+            (head->source == INSERT_FORMAT && batch_format_joins(head->format))) &&
+           !head->reads && rest[strspn(rest, " \t")] == '\0' &&
+           settings_join(insert, profile, config) && batch_rules_graph_joins(insert->graph);
+}
+
+/* ---- bodies ---- */
+
+/* Checks each value against its column's type. */
+static bool rows_join(const struct batch_body *body)
+{
+    struct values_type *types = mem_array(body->n_columns, sizeof *types);
+    for (size_t i = 0; i < body->n_columns; i++)
+        if (body->columns[i].type)
+            types[i] = values_type_of(body->columns[i].type, body->columns[i].type_len);
+    bool joins = body->n_columns && values_join(types, body->n_columns, body->data, body->len);
+    free(types);
+    return joins;
+}
+
+bool batch_rules_join(const struct write_insert *insert, const struct ch_caps *caps,
+                      const struct buf *body, struct batch_header *ret_header)
+{
+    const struct insert_head *head = insert->head;
+    const struct ch_table *table = &insert->graph->tables[0];
+    bool needs_types = is_values(head) || batch_format_needs_types(head->format);
+    char **named;
+    size_t n_named;
+    bool known = insert_head_columns(insert->query, strlen(insert->query), head, &named, &n_named);
+    size_t n = named || !known ? n_named : table->n_columns;
+    struct batch_column *columns = mem_array(n, sizeof *columns);
+    for (size_t i = 0; i < n; i++) {
+        columns[i].name = named ? named[i] : table->columns[i];
+        if (needs_types)
+            columns[i].type =
+                table_schema_type(table->schema, columns[i].name, &columns[i].type_len);
+    }
+    const struct batch_body whole = {head->format, columns,   n,
+                                     body->data,   body->len, !caps->reads_names};
+    *ret_header = (struct batch_header){0};
+    bool joins = is_values(head) ? rows_join(&whole) : batch_body_joins(&whole, ret_header);
+    free(columns);
+    mem_free_texts(named, n_named);
+    return joins;
+}

@@ -1,0 +1,321 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See write_settings.h.
+ */
+#include "op/write/write_settings.h"
+
+#include "base/mem.h"
+#include "proto/member.h"
+#include "proto/text.h"
+#include "sql/insert_lexer.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+/* ---- values ---- */
+
+static const char *last_value(const struct ch_param *params, size_t n, const char *name)
+{
+    while (n-- > 0)
+        if (strcmp(params[n].name, name) == 0)
+            return params[n].value;
+    return NULL;
+}
+
+const char *write_setting(const struct write_insert *insert, const struct caller_profile *profile,
+                          const char *name)
+{
+    const char *value = insert_head_setting(insert->head, name);
+    if (value == NULL)
+        value = last_value(insert->settings, insert->n_settings, name);
+    if (value == NULL && profile)
+        value = last_value(profile->settings, profile->n_settings, name);
+    return value;
+}
+
+bool write_settings_key(const struct write_insert *insert, const struct access_caller *caller,
+                        struct caller_profile_key *ret_key)
+{
+    *ret_key = (struct caller_profile_key){
+        .caller = caller,
+        .profile = write_setting(insert, NULL, "profile"),
+        .compatibility = write_setting(insert, NULL, "compatibility"),
+    };
+    return (caller && (!caller->is_node || caller->n_settings)) || ret_key->profile ||
+           ret_key->compatibility;
+}
+
+void write_settings_merge(const struct caller_profile *profile, struct ch_param **settings,
+                          size_t *n_settings)
+{
+    struct ch_param *all = mem_array(profile->n_differences + *n_settings, sizeof *all);
+    size_t n = 0;
+    /* Leave out what the client sets: ClickHouse drops a later value that equals the account's. */
+    for (size_t i = 0; i < profile->n_differences; i++)
+        if (!last_value(*settings, *n_settings, profile->differences[i].name))
+            all[n++] = profile->differences[i];
+    for (size_t i = 0; i < *n_settings; i++)
+        if (!insert_setting_selects((*settings)[i].name))
+            all[n++] = (*settings)[i];
+    struct ch_param *merged = ch_params_copy(all, n);
+    ch_params_free(*settings, *n_settings);
+    free(all);
+    *settings = merged;
+    *n_settings = n;
+}
+
+/* ---- functions that tell who runs the INSERT ---- */
+
+static const char user_functions[] =
+    "currentUser user current_user session_user authenticatedUser authUser currentRoles "
+    "enabledRoles defaultRoles currentProfiles enabledProfiles defaultProfiles";
+
+/* A quick test, so that an ordinary table costs no parsing. */
+static bool may_ask_for_user(const char *text)
+{
+    return strcasestr(text, "user(") || strstr(text, "Roles(") || strstr(text, "Profiles(");
+}
+
+static bool asks_for_user(const char *text)
+{
+    struct insert_lexer lexer = {.text = text, .len = strlen(text)};
+    bool asks = false;
+    if (!may_ask_for_user(text))
+        return false;
+    while (!asks) {
+        struct token token = insert_lexer_next(&lexer);
+        if (token.kind == TOKEN_END || token.kind == TOKEN_ERROR)
+            return token.kind == TOKEN_ERROR;
+        if (token.kind != TOKEN_WORD || text[token.end] != '(')
+            continue;
+        char *name = mem_strndup(text + token.begin, token.end - token.begin);
+        asks = chxa_has_word(user_functions, name, strncasecmp);
+        free(name);
+    }
+    return true;
+}
+
+static bool is_off(const char *value)
+{
+    return value && (strcmp(value, "0") == 0 || strcasecmp(value, "false") == 0);
+}
+
+/* True if every row has a value for the column, so that its default is never computed. */
+static bool is_sent(const struct write_insert *insert, const struct caller_profile *profile,
+                    const char *column)
+{
+    const struct ch_table *table = &insert->graph->tables[0];
+    const char *format = insert->head->format;
+    char **named;
+    size_t n;
+    bool listed = false;
+    if (!insert_head_columns(insert->query, strlen(insert->query), insert->head, &named, &n))
+        return false;
+    for (size_t i = 0; i < (named ? n : table->n_columns); i++)
+        listed = listed || strcmp((named ? named : table->columns)[i], column) == 0;
+    mem_free_texts(named, n);
+    return listed &&
+           (insert->is_share || (format && strcmp(format, "RowBinary") == 0) ||
+            is_off(write_setting(insert, profile, "input_format_defaults_for_omitted_fields")));
+}
+
+/* In a table's schema, a column is [type, stored, rule]. */
+static const char *rule_of(const json_t *column)
+{
+    return member_at(column, 2);
+}
+
+/* An ALIAS is computed when it is read, unless another column's rule uses it. */
+static bool is_idle_alias(json_t *columns, const char *name)
+{
+    const char *other;
+    json_t *column;
+    if (strncmp(rule_of(json_object_get(columns, name)), "ALIAS", strlen("ALIAS")) != 0)
+        return false;
+    json_object_foreach (columns, other, column)
+        if (strcmp(other, name) != 0 && strstr(rule_of(column), name))
+            return false;
+    return true;
+}
+
+static int refuse_column(const struct write_insert *insert, size_t at, const char *name,
+                         const char *rule, const char *user, struct error *error)
+{
+    const struct ch_table *table = &insert->graph->tables[at];
+    return error_set(error, at ? CHXA_E_TARGET_HAS_VIEWS : CHXA_E_TARGET_UNSUPPORTED,
+                     "column %s of %s.%s has %.200s, which would describe chxad's account and not "
+                     "user %s. %s",
+                     name, table->database, table->table, rule, user,
+                     at ? "A materialized view writes there: remove the column's default, or "
+                          "write with views=skip"
+                     : strncmp(rule, "DEFAULT", strlen("DEFAULT")) == 0
+                         ? "Send the column's values, and write with "
+                           "input_format_defaults_for_omitted_fields=0"
+                         : "Make it a DEFAULT column and send its values, or write as chxad's "
+                           "account");
+}
+
+static int check_columns(const struct write_insert *insert, const struct caller_profile *profile,
+                         size_t at, const char *user, struct error *error)
+{
+    const char *text = insert->graph->tables[at].schema, *name;
+    if (!may_ask_for_user(text))
+        return 0;
+    json_t *schema = json_loads(text, 0, NULL), *columns = json_object_get(schema, "columns");
+    json_t *column;
+    int code = 0;
+    json_object_foreach (columns, name, column)
+        if (code == 0 && asks_for_user(rule_of(column)) && !is_idle_alias(columns, name) &&
+            !(at == 0 && is_sent(insert, profile, name)))
+            code = refuse_column(insert, at, name, rule_of(column), user, error);
+    json_decref(schema);
+    return code;
+}
+
+/* ClickHouse prints a table's constraints behind its columns. */
+static int check_constraints(const struct write_insert *insert, size_t at, const char *user,
+                             struct error *error)
+{
+    const struct ch_table *table = &insert->graph->tables[at];
+    const char *list = table->structure ? table->structure : table->column_list;
+    if (list == NULL || !may_ask_for_user(list))
+        return 0;
+    struct insert_lexer lexer = {.text = list, .len = strlen(list)};
+    struct token token;
+    do
+        token = insert_lexer_next(&lexer);
+    while (token.kind != TOKEN_END && token.kind != TOKEN_ERROR &&
+           !token_is_word(&lexer, &token, "CONSTRAINT"));
+    if (!asks_for_user(list + token.begin))
+        return 0;
+    return error_set(
+        error, at ? CHXA_E_TARGET_HAS_VIEWS : CHXA_E_TARGET_UNSUPPORTED,
+        "a constraint of %s.%s asks who the user is, and would see chxad's account and "
+        "not user %s: drop the constraint, or write %s",
+        table->database, table->table, user, at ? "with views=skip" : "as chxad's account");
+}
+
+/* ---- the check ---- */
+
+int write_settings_check(const struct write_insert *insert, const struct caller_profile *profile,
+                         const char *other_user, struct error *error)
+{
+    const struct view_graph *graph = insert->graph;
+    const char *filters = write_setting(insert, profile, "additional_table_filters");
+    for (size_t i = 0; i < graph->n_views; i++) {
+        const struct view *view = &graph->views[i];
+        char *named = mem_printf("%s'", view->from_table);
+        bool is_filtered = filters && strstr(filters, named);
+        free(named);
+        if (is_filtered) /* the view reads from a copy, which has another name */
+            return error_set(error, CHXA_E_SETTING_REFUSED,
+                             "additional_table_filters names %s.%s, but cannot apply to the rows "
+                             "that the view %s.%s gets in a transaction: remove that filter, or "
+                             "write with views=skip",
+                             view->from_database, view->from_table, view->database, view->name);
+        if (other_user && asks_for_user(view->definition + view->select))
+            return error_set(error, CHXA_E_TARGET_HAS_VIEWS,
+                             "the materialized view %s.%s asks who the user is, and would see "
+                             "chxad's account and not user %s: let it read a column instead, or "
+                             "write with views=skip",
+                             view->database, view->name, other_user);
+        if (other_user && asks_for_user(view->reached))
+            return error_set(
+                error, CHXA_E_TARGET_HAS_VIEWS,
+                "the materialized view %s.%s reads a view or an ALIAS column that asks "
+                "who the user is, and would see chxad's account and not user %s: let "
+                "it read a stored column instead, or write with views=skip",
+                view->database, view->name, other_user);
+    }
+    for (size_t i = 0; other_user && i < graph->n_tables; i++)
+        if (check_columns(insert, profile, i, other_user, error) ||
+            check_constraints(insert, i, other_user, error))
+            return error->code;
+    return 0;
+}
+
+/* ---- what the node leaves out ---- */
+
+#define HEADER_FUNCTION "getClientHTTPHeader("
+
+/* Returns a column whose rule reads a header of the request, for the caller to free; or NULL. */
+static char *find_header_column(const struct write_insert *insert,
+                                const struct caller_profile *profile, size_t at)
+{
+    const char *text = insert->graph->tables[at].schema, *name;
+    if (!strstr(text, HEADER_FUNCTION))
+        return NULL;
+    json_t *schema = json_loads(text, 0, NULL), *columns = json_object_get(schema, "columns");
+    json_t *column;
+    char *found = NULL;
+    json_object_foreach (columns, name, column)
+        if (!found && strstr(rule_of(column), HEADER_FUNCTION) && !is_idle_alias(columns, name) &&
+            !(at == 0 && is_sent(insert, profile, name)))
+            found = mem_strdup(name);
+    json_decref(schema);
+    return found;
+}
+
+int write_settings_check_request(const struct write_insert *insert,
+                                 const struct caller_profile *profile,
+                                 const struct access_caller *caller, struct error *error)
+{
+    const struct view_graph *graph = insert->graph;
+    if (caller == NULL)
+        return 0;
+    if (caller->has_filters && graph->n_views)
+        return error_set(error, CHXA_E_SETTING_REFUSED,
+                         "user %s may not set additional_table_filters for views in a transaction: "
+                         "chxad would run them with its own account. Leave the setting out, or "
+                         "write with views=skip",
+                         caller->user);
+    for (size_t i = 0; i < graph->n_views; i++)
+        if (strstr(graph->views[i].definition, HEADER_FUNCTION) ||
+            strstr(graph->views[i].reached, HEADER_FUNCTION))
+            return error_set(error, CHXA_E_TARGET_HAS_VIEWS,
+                             "the materialized view %s.%s reads a header of the request, and would "
+                             "see chxad's: let it read a column instead, or write with views=skip",
+                             graph->views[i].database, graph->views[i].name);
+    for (size_t i = 0; error->code == 0 && i < graph->n_tables; i++) {
+        char *column = find_header_column(insert, profile, i);
+        if (column)
+            error_set(error, i ? CHXA_E_TARGET_HAS_VIEWS : CHXA_E_TARGET_UNSUPPORTED,
+                      "column %s of %s.%s reads a header of the request, and would see chxad's: "
+                      "send the column's values, and write with "
+                      "input_format_defaults_for_omitted_fields=0",
+                      column, graph->tables[i].database, graph->tables[i].table);
+        free(column);
+    }
+    return error->code;
+}
+
+void write_settings_advise(struct error *error, const char *format, ...)
+{
+    const char *message = error_message(error);
+    size_t len = strlen(message);
+    va_list args;
+    va_start(args, format);
+    char *advice = mem_vprintf(format, args);
+    va_end(args);
+    while (len && message[len - 1] == '\n')
+        len--;
+    error_set(error, error->code, "%.*s. %s", (int)len, message, advice);
+    free(advice);
+}
+
+#define CH_TOO_MANY_PARTS          252
+#define CH_UNKNOWN_QUERY_PARAMETER 456
+
+void write_settings_explain(int ch_code, struct error *error)
+{
+    if (ch_code == CH_UNKNOWN_QUERY_PARAMETER)
+        write_settings_advise(error,
+                              "In a transaction, give its value in the URL, as param_NAME: "
+                              "chxad cannot read what SET param_NAME has put into a session");
+    else if (ch_code == CH_TOO_MANY_PARTS && strstr(error_message(error), "Too many partitions"))
+        write_settings_advise(
+            error, "chxad leaves out the block sizes of a write (min_insert_block_size_…, "
+                   "max_insert_block_size), so a block may be larger than in a direct "
+                   "INSERT: raise max_partitions_per_insert_block, or split the write");
+}

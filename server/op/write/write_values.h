@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The VALUES of a write that must not read: an ordinary user's, because the node's account evaluates
+ * them, and those of a session with temporary tables, which that account cannot see. Passes them
+ * through sql/values_guard.h, and explains refusals. Pure.
+ */
+#ifndef CHXA_OP_WRITE_VALUES_H
+#define CHXA_OP_WRITE_VALUES_H
+
+#include "op/write/write_settings.h"
+
+struct write_values;
+
+/* NULL if the write needs no guard. The insert's members and the caller must outlive it. */
+struct write_values *write_values_new(const struct write_insert *insert,
+                                      const struct access_caller *caller);
+/* NULL is fine. */
+void write_values_free(struct write_values *values);
+
+/* Refusals are CLICKHOUSE_REJECTED, with the number that ClickHouse has for refused expressions. */
+
+/* Appends the rows that stand in the statement. Call it first. */
+int write_values_begin(struct write_values *values, struct buf *sql, struct error *error);
+/* Replaces the next piece of the body with what to upload, which is valid until the next call. */
+int write_values_put(struct write_values *values, const void **data, size_t *len, bool is_last,
+                     struct error *error);
+
+/* ClickHouse names only the type of a bad value. Adds the column to its message. */
+void write_values_explain(const struct write_values *values, struct error *error);
+
+#endif

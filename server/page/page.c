@@ -1,0 +1,874 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See page.h. The common frame comes first, then the building blocks, then the pages.
+ */
+#include "page/page.h"
+
+#include "base/mem.h"
+#include "page/html.h"
+#include "page/page_tables.h"
+#include "proto/advice.h"
+#include "proto/advice_shards.h"
+#include "proto/json_exact.h"
+#include "proto/member.h"
+#include "proto/text.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define WRITES_SHOWN 100u /* per transaction */
+#define PARTS_SHOWN  200u
+#define META_SHOWN   100u /* members */
+#define META_DEPTH   8u
+#define OPEN_SHOWN   4u /* transactions beside a sink's last commit */
+
+void page_clear(struct page *page)
+{
+    free(page->trouble);
+    free(page->next);
+    json_decref(page->nodes);
+    json_decref(page->live);
+    json_decref(page->records);
+    json_decref(page->sinks);
+}
+
+/* ---- the frame ---- */
+
+static void put_head(struct buf *out, const char *node, const char *title)
+{
+    html_put(out,
+             "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n"
+             "<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n"
+             "<meta name=\"color-scheme\" content=\"light dark\">\n<title>%s – chxa %s</title>\n"
+             "<link rel=\"stylesheet\" href=\"/ui/style.css\">\n</head>\n<body>\n",
+             title, node);
+}
+
+/* The header bar: node, time, and a search field for transactions. */
+static void put_top(struct buf *out, const struct page *page)
+{
+    html_put(out,
+             "<header>\n<a class=\"home\" href=\"/ui/\">chxa</a>\n"
+             "<span>node <b>%s</b> of %s</span>\n<time>%s</time>\n"
+             "<form action=\"/ui/\"><input name=\"xid\" required maxlength=\"280\" "
+             "placeholder=\"transaction id\" aria-label=\"transaction id\"> "
+             "<button>Show</button></form>\n</header>\n<main>\n",
+             page->node, page->cluster, TIME(page->now_ms));
+    if (page->trouble)
+        html_put(out, "<p class=\"alarm\">%s</p>\n", page->trouble);
+}
+
+static void put_foot(struct buf *out)
+{
+    html_put(out, "</main>\n<footer>chxad %s</footer>\n</body>\n</html>\n", CHXA_VERSION);
+}
+
+/* ---- pieces ---- */
+
+/* Renders a text from advice.h. Lines that begin with "chxa " are commands. */
+static void put_advice(struct buf *out, const char *text)
+{
+    bool in_text = false;
+    html_put(out, "<div class=\"next\"><h4>What is safe to do</h4>\n");
+    while (*text) {
+        size_t len = strcspn(text, "\n");
+        char *line = mem_strndup(text, len);
+        bool is_command = strncmp(line, "chxa ", 5) == 0;
+        if (in_text && is_command)
+            html_put(out, "</p>\n");
+        else if (!in_text && !is_command)
+            html_put(out, "<p>");
+        html_put(out, is_command ? "<pre>%s</pre>\n" : in_text ? " %s" : "%s", line);
+        in_text = !is_command;
+        free(line);
+        text += len + (text[len] == '\n');
+    }
+    html_put(out, in_text ? "</p>\n</div>\n" : "</div>\n");
+}
+
+static void put_tables(struct buf *out, const json_t *record)
+{
+    const json_t *tables = json_object_get(record, "tables"), *name;
+    size_t i;
+    json_array_foreach (tables, i, name)
+        html_put(out, i ? ", <b>%s</b>" : "<b>%s</b>", json_string_value(name));
+}
+
+/* "12 000 rows, 1.2 MB" */
+static void put_size(struct buf *out, const json_t *record)
+{
+    int64_t rows = member_number(record, "rows"), bytes = member_number(record, "bytes");
+    if (rows == 0 && bytes > 0) /* the tables store no rows; only their views do */
+        html_put(out, "%s of views' rows", SIZE(bytes));
+    else if (json_object_get(record, "rows"))
+        html_put(out, "%s%s row%s, %s", member_true(record, "more_rows") ? "at least " : "",
+                 COUNT(rows), PLURAL(rows), SIZE(bytes));
+    else
+        html_put(out, "still being written");
+}
+
+static bool is_here(const struct page *page, const json_t *record)
+{
+    return strcmp(member_text(record, "owner"), page->node) == 0;
+}
+
+static bool owner_is_down(const json_t *record)
+{
+    return json_is_false(json_object_get(record, "owner_live"));
+}
+
+/* Returns the CSS class for the record's severity. */
+static const char *kind_of(const json_t *record)
+{
+    if (member_true(record, "blocked") || owner_is_down(record) || advice_line_missing(record) ||
+        strcmp(member_text(record, "heuristic"), "hazard") == 0)
+        return "alarm";
+    return member_true(record, "in_doubt") ? "doubt" : "calm";
+}
+
+/* A node's URL comes from its configuration, via the store. Never link to "javascript:…". */
+static bool is_web(const char *url)
+{
+    return strncmp(url, "http://", 7) == 0 || strncmp(url, "https://", 8) == 0;
+}
+
+/* Links to the transaction's page on its owner, or to the owner's list for a group. */
+static void put_owner_link(struct buf *out, const json_t *record)
+{
+    const char *url = member_text(record, "owner_url");
+    bool is_one = json_object_get(record, "members") == NULL;
+    if (is_web(url))
+        html_put(out, "<a href=\"%s/ui/%s%s\">node %s</a>", url, is_one ? "transactions/" : "",
+                 is_one ? member_text(record, "xid") : "", member_text(record, "owner"));
+    else
+        html_put(out, "node %s", member_text(record, "owner"));
+}
+
+static void put_state(struct buf *out, const json_t *record)
+{
+    html_put(out, "<span class=\"state\">%s%s%s</span>", advice_state(record),
+             member_true(record, "blocked") ? ", blocked" : "",
+             owner_is_down(record) ? ", node down" : "");
+}
+
+/* ---- actions ---- */
+
+/* The texts for each action's button and confirmation form. */
+static const struct {
+    const char *name, *button, *question;
+    bool loses; /* the action loses rows */
+    const char *effect;
+} actions[] = {
+    [PAGE_COMMIT] =
+        {"commit", "Commit", "Commit", false,
+         "These rows become visible. That is right only if their client will not write them again; "
+         "otherwise they double. It cannot be undone."},
+    [PAGE_ROLLBACK] = {"rollback", "Roll back", "Roll back", true,
+                       "These rows are deleted. Nobody has seen them yet. That is right if their "
+                       "client writes them again; if it does not, they are lost. "
+                       "It cannot be undone."},
+    [PAGE_RETRY] = {"retry", "Try again now", "Try again to commit", false,
+                    "The commit is tried at once, not only after its pause. No rows are lost."},
+    [PAGE_CONVERT] =
+        {"convert", "Convert rows", "Convert the rows of", false,
+         "The staged rows are rewritten to the table as it is now, and committed. "
+         "Dropped columns are left out, new ones get their defaults. If a value does not "
+         "fit, nothing is changed."},
+    [PAGE_DISCARD] = {"discard", "Give up rows", "Give up rows of", true,
+                      "What can be committed is committed. All other rows are given up, at most "
+                      "these. Load them again from their source."},
+    [PAGE_ABANDON] =
+        {"abandon", "Give up for lost node", "Give up", true,
+         "Do this only if the disk of that node is lost for good. Its rows are given up: "
+         "load them again from their source. If the transaction was Committing, look "
+         "in its tables first which rows are there."},
+};
+
+const char *page_action_name(enum page_action action)
+{
+    return actions[action].name;
+}
+
+bool page_allows(const struct page *page, const json_t *record, enum page_action action)
+{
+    bool is_blocked = member_true(record, "blocked") && !member_true(record, "discarding");
+    bool is_prepared = advice_is(record, "Prepared");
+    if (action == PAGE_ABANDON)
+        return owner_is_down(record) && !is_here(page, record) && !advice_finished(record);
+    bool ends = action == PAGE_COMMIT || action == PAGE_ROLLBACK;
+    if (!is_here(page, record) || (ends && *member_text(record, "parent")))
+        return false;
+    switch (action) {
+    case PAGE_COMMIT:
+        return is_prepared && !is_blocked && !advice_copy_of(record, CHXA_TAIL_CONVERTED);
+    case PAGE_ROLLBACK:
+        return is_prepared || advice_is(record, "Initialized");
+    case PAGE_RETRY:
+    case PAGE_DISCARD:
+        return is_blocked;
+    case PAGE_CONVERT:
+        return is_blocked && advice_converts(record);
+    default:
+        return false;
+    }
+}
+
+static char *title_of(const json_t *records, enum page_action action)
+{
+    size_t n = json_array_size(records);
+    if (n == 1)
+        return mem_printf("%s %s", actions[action].question,
+                          member_text(json_array_get(records, 0), "xid"));
+    return mem_printf("%s %zu transactions", actions[action].question, n);
+}
+
+/* A button that expands to explain the action and ask for a reason. */
+static void put_action(struct buf *out, const json_t *records, enum page_action action)
+{
+    char *title = title_of(records, action);
+    const json_t *record;
+    size_t i;
+    html_put(out,
+             "<details class=\"end %s\"><summary>%s…</summary>\n"
+             "<form method=\"post\" action=\"/ui/end\">\n<p>%s</p>\n",
+             actions[action].loses ? "loses" : "keeps", actions[action].button,
+             actions[action].effect);
+    json_array_foreach (records, i, record)
+        html_put(out, "<input type=\"hidden\" name=\"xid\" value=\"%s\">\n",
+                 member_text(record, "xid"));
+    html_put(out,
+             "<label>Reason, kept with the transaction "
+             "<input name=\"reason\" required maxlength=\"1024\"></label>\n"
+             "<button name=\"action\" value=\"%s\">%s</button>\n</form>\n</details>\n",
+             actions[action].name, title);
+    free(title);
+}
+
+/* Buttons for a record or a group. Actions that lose rows are kept apart from the safe ones. */
+static void put_buttons(struct buf *out, const struct page *page, json_t *record)
+{
+    json_t *members = json_object_get(record, "members");
+    json_t *records = members ? json_incref(members) : json_pack("[O]", record);
+    struct buf losing = {0};
+    for (enum page_action action = 0; action < PAGE_ACTIONS; action++)
+        if (page_allows(page, json_array_get(records, 0), action))
+            put_action(actions[action].loses ? &losing : out, records, action);
+    if (losing.len) {
+        html_put(out, "<details><summary>End without its rows</summary>\n");
+        buf_append(out, losing.data, losing.len);
+        html_put(out, "</details>\n");
+    }
+    buf_clear(&losing);
+    json_decref(records);
+}
+
+static void put_why(struct buf *out, const struct page *page, const json_t *record)
+{
+    const char *why = member_text(record, "why"), *next = member_text(record, "next");
+    if (*why)
+        html_put(out, "<p class=\"why\"><b>Why:</b> %s</p>\n", why);
+    /* Only the owner knows what a commit is waiting for. */
+    if (member_true(record, "in_doubt") && !is_here(page, record) && !owner_is_down(record)) {
+        html_put(out, "<p>Its owner knows more, and can end it: ");
+        put_owner_link(out, record);
+        html_put(out, "</p>\n");
+    }
+    if (*next)
+        put_advice(out, next);
+}
+
+/* ---- the list ---- */
+
+static void put_members(struct buf *out, const json_t *members)
+{
+    const json_t *record;
+    size_t i;
+    html_put(out, "<details><summary>Each of them</summary>\n<ul>\n");
+    json_array_foreach (members, i, record) {
+        html_put(out, "<li><a href=\"/ui/transactions/%s\">%s</a>: %s, ",
+                 member_text(record, "xid"), member_text(record, "xid"),
+                 DURATION(member_number(record, "in_state_ms")));
+        put_size(out, record);
+        html_put(out, "</li>\n");
+    }
+    html_put(out, "</ul>\n</details>\n");
+}
+
+/* One transaction, or a group of similar ones. */
+static void put_entry(struct buf *out, const struct page *page, json_t *record)
+{
+    json_t *members = json_object_get(record, "members");
+    const char *xid = member_text(record, "xid"), *sink = member_text(record, "sink");
+    html_put(out, "<article class=\"%s\">\n<h3>", kind_of(record));
+    if (members)
+        html_put(out, "%s transactions of %s", COUNT(json_array_size(members)), sink);
+    else
+        html_put(out, "<a href=\"/ui/transactions/%s\">%s</a>", xid, xid);
+    html_put(out, "</h3>\n<p class=\"facts\">");
+    put_state(out, record);
+    html_put(out, " for <b>%s</b> · ", DURATION(member_number(record, "in_state_ms")));
+    put_tables(out, record);
+    html_put(out, " · ");
+    put_size(out, record);
+    if (!members)
+        page_put_spread(out, record);
+    if (!members && advice_load_of(sink))
+        html_put(out, " · <a href=\"/ui/sinks/%s\">a named load</a>", sink);
+    else if (*sink && !members)
+        html_put(out, " · sink <a href=\"/ui/sinks/%s\">%s</a>", sink, sink);
+    html_put(out, "</p>\n");
+    put_why(out, page, record);
+    put_buttons(out, page, record);
+    if (members)
+        put_members(out, members);
+    html_put(out, "</article>\n");
+}
+
+static int worse_first(const void *left, const void *right)
+{
+    const json_t *a = *(json_t *const *)left, *b = *(json_t *const *)right;
+    int is_worse = (strcmp(kind_of(a), "alarm") == 0) - (strcmp(kind_of(b), "alarm") == 0);
+    int64_t older = member_number(a, "in_state_ms") - member_number(b, "in_state_ms");
+    return is_worse ? -is_worse : -(older > 0) + (older < 0);
+}
+
+static bool has_record(const struct page *page, const char *xid)
+{
+    for (size_t i = 0; i < json_array_size(page->records); i++)
+        if (strcmp(member_text(json_array_get(page->records, i), "xid"), xid) == 0)
+            return true;
+    return false;
+}
+
+/* A root stands for its branches. A branch is listed only if it waits alone for its node. */
+static json_t *listed_records(const struct page *page)
+{
+    json_t *listed = json_array(), *record;
+    size_t i;
+    json_array_foreach (page->records, i, record)
+        if (*member_text(record, "parent") == '\0' ||
+            (owner_is_down(record) && !has_record(page, member_text(record, "parent"))))
+            json_array_append(listed, record);
+    return listed;
+}
+
+static void put_list(struct buf *out, const struct page *page)
+{
+    json_t *listed = listed_records(page), *groups = advice_group(listed);
+    size_t n = json_array_size(groups);
+    json_t **sorted = mem_array(n, sizeof *sorted);
+    for (size_t i = 0; i < n; i++)
+        sorted[i] = json_array_get(groups, i);
+    qsort(sorted, n, sizeof *sorted, worse_first);
+    for (size_t i = 0; i < n; i++)
+        put_entry(out, page, sorted[i]);
+    free(sorted);
+    json_decref(groups);
+    json_decref(listed);
+}
+
+/* ---- nodes, disks ---- */
+
+/* Sums up this page's records that wait for the node. See advice_node_down. */
+static json_t *waiting_for(const struct page *page, const char *node, int64_t *ret_changed_ms)
+{
+    int64_t n = 0, rows = 0, longest_ms = 0;
+    const json_t *record;
+    size_t i;
+    json_array_foreach (page->records, i, record) {
+        if (strcmp(member_text(record, "owner"), node) != 0 || !member_true(record, "in_doubt"))
+            continue;
+        int64_t in_state_ms = member_number(record, "in_state_ms"),
+                changed_ms = member_number(record, "changed_ms");
+        n++;
+        rows += member_number(record, "rows");
+        longest_ms = in_state_ms > longest_ms ? in_state_ms : longest_ms;
+        *ret_changed_ms = changed_ms > *ret_changed_ms ? changed_ms : *ret_changed_ms;
+    }
+    return json_pack("{s:I, s:I, s:I, s:b}", "in_doubt", (json_int_t)n, "rows", (json_int_t)rows,
+                     "longest_ms", (json_int_t)longest_ms, "more_rows", !page->is_whole);
+}
+
+static void put_node(struct buf *out, const struct page *page, const json_t *node)
+{
+    const char *name = member_text(node, "node"), *url = member_text(node, "url");
+    bool is_live = member_true(node, "live"), is_this = strcmp(name, page->node) == 0;
+    bool is_asked = is_this || json_object_get(node, "why");
+    const char *why = !is_live  ? "chxad does not run there, or has no connection to its store"
+                      : is_this ? page->trouble
+                                : json_string_value(json_object_get(node, "why"));
+    int64_t changed_ms = 0;
+    json_t *waiting = waiting_for(page, name, &changed_ms);
+    bool is_calm = why == NULL || (!is_live && advice_node_idle(waiting));
+    html_put(out, "<article class=\"%s\">\n<h3>", is_calm ? "calm" : "alarm");
+    if (is_web(url) && !is_this)
+        html_put(out, "<a href=\"%s/ui/\">%s</a>", url, name);
+    else
+        html_put(out, "%s", name);
+    html_put(out, "</h3>\n<p class=\"facts\"><span class=\"state\">%s</span>",
+             !is_live    ? "down"
+             : !is_asked ? "runs"
+             : why       ? "not ready"
+                         : "ready");
+    if (!is_live && changed_ms)
+        html_put(out, ", last seen at work %s ago", DURATION(page->now_ms - changed_ms));
+    if (page->is_whole || member_number(waiting, "in_doubt"))
+        html_put(out, " · %s%s in doubt", COUNT(member_number(waiting, "in_doubt")),
+                 page->is_whole ? "" : " or more");
+    html_put(out, "</p>\n");
+    if (why && !is_this) /* this node's trouble is at the top of the page */
+        html_put(out, "<p><b>Why:</b> %s</p>\n", why);
+    if (!is_live) {
+        char *next = advice_node_down(waiting);
+        put_advice(out, next);
+        free(next);
+    }
+    json_decref(waiting);
+    html_put(out, "</article>\n");
+}
+
+static void put_nodes(struct buf *out, const struct page *page)
+{
+    const json_t *node;
+    size_t i;
+    if (json_array_size(page->nodes) == 0)
+        return;
+    html_put(out, "<section>\n<h2>Nodes</h2>\n");
+    json_array_foreach (page->nodes, i, node)
+        put_node(out, page, node);
+    html_put(out, "</section>\n");
+}
+
+static void put_disks(struct buf *out, const struct page *page)
+{
+    html_put(out, "<section>\n<h2>Disks of this node</h2>\n<ul class=\"disks\">\n");
+    for (size_t i = 0; i < page->n_disks; i++) {
+        const struct coord_disk *disk = &page->disks[i];
+        bool is_short = disk->trouble || disk->free_bytes < disk->bytes / 20;
+        html_put(out, "<li class=\"%s\"><b>", is_short ? "alarm" : "calm");
+        if (disk->trouble)
+            html_put(out, "%s</b>", disk->trouble);
+        else
+            html_put(out, "%s free</b> of %s", SIZE(disk->free_bytes), SIZE(disk->bytes));
+        html_put(out, " for %s: <code>%s</code></li>\n",
+                 disk->has_store ? "the store" : "staged rows", disk->path);
+    }
+    html_put(out, "</ul>\n<p>Staged: %s in %s part%s.</p>\n</section>\n",
+             SIZE(page->stats.staged_bytes), COUNT(page->stats.staged_parts),
+             PLURAL(page->stats.staged_parts));
+}
+
+/* ---- the overview ---- */
+
+enum list { LIST_DOUBT, LIST_BLOCKED, LIST_OPEN, LIST_COMMITS, LIST_SINKS, LIST_LOADS, LISTS };
+static const struct {
+    const char *show, *title, *none;
+    void (*put)(struct buf *out, const struct page *page);
+} lists[LISTS] = {
+    {"doubt", "In doubt", "Nothing is in doubt.", put_list},
+    {"blocked", "Blocked", "No commit is blocked.", put_list},
+    {"open", "Being written", "No transaction is being written.", put_list},
+    {"commits", "Recent commits", "Nothing was committed lately.", page_put_commits},
+    {"sinks", "Sinks", "No sink is in use.", page_put_sinks},
+    {"loads", "Loads", "No load has a name.", page_put_loads},
+};
+
+static void put_summary(struct buf *out, const struct page *page)
+{
+    json_t *listed = listed_records(page);
+    size_t n = json_array_size(listed), blocked = 0, down = 0, i;
+    const json_t *record;
+    json_array_foreach (listed, i, record) {
+        blocked += member_true(record, "blocked");
+        down += owner_is_down(record);
+    }
+    json_decref(listed);
+    const char *more = page->next ? " or more" : "";
+    html_put(out, "<p class=\"summary %s\"><b>%s%s</b> transaction%s in doubt",
+             blocked || down ? "alarm" : "doubt", COUNT(n), more, PLURAL(n));
+    if (blocked)
+        html_put(out, ", <b>%s</b> blocked", COUNT(blocked));
+    if (down)
+        html_put(out, ", <b>%s</b> on a node that is down", COUNT(down));
+    html_put(out, "</p>\n");
+}
+
+void page_put_overview(struct buf *out, const struct page *page)
+{
+    size_t at = LIST_DOUBT;
+    for (size_t i = 0; i < LISTS; i++)
+        at = strcmp(lists[i].show, page->show) == 0 ? i : at;
+    json_t *listed = listed_records(page);
+    size_t n = at >= LIST_SINKS ? json_object_size(page->sinks) : json_array_size(listed);
+    json_decref(listed);
+    char *title = n && at != LIST_COMMITS
+                      ? mem_printf("%s: %zu%s", lists[at].title, n, page->next ? "+" : "")
+                      : mem_strdup(lists[at].title);
+    put_head(out, page->node, page->trouble ? "Not ready" : title);
+    free(title);
+    put_top(out, page);
+    html_put(out, "<nav>");
+    for (size_t i = 0; i < LISTS; i++)
+        html_put(out,
+                 i == at ? "<a href=\"/ui/?show=%s\" aria-current=\"page\">%s</a>\n"
+                         : "<a href=\"/ui/?show=%s\">%s</a>\n",
+                 lists[i].show, lists[i].title);
+    html_put(out, "</nav>\n<section>\n<h2>%s</h2>\n", lists[at].title);
+    if (n && at <= LIST_BLOCKED)
+        put_summary(out, page);
+    if (page->records && n == 0)
+        html_put(out, "<p class=\"summary calm\">%s</p>\n",
+                 page->next ? "None on this page." : lists[at].none);
+    if (n)
+        lists[at].put(out, page);
+    if (page->records && page->next)
+        html_put(out, "<p><a href=\"/ui/?show=%s&#38;page=%s\">More %s</a></p>\n", page->show,
+                 page->next, at >= LIST_SINKS ? lists[at].show : "transactions");
+    html_put(out, "</section>\n");
+    put_nodes(out, page);
+    put_disks(out, page);
+    put_foot(out);
+}
+
+/* ---- a sink's progress ---- */
+
+/* {"topic": {"0": 17}} as {"topic.0": "17"}. */
+static void flatten(json_t *into, const char *path, const json_t *value, size_t depth)
+{
+    const char *key;
+    const json_t *member;
+    size_t i;
+    if (depth < META_DEPTH && json_object_size(value) > 0) {
+        json_object_foreach ((json_t *)(uintptr_t)value, key, member) {
+            char *name = mem_printf("%s%s%s", path, *path ? "." : "", key);
+            flatten(into, name, member, depth + 1);
+            free(name);
+        }
+    } else if (depth < META_DEPTH && json_array_size(value) > 0) {
+        json_array_foreach (value, i, member) {
+            char *name = mem_printf("%s%s%zu", path, *path ? "." : "", i);
+            flatten(into, name, member, depth + 1);
+            free(name);
+        }
+    } else if (json_object_size(into) < META_SHOWN && value && !json_is_null(value)) {
+        char *text = chxa_json_is_text(value)
+                         ? mem_strdup(json_string_value(value))
+                         : chxa_json_dump(value, JSON_ENCODE_ANY | JSON_COMPACT);
+        json_object_set_new(into, path, json_string(text));
+        free(text);
+    }
+}
+
+static void put_meta_row(struct buf *out, const char *name, json_t *const *columns, size_t n)
+{
+    html_put(out, "<tr><th>%s</th>", *name ? name : "meta");
+    for (size_t i = 0; i < n; i++) {
+        const char *value = member_text(columns[i], name);
+        bool differs = i > 0 && strcmp(value, member_text(columns[0], name)) != 0;
+        html_put(out, differs ? "<td class=\"differs\">%s</td>" : "<td>%s</td>", value);
+    }
+    html_put(out, "</tr>\n");
+}
+
+/* Shows the sink's last commit next to the page's records, which belong to that sink. */
+static void put_progress(struct buf *out, const struct page *page, const json_t *sink)
+{
+    const json_t *checkpoint = json_object_get(sink, "checkpoint");
+    size_t n = 1 + json_array_size(page->records);
+    json_t *columns[1 + OPEN_SHOWN], *rows = json_object(), *value;
+    const char *name;
+    n = n > 1 + OPEN_SHOWN ? 1 + OPEN_SHOWN : n;
+    html_put(out, "<div class=\"wide\"><table class=\"progress\">\n<tr><th></th><th>");
+    if (json_is_object(checkpoint))
+        html_put(out, "Committed up to<br><small>%s, %s ago</small>",
+                 member_text(checkpoint, "xid"),
+                 DURATION(page->now_ms - member_number(checkpoint, "committed_ms")));
+    else if (json_is_object(sink))
+        html_put(out, "Nothing is committed yet");
+    else
+        html_put(out, "Cannot read the last commit: reload the page");
+    html_put(out, "</th>");
+    for (size_t i = 0; i < n; i++) {
+        const json_t *record = i ? json_array_get(page->records, i - 1) : checkpoint;
+        columns[i] = json_object();
+        flatten(columns[i], "", json_object_get(record, "meta"), 0);
+        json_object_update_missing(rows, columns[i]);
+        if (i)
+            html_put(out,
+                     "<th>This one goes up to<br><small><a href=\"/ui/transactions/%s\">%s</a>, "
+                     "%s</small></th>",
+                     member_text(record, "xid"), member_text(record, "xid"), advice_state(record));
+    }
+    html_put(out, "</tr>\n");
+    json_object_foreach (rows, name, value)
+        put_meta_row(out, name, columns, n);
+    html_put(out, "</table></div>\n");
+    if (json_object_size(rows) == 0)
+        html_put(out,
+                 "<p>Its client sends no <code>meta</code>, so its progress is not known.</p>\n");
+    if (json_object_size(rows) >= META_SHOWN)
+        html_put(out, "<p>These are not all members of the <code>meta</code>: "
+                      "<code>chxa show</code> has the rest.</p>\n");
+    for (size_t i = 0; i < n; i++)
+        json_decref(columns[i]);
+    json_decref(rows);
+}
+
+static void put_sink_state(struct buf *out, const struct page *page)
+{
+    const json_t *sink = json_object_get(page->sinks, page->xid);
+    size_t n = json_array_size(page->records);
+    html_put(out, "<h2>Sink %s</h2>\n<p class=\"facts\">epoch %s · %s%s open</p>\n", page->xid,
+             json_is_object(sink) ? COUNT(member_number(sink, "epoch")) : "unknown", COUNT(n),
+             page->next ? " or more" : "");
+    put_progress(out, page, sink);
+    if (n > OPEN_SHOWN)
+        html_put(out, "<p>The table shows the first %s.</p>\n", COUNT(OPEN_SHOWN));
+}
+
+void page_put_sink(struct buf *out, const struct page *page)
+{
+    size_t n = json_array_size(page->records);
+    put_head(out, page->node, page->xid);
+    put_top(out, page);
+    html_put(out, "<section>\n");
+    if (advice_load_of(page->xid))
+        page_put_load(out, page);
+    else
+        put_sink_state(out, page);
+    html_put(out, "</section>\n<section>\n<h2>Open transactions</h2>\n");
+    json_t *record;
+    size_t i;
+    json_array_foreach (page->records, i, record)
+        put_entry(out, page, record);
+    if (n == 0)
+        html_put(out, "<p class=\"summary calm\">None.</p>\n");
+    html_put(out, "</section>\n");
+    put_foot(out);
+}
+
+/* ---- one transaction ---- */
+
+/* A line of the timeline. time_ms is 0 if the event has not happened or its time is unknown. */
+static void put_event(struct buf *out, const char *kind, int64_t time_ms, const char *title)
+{
+    html_put(out, "<li class=\"%s\"><time>%s</time> <b>%s</b> ", kind, time_ms ? TIME(time_ms) : "",
+             title);
+}
+
+static void put_begun(struct buf *out, const json_t *record)
+{
+    put_event(out, "done", member_number(record, "created_ms"), "Begun");
+    if (*member_text(record, "user"))
+        html_put(out, "by %s from %s ", member_text(record, "user"),
+                 member_text(record, "address"));
+    if (advice_load_of(member_text(record, "sink")))
+        html_put(out, "as <a href=\"/ui/sinks/%s\">a named load</a>, ",
+                 member_text(record, "sink"));
+    else if (*member_text(record, "sink"))
+        html_put(out, "by sink <a href=\"/ui/sinks/%s\">%s</a>, epoch %s, ",
+                 member_text(record, "sink"), member_text(record, "sink"),
+                 COUNT(member_number(record, "epoch")));
+    html_put(out, "at node %s</li>\n", member_text(record, "owner"));
+}
+
+static void put_written(struct buf *out, const json_t *record)
+{
+    const json_t *writes = json_object_get(record, "writes"), *write;
+    int64_t first_ms = 0, last_ms = 0, n = 0;
+    size_t i;
+    json_array_foreach (writes, i, write) {
+        int64_t time_ms = member_number(write, "time_ms");
+        n += *member_text(write, "view") == '\0';
+        first_ms = first_ms == 0 || time_ms < first_ms ? time_ms : first_ms;
+        last_ms = time_ms > last_ms ? time_ms : last_ms;
+    }
+    put_event(out, n ? "done" : "later", first_ms, "Written");
+    put_size(out, record);
+    if (writes)
+        html_put(out, " in %s write%s", COUNT(n), PLURAL(n));
+    if (last_ms > first_ms)
+        html_put(out, ", the last at %s", TIME(last_ms));
+    html_put(out, "</li>\n");
+}
+
+static void put_end(struct buf *out, const struct page *page, const json_t *record)
+{
+    int64_t changed_ms = member_number(record, "changed_ms");
+    bool is_asked = member_true(record, "blocked") || member_number(record, "tries") > 0;
+    const char *reason = member_text(record, "given_reason"), *by = member_text(record, "ended_by");
+    if (advice_is(record, "Initialized") || (advice_is(record, "Prepared") && !is_asked)) {
+        put_event(out, "now", 0, "Open");
+        html_put(out, "nobody has asked for a commit or a rollback</li>\n");
+        return;
+    }
+    if (advice_is(record, "Prepared"))
+        put_event(out, "done", 0, "Commit asked for");
+    else
+        put_event(out, "done", changed_ms,
+                  advice_is(record, "Committing") ? "Commit decided"
+                  : advice_is(record, "Aborting") ? "Rollback decided"
+                                                  : advice_state(record));
+    if (*by)
+        html_put(out, "by %s from %s ", by, member_text(record, "ended_from"));
+    if (*reason)
+        html_put(out, "(%s)", reason);
+    html_put(out, "</li>\n");
+    int64_t tries = member_number(record, "tries"),
+            next_ms = member_number(record, "next_try_ms") - page->now_ms;
+    if (tries == 0)
+        return;
+    put_event(out, "now", 0, "Waiting");
+    html_put(out, "after %s tr%s. Last error: %s. Next try in %s</li>\n", COUNT(tries),
+             tries == 1 ? "y" : "ies", member_text(record, "reason"), DURATION(next_ms));
+}
+
+static void put_timeline(struct buf *out, const struct page *page, const json_t *record)
+{
+    int64_t prepared_ms = member_number(record, "prepared_ms");
+    html_put(out, "<ol class=\"timeline\">\n");
+    put_begun(out, record);
+    put_written(out, record);
+    if (prepared_ms || advice_is(record, "Prepared")) {
+        put_event(out, "done", prepared_ms, "Prepared");
+        html_put(out, "the rows survive a crash and a power cut</li>\n");
+    }
+    put_end(out, page, record);
+    html_put(out, "</ol>\n");
+}
+
+static void put_parts(struct buf *out, const json_t *record)
+{
+    const json_t *write, *part;
+    size_t i, j, n = 0;
+    json_array_foreach (json_object_get(record, "writes"), i, write) {
+        /* A finished record keeps only the number of parts. */
+        if (json_array_size(json_object_get(write, "parts")) == 0 &&
+            member_number(write, "part_count") && n < PARTS_SHOWN) {
+            html_put(out, "<tr><td>%s.%s</td><td>%s part%s</td><td>%s</td><td>%s</td></tr>\n",
+                     member_text(write, "database"), member_text(write, "table"),
+                     COUNT(member_number(write, "part_count")),
+                     PLURAL(member_number(write, "part_count")),
+                     COUNT(member_number(write, "rows")), SIZE(member_number(write, "bytes")));
+            n++;
+        }
+        json_array_foreach (json_object_get(write, "parts"), j, part) {
+            if (n++ == PARTS_SHOWN)
+                html_put(
+                    out,
+                    "<tr><td colspan=\"4\">… and more: <code>chxa show --parts</code></td></tr>\n");
+            if (n > PARTS_SHOWN)
+                return;
+            html_put(out, "<tr><td>%s.%s</td><td>%s%s</td><td>%s</td><td>%s</td></tr>\n",
+                     member_text(write, "database"), member_text(write, "table"),
+                     member_text(part, "name"), member_true(part, "discarded") ? " (given up)" : "",
+                     COUNT(member_number(part, "rows")), SIZE(member_number(part, "bytes")));
+        }
+    }
+}
+
+static void put_writes(struct buf *out, const json_t *record)
+{
+    const json_t *write, *writes = json_object_get(record, "writes");
+    size_t i;
+    html_put(out, "<h2>Writes</h2>\n<div class=\"wide\"><table>\n<tr><th>Write</th><th>Table</th>"
+                  "<th>Rows</th><th>Bytes</th><th>At</th></tr>\n");
+    json_array_foreach (writes, i, write) {
+        const char *view = member_text(write, "view");
+        if (i == WRITES_SHOWN) {
+            html_put(out, "<tr><td colspan=\"5\">… and %s more: <code>chxa show</code></td></tr>\n",
+                     COUNT(json_array_size(writes) - i));
+            break;
+        }
+        if (advice_is_share(record, write))
+            continue;
+        html_put(out, *view ? "<tr><td>by view %s</td>" : "<tr><td>%s</td>",
+                 *view ? view : member_text(write, "write_id"));
+        html_put(out, "<td>%s.%s</td><td>%s</td><td>%s</td><td>%s</td></tr>\n",
+                 member_text(write, "database"), member_text(write, "table"),
+                 COUNT(member_number(write, "rows")),
+                 advice_is_spread(record, write) ? "–" : SIZE(member_number(write, "bytes")),
+                 TIME(member_number(write, "time_ms")));
+    }
+    html_put(out, "</table></div>\n<details><summary>Parts</summary>\n<div class=\"wide\"><table>\n"
+                  "<tr><th>Table</th><th>Part</th><th>Rows</th><th>Bytes</th></tr>\n");
+    put_parts(out, record);
+    html_put(out, "</table></div></details>\n");
+}
+
+void page_put_transaction(struct buf *out, const struct page *page)
+{
+    json_t *record = json_array_get(page->records, 0);
+    const json_t *sink = json_object_get(page->sinks, member_text(record, "sink"));
+    put_head(out, page->node, page->xid);
+    put_top(out, page);
+    html_put(out, "<article class=\"%s\">\n<h2>%s</h2>\n<p class=\"facts\">", kind_of(record),
+             page->xid);
+    put_state(out, record);
+    html_put(out, " for <b>%s</b> · ", DURATION(member_number(record, "in_state_ms")));
+    put_tables(out, record);
+    html_put(out, " · ");
+    put_size(out, record);
+    page_put_spread(out, record);
+    html_put(out, "</p>\n");
+    put_why(out, page, record);
+    put_buttons(out, page, record);
+    html_put(out, "</article>\n");
+    page_put_shards(out, record);
+    html_put(out, "<section>\n<h2>What has happened</h2>\n");
+    put_timeline(out, page, record);
+    html_put(out, "</section>\n");
+    if (sink && !advice_load_of(member_text(record, "sink"))) {
+        html_put(out, "<section>\n<h2>Its sink</h2>\n");
+        put_progress(out, page, sink);
+        html_put(out, "</section>\n");
+    }
+    if (json_array_size(json_object_get(record, "writes")) > 0) {
+        html_put(out, "<section>\n");
+        put_writes(out, record);
+        html_put(out, "</section>\n");
+    }
+    put_foot(out);
+}
+
+/* ---- results and errors ---- */
+
+void page_put_results(struct buf *out, const struct page *page, enum page_action action)
+{
+    char *title = title_of(page->records, action), *given_up = advice_given_up(page->records);
+    const json_t *record;
+    size_t i;
+    put_head(out, page->node, title);
+    put_top(out, page);
+    html_put(out,
+             "<section>\n<h2>%s</h2>\n<div class=\"wide\"><table>\n"
+             "<tr><th>Transaction</th><th>Result</th><th>Rows</th></tr>\n",
+             title);
+    json_array_foreach (page->records, i, record) {
+        const char *xid = member_text(record, "xid");
+        html_put(out,
+                 "<tr class=\"%s\"><td><a href=\"/ui/transactions/%s\">%s</a></td><td>%s</td>"
+                 "<td>%s</td></tr>\n",
+                 member_true(record, "done") ? "calm" : "alarm", xid, xid,
+                 member_text(record, "result"), COUNT(member_number(record, "rows")));
+    }
+    html_put(out, "</table></div>\n");
+    if (given_up)
+        html_put(out, "<p>%s.</p>\n", given_up);
+    html_put(out, "<p><a href=\"/ui/\">Back to what is in doubt</a></p>\n</section>\n");
+    put_foot(out);
+    free(given_up);
+    free(title);
+}
+
+void page_put_error(struct buf *out, const char *node, const char *code, const char *message)
+{
+    put_head(out, node, code);
+    html_put(
+        out,
+        "<header><a class=\"home\" href=\"/ui/\">chxa</a> <span>node <b>%s</b></span></header>\n"
+        "<main>\n<article class=\"alarm\"><h2>%s</h2>\n<p>%s</p></article>\n",
+        node, code, message);
+    put_foot(out);
+}

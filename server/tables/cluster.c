@@ -1,0 +1,328 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See cluster.h. A load asks for the server's macros, then for the shards of the cluster that the
+ * engine clause names, and then, if there are several, for the type of the key.
+ */
+#include "tables/cluster.h"
+
+#include "base/hash.h"
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "proto/member.h"
+#include "sql/distributed_engine.h"
+#include "sql/sql.h"
+
+#include <assert.h>
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define MACRO_LEVELS_MAX 10u /* as in ClickHouse */
+
+struct route_load {
+    struct ch_client *client;
+    char *database, *table, *engine_full; /* of the Distributed table */
+    uint64_t timeout_ms;
+    cluster_route_cb *done;
+    void *arg;
+    struct cluster_route *route;
+    struct error error;
+};
+
+/* ---- the route ---- */
+
+/* The numbers that begin a line of shards_text. The address follows them. */
+enum field { FIELD_SHARD, FIELD_WEIGHT, FIELD_REPLICATION, FIELD_LOCAL, N_FIELDS };
+
+void cluster_put_shards(const struct cluster_route *route, struct buf *sql)
+{
+    static_assert(CLUSTER_INTERNAL == 0 && CLUSTER_NOT_INTERNAL == 1 && CLUSTER_UNTOLD == 2,
+                  "the query gives these numbers");
+    sql_put(sql,
+            "(SELECT arrayStringConcat(groupArray(concat(toString(shard_num), ' ',"
+            " toString(shard_weight), ' ', %s, ' ', toString(is_local), ' ', host_name, ':',"
+            " toString(port))), '\\n') FROM system.clusters WHERE cluster = %q)",
+            route->tells_replication ? "if(internal_replication, '0', '1')" : "'2'",
+            route->cluster);
+}
+
+static void add_replica(struct cluster_route *route, char *line)
+{
+    uint32_t fields[N_FIELDS];
+    for (size_t i = 0; i < N_FIELDS; i++)
+        fields[i] = (uint32_t)strtoul(line, &line, 10);
+    if (route->n_shards == 0 || route->shards[route->n_shards - 1].number != fields[FIELD_SHARD]) {
+        route->shards = mem_grow(route->shards, route->n_shards, sizeof *route->shards);
+        route->shards[route->n_shards++] = (struct cluster_shard){
+            .number = fields[FIELD_SHARD],
+            .weight = fields[FIELD_WEIGHT],
+            .replication = (enum cluster_replication)fields[FIELD_REPLICATION],
+        };
+    }
+    struct cluster_shard *shard = &route->shards[route->n_shards - 1];
+    shard->replicas = mem_grow(shard->replicas, shard->n_replicas, sizeof *shard->replicas);
+    shard->replicas[shard->n_replicas++] = (struct cluster_replica){
+        .address = mem_strdup(line + strspn(line, " ")), .is_local = fields[FIELD_LOCAL] != 0};
+}
+
+static void read_shards(struct cluster_route *route, const char *text)
+{
+    char *lines = mem_strdup(text), *at = lines, *line;
+    route->shards_text = mem_strdup(text);
+    while ((line = strsep(&at, "\n")) != NULL)
+        if (*line)
+            add_replica(route, line);
+    free(lines);
+}
+
+struct cluster_route *cluster_route_copy(const struct cluster_route *route)
+{
+    if (route == NULL)
+        return NULL;
+    struct cluster_route *copy = mem_alloc(sizeof *copy);
+    *copy = (struct cluster_route){
+        .cluster = mem_strdup(route->cluster),
+        .database = mem_strdup(route->database),
+        .table = mem_strdup(route->table),
+        .key = mem_strdup(route->key),
+        .key_bits = route->key_bits,
+        .tells_replication = route->tells_replication,
+        .fingerprint = mem_strdup(route->fingerprint),
+    };
+    read_shards(copy, route->shards_text);
+    return copy;
+}
+
+void cluster_route_free(struct cluster_route *route)
+{
+    if (route == NULL)
+        return;
+    for (size_t i = 0; i < route->n_shards; i++) {
+        for (size_t j = 0; j < route->shards[i].n_replicas; j++)
+            free(route->shards[i].replicas[j].address);
+        free(route->shards[i].replicas);
+    }
+    free(route->shards);
+    free(route->cluster);
+    free(route->database);
+    free(route->table);
+    free(route->key);
+    free(route->shards_text);
+    free(route->fingerprint);
+    free(route);
+}
+
+uint64_t cluster_weight(const struct cluster_route *route)
+{
+    uint64_t total = 0;
+    for (size_t i = 0; i < route->n_shards; i++)
+        total += route->shards[i].weight;
+    return total;
+}
+
+size_t cluster_shard_copies(const struct cluster_shard *shard)
+{
+    return shard->replication == CLUSTER_INTERNAL ? 1 : shard->n_replicas;
+}
+
+int cluster_shard_needs_all(const struct cluster_route *route, const struct cluster_shard *shard,
+                            bool replicated, bool *ret_all, struct error *error)
+{
+    bool copies_itself = replicated || shard->n_replicas == 1;
+    if (!copies_itself && shard->replication == CLUSTER_UNTOLD)
+        return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                         "shard %u of the cluster %s has several replicas, and this version of "
+                         "ClickHouse does not say whether each gets the rows "
+                         "(internal_replication): make %s.%s a Replicated table",
+                         shard->number, route->cluster, route->database, route->table);
+    *ret_all = !copies_itself && shard->replication == CLUSTER_NOT_INTERNAL;
+    return 0;
+}
+
+/* ---- loading ---- */
+
+static void load_end(struct route_load *load)
+{
+    struct cluster_route *route = load->route;
+    if (load->error.code) {
+        cluster_route_free(route);
+        route = NULL;
+    } else {
+        struct hash *hash = hash_new();
+        const char *texts[] = {route->cluster, route->database, route->table, route->key,
+                               route->shards_text};
+        for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
+            hash_text(hash, texts[i]);
+        hash_update(hash, &route->key_bits, sizeof route->key_bits);
+        route->fingerprint = mem_alloc(HASH_HEX_BYTES + 1);
+        hash_final(hash, route->fingerprint);
+    }
+    load->done(load->arg, load->error.code, &load->error, route);
+    error_clear(&load->error);
+    free(load->database);
+    free(load->table);
+    free(load->engine_full);
+    free(load);
+}
+
+__attribute__((format(printf, 2, 3))) static void refuse(struct route_load *load,
+                                                         const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    char *why = mem_vprintf(format, args);
+    va_end(args);
+    error_set(&load->error, CHXA_E_TARGET_UNSUPPORTED,
+              "rows for the Distributed table %s.%s cannot be staged, %s", load->database,
+              load->table, why);
+    free(why);
+    load_end(load);
+}
+
+static void ask(struct route_load *load, struct buf *sql, ch_answer_cb *done)
+{
+    buf_puts(sql, " FORMAT JSONCompact");
+    ch_ask_tables(load->client, buf_str(sql), load->timeout_ms, done, load);
+    buf_clear(sql);
+}
+
+/* Returns the answer's rows, for the caller to decref. NULL: the load has ended. */
+static json_t *rows_of(struct route_load *load, const struct ch_answer *answer)
+{
+    json_t *root = answer->code ? NULL : json_loadb(answer->body, answer->body_bytes, 0, NULL);
+    json_t *rows = json_incref(json_object_get(root, "data"));
+    json_decref(root);
+    if (rows)
+        return rows;
+    if (answer->code)
+        error_move(&load->error, answer->error);
+    else
+        error_set(&load->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "ClickHouse's answer about the cluster of %s.%s is not the JSON asked for",
+                  load->database, load->table);
+    load_end(load);
+    return NULL;
+}
+
+static void key_described(void *arg, const struct ch_answer *answer)
+{
+    struct route_load *load = arg;
+    struct cluster_route *route = load->route;
+    json_t *rows = rows_of(load, answer);
+    if (rows == NULL)
+        return;
+    const char *type = member_at(json_array_get(rows, 0), 1);
+    route->key_bits = distributed_key_bits(type);
+    if (route->key_bits)
+        load_end(load);
+    else
+        refuse(load,
+               "its sharding key %s is a %s: use an integer of up to 64 bits, such as "
+               "cityHash64(…)",
+               route->key, type);
+    json_decref(rows);
+}
+
+static void shards_listed(void *arg, const struct ch_answer *answer)
+{
+    struct route_load *load = arg;
+    struct cluster_route *route = load->route;
+    json_t *rows = rows_of(load, answer);
+    if (rows == NULL)
+        return;
+    read_shards(route, member_at(json_array_get(rows, 0), 0));
+    json_decref(rows);
+    uint64_t weight = cluster_weight(route);
+    if (route->n_shards == 0) {
+        refuse(load, "system.clusters does not list its cluster %s: add it to remote_servers",
+               route->cluster);
+    } else if (route->n_shards == 1) {
+        load_end(load);
+    } else if (*route->key == '\0') {
+        refuse(load, "it has %zu shards and no sharding key: give its engine one, such as rand()",
+               route->n_shards);
+    } else if (weight == 0 || weight > CLUSTER_WEIGHT_MAX) {
+        refuse(load, "the weights of the cluster %s add up to %llu: make that 1 to %u",
+               route->cluster, (unsigned long long)weight, CLUSTER_WEIGHT_MAX);
+    } else {
+        struct buf sql = {0};
+        /* Without the setting, this fails if this server lacks the shards' table. */
+        sql_put(&sql, "DESCRIBE (SELECT %s FROM %t SETTINGS prefer_localhost_replica = 0)",
+                route->key, load->database, load->table);
+        ask(load, &sql, key_described);
+    }
+}
+
+/* Replaces each {name} in *text by its macro. A macro may name others. */
+static void expand_macros(char **text, const json_t *rows)
+{
+    for (size_t level = 0; level < MACRO_LEVELS_MAX && strchr(*text, '{'); level++)
+        for (size_t i = 0; i < json_array_size(rows); i++) {
+            const json_t *row = json_array_get(rows, i);
+            const char *name = member_at(row, 0), *at = *name ? strstr(*text, name) : NULL;
+            if (at == NULL)
+                continue;
+            char *expanded = mem_printf("%.*s%s%s", (int)(at - *text), *text, member_at(row, 1),
+                                        at + strlen(name));
+            free(*text);
+            *text = expanded;
+        }
+}
+
+static void macros_listed(void *arg, const struct ch_answer *answer)
+{
+    struct route_load *load = arg;
+    struct cluster_route *route = load->route;
+    struct distributed_engine engine;
+    json_t *rows = rows_of(load, answer);
+    if (rows == NULL)
+        return;
+    bool understood = distributed_engine_read(load->engine_full, &engine);
+    if (understood) {
+        route->cluster = engine.cluster;
+        route->database = engine.database;
+        route->table = engine.table;
+        route->key = engine.key;
+        expand_macros(&route->cluster, rows);
+    }
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        route->tells_replication |= *member_at(json_array_get(rows, i), 0) == '\0';
+    json_decref(rows);
+    if (!understood) {
+        refuse(load,
+               "its engine is %s: create it as Distributed(cluster, database, table, key), with "
+               "plain names",
+               load->engine_full);
+    } else if (*route->database == '\0') {
+        refuse(load, "its engine names no database, and leaves that to each replica's "
+                     "default_database: name the database in the engine");
+    } else {
+        struct buf sql = {0};
+        buf_puts(&sql, "SELECT ");
+        cluster_put_shards(route, &sql);
+        ask(load, &sql, shards_listed);
+    }
+}
+
+void cluster_route_load(struct ch_client *client, const char *database, const char *table,
+                        const char *engine_full, uint64_t timeout_ms, cluster_route_cb *done,
+                        void *arg)
+{
+    struct route_load *load = mem_alloc(sizeof *load);
+    *load = (struct route_load){
+        .client = client,
+        .database = mem_strdup(database),
+        .table = mem_strdup(table),
+        .engine_full = mem_strdup(engine_full),
+        .timeout_ms = timeout_ms,
+        .done = done,
+        .arg = arg,
+        .route = mem_alloc(sizeof *load->route),
+    };
+    struct buf sql = {0};
+    /* A row without a name says that system.clusters has the column. */
+    buf_puts(&sql, "SELECT concat('{', macro, '}') AS braced, substitution FROM system.macros"
+                   " UNION ALL SELECT '', '' FROM system.columns WHERE database = 'system'"
+                   " AND table = 'clusters' AND name = 'internal_replication'");
+    ask(load, &sql, macros_listed);
+}

@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See insert_quorum.h. We ask for the settings, then for the replicas of each table, if there is a
+ * quorum.
+ */
+#include "tables/insert_quorum.h"
+
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "tables/replica_quorum.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* getSetting reads no table, so no limit in a profile can stop it. 18.16 has neither the
+ * function nor parallel quorums. Its users have no choice, so we accept what they ask for. */
+#define SETTINGS_SQL                                                                               \
+    "SELECT toString(getSetting('insert_quorum')), toUInt8(getSetting('insert_quorum_parallel'))"
+#define OLD_SETTINGS_SQL "SELECT value, 1 FROM system.settings WHERE name = 'insert_quorum'"
+#define AS_TSV           " FORMAT TSV"
+
+struct asking {
+    struct ch_client *client;
+    const struct ch_caps *caps;
+    struct insert_quorum insert;
+    uint64_t timeout_ms;
+    insert_quorum_cb *done;
+    void *arg;
+    uint64_t number; /* the largest quorum so far */
+    bool majority;   /* insert_quorum = 'auto' */
+    size_t at;       /* the table whose replicas are being counted */
+    uint64_t *quorums;
+};
+
+int insert_quorum_check(const struct ch_table *table, uint64_t quorum, uint64_t replicas,
+                        struct error *error)
+{
+    if (quorum < 2 || strcmp(table->engine, TABLE_NULL) == 0)
+        return 0;
+    if (!table->replicated)
+        return error_set(error, CHXA_E_SETTING_REFUSED,
+                         "a quorum of %llu cannot be reached: %s.%s is not replicated",
+                         (unsigned long long)quorum, table->database, table->table);
+    if (replicas < quorum)
+        return error_set(error, CHXA_E_SETTING_REFUSED,
+                         "a quorum of %llu cannot be reached: %s.%s has only %llu replica%s",
+                         (unsigned long long)quorum, table->database, table->table,
+                         (unsigned long long)replicas, replicas == 1 ? "" : "s");
+    return 0;
+}
+
+static void asking_end(struct asking *asking, struct error *error)
+{
+    asking->done(asking->arg, error->code, error, asking->quorums);
+    free(asking->quorums);
+    free(asking);
+}
+
+/* ---- replicas ---- */
+
+static void count_next(struct asking *asking);
+
+static void counted(void *arg, int code, struct error *error, struct replica_count count)
+{
+    struct asking *asking = arg;
+    const struct ch_table *table = &asking->insert.tables[asking->at];
+    uint64_t majority = asking->majority ? count.total / 2 + 1 : 0;
+    uint64_t quorum = asking->number > majority ? asking->number : majority;
+    if (code == 0 && count.total < asking->insert.listed)
+        code = error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                         "the shard lists %llu replicas without internal_replication, but %s.%s "
+                         "replicates to only %llu: give the table the same ZooKeeper path on all "
+                         "of them, or make it a plain MergeTree",
+                         (unsigned long long)asking->insert.listed, table->database, table->table,
+                         (unsigned long long)count.total);
+    if (code == 0)
+        code = insert_quorum_check(table, quorum, count.total, error);
+    if (code == 0 && quorum > 1 && count.active < quorum)
+        code = error_set(error, CHXA_E_BUSY,
+                         "a quorum of %llu cannot be reached now: %llu of the %llu replicas of "
+                         "%s.%s are active. Try again",
+                         (unsigned long long)quorum, (unsigned long long)count.active,
+                         (unsigned long long)count.total, table->database, table->table);
+    if (code) {
+        asking_end(asking, error);
+        return;
+    }
+    asking->quorums[asking->at++] = quorum > 1 ? quorum : 0;
+    count_next(asking);
+}
+
+static void count_next(struct asking *asking)
+{
+    const struct insert_quorum *insert = &asking->insert;
+    while (asking->at < insert->n_tables && !insert->tables[asking->at].replicated)
+        asking->at++;
+    if (asking->at < insert->n_tables &&
+        (asking->number > 1 || asking->majority || insert->listed > 1))
+        replica_count_load(asking->client, &insert->tables[asking->at], asking->timeout_ms, counted,
+                           asking);
+    else
+        asking_end(asking, &(struct error){0});
+}
+
+/* ---- settings ---- */
+
+/* "<insert_quorum>\t<insert_quorum_parallel>\n" */
+static int read_settings(struct asking *asking, const char *line, struct error *error)
+{
+    const char *parallel = strchr(line, '\t');
+    bool majority = strncmp(line, "auto", strlen("auto")) == 0;
+    uint64_t number = strtoull(line, NULL, 10);
+    if (parallel == NULL)
+        return error_set(error, CHXA_E_CLICKHOUSE_REJECTED,
+                         "ClickHouse does not report insert_quorum: check the user's profile for "
+                         "settings that change results");
+    if ((majority || number > 1) && parallel[1] == '0')
+        return error_set(error, CHXA_E_SETTING_REFUSED,
+                         "a transaction cannot honour insert_quorum_parallel = 0: readers with "
+                         "select_sequential_consistency would not see its rows. Set it to 1");
+    asking->majority = asking->majority || majority;
+    asking->number = number > asking->number ? number : asking->number;
+    return 0;
+}
+
+static void settings_told(void *arg, const struct ch_answer *answer)
+{
+    struct asking *asking = arg;
+    struct error *error = answer->error;
+    if (answer->code == 0)
+        read_settings(asking, answer->body, error);
+    else if (answer->code != CHXA_E_CLICKHOUSE_REJECTED || ch_refusal_passes(answer->ch_code) ||
+             ch_is_overloaded(answer->ch_code, error_message(error)))
+        error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE, "cannot ask for insert_quorum: %s",
+                  error_message(error));
+    if (error->code)
+        asking_end(asking, error);
+    else
+        count_next(asking);
+}
+
+static void ask_settings(struct asking *asking)
+{
+    const struct insert_quorum *insert = &asking->insert;
+    struct ch_param params[2];
+    struct ch_statement statement = {
+        .sql = asking->caps->has_parallel_quorum ? SETTINGS_SQL AS_TSV : OLD_SETTINGS_SQL AS_TSV,
+        .params = params,
+        .timeout_ms = asking->timeout_ms,
+    };
+    if (insert->quorum)
+        params[statement.n_params++] = (struct ch_param){"insert_quorum", insert->quorum};
+    if (insert->parallel)
+        params[statement.n_params++] =
+            (struct ch_param){"insert_quorum_parallel", insert->parallel};
+    ch_query(asking->client, &statement, settings_told, asking);
+}
+
+void insert_quorum_load(struct ch_client *client, const struct ch_caps *caps,
+                        const struct insert_quorum *insert, uint64_t timeout_ms,
+                        insert_quorum_cb *done, void *arg)
+{
+    struct asking *asking = mem_alloc(sizeof *asking);
+    *asking = (struct asking){.client = client,
+                              .caps = caps,
+                              .insert = *insert,
+                              .timeout_ms = timeout_ms,
+                              .done = done,
+                              .arg = arg,
+                              .number = insert->at_least,
+                              .quorums = mem_array(insert->n_tables, sizeof(uint64_t))};
+    ask_settings(asking);
+}

@@ -1,0 +1,465 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See replica.h. In 18.16, system.zookeeper accepts only a literal path, so we first read the path
+ * from system.replicas.
+ */
+#include "tables/replica.h"
+
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "sql/sql.h"
+#include "staging/part_files.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+void replica_free(struct replica *replica)
+{
+    if (replica == NULL)
+        return;
+    free(replica->database);
+    free(replica->table);
+    free(replica->zookeeper);
+    free(replica->path);
+    free(replica->own_path);
+    free(replica);
+}
+
+/* A query in flight. */
+struct question {
+    struct ch_client *client;
+    const struct replica *about; /* borrowed until the callback */
+    uint64_t timeout_ms;
+    void (*done)(void); /* one of the callbacks; cast back where it is called */
+    void *arg;
+    struct replica *replica;      /* replica_load */
+    struct replica_trace *traces; /* replica_traces_load */
+    size_t n_traces;
+    struct replica_parts parts; /* replica_parts_load */
+};
+
+static struct question *question_new(struct ch_client *client, const struct replica *about,
+                                     uint64_t timeout_ms, void *arg)
+{
+    struct question *question = mem_alloc(sizeof *question);
+    question->client = client;
+    question->about = about;
+    question->timeout_ms = timeout_ms;
+    question->arg = arg;
+    return question;
+}
+
+static void question_free(struct question *question)
+{
+    free(question->parts.registered);
+    free(question->parts.active);
+    free(question->traces);
+    free(question);
+}
+
+static void ask(struct question *question, struct buf *sql, ch_answer_cb *answered)
+{
+    struct ch_statement statement = {.sql = buf_str(sql), .timeout_ms = question->timeout_ms};
+    ch_query(question->client, &statement, answered, question);
+    buf_clear(sql);
+}
+
+static void where_table(const struct replica *replica, struct buf *sql)
+{
+    sql_put(sql, " database = %q AND table = %q", replica->database, replica->table);
+}
+
+void replica_put_from(const char *zookeeper, const char *path, struct buf *sql)
+{
+    /* 25.8 refuses any further condition beside zookeeperName. The LIMIT keeps those outside. */
+    if (zookeeper)
+        sql_put(sql,
+                " FROM (SELECT name, value, czxid, mzxid, pzxid, cversion, numChildren"
+                " FROM system.zookeeper WHERE path = %q AND zookeeperName = %q"
+                " LIMIT 1000000000000) WHERE 1",
+                path, zookeeper);
+    else
+        sql_put(sql, " FROM system.zookeeper WHERE path = %q", path);
+}
+
+static void from_zookeeper(const struct replica *replica, const char *parent, const char *child,
+                           struct buf *sql)
+{
+    char *path = mem_printf("%s%s", parent, child);
+    replica_put_from(replica->zookeeper, path, sql);
+    free(path);
+}
+
+/* Terminates the line in place. Returns the next one, or NULL if there is no newline. next_field
+ * does the same at a tab. */
+static char *next_line(char *line)
+{
+    char *end = strchr(line, '\n');
+    if (end == NULL)
+        return NULL;
+    *end = '\0';
+    return end + 1;
+}
+
+static char *next_field(char *field)
+{
+    char *end = field ? strchr(field, '\t') : NULL;
+    if (end == NULL)
+        return NULL;
+    *end = '\0';
+    return end + 1;
+}
+
+/* ---- the replica ---- */
+
+static bool replica_read(char *line, struct replica *replica)
+{
+    char *readonly = line, *parts_kept = next_field(readonly), *ids_kept = next_field(parts_kept);
+    char *ids_max = next_field(ids_kept), *zookeeper = next_field(ids_max);
+    char *path = next_field(zookeeper), *own_path = next_field(path);
+    if (own_path == NULL)
+        return false;
+    replica->readonly = strcmp(readonly, "0") != 0;
+    replica->parts_kept_ms = strtoull(parts_kept, NULL, 10) * 1000;
+    replica->ids_kept_ms = strtoull(ids_kept, NULL, 10) * 1000;
+    replica->ids_max = strtoull(ids_max, NULL, 10);
+    if (strcmp(zookeeper, "default") != 0)
+        replica->zookeeper = mem_strndup(zookeeper, sql_tsv_unescape(zookeeper));
+    replica->path = mem_strndup(path, sql_tsv_unescape(path));
+    replica->own_path = mem_strndup(own_path, sql_tsv_unescape(own_path));
+    return true;
+}
+
+static void replica_known(void *arg, const struct ch_answer *answer)
+{
+    struct question *question = arg;
+    struct replica *replica = question->replica;
+    struct error error = {0};
+    int code = answer->code;
+    char *line = mem_strdup(answer->code ? "" : answer->body);
+    next_line(line);
+    if (code)
+        error_move(&error, answer->error);
+    else if (!replica_read(line, replica))
+        code = error_set(&error, CHXA_E_BLOCKED,
+                         "%s.%s is not a replicated table any more; or " TABLE_UNLISTED_ADVICE,
+                         replica->database, replica->table);
+    if (code) {
+        replica_free(replica);
+        replica = NULL;
+    }
+    ((replica_cb *)question->done)(question->arg, code, &error, replica);
+    error_clear(&error);
+    free(line);
+    question_free(question);
+}
+
+/* Selects a numeric server setting. Yields 0 (nothing is kept) if the table overrides it. */
+static void setting_of_replica(const struct replica *replica, const struct ch_caps *caps,
+                               const char *name, struct buf *sql)
+{
+    sql_put(sql,
+            "(SELECT any(toUInt64OrZero(value)) FROM system.%s WHERE name = %q) * (SELECT "
+            "any(position(engine_full, %q) = 0) FROM system.tables WHERE database = %q AND name = "
+            "%q), ",
+            caps->has_replicated_settings ? "replicated_merge_tree_settings"
+                                          : "merge_tree_settings",
+            name, name, replica->database, replica->table);
+}
+
+void replica_load(struct ch_client *client, const struct ch_caps *caps, const char *database,
+                  const char *table, uint64_t timeout_ms, replica_cb *done, void *arg)
+{
+    struct question *question = question_new(client, NULL, timeout_ms, arg);
+    question->done = (void (*)(void))done;
+    struct replica *replica = question->replica = mem_alloc(sizeof *question->replica);
+    replica->database = mem_strdup(database);
+    replica->table = mem_strdup(table);
+    replica->attach_adds_id = caps->attach_adds_id;
+    struct buf sql = {0};
+    buf_puts(&sql, "SELECT is_readonly, ");
+    setting_of_replica(replica, caps, "old_parts_lifetime", &sql);
+    setting_of_replica(replica, caps, "replicated_deduplication_window_seconds", &sql);
+    setting_of_replica(replica, caps, "replicated_deduplication_window", &sql);
+    buf_printf(&sql, "%s, zookeeper_path, replica_path FROM system.replicas WHERE",
+               caps->has_zookeeper_names ? "zookeeper_name" : "'default'");
+    where_table(replica, &sql);
+    buf_puts(&sql, " FORMAT TabSeparated");
+    ch_ask_tables(client, buf_str(&sql), timeout_ms, replica_known, question);
+    buf_clear(&sql);
+}
+
+/* ---- lists ---- */
+
+static const char *const id_folders[REPLICA_ID_FOLDERS] = {"/blocks", "/deduplication_hashes"};
+
+/* A row is named after its folder. That of the oldest id has a slash in front. */
+static void ids_read(struct replica_lists *lists, const char *name, uint64_t n, uint64_t zxid)
+{
+    for (size_t i = 0; i < REPLICA_ID_FOLDERS; i++) {
+        if (strcmp(name, id_folders[i]) == 0) {
+            lists->ids[i].oldest = zxid;
+        } else if (strcmp(name, id_folders[i] + 1) == 0) {
+            lists->ids[i].n = n;
+            lists->ids[i].changed = zxid;
+            lists->newer_ids |= i == REPLICA_HASHES;
+            lists->now.ids = zxid > lists->now.ids ? zxid : lists->now.ids;
+        }
+    }
+}
+
+/* A znode's cversion counts added plus deleted children, which gives exact numbers for the log. But
+ * an INSERT may add its id, delete it and add it again, so for the ids we use the zxid of the last
+ * change. */
+static void lists_known(void *arg, const struct ch_answer *answer)
+{
+    struct question *question = arg;
+    struct replica_lists lists = {.cleared = UINT64_MAX};
+    char *text = mem_strdup(answer->code ? "" : answer->body), name[64];
+    uint64_t changes, children, last;
+    for (char *line = text, *next; (next = next_line(line)) != NULL; line = next) {
+        if (sscanf(line, "%63s %" SCNu64 " %" SCNu64 " %" SCNu64, name, &changes, &children,
+                   &last) != 4)
+            continue;
+        if (strcmp(name, "alter_partition_version") == 0) {
+            lists.cleared = last;
+        } else if (strcmp(name, "log") == 0) {
+            lists.now.log = (changes + children) / 2 + 1; /* + 1, because 0 means unknown */
+            lists.log_deleted = changes > children ? (changes - children) / 2 : 0;
+        } else {
+            ids_read(&lists, name, children, last);
+        }
+    }
+    if (!question->about->attach_adds_id)
+        lists.now.ids = 0;
+    else if (lists.cleared != UINT64_MAX && lists.cleared > lists.now.ids)
+        lists.now.ids = lists.cleared;
+    ((replica_lists_cb *)question->done)(question->arg, answer->code, answer->error, &lists);
+    free(text);
+    question_free(question);
+}
+
+void replica_lists_load(struct ch_client *client, const struct replica *replica, bool oldest,
+                        uint64_t timeout_ms, replica_lists_cb *done, void *arg)
+{
+    struct question *question = question_new(client, replica, timeout_ms, arg);
+    question->done = (void (*)(void))done;
+    struct buf sql = {0};
+    buf_puts(&sql, "SELECT name, cversion, numChildren, if(name = 'alter_partition_version', "
+                   "mzxid, pzxid)");
+    from_zookeeper(replica, replica->path, "", &sql);
+    buf_puts(&sql,
+             " AND name IN ('log', 'blocks', 'deduplication_hashes', 'alter_partition_version')");
+    for (int i = 0; oldest && i <= replica->newer_ids; i++) {
+        sql_put(&sql, " UNION ALL SELECT %q, 0, 0, min(czxid)", id_folders[i]);
+        from_zookeeper(replica, replica->path, id_folders[i], &sql);
+    }
+    buf_puts(&sql, " FORMAT TabSeparated");
+    ask(question, &sql, lists_known);
+}
+
+/* True if no id that was added after the zxid `then` has expired. The folder that takes a part's id
+ * depends on the server's version and settings, so each of them must be whole. */
+static bool ids_are_whole(const struct replica_lists *now, uint64_t then, bool early,
+                          uint64_t ids_max)
+{
+    bool any_kept = false;
+    for (size_t i = 0; i < REPLICA_ID_FOLDERS; i++) {
+        const struct replica_ids *ids = &now->ids[i];
+        bool kept = (early && ids->n < ids_max) || (ids->oldest && ids->oldest <= then);
+        if (!kept && ids->changed > then)
+            return false;
+        any_kept = any_kept || kept; /* else the table may keep no ids at all */
+    }
+    return any_kept;
+}
+
+/* If the counters went backwards, this is another ZooKeeper, or the table was restored in it. */
+bool replica_lists_whole(const struct replica_lists *now, const struct replica_counts *then,
+                         bool early, uint64_t ids_max)
+{
+    if (then->log && now->now.log >= then->log && now->log_deleted < then->log)
+        return true;
+    if (then->ids == 0 || now->now.ids < then->ids || now->cleared > then->ids)
+        return false;
+    return ids_are_whole(now, then->ids, early, ids_max);
+}
+
+/* ---- traces ---- */
+
+static struct replica_trace *trace_of(const struct question *question, const char *hash)
+{
+    for (size_t i = 0; i < question->n_traces; i++)
+        if (strcmp(question->traces[i].hash, hash) == 0)
+            return &question->traces[i];
+    return NULL;
+}
+
+/* "<what>\t<hash>\t<emptied>" */
+static void trace_read(const struct question *question, char *line)
+{
+    char *hash = next_field(line), *emptied = next_field(hash);
+    struct replica_trace *trace = emptied ? trace_of(question, hash) : NULL;
+    if (trace == NULL)
+        return;
+    if (strcmp(line, "served") == 0)
+        trace->served = true;
+    else
+        trace->listed = true;
+    if (strcmp(line, "part") == 0)
+        trace->registered = true;
+    if (strcmp(emptied, "1") == 0)
+        trace->emptied = true;
+}
+
+static void traces_known(void *arg, const struct ch_answer *answer)
+{
+    struct question *question = arg;
+    char *text = mem_strdup(answer->code ? "" : answer->body);
+    for (char *line = text, *next; (next = next_line(line)) != NULL; line = next)
+        trace_read(question, line);
+    ((replica_traces_cb *)question->done)(question->arg, answer->code, answer->error,
+                                          question->traces, question->n_traces);
+    free(text);
+    question_free(question);
+}
+
+/* The hash appears in four places, each in its own form: as bytes in the part's znode, in upper
+ * case in the log entry, as two decimal numbers (26.x) or hex at the end of the deduplication id,
+ * and in system.parts. */
+void replica_traces_load(struct ch_client *client, const struct replica *replica,
+                         const char *const *hashes, size_t n, uint64_t timeout_ms,
+                         replica_traces_cb *done, void *arg)
+{
+    struct question *question = question_new(client, replica, timeout_ms, arg);
+    question->done = (void (*)(void))done;
+    question->traces = mem_array(n, sizeof *question->traces);
+    question->n_traces = n;
+    struct buf sql = {0}, all = {0}, empty = {0};
+    for (size_t i = 0; i < n; i++) {
+        question->traces[i].hash = hashes[i];
+        sql_put(&all, i ? ", %q" : "[%q", hashes[i]);
+    }
+    buf_puts(&all, "]");
+    buf_puts(&empty, "(SELECT name FROM system.parts WHERE rows = 0 AND");
+    where_table(replica, &empty);
+    buf_puts(&empty, ")");
+
+    buf_printf(&sql,
+               "SELECT 'part', hash, 0 FROM (SELECT arrayFirst(h -> position(value, "
+               "reverse(unhex(h))) > 0, %s) AS hash",
+               buf_str(&all));
+    from_zookeeper(replica, replica->own_path, "/parts", &sql);
+    buf_puts(&sql, ") WHERE hash != '' UNION ALL SELECT 'entry', hash, name IN ");
+    buf_printf(&sql,
+               "%s FROM (SELECT lower(extract(value, 'part_checksum: ([0-9A-Fa-f]+)')) AS hash, "
+               "extract(value, '\\nattach\\n([^\\n]+)') AS name",
+               buf_str(&empty));
+    from_zookeeper(replica, replica->path, "/log", &sql);
+    buf_printf(&sql, ") WHERE has(%s, hash)", buf_str(&all));
+    for (int newer = 0; newer <= replica->newer_ids; newer++) {
+        buf_printf(
+            &sql,
+            " UNION ALL SELECT 'id', hash, part IN %s FROM (SELECT value AS part, arrayFirst(h -> "
+            "endsWith(lower(name), h) OR endsWith(name, concat('_', "
+            "toString(reinterpretAsUInt64(reverse(unhex(substring(h, 17, 16))))), '_', "
+            "toString(reinterpretAsUInt64(reverse(unhex(substring(h, 1, 16))))))), %s) AS hash",
+            buf_str(&empty), buf_str(&all));
+        from_zookeeper(replica, replica->path, id_folders[newer], &sql);
+        buf_puts(&sql, ") WHERE hash != ''");
+    }
+    buf_puts(&sql,
+             " UNION ALL SELECT 'served', hash_of_all_files, 0 FROM system.parts WHERE active AND "
+             "position(path, '/detached/') = 0 AND");
+    where_table(replica, &sql);
+    buf_printf(&sql, " AND has(%s, hash_of_all_files) FORMAT TabSeparated", buf_str(&all));
+    ask(question, &sql, traces_known);
+    buf_clear(&all);
+    buf_clear(&empty);
+}
+
+/* ---- parts ---- */
+
+bool replica_has(const char *names, const char *name)
+{
+    char *line = mem_printf("\n%s\n", name);
+    bool has = strstr(names, line) != NULL;
+    free(line);
+    return has;
+}
+
+static bool covers(const char *outer_name, const char *inner_name, bool old_syntax)
+{
+    struct part_name outer, inner;
+    return part_name_parse(inner_name, old_syntax, &inner) &&
+           part_name_parse(outer_name, old_syntax, &outer) &&
+           (old_syntax || (outer.partition_len == inner.partition_len &&
+                           strncmp(outer_name, inner_name, inner.partition_len) == 0)) &&
+           outer.min_block <= inner.min_block && outer.max_block >= inner.max_block;
+}
+
+static bool any_covers(const char *names, const char *name, bool name_is_outer)
+{
+    char *lines = mem_strdup(names);
+    bool found = false;
+    for (char *line = lines, *next; !found && (next = next_line(line)) != NULL; line = next) {
+        const char *outer = name_is_outer ? name : line, *inner = name_is_outer ? line : name;
+        found = covers(outer, inner, false) || covers(outer, inner, true);
+    }
+    free(lines);
+    return found;
+}
+
+bool replica_covers(const char *names, const char *name)
+{
+    return any_covers(names, name, false);
+}
+
+bool replica_has_source(const char *names, const char *name)
+{
+    return any_covers(names, name, true);
+}
+
+static void parts_known(struct question *question, const struct ch_answer *answer)
+{
+    ((replica_parts_cb *)question->done)(question->arg, answer->code, answer->error,
+                                         &question->parts);
+    question_free(question);
+}
+
+static void active_known(void *arg, const struct ch_answer *answer)
+{
+    struct question *question = arg;
+    if (answer->code == 0)
+        question->parts.active = mem_printf("\n%s", answer->body);
+    parts_known(question, answer);
+}
+
+static void registered_known(void *arg, const struct ch_answer *answer)
+{
+    struct question *question = arg;
+    if (answer->code) {
+        parts_known(question, answer);
+        return;
+    }
+    question->parts.registered = mem_printf("\n%s", answer->body);
+    struct buf sql = {0};
+    buf_puts(&sql, "SELECT name FROM system.parts WHERE active AND");
+    where_table(question->about, &sql);
+    buf_puts(&sql, " FORMAT TabSeparated");
+    ask(question, &sql, active_known);
+}
+
+void replica_parts_load(struct ch_client *client, const struct replica *replica,
+                        uint64_t timeout_ms, replica_parts_cb *done, void *arg)
+{
+    struct question *question = question_new(client, replica, timeout_ms, arg);
+    question->done = (void (*)(void))done;
+    struct buf sql = {0};
+    buf_puts(&sql, "SELECT name");
+    from_zookeeper(replica, replica->own_path, "/parts", &sql);
+    buf_puts(&sql, " FORMAT TabSeparated");
+    ask(question, &sql, registered_known);
+}

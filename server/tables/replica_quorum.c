@@ -1,0 +1,549 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See replica_quorum.h. A look takes four queries, because 18.16 reads system.zookeeper only by a
+ * literal path: the table's path, the names of its replicas, the parts of all of them, and then the
+ * parts that are here. The last one comes last, so that it shows every empty part of the third.
+ */
+#include "tables/replica_quorum.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "proto/member.h"
+#include "sql/sql.h"
+#include "staging/part_files.h"
+#include "tables/replica.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define MONTH_BYTES 6u /* an old-syntax name starts with its month, which is its partition */
+/* With more partitions, a filter would make the query too long. */
+#define FILTER_PARTITIONS_MAX 1000u
+/* A healthy replica needs less. After that, a watch shares its looks. */
+#define ALONE_MS 1000u
+/* Between two shared looks: at least so long, and so many times as long as the last one took. */
+#define SHARED_PAUSE_MS    1000u
+#define SHARED_PAUSE_TIMES 10u
+
+/* Returns the rows of a JSONCompact answer, or NULL with the error set. The caller releases them. */
+static json_t *rows_of(const struct ch_answer *answer)
+{
+    json_t *root = answer->code ? NULL : json_loadb(answer->body, answer->body_bytes, 0, NULL);
+    json_t *rows = json_incref(json_object_get(root, "data"));
+    json_decref(root);
+    if (rows == NULL)
+        error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE, "cannot ask for the replicas: %s",
+                  answer->code ? error_message(answer->error) : "the answer is not JSON");
+    return rows;
+}
+
+static void send_query(struct ch_client *client, struct buf *sql, uint64_t timeout_ms,
+                       ch_answer_cb *done, void *arg)
+{
+    buf_puts(sql, " FORMAT JSONCompact");
+    ch_query(client, &(struct ch_statement){.sql = buf_str(sql), .timeout_ms = timeout_ms}, done,
+             arg);
+    buf_clear(sql);
+}
+
+/* ---- counting replicas ---- */
+
+struct counting {
+    replica_count_cb *done;
+    void *arg;
+};
+
+static void counted(void *arg, const struct ch_answer *answer)
+{
+    struct counting *counting = arg;
+    json_t *rows = rows_of(answer);
+    const json_t *row = json_array_get(rows, 0);
+    struct replica_count count = {strtoull(member_at(row, 0), NULL, 10),
+                                  strtoull(member_at(row, 1), NULL, 10)};
+    if (rows && count.total == 0)
+        error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "cannot count the replicas: the table has no session with its ZooKeeper");
+    counting->done(counting->arg, answer->error->code, answer->error, count);
+    json_decref(rows);
+    free(counting);
+}
+
+void replica_count_load(struct ch_client *client, const struct ch_table *table, uint64_t timeout_ms,
+                        replica_count_cb *done, void *arg)
+{
+    struct counting *counting = mem_alloc(sizeof *counting);
+    *counting = (struct counting){done, arg};
+    struct buf sql = {0};
+    sql_put(&sql,
+            "SELECT toString(total_replicas), toString(active_replicas) FROM system.replicas"
+            " WHERE database = %q AND table = %q",
+            table->database, table->table);
+    send_query(client, &sql, timeout_ms, counted, counting);
+}
+
+/* ---- parts as ranges of blocks ---- */
+
+struct span {
+    char *partition;
+    uint64_t first, last;
+    uint64_t copies; /* of a wanted part: how many replicas list it */
+};
+
+struct spans {
+    struct span *items;
+    size_t n;
+};
+
+static void spans_clear(struct spans *spans)
+{
+    for (size_t i = 0; i < spans->n; i++)
+        free(spans->items[i].partition);
+    free(spans->items);
+    *spans = (struct spans){0};
+}
+
+static void spans_add(struct spans *spans, struct span span)
+{
+    spans->items = mem_grow(spans->items, spans->n, sizeof *spans->items);
+    spans->items[spans->n++] = span;
+}
+
+/* False if the name is not a part's. */
+static bool spans_add_part(struct spans *spans, const char *name, bool old_syntax)
+{
+    struct part_name part;
+    if (!part_name_parse(name, old_syntax, &part))
+        return false;
+    char *partition = mem_strndup(name, old_syntax ? MONTH_BYTES : part.partition_len);
+    spans_add(spans, (struct span){partition, part.min_block, part.max_block, 0});
+    return true;
+}
+
+/* A part sorts before those that it covers. */
+static int by_position(const void *left, const void *right)
+{
+    const struct span *a = left, *b = right;
+    int order = strcmp(a->partition, b->partition);
+    if (order)
+        return order;
+    if (a->first != b->first)
+        return a->first < b->first ? -1 : 1;
+    return (a->last < b->last) - (a->last > b->last);
+}
+
+/* 0 if the part covers the key. Parts are nested or disjoint, so this suits bsearch. */
+static int by_cover(const void *key, const void *part)
+{
+    const struct span *inner = key, *outer = part;
+    int order = strcmp(inner->partition, outer->partition);
+    if (order)
+        return order;
+    return inner->first < outer->first ? -1 : inner->last > outer->last;
+}
+
+/* Sorts the parts, and removes those that others cover. */
+static void spans_reduce(struct spans *spans)
+{
+    size_t n = 0;
+    if (spans->n)
+        qsort(spans->items, spans->n, sizeof *spans->items, by_position);
+    for (size_t i = 0; i < spans->n; i++) {
+        if (n && by_cover(&spans->items[i], &spans->items[n - 1]) == 0)
+            free(spans->items[i].partition);
+        else
+            spans->items[n++] = spans->items[i];
+    }
+    spans->n = n;
+}
+
+/* `spans` must be reduced. */
+static bool spans_cover(const struct spans *spans, const struct span *span)
+{
+    return spans->n && bsearch(span, spans->items, spans->n, sizeof *spans->items, by_cover);
+}
+
+/* ---- watching parts ---- */
+
+/* The parts of all replicas of a table, as last listed for the watches that share them. */
+struct replica_listing {
+    LIST_ENTRY(replica_listing) link;
+    unsigned holders;
+    json_t *place;
+    json_t *replicas, *parts; /* the rows of both queries; NULL: none yet */
+    uint64_t sent_ms;         /* monotonic: when they were asked for */
+    uint64_t next_ms;         /* … and when they may be again; UINT64_MAX: a watch is at it */
+};
+
+struct replica_watch {
+    char *database, *table;
+    bool old_syntax;
+    json_t *partitions; /* {id: true if a part's name in it is not known}; empty: all */
+    struct spans wanted;
+    bool looked;   /* `wanted` is complete */
+    bool gone;     /* for good: a later merge may cover a part's blocks without having its rows */
+    json_t *place; /* a row of enum place_cell */
+    /* Monotonic. A list from before first_ms may lack the parts, and is no news before seen_ms. */
+    uint64_t first_ms, seen_ms;
+    struct replica_listing *listing; /* or NULL */
+    uint64_t copies;                 /* the result of the last look */
+    struct error failure;            /* likewise */
+    /* the running look */
+    struct replica_listings *listings;
+    bool renews; /* it lists all partitions, for `listing` */
+    struct ch_client *client;
+    uint64_t timeout_ms;
+    replica_watch_cb *done;
+    void *arg;
+    json_t *replicas; /* [[name], …] */
+};
+
+enum place_cell { PLACE_ZOOKEEPER, PLACE_PATH, PLACE_REPLICA, PLACE_DATABASE, PLACE_TABLE };
+
+struct replica_watch *replica_watch_new(const struct ch_table *table)
+{
+    struct replica_watch *watch = mem_alloc(sizeof *watch);
+    watch->database = mem_strdup(table->database);
+    watch->table = mem_strdup(table->table);
+    watch->old_syntax = table->old_syntax;
+    watch->partitions = json_object();
+    return watch;
+}
+
+static void listing_release(struct replica_listing *listing)
+{
+    if (listing == NULL || --listing->holders)
+        return;
+    LIST_REMOVE(listing, link);
+    json_decref(listing->place);
+    json_decref(listing->replicas);
+    json_decref(listing->parts);
+    free(listing);
+}
+
+static struct replica_listing *listing_hold(struct replica_listings *listings, json_t *place)
+{
+    struct replica_listing *listing;
+    LIST_FOREACH (listing, listings, link)
+        if (json_equal(listing->place, place))
+            break;
+    if (listing == NULL) {
+        listing = mem_alloc(sizeof *listing);
+        listing->place = json_incref(place);
+        LIST_INSERT_HEAD(listings, listing, link);
+    }
+    listing->holders++;
+    return listing;
+}
+
+/* parts: NULL if the look has failed. */
+static void listing_renewed(struct replica_watch *watch, json_t *parts)
+{
+    struct replica_listing *listing = watch->listing;
+    if (!watch->renews)
+        return;
+    watch->renews = false;
+    uint64_t now_ms = clock_monotonic_ms();
+    uint64_t pause_ms = parts ? SHARED_PAUSE_TIMES * (now_ms - watch->seen_ms) : 0;
+    listing->next_ms = now_ms + (pause_ms > SHARED_PAUSE_MS ? pause_ms : SHARED_PAUSE_MS);
+    if (parts == NULL)
+        return;
+    json_decref(listing->replicas);
+    json_decref(listing->parts);
+    listing->replicas = json_incref(watch->replicas);
+    listing->parts = json_incref(parts);
+    listing->sent_ms = watch->seen_ms;
+}
+
+static void look_end(struct replica_watch *watch, struct error *error, uint64_t copies)
+{
+    listing_renewed(watch, NULL);
+    error_clear(&watch->failure);
+    if (error->code)
+        error_set(&watch->failure, error->code, "%s", error_message(error));
+    watch->copies = copies;
+    watch->done(watch->arg, error->code, error, copies);
+}
+
+void replica_watch_free(struct replica_watch *watch)
+{
+    if (watch == NULL)
+        return;
+    listing_release(watch->listing);
+    error_clear(&watch->failure);
+    free(watch->database);
+    free(watch->table);
+    json_decref(watch->partitions);
+    json_decref(watch->place);
+    json_decref(watch->replicas);
+    spans_clear(&watch->wanted);
+    free(watch);
+}
+
+void replica_watch_add(struct replica_watch *watch, const char *partition_id, const char *name)
+{
+    bool unknown = name == NULL || !spans_add_part(&watch->wanted, name, watch->old_syntax);
+    if (!member_true(watch->partitions, partition_id))
+        json_object_set_new(watch->partitions, partition_id, json_boolean(unknown));
+}
+
+static void want_own_parts(struct replica_watch *watch, const struct spans *own)
+{
+    json_t *bare = json_copy(watch->partitions);
+    const char *id;
+    const json_t *unknown;
+    for (size_t i = 0; i < own->n; i++) {
+        struct span span = own->items[i];
+        if (json_object_size(watch->partitions) && !member_true(watch->partitions, span.partition))
+            continue;
+        json_object_del(bare, span.partition);
+        span.partition = mem_strdup(span.partition);
+        spans_add(&watch->wanted, span);
+    }
+    json_object_foreach (bare, id, unknown)
+        watch->gone = watch->gone || json_is_true(unknown);
+    json_decref(bare);
+    watch->looked = true;
+}
+
+static uint64_t fewest_copies(const struct spans *wanted)
+{
+    uint64_t fewest = UINT64_MAX;
+    for (size_t i = 0; i < wanted->n; i++)
+        if (wanted->items[i].copies && wanted->items[i].copies < fewest)
+            fewest = wanted->items[i].copies;
+    return fewest;
+}
+
+/* This replica's parts: active with rows, active without, and replaced ones with rows. */
+enum served { SERVED_FILLED, SERVED_EMPTY, SERVED_BEFORE, SERVED_COUNT };
+
+/* A name in ZooKeeper is no evidence of rows: ClickHouse replaces a lost part by an empty one. If a
+ * merge has emptied the part (TTL, collapsing), its source is still here for a while. */
+static void check_rows(struct replica_watch *watch, const struct spans *served, struct error *error)
+{
+    bool missing = false;
+    for (size_t i = 0; i < watch->wanted.n; i++) {
+        const struct span *span = &watch->wanted.items[i];
+        bool empty = spans_cover(&served[SERVED_EMPTY], span);
+        bool here = spans_cover(&served[empty ? SERVED_BEFORE : SERVED_FILLED], span);
+        missing = missing || !here || span->copies == 0;
+        watch->gone = watch->gone || (!here && (span->copies == 0 || empty));
+    }
+    if (watch->gone)
+        error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "rows have left the table before enough replicas were seen to have them: their "
+                  "part was lost, detached, dropped or emptied. They are still staged, and the "
+                  "wait ends only if an operator waives it");
+    else if (missing)
+        error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "a part with the rows is missing on this replica");
+}
+
+/* Rows: [a part's name, enum served]. */
+static void served_listed(void *arg, const struct ch_answer *answer)
+{
+    struct replica_watch *watch = arg;
+    struct spans served[SERVED_COUNT] = {{0}};
+    json_t *rows = rows_of(answer);
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        size_t kind = (size_t)json_integer_value(json_array_get(row, 1));
+        if (kind < SERVED_COUNT)
+            spans_add_part(&served[kind], member_at(row, 0), watch->old_syntax);
+    }
+    for (size_t i = 0; i < SERVED_COUNT; i++)
+        spans_reduce(&served[i]);
+    if (rows)
+        check_rows(watch, served, answer->error);
+    for (size_t i = 0; i < SERVED_COUNT; i++)
+        spans_clear(&served[i]);
+    json_decref(rows);
+    look_end(watch, answer->error, fewest_copies(&watch->wanted));
+}
+
+static void in_partitions(const struct replica_watch *watch, struct buf *sql);
+
+static void list_served(struct replica_watch *watch)
+{
+    struct buf sql = {0};
+    sql_put(&sql,
+            "SELECT name, kind FROM (SELECT name, toUInt8(if(active, rows = 0, 2)) AS kind"
+            " FROM system.parts WHERE (active OR rows > 0) AND database = %q AND table = %q)",
+            member_at(watch->place, PLACE_DATABASE), member_at(watch->place, PLACE_TABLE));
+    in_partitions(watch, &sql);
+    send_query(watch->client, &sql, watch->timeout_ms, served_listed, watch);
+}
+
+static void count_copies(struct spans *wanted, const struct spans *listed, size_t n)
+{
+    for (size_t i = 0; i < wanted->n; i++) {
+        wanted->items[i].copies = 0;
+        for (size_t j = 0; j < n; j++)
+            wanted->items[i].copies += spans_cover(&listed[j], &wanted->items[i]);
+    }
+}
+
+/* Rows: [the replica's index, a part's name]. */
+static void take_parts(struct replica_watch *watch, const json_t *rows, struct error *error)
+{
+    size_t n = json_array_size(watch->replicas);
+    struct spans *listed = mem_array(n, sizeof *listed);
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        size_t replica = (size_t)json_integer_value(json_array_get(row, 0));
+        if (replica < n)
+            spans_add_part(&listed[replica], member_at(row, 1), watch->old_syntax);
+    }
+    for (size_t i = 0; rows && i < n; i++) {
+        const char *name = member_at(json_array_get(watch->replicas, i), 0);
+        spans_reduce(&listed[i]);
+        if (!watch->looked && strcmp(name, member_at(watch->place, PLACE_REPLICA)) == 0)
+            want_own_parts(watch, &listed[i]);
+    }
+    if (rows && !watch->looked)
+        error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "ZooKeeper does not list this replica of %s.%s", watch->database, watch->table);
+    count_copies(&watch->wanted, listed, n);
+    for (size_t i = 0; i < n; i++)
+        spans_clear(&listed[i]);
+    free(listed);
+    if (error->code == 0 && json_object_size(watch->partitions))
+        list_served(watch);
+    else
+        look_end(watch, error, fewest_copies(&watch->wanted));
+}
+
+static void parts_listed(void *arg, const struct ch_answer *answer)
+{
+    json_t *rows = rows_of(answer);
+    listing_renewed(arg, rows);
+    take_parts(arg, rows, answer->error);
+    json_decref(rows);
+}
+
+/* Appends the FROM and WHERE for all replicas (NULL), or for one replica's parts. */
+static void from_zookeeper(const struct replica_watch *watch, const char *replica, struct buf *sql)
+{
+    const char *table = member_at(watch->place, PLACE_PATH);
+    const char *zookeeper = member_at(watch->place, PLACE_ZOOKEEPER);
+    char *path = replica ? mem_printf("%s/replicas/%s/parts", table, replica)
+                         : mem_printf("%s/replicas", table);
+    replica_put_from(strcmp(zookeeper, "default") != 0 ? zookeeper : NULL, path, sql);
+    free(path);
+}
+
+static void in_partitions(const struct replica_watch *watch, struct buf *sql)
+{
+    size_t n = json_object_size(watch->partitions), at = 0;
+    const char *id;
+    const json_t *unknown;
+    if (n == 0 || n > FILTER_PARTITIONS_MAX)
+        return;
+    buf_puts(sql, watch->old_syntax ? " WHERE substring(name, 1, 6)"
+                                    : " WHERE splitByChar('_', name)[1]");
+    json_object_foreach (watch->partitions, id, unknown)
+        sql_put(sql, at++ ? ", %q" : " IN (%q", id);
+    buf_puts(sql, ")");
+}
+
+static void replicas_listed(void *arg, const struct ch_answer *answer)
+{
+    struct replica_watch *watch = arg;
+    json_decref(watch->replicas);
+    watch->replicas = rows_of(answer);
+    if (watch->replicas && json_array_size(watch->replicas) == 0)
+        error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "ZooKeeper lists no replica of %s.%s", watch->database, watch->table);
+    if (answer->error->code) {
+        look_end(watch, answer->error, 0);
+        return;
+    }
+    struct buf sql = {0};
+    buf_puts(&sql, "SELECT replica, name FROM (");
+    for (size_t i = 0; i < json_array_size(watch->replicas); i++) {
+        buf_printf(&sql, "%sSELECT toUInt32(%zu) AS replica, name", i ? " UNION ALL " : "", i);
+        from_zookeeper(watch, member_at(json_array_get(watch->replicas, i), 0), &sql);
+    }
+    buf_puts(&sql, ")");
+    if (!watch->renews)
+        in_partitions(watch, &sql);
+    send_query(watch->client, &sql, watch->timeout_ms, parts_listed, watch);
+}
+
+static void list_replicas(struct replica_watch *watch)
+{
+    struct buf sql = {0};
+    buf_puts(&sql, "SELECT name");
+    from_zookeeper(watch, NULL, &sql);
+    send_query(watch->client, &sql, watch->timeout_ms, replicas_listed, watch);
+}
+
+/* Takes a newer shared list, renews it, or else repeats the last result. After a failure the watch
+ * looks by itself, with its filter: the whole list may be too long. */
+static void look_at_place(struct replica_watch *watch, struct error *error)
+{
+    uint64_t now_ms = clock_monotonic_ms();
+    struct replica_listing *listing = listing_hold(watch->listings, watch->place);
+    listing_release(watch->listing);
+    watch->listing = listing;
+    bool shares = now_ms >= watch->first_ms + ALONE_MS && (watch->gone || !watch->failure.code);
+    if (shares && listing->parts && listing->sent_ms > watch->seen_ms &&
+        listing->sent_ms > watch->first_ms) {
+        watch->seen_ms = listing->sent_ms;
+        json_decref(watch->replicas);
+        watch->replicas = json_incref(listing->replicas);
+        take_parts(watch, listing->parts, error);
+    } else if (shares && watch->seen_ms && now_ms < listing->next_ms) {
+        error_move(error, &watch->failure);
+        look_end(watch, error, watch->copies);
+    } else {
+        watch->seen_ms = now_ms;
+        watch->renews = shares && now_ms >= listing->next_ms;
+        if (watch->renews)
+            listing->next_ms = UINT64_MAX;
+        list_replicas(watch);
+    }
+}
+
+static void place_known(void *arg, const struct ch_answer *answer)
+{
+    struct replica_watch *watch = arg;
+    json_t *rows = rows_of(answer);
+    json_t *place = json_incref(json_array_get(rows, 0));
+    if (place) {
+        json_decref(watch->place);
+        watch->place = place;
+    } else if (rows) {
+        error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "ClickHouse has no such replicated table now: it may be dropped or detached");
+    }
+    json_decref(rows);
+    if (place)
+        look_at_place(watch, answer->error);
+    else
+        look_end(watch, answer->error, 0);
+}
+
+void replica_watch_look(struct replica_watch *watch, struct replica_listings *listings,
+                        struct ch_client *client, const struct ch_caps *caps, uint64_t timeout_ms,
+                        replica_watch_cb *done, void *arg)
+{
+    if (watch->first_ms == 0)
+        watch->first_ms = clock_monotonic_ms();
+    watch->listings = listings;
+    watch->client = client;
+    watch->timeout_ms = timeout_ms;
+    watch->done = done;
+    watch->arg = arg;
+    const char *zookeeper = caps->has_zookeeper_names ? "zookeeper_name" : "'default'";
+    struct buf sql = {0};
+    sql_put(&sql, "SELECT %s, zookeeper_path, replica_name, database, table FROM system.replicas",
+            zookeeper);
+    if (watch->place) /* the table may have been renamed */
+        sql_put(&sql, " WHERE %s = %q AND zookeeper_path = %q AND replica_name = %q", zookeeper,
+                member_at(watch->place, PLACE_ZOOKEEPER), member_at(watch->place, PLACE_PATH),
+                member_at(watch->place, PLACE_REPLICA));
+    else
+        sql_put(&sql, " WHERE database = %q AND table = %q", watch->database, watch->table);
+    send_query(client, &sql, timeout_ms, place_known, watch);
+}

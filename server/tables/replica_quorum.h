@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Counts the replicas of a table, and those that have certain parts.
+ *
+ * ATTACH knows no quorum, so we look at what ClickHouse's replication has done. Each replica lists
+ * its parts in ZooKeeper once it has their files, which is also what insert_quorum waits for. A
+ * replica has a part if it lists that part, or one that the part was merged into.
+ *
+ * system.zookeeper reads a znode for each part of the table, whatever the filter. So watches that
+ * have waited for a second share one list, which is renewed the less often the more it costs.
+ *
+ * Threads: the loop's. Callbacks come on a later turn, exactly once. The only error is
+ * CLICKHOUSE_UNAVAILABLE.
+ */
+#ifndef CHXA_CH_REPLICA_QUORUM_H
+#define CHXA_CH_REPLICA_QUORUM_H
+
+#include "tables/table.h"
+
+#include <sys/queue.h>
+
+struct replica_count {
+    uint64_t total;
+    uint64_t active; /* those with a session in ZooKeeper */
+};
+typedef void replica_count_cb(void *arg, int code, struct error *error, struct replica_count count);
+/* The table must be replicated. */
+void replica_count_load(struct ch_client *client, const struct ch_table *table, uint64_t timeout_ms,
+                        replica_count_cb *done, void *arg);
+
+/* Some parts of a replicated table on this server. */
+struct replica_watch;
+
+/* The lists that watches share. Zero it; it is empty again when the last watch is freed. */
+LIST_HEAD(replica_listings, replica_listing);
+
+/* Without replica_watch_add, it watches all parts that this replica has at the first look. */
+struct replica_watch *replica_watch_new(const struct ch_table *table);
+/* No look may be running. NULL is fine. */
+void replica_watch_free(struct replica_watch *watch);
+/* Call before the first look. name: the part's name in the table. If that is not known (NULL), all
+ * parts that this replica has in the partition at the first look stand in for it. */
+void replica_watch_add(struct replica_watch *watch, const char *partition_id, const char *name);
+
+/* copies: how many replicas have the rarest part. It is an error if this replica has lost an added
+ * part. A watch of all parts skips those that no replica has; UINT64_MAX: no part is left. */
+typedef void replica_watch_cb(void *arg, int code, struct error *error, uint64_t copies);
+void replica_watch_look(struct replica_watch *watch, struct replica_listings *listings,
+                        struct ch_client *client, const struct ch_caps *caps, uint64_t timeout_ms,
+                        replica_watch_cb *done, void *arg);
+
+#endif

@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See table_schema.h. table_pieces.c reads the CREATE, and table_compare.c compares two schemas.
+ */
+#include "tables/table_schema.h"
+
+#include "base/buf.h"
+#include "base/mem.h"
+#include "proto/text.h"
+#include "sql/sql.h"
+#include "sql/table_engine.h"
+#include "tables/table.h"
+#include "tables/table_schema_private.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+static bool is_stored(const char *default_kind)
+{
+    return strcmp(default_kind, "ALIAS") != 0 && strcmp(default_kind, "EPHEMERAL") != 0;
+}
+
+char *schema_valid_text(const char *text)
+{
+    json_t *value = json_string(text);
+    if (value) {
+        json_decref(value);
+        return mem_strdup(text);
+    }
+    struct buf escaped = {0};
+    for (const char *c = text; *c; c++)
+        buf_printf(&escaped, (unsigned char)*c < 0x80 ? "%c" : "\\x%02X", (unsigned char)*c);
+    return buf_take(&escaped);
+}
+
+json_t *schema_text(const char *text)
+{
+    char *valid = schema_valid_text(text);
+    json_t *value = json_string(valid);
+    free(valid);
+    return value;
+}
+
+void schema_put(json_t *object, const char *key, json_t *value)
+{
+    char *valid = schema_valid_text(key);
+    json_object_set_new(object, valid, value);
+    free(valid);
+}
+
+char *table_schema_encode(const struct table_schema *schema)
+{
+    char *engine, *arguments;
+    if (!table_engine_split(schema->engine, &engine, &arguments))
+        return NULL;
+    char *ttl = table_engine_ttl(schema->engine);
+    json_t *root = json_pack(
+        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "uuid", schema_text(schema->uuid), "engine",
+        schema_text(engine), "arguments", schema_text(arguments), "ttl", schema_text(ttl),
+        "partition_key", schema_text(schema->partition_key), "sorting_key",
+        schema_text(schema->sorting_key), "primary_key", schema_text(schema->primary_key),
+        "sampling_key", schema_text(schema->sampling_key));
+    free(engine);
+    free(arguments);
+    free(ttl);
+    json_t *columns = json_object(), *alters = json_object();
+    for (size_t i = 0; i < schema->n_columns; i++) {
+        const struct table_schema_column *column = &schema->columns[i];
+        char *rule = *column->default_kind
+                         ? mem_printf("%s %s", column->default_kind, column->expression)
+                         : mem_strdup("");
+        schema_put(columns, column->name,
+                   json_pack("[o, b, o]", schema_text(column->type),
+                             is_stored(column->default_kind), schema_text(rule)));
+        free(rule);
+    }
+    for (size_t i = 0; i < schema->n_alters; i++)
+        schema_put(alters, schema->alters[i], json_true());
+    json_object_set_new(root, "columns", columns);
+    json_object_set_new(root, "alters", alters);
+    if (schema->tiered)
+        json_object_set_new(root, "tiered", json_true());
+    char *whole_engine = table_engine_of(schema->create);
+    if (whole_engine && chxa_has_prefix(whole_engine, "Replicated"))
+        json_object_set_new(root, "replicated", json_true());
+    free(whole_engine);
+    json_object_set_new(root, "format", json_integer(SCHEMA_FORMAT));
+    schema_read_pieces(schema, root);
+    char *text = json_dumps(root, JSON_COMPACT | JSON_SORT_KEYS);
+    json_decref(root);
+    return text;
+}
+
+char *table_schema_structure(const struct table_schema *schema)
+{
+    static const char constraint[] = "CONSTRAINT ";
+    struct buf sql = {0};
+    for (size_t i = 0; i < schema->n_columns; i++) {
+        const struct table_schema_column *column = &schema->columns[i];
+        sql_put(&sql, "%s%i %s %s %s", i ? ", " : "", column->name, column->type,
+                column->default_kind, column->expression);
+    }
+    const char *end, *next;
+    for (const char *p = schema_find_list(schema->create, &end); p && p < end; p = next + 1) {
+        next = table_text_element(p, end);
+        if (next == NULL)
+            break;
+        char *element = table_text_trimmed(p, next);
+        if (strncmp(element, constraint, sizeof constraint - 1) == 0)
+            sql_put(&sql, ", %s", element);
+        free(element);
+    }
+    return buf_take(&sql);
+}
+
+/* Searches the JSON text directly, where a column appears as "name":[… */
+bool table_schema_may_name(const char *schema, const char *name, size_t len)
+{
+    if (memchr(name, '"', len) || memchr(name, '\\', len))
+        return true; /* JSON escapes these, so we cannot tell */
+    for (const char *at = strchr(schema, '"'); at; at = strchr(at + 1, '"'))
+        if (strncasecmp(at + 1, name, len) == 0 && strncmp(at + 1 + len, "\":[", 3) == 0)
+            return true;
+    return false;
+}
+
+const char *table_schema_type(const char *schema, const char *column, size_t *ret_len)
+{
+    size_t len = strlen(column);
+    if (strpbrk(column, "\"\\"))
+        return NULL;
+    /* A key's opening quote follows a brace or a comma; a quote inside it follows a backslash. */
+    for (const char *at = strchr(schema, '"'); at; at = strchr(at + 1, '"'))
+        if (at > schema && strchr("{,", at[-1]) && strncmp(at + 1, column, len) == 0 &&
+            strncmp(at + 1 + len, "\":[\"", 4) == 0) {
+            const char *type = at + 1 + len + 4;
+            *ret_len = strcspn(type, "\"\\");
+            return type[*ret_len] == '"' ? type : NULL;
+        }
+    return NULL;
+}
+
+/* Searches the JSON text directly. No string value can match: its quotes would be escaped. */
+char *table_schema_uuid(const char *schema)
+{
+    static const char head[] = "\"uuid\":\"";
+    const char *uuid = strstr(schema, head);
+    uuid = uuid ? uuid + strlen(head) : "";
+    return mem_strndup(uuid, strcspn(uuid, "\""));
+}
+
+/* Likewise. The keys are sorted, and a column of that name is followed by a bracket. */
+bool table_schema_is_tiered(const char *schema)
+{
+    return strstr(schema, ",\"tiered\":true,\"ttl\":") != NULL;
+}
+
+char *table_schema_add_folder(const char *schema, uint64_t inode)
+{
+    const char *behind = strstr(schema, ",\"indexes\":{"); /* keys are sorted */
+    assert(behind);
+    return mem_printf("%.*s,\"folder\":%" PRIu64 "%s", (int)(behind - schema), schema, inode,
+                      behind);
+}
+
+char *table_schema_take_folder(const char *staged, const char *now)
+{
+    json_t *before = json_loads(staged, 0, NULL), *after = json_loads(now, 0, NULL);
+    json_t *folder = json_object_get(after, "folder");
+    char *text = json_object_get(before, "folder") && json_object_set(before, "folder", folder) == 0
+                     ? mem_made(json_dumps(before, JSON_COMPACT))
+                     : mem_strdup(staged);
+    json_decref(before);
+    json_decref(after);
+    return text;
+}
+
+char *table_schema_add_route(const char *schema, const char *fingerprint)
+{
+    return mem_printf("{\"route\":\"%s\",%s", fingerprint, schema + 1);
+}
+
+char *table_schema_add_copies(const char *schema, size_t copies)
+{
+    return copies > 1 ? mem_printf("{\"copies\":%zu,%s", copies, schema + 1) : mem_strdup(schema);
+}

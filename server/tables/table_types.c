@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See table_types.h.
+ */
+#include "tables/table_types.h"
+
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "proto/member.h"
+#include "sql/sql.h"
+#include "tables/table_schema_private.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define NAMES_FUNCTION "AggregateFunction("
+#define ACCEPTED_MAX   10000u
+
+struct types_check {
+    json_t *accepted, *asked;
+    const struct ch_table *table;
+    table_types_cb *done;
+    void *arg;
+};
+
+static void answered(void *arg, const struct ch_answer *answer)
+{
+    struct types_check *check = arg;
+    struct error error = {0};
+    if (answer->code == 0) {
+        if (json_object_size(check->accepted) > ACCEPTED_MAX)
+            json_object_clear(check->accepted);
+        json_object_update(check->accepted, check->asked);
+    } else if (answer->code == CHXA_E_CLICKHOUSE_REJECTED && !ch_refusal_passes(answer->ch_code)) {
+        error_set(&error, CHXA_E_TARGET_UNSUPPORTED,
+                  "rows for %s.%s cannot be committed: chxad's account may not use the type of a "
+                  "column. Turn the setting on in its profile: %s",
+                  check->table->database, check->table->table, error_message(answer->error));
+    } else {
+        error_set(&error, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s", error_message(answer->error));
+    }
+    check->done(check->arg, error.code, &error);
+    error_clear(&error);
+    json_decref(check->asked);
+    free(check);
+}
+
+/* Returns the table's types that need a check, as the keys of an object. */
+static json_t *new_types(const json_t *accepted, const struct ch_table *table)
+{
+    json_t *types = mem_made(json_object()), *column;
+    json_t *schema =
+        strstr(table->schema, NAMES_FUNCTION) ? json_loads(table->schema, 0, NULL) : NULL;
+    json_t *columns = json_object_get(schema, "columns");
+    const char *name;
+    json_object_foreach (columns, name, column) {
+        const char *type = member_at(column, COLUMN_TYPE);
+        if (find_column(columns, name) && strstr(type, NAMES_FUNCTION) &&
+            json_object_get(accepted, type) == NULL)
+            json_object_set_new(types, type, json_true());
+    }
+    json_decref(schema);
+    return types;
+}
+
+bool table_types_check(json_t *accepted, struct ch_client *client, const struct ch_caps *caps,
+                       const struct ch_table *table, uint64_t timeout_ms, table_types_cb *done,
+                       void *arg)
+{
+    /* 18.16 has no such settings. */
+    json_t *types = caps->has_uuid ? new_types(accepted, table) : NULL, *each;
+    if (json_object_size(types) == 0) {
+        json_decref(types);
+        return true;
+    }
+    struct buf sql = {0};
+    const char *type;
+    json_object_foreach (types, type, each) {
+        char *array = mem_printf("Array(%s)", type); /* an empty one needs no state */
+        sql_put(&sql, "%sdefaultValueOfTypeName(%q)", sql.len ? ", " : "SELECT ", array);
+        free(array);
+    }
+    buf_puts(&sql, " FORMAT Null");
+    struct types_check *check = mem_alloc(sizeof *check);
+    *check = (struct types_check){accepted, types, table, done, arg};
+    const struct ch_statement statement = {
+        .sql = buf_str(&sql),
+        .params = caps->create_params,
+        .n_params = caps->n_create_params,
+        .timeout_ms = timeout_ms,
+    };
+    ch_query(client, &statement, answered, check);
+    buf_clear(&sql);
+    return false;
+}

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A table's deduplication window, and the block numbers that show what it still remembers.
+ *
+ * Threads: the loop's.
+ */
+#ifndef CHXA_CH_TABLE_WINDOW_H
+#define CHXA_CH_TABLE_WINDOW_H
+
+#include "tables/table.h"
+
+/* The active parts of a partition that have rows. Times are in Unix seconds. */
+struct window_partition {
+    const char *id;
+    uint64_t first_block, last_block;
+    uint64_t oldest_s, newest_s; /* when a part was written */
+};
+
+struct table_window {
+    const char *engine;       /* NULL: there is no such table */
+    const char *identity;     /* another table of this name has another one */
+    uint64_t blocks, seconds; /* the window's size; blocks 0: the table does not deduplicate */
+    uint64_t n_views;
+    uint64_t queued;                     /* a replica's tasks */
+    uint64_t started_s;                  /* when ClickHouse started */
+    uint64_t last_block;                 /* of all partitions */
+    struct window_partition *partitions; /* of those that were asked for, and have rows */
+    size_t n_partitions;
+};
+
+/* The window is valid during the call. Errors as in ch_ask.h. */
+typedef void table_window_cb(void *arg, int code, struct error *error,
+                             const struct table_window *window);
+/* partitions: their ids. The arguments are copied. */
+void table_window_load(struct ch_client *client, const struct ch_caps *caps, const char *database,
+                       const char *table, const char *const *partitions, size_t n_partitions,
+                       uint64_t timeout_ms, table_window_cb *done, void *arg);
+
+#endif
