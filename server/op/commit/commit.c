@@ -42,9 +42,13 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "op/commit/commit.h"
+#include "op/commit/commit_state.h"
 #include "op/commit/quorum.h"
 #include "op/shards/branch_round.h"
 #include "op/txn/promise.h"
+#include "op/txn/saved.h"
+#include "op/txn/txn_writes.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 #include "staging/part_attached.h"
@@ -196,7 +200,7 @@ void commit_take_turn(struct commit *commit)
         op_goto(op, commit_explain);
     else if (commit_must_ask(commit))
         op_goto(op, commit_ask);
-    else if (any_trouble(commit) && !(op->txn->decide_anyway && !commit_is_decided(commit)))
+    else if (any_trouble(commit) && !(op->txn->commit->decide_anyway && !commit_is_decided(commit)))
         op_goto(op, commit_block);
     else if (commit->checks)
         op_end(op, 0);
@@ -554,9 +558,9 @@ static void commit_decided(struct op *op, int code)
 {
     struct commit *commit = (struct commit *)op;
     if (code == 0) {
-        if (op->txn->decide_anyway)
+        if (op->txn->commit->decide_anyway)
             op->txn->discard_asked = false; /* stored with the decision */
-        op->txn->commit_waits = op->txn->decide_anyway = false;
+        op->txn->commit_waits = op->txn->commit->decide_anyway = false;
         if (op->txn->record.branches)
             commit_tell_branches(commit);
         commit_forget_troubles(commit);
@@ -578,7 +582,7 @@ static void commit_decide(struct op *op)
         return;
     if (op->txn->give_way)
         txn_give_way(op);
-    else if (op->txn->decide_anyway)
+    else if (op->txn->commit->decide_anyway)
         txn_store_amended(op, CHXA_COMMITTING, op->txn->record.reason, true,
                           commit_amend_discarding, commit_decided);
     else

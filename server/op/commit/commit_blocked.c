@@ -25,7 +25,9 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "op/commit/commit_state.h"
 #include "op/txn/promise.h"
+#include "op/txn/saved.h"
 #include "op/txn/set_back.h"
 #include "sql/sql.h"
 
@@ -395,7 +397,7 @@ static void blocked_told(struct commit *commit)
     error_clear(&blocked);
     txn->commit_waits = !decided;
     txn_pump(txn); /* serve requests that arrived meanwhile */
-    bool now = decided ? txn->discard_asked : txn->give_way || txn->decide_anyway;
+    bool now = decided ? txn->discard_asked : txn->give_way || txn->commit->decide_anyway;
     commit->only_branches = commit->round != NULL;
     for (size_t i = 0; i < commit->n_tables; i++)
         commit->only_branches = commit->only_branches && commit->tables[i].trouble.code == 0;

@@ -14,6 +14,7 @@
  * continued meanwhile.
  */
 #include "op/commit/commit_private.h"
+#include "op/commit/commit_state.h"
 #include "op/shards/branch_round.h"
 
 #include "base/buf.h"
@@ -47,7 +48,7 @@ static void new_round(struct commit *commit)
 bool commit_needs_clickhouse(const struct commit *commit, const struct txn *txn)
 {
     return txn->record.state == CHXA_PREPARED && txn->record.total_parts > 0 &&
-           (commit->checks || (txn->record.branches && !txn->decide_anyway));
+           (commit->checks || (txn->record.branches && !txn->commit->decide_anyway));
 }
 
 bool commit_must_ask(const struct commit *commit)
@@ -55,7 +56,7 @@ bool commit_must_ask(const struct commit *commit)
     const struct txn *txn = commit->op.txn;
     /* In one phase, the branches were checked a moment ago, but not for the request's quorum. */
     return chxa_record_is_root(&txn->record) && !commit_is_decided(commit) && !commit->asked &&
-           !commit->trouble.code && !txn->decide_anyway &&
+           !commit->trouble.code && !txn->commit->decide_anyway &&
            (txn->record.state == CHXA_PREPARED || txn->new_quorum > txn->record.quorum);
 }
 
@@ -169,8 +170,9 @@ static json_t *resolution(struct commit *commit)
     }
     if (round->converts)
         return json_pack("{s:s,s:s*}", "action", "convert", "reason", txn->record.given_reason);
-    return txn->waiver ? json_pack("{s:s,s:s}", "action", "waive_quorum", "reason", txn->waiver)
-                       : NULL;
+    return txn->commit->waiver
+               ? json_pack("{s:s,s:s}", "action", "waive_quorum", "reason", txn->commit->waiver)
+               : NULL;
 }
 
 static void send_look(struct commit *commit)

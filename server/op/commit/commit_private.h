@@ -7,6 +7,7 @@
 #define CHXA_OP_COMMIT_PRIVATE_H
 
 #include "op/txn/txn.h"
+#include "op/txn/txn_store.h"
 
 #include "staging/part_attached.h"
 #include "tables/replica.h"

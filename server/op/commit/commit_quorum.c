@@ -7,6 +7,7 @@
  * ends when the replicas have the rows, or when an operator waives it.
  */
 #include "op/commit/commit_private.h"
+#include "op/commit/commit_state.h"
 #include "op/commit/quorum.h"
 
 #include "base/log.h"
@@ -42,7 +43,7 @@ static void waive(struct commit *commit, const char *why)
     struct txn *txn = commit->op.txn;
     char *before = commit->remark;
     commit->remark = mem_printf("%s%san operator waived the quorum (%s) while it was %s",
-                                before ? before : "", before ? "; " : "", txn->waiver, why);
+                                before ? before : "", before ? "; " : "", txn->commit->waiver, why);
     free(before);
     log_warn("quorum waived", "xid=%s reason=\"%s\"", txn_xid(txn), commit->remark);
 }
@@ -70,7 +71,7 @@ static void looked(void *arg, const char *why)
     struct commit *commit = arg;
     struct op *op = &commit->op;
     struct txn *txn = op->txn;
-    if (why && txn->waiver == NULL) {
+    if (why && txn->commit->waiver == NULL) {
         txn_note(txn, "%s", why);
         op_retry(op, NULL, quorum_pause_ms(op->tries));
         return;
@@ -83,18 +84,18 @@ static void looked(void *arg, const char *why)
 
 static void look(struct op *op)
 {
-    quorum_wait_look(op->txn->quorum_wait, op->coord, looked, op);
+    quorum_wait_look(op->txn->commit->quorum_wait, op->coord, looked, op);
 }
 
 void commit_quorum(struct op *op)
 {
     struct txn *txn = op->txn;
-    if (txn->quorum_wait) {
+    if (txn->commit->quorum_wait) {
         look(op);
         return;
     }
-    txn->quorum_wait = tables_to_await((struct commit *)op);
-    if (txn->quorum_wait)
+    txn->commit->quorum_wait = tables_to_await((struct commit *)op);
+    if (txn->commit->quorum_wait)
         op_blocking(op, note_names_work, look);
     else
         op_next(op);

@@ -7,6 +7,7 @@
  * matter what becomes of them. A part that is certainly not attached is made ready for another clone.
  */
 #include "op/commit/commit_private.h"
+#include "op/commit/commit_state.h"
 
 #include "base/log.h"
 #include "base/mem.h"
@@ -243,7 +244,7 @@ static void settled(struct op *op)
         op_goto(op, commit_check);
     } else if (!left) {
         table->done = true;
-        merge_wakes_add(op->coord->wakes, &table->now);
+        merge_wakes_add(op->coord->commits->wakes, &table->now);
         error_clear(&commit->rejection);
         commit_next_table(commit);
     } else if (commit->rejection.code && !commit->passing) {

@@ -16,10 +16,16 @@
  *
  * branch_prepare.h describes the steps of a root or a branch.
  */
+#include "op/commit/commit.h"
+#include "op/commit/commit_state.h"
 #include "op/commit/unbind.h"
 #include "op/shards/branch_prepare.h"
+#include "op/txn/known.h"
+#include "op/txn/saved.h"
 #include "op/txn/txn.h"
+#include "op/txn/txn_writes.h"
 #include "op/write/batch.h"
+#include "op/write/write.h"
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -98,18 +104,8 @@ void prepare_start(struct txn *txn, bool one_phase)
     else if (txn->named)
         write_cancel_unlisted(txn);
     txn->op = &prepare->op;
+    txn->drain = prepare_drain;
     op_start(&prepare->op, &prepare_kind, txn->coord, txn, NULL);
-}
-
-bool prepare_runs(const struct txn *txn)
-{
-    return txn->op && txn->op->kind == &prepare_kind;
-}
-
-bool prepare_drains(const struct txn *txn)
-{
-    return prepare_runs(txn) && prepare_steps[txn->op->at].run == prepare_drain &&
-           txn->writes_in_flight > 0;
 }
 
 static void start_targets(struct prepare *prepare)
@@ -401,7 +397,7 @@ static void prepare_limits(struct op *op)
         op_next(op);
         return;
     }
-    if (!table_types_check(coord->types, coord->client, &coord->caps, &prepare->table,
+    if (!table_types_check(coord->commits->types, coord->client, &coord->caps, &prepare->table,
                            coord->config->clickhouse_timeout_ms, types_known, op))
         return;
     struct table_size *size = table_size_new(&coord->caps, &prepare->table);
@@ -546,6 +542,7 @@ static void prepare_finished(struct op *op, int code)
 {
     struct prepare *prepare = (struct prepare *)op;
     branch_round_free(prepare->round);
+    op->txn->drain = NULL;
     if (code == 0 && prepare->one_phase)
         commit_start(op->txn, false);
     else

@@ -5,6 +5,8 @@
 #include "op/commit/quorum.h"
 
 #include "base/mem.h"
+#include "op/commit/commit_state.h"
+#include "op/txn/txn_writes.h"
 
 #include <stdlib.h>
 
@@ -95,6 +97,7 @@ void quorum_wait_look(struct quorum_wait *wait, struct coord *coord, quorum_wait
     if (wait->n_reached == wait->n_tables)
         done(arg, NULL);
     else
-        replica_watch_look(wait->tables[wait->n_reached].watch, &coord->listings, coord->client,
-                           &coord->caps, coord->config->clickhouse_timeout_ms, looked, wait);
+        replica_watch_look(wait->tables[wait->n_reached].watch, &coord->commits->listings,
+                           coord->client, &coord->caps, coord->config->clickhouse_timeout_ms,
+                           looked, wait);
 }

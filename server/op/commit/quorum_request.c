@@ -20,6 +20,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "op/shards/branch_round.h"
+#include "op/txn/txn_writes.h"
 #include "tables/insert_quorum.h"
 
 #include <stdlib.h>

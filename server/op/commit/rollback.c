@@ -10,12 +10,18 @@
  * store has lost its root or its prepare. Its record then lists them as discarded, and "clear" moves
  * them to lost/. set_back.h has the rules for a transaction that may have been committed.
  */
+#include "op/commit/commit.h"
 #include "op/commit/unbind.h"
 #include "op/shards/branch.h"
+#include "op/shards/shards.h"
+#include "op/txn/known.h"
 #include "op/txn/promise.h"
+#include "op/txn/saved.h"
 #include "op/txn/set_back.h"
 #include "op/txn/txn.h"
+#include "op/txn/txn_writes.h"
 #include "op/write/batch.h"
+#include "op/write/write.h"
 
 #include "base/log.h"
 #include "base/mem.h"
@@ -109,7 +115,8 @@ static void encode_work(struct op *op)
 static void amend_outcome(struct op *op, struct chxa_record *record)
 {
     const struct txn *txn = op->txn;
-    bool promised = txn->record.state == CHXA_PREPARED ? txn->orphaned : txn->noted != NULL;
+    bool promised =
+        txn->record.state == CHXA_PREPARED ? branch_is_orphaned(txn) : txn->noted != NULL;
     set_back_amend(op, record);
     if (!promised || (record->parent == NULL && !op->coord->history.rebooted))
         return;

@@ -8,6 +8,7 @@
  * decided commit would otherwise be blocked for good.
  */
 #include "op/doctor/doctor_private.h"
+#include "op/doctor/doctor_state.h"
 
 #include "base/clock.h"
 #include "base/mem.h"
@@ -78,7 +79,7 @@ static void test_run(struct self_test *test, size_t at)
     }
     if (at < N_STEPS)
         finding_set(test->finding, DOCTOR_FAILED, "the node is stopping");
-    test->coord->self_testing = false;
+    test->coord->doctor->self_testing = false;
     test->request.done(test->request.arg, test->finding);
     free(test->database);
     free(test->table);
@@ -108,9 +109,11 @@ static void step_ended(void *arg, const struct error *error)
 bool doctor_self_test(const struct doctor_request *request, bool replicated)
 {
     struct coord *coord = request->coord;
-    if (coord->self_testing)
+    if (coord->doctor == NULL)
+        coord->doctor = mem_alloc(sizeof *coord->doctor);
+    if (coord->doctor->self_testing)
         return false;
-    coord->self_testing = true;
+    coord->doctor->self_testing = true;
     struct self_test *test = mem_alloc(sizeof *test);
     test->request = *request;
     test->coord = coord;

@@ -3,7 +3,9 @@
  * Begin: Unknown → Initialized. The only step creates the record. A crash before it leaves nothing.
  * A crash after it leaves an empty Initialized transaction, which times out.
  */
+#include "op/node/node.h"
 #include "op/shards/branch.h"
+#include "op/shards/shards.h"
 #include "op/txn/txn.h"
 #include "op/write/batch.h"
 
@@ -58,7 +60,7 @@ static void begin_recorded(void *arg, const struct store_result *result)
         begin->record.sink_number = result->sink_number;
         txn_take_record(txn, &begin->record);
         batch_begin(txn);
-        txn->look_ms = clock_monotonic_ms() + BRANCH_LOOK_MS;
+        branch_begun(txn);
         if (txn->record.sink)
             txn_fence_older(op->coord, txn->record.sink, txn->record.sink_epoch);
         metrics_transition(CHXA_INITIALIZED);

@@ -13,12 +13,18 @@
  * If ClickHouse, the store or a disk fails, the step retries forever. Requests then get NOT_READY
  * with the reason.
  */
+#include "op/commit/commit.h"
+#include "op/node/node.h"
+#include "op/node/node_state.h"
 #include "op/node/upgrade.h"
 #include "op/shards/peers.h"
 #include "op/txn/promise.h"
+#include "op/txn/saved.h"
 #include "op/txn/set_back.h"
 #include "op/txn/stated.h"
 #include "op/txn/txn.h"
+#include "op/txn/txn_writes.h"
+#include "op/txn/upward.h"
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -121,7 +127,7 @@ OP_KIND(recover);
 
 void recover_again(struct coord *coord)
 {
-    coord->recover_again = coord->recovery != NULL;
+    coord->node->recover_again = coord->recovery != NULL;
     if (coord->recovery || !coord->store_ready || coord->stopping)
         return;
     struct recover *recover = mem_alloc(sizeof *recover);
@@ -130,8 +136,8 @@ void recover_again(struct coord *coord)
     coord->recovery = &recover->op;
     coord->recovered = false;
     coord_set_not_ready(coord, "recovering");
-    recover->relocks = coord->n_roots && coord->setbacks != store_setbacks(coord->store);
-    coord->setbacks = store_setbacks(coord->store);
+    recover->relocks = coord->n_roots && coord->node->setbacks != store_setbacks(coord->store);
+    coord->node->setbacks = store_setbacks(coord->store);
     /* If only the store was down, the facts about ClickHouse and its disks are still valid. */
     op_start(&recover->op, &recover_kind, coord, NULL,
              recover->relocks ? recover_lock
@@ -180,7 +186,7 @@ static void caps_known(void *arg, int code, struct error *error, struct ch_caps 
     *caps = (struct ch_caps){0};
     coord->caps.roots = NULL;
     coord->caps.n_roots = 0;
-    coord->seen_ms = clock_monotonic_ms();
+    coord->node->seen_ms = clock_monotonic_ms();
     peers_probed(coord->peers);
     log_info("ClickHouse found", "version=%s", coord->caps.version);
     if (ch_version_rank(coord->caps.version) == CH_VERSION_NEWER)
@@ -203,16 +209,16 @@ static struct staging_owner owner_of(const struct recover *recover)
                                   coord->config->store};
 }
 
-/* Sets coord->locks and coord->history, which only recovery uses. A disk without an owner file was
+/* Sets coord->node->locks and coord->history, which only recovery uses. A disk without an owner file was
  * added since the last run. If no disk has one, someone removed the files: assume the worst. */
 static void lock_work(struct op *op)
 {
     const struct staging_owner owner = owner_of((struct recover *)op);
     struct coord *coord = op->coord;
-    for (; coord->n_locks < coord->n_roots; coord->n_locks++) {
-        op->work_code =
-            staging_lock(coord->roots[coord->n_locks], &owner, &coord->locks[coord->n_locks],
-                         &coord->history, &op->work_error);
+    for (; coord->node->n_locks < coord->n_roots; coord->node->n_locks++) {
+        op->work_code = staging_lock(coord->roots[coord->node->n_locks], &owner,
+                                     &coord->node->locks[coord->node->n_locks], &coord->history,
+                                     &op->work_error);
         if (op->work_code)
             return;
     }
@@ -234,12 +240,12 @@ static void locked(struct op *op)
 static void recover_lock(struct op *op)
 {
     struct coord *coord = op->coord;
-    if (coord->locks == NULL)
-        coord->locks = mem_array(coord->n_roots, sizeof *coord->locks);
+    if (coord->node->locks == NULL)
+        coord->node->locks = mem_array(coord->n_roots, sizeof *coord->node->locks);
     if (((struct recover *)op)->relocks &&
         op->tries == 1) { /* the owner files must judge it anew */
-        while (coord->n_locks)
-            close(coord->locks[--coord->n_locks]);
+        while (coord->node->n_locks)
+            close(coord->node->locks[--coord->node->n_locks]);
         coord->history = (struct staging_history){.records_lost = true};
     }
     op_blocking(op, lock_work, locked);
@@ -707,7 +713,7 @@ static bool must_obey(struct recover *recover, struct chxa_record *record)
     if (txn->op || txn->loading)
         return true; /* the running operation or read will notice */
     txn_take_record(txn, record);
-    txn->obey = true; /* takes effect at "resume" */
+    txn->node->obey = true; /* takes effect at "resume" */
     return true;
 }
 
@@ -855,8 +861,8 @@ static void note_work(struct op *op)
 {
     const struct staging_owner owner = owner_of((struct recover *)op);
     struct coord *coord = op->coord;
-    for (size_t i = 0; op->work_code == 0 && i < coord->n_locks; i++)
-        op->work_code = staging_lock_note(coord->locks[i], &owner, &op->work_error);
+    for (size_t i = 0; op->work_code == 0 && i < coord->node->n_locks; i++)
+        op->work_code = staging_lock_note(coord->node->locks[i], &owner, &op->work_error);
 }
 
 /* The store was restored from a backup and may have lost this transaction's prepare. Prepare it
@@ -953,7 +959,7 @@ static void recover_resume(struct op *op)
     struct coord *coord = op->coord;
     uint64_t epoch = ((struct recover *)op)->epoch;
     if (store_epoch(coord->store) != epoch) { /* the loaded records are outdated */
-        coord->recover_again = true;
+        coord->node->recover_again = true;
         op_next(op);
         return;
     }
@@ -985,16 +991,16 @@ static void recover_finished(struct op *op, int code)
         coord->recovered = false; /* the store is down again: its return restarts recovery */
         return;
     }
-    if (coord->recover_again) {
+    if (coord->node->recover_again) {
         recover_again(coord);
         return;
     }
     coord_set_not_ready(coord, NULL);
     retention_start(coord);
-    if (coord->on_ready) {
-        void (*on_ready)(void *) = coord->on_ready;
-        coord->on_ready = NULL;
-        on_ready(coord->on_ready_arg);
+    if (coord->node->on_ready) {
+        void (*on_ready)(void *) = coord->node->on_ready;
+        coord->node->on_ready = NULL;
+        on_ready(coord->node->on_ready_arg);
     }
 }
 

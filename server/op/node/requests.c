@@ -1,18 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Requests: queues them per transaction and applies the state table to them.
+ * Applies the state table to the requests that wait for a transaction (txn/waiters.h).
  *
- * A request becomes a waiter on its transaction, and txn_pump schedules that transaction. On the
- * next turn, answer_waiter takes each waiter in order: it answers, starts an operation, or leaves
- * the waiter queued. So no callback runs inside the call that started it. Requests keep their order
- * of arrival, except for reads and for a rollback that overtakes an undecided operation.
+ * answer_waiter takes each waiter in order: it answers, starts an operation, or leaves the waiter
+ * queued. Requests keep their order of arrival, except for reads and for a rollback that overtakes
+ * an undecided operation.
  */
+#include "op/commit/commit.h"
+#include "op/node/node.h"
+#include "op/node/node_state.h"
+#include "op/repair/repair.h"
 #include "op/shards/branch.h"
+#include "op/shards/shards.h"
+#include "op/txn/known.h"
 #include "op/txn/promise.h"
 #include "op/txn/set_back.h"
 #include "op/txn/stated.h"
 #include "op/txn/txn.h"
+#include "op/txn/upward.h"
 #include "op/write/batch.h"
+#include "op/write/write.h"
 #include "store/store_settle.h"
 
 #include "base/clock.h"
@@ -22,122 +29,6 @@
 
 #include <stdlib.h>
 #include <string.h>
-
-/* ---- answers ---- */
-
-static void waiter_closed(uv_handle_t *handle)
-{
-    struct waiter *waiter = handle->data;
-    chxa_record_clear(&waiter->begin);
-    free(waiter->meta);
-    json_decref(waiter->keep);
-    json_decref(waiter->stated.names);
-    free(waiter->given_reason);
-    access_release(waiter->caller);
-    free(waiter);
-}
-
-static void waiter_answer(struct waiter *waiter, struct coord_reply *reply)
-{
-    TAILQ_REMOVE(&waiter->txn->waiters, waiter, link);
-    if (reply->code)
-        metrics_error(reply->code);
-    if (!waiter->told)
-        waiter->done(waiter->arg, reply);
-    uv_close((uv_handle_t *)&waiter->timer, waiter_closed);
-}
-
-static void waiter_answer_error(struct waiter *waiter, int code, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-static void waiter_answer_error(struct waiter *waiter, int code, const char *format, ...)
-{
-    struct txn *txn = waiter->txn;
-    va_list args;
-    va_start(args, format);
-    char *message = mem_vprintf(format, args);
-    va_end(args);
-    struct error error = {code, message};
-    struct coord_reply reply = {
-        .code = code,
-        .error = &error,
-        .record = txn->loaded && txn->record.state != CHXA_UNKNOWN ? &txn->record : NULL,
-    };
-    waiter_answer(waiter, &reply);
-    error_clear(&error);
-}
-
-/* True if an identical request got 202 and is still queued. */
-static bool is_repeated(const struct waiter *waiter)
-{
-    const struct waiter *other;
-    TAILQ_FOREACH (other, &waiter->txn->waiters, link)
-        if (other->told && other->event == waiter->event && other->resolve == waiter->resolve &&
-            other->role == waiter->role)
-            return true;
-    return false;
-}
-
-static void overtake(struct waiter *waiter);
-
-static void waiter_answer_record(struct waiter *waiter, bool replay, bool pending)
-{
-    struct txn *txn = waiter->txn;
-    struct chxa_record shown = txn->record; /* a copy: a worker may be reading the original */
-    struct coord_reply reply = {.record = &shown, .replay = replay, .pending = pending};
-    bool in_line = pending && !waiter->started && !waiter->joined;
-    shown.reason = txn_reason(txn);
-    txn->promised = txn->promised || (pending && !in_line && txn->op);
-    if (in_line && !is_repeated(waiter)) {
-        /* It is queued behind another operation. A 202 is a promise, so it stays queued. */
-        waiter->done(waiter->arg, &reply);
-        waiter->told = true;
-        overtake(waiter); /* now: the next turn may be too late */
-    } else {
-        waiter_answer(waiter, &reply);
-    }
-    free(shown.reason);
-}
-
-/* Includes dry runs. */
-static bool wants_convert(const struct waiter *waiter)
-{
-    return waiter->resolve == COORD_RESOLVE_CONVERT || waiter->resolve == COORD_RESOLVE_TRY;
-}
-
-static void answer_error_to(struct txn *txn, enum txn_event event, bool converts,
-                            const struct error *error)
-{
-    struct waiter *waiter, *next;
-    for (waiter = TAILQ_FIRST(&txn->waiters); waiter; waiter = next) {
-        next = TAILQ_NEXT(waiter, link);
-        bool of_convert = txn->convert && wants_convert(waiter);
-        bool comes_later = txn->discard_asked && waiter->resolve == COORD_RESOLVE_DISCARD;
-        bool is_heard = waiter->started || waiter->joined; /* the others have not had their turn */
-        if (waiter->event == event && !waiter->read_only && of_convert == converts &&
-            !comes_later && is_heard)
-            waiter_answer_error(waiter, error->code, "%s", error_message(error));
-    }
-}
-
-void txn_answer_error(struct txn *txn, enum txn_event event, const struct error *error)
-{
-    answer_error_to(txn, event, false, error);
-}
-
-void txn_answer_not_converted(struct txn *txn, const struct error *error)
-{
-    answer_error_to(txn, TXN_COMMIT, true, error);
-}
-
-void txn_answer_tried(struct txn *txn)
-{
-    struct waiter *waiter, *next;
-    for (waiter = TAILQ_FIRST(&txn->waiters); waiter; waiter = next) {
-        next = TAILQ_NEXT(waiter, link);
-        if (waiter->resolve == COORD_RESOLVE_TRY && waiter->joined)
-            waiter_answer_record(waiter, false, false);
-    }
-}
 
 static void refuse(struct waiter *waiter, struct txn_cell cell)
 {
@@ -190,10 +81,8 @@ static void start_operation(struct waiter *waiter)
         }
         break;
     case TXN_PREPARE:
-        if (waiter->keep) {
-            json_decref(txn->keep);
-            txn->keep = json_incref(waiter->keep);
-        }
+        if (waiter->keep)
+            shares_keep(txn, waiter->keep);
         if (waiter->role == WAITER_CHECKS)
             commit_start_check(txn);
         else if (waiter->role == WAITER_TRIES)
@@ -329,12 +218,12 @@ static void answer_waive(struct waiter *waiter)
 {
     struct txn *txn = waiter->txn;
     bool has_branches = txn->record.branches && txn->record.state == CHXA_COMMITTING && txn->op;
-    if (txn->quorum_wait == NULL && !has_branches) {
+    if (!commit_awaits_quorum(txn) && !has_branches) {
         waiter_answer_error(waiter, CHXA_E_WRONG_STATE, "transaction %s does not wait for a quorum",
                             txn_xid(txn));
         return;
     }
-    mem_replace(&txn->waiver, waiter->given_reason);
+    commit_waive(txn, waiter->given_reason);
     waiter->joined = true;
     op_wake(txn->op);
 }
@@ -347,7 +236,7 @@ static void answer_resolve(struct waiter *waiter)
     bool waits = record->state == CHXA_PREPARED && record->blocked;
     bool discards = waiter->resolve == COORD_RESOLVE_DISCARD;
     bool tries = waiter->resolve == COORD_RESOLVE_TRY;
-    bool converts = wants_convert(waiter) && record->converted_to == NULL;
+    bool converts = waiter_wants_convert(waiter) && record->converted_to == NULL;
     if (record->state == CHXA_UNKNOWN) {
         waiter_answer_error(waiter, CHXA_E_TXN_NOT_FOUND, "transaction %s does not exist",
                             txn_xid(txn));
@@ -368,7 +257,7 @@ static void answer_resolve(struct waiter *waiter)
             waiter, CHXA_E_WRONG_STATE,
             "an operator has given up the rows of transaction %s that cannot be attached",
             txn_xid(txn));
-    } else if (converts && txn->convert && txn->convert_tries != tries) {
+    } else if (converts && txn->convert && convert_only_tries(txn) != tries) {
         waiter_answer_error(waiter, CHXA_E_BUSY,
                             "another conversion of transaction %s is running, or being tried",
                             txn_xid(txn));
@@ -379,7 +268,7 @@ static void answer_resolve(struct waiter *waiter)
             txn_set_ender(txn, waiter->caller);
         }
         if (waits && discards)
-            txn->decide_anyway = true;
+            commit_decide_anyway(txn);
         waiter->joined = true;
         if (converts && txn->convert == NULL && !txn->coord->stopping)
             convert_start(txn, waiter->given_reason, tries);
@@ -401,22 +290,6 @@ static bool answer_beside_blocked(struct waiter *waiter)
         return waiter->event == TXN_ROLLBACK; /* it waits until the commit has given way */
     }
     return true;
-}
-
-/* A rollback overtakes an undecided operation that is waiting. Once the rollback got 202, it
- * overtakes any undecided operation: its client must never find the rows in the tables. */
-static void overtake(struct waiter *waiter)
-{
-    struct txn *txn = waiter->txn;
-    enum chxa_state state = txn->record.state;
-    if (waiter->event != TXN_ROLLBACK || waiter->started || txn->op == NULL ||
-        (state != CHXA_INITIALIZED && state != CHXA_PREPARED) ||
-        (!txn->commit_waits && !op_sleeps(txn->op) && !waiter->told))
-        return;
-    txn->give_way = true;
-    TAILQ_REMOVE(&txn->waiters, waiter, link);
-    TAILQ_INSERT_HEAD(&txn->waiters, waiter, link);
-    op_wake(txn->op);
 }
 
 /* Reading is allowed for every user. */
@@ -521,7 +394,7 @@ static void answer_waiters(struct txn *txn)
         next = TAILQ_NEXT(waiter, link);
         if (refuse_other_user(waiter) || refuse_at_once(waiter))
             continue;
-        overtake(waiter);
+        waiter_overtake(waiter);
         if (!in_line || (waiter->read_only && !waiter->forget))
             in_line = !answer_waiter(waiter) || in_line;
     }
@@ -555,8 +428,8 @@ static void resume_decided(struct txn *txn)
     if (txn->op || txn->newer || !txn_is_ours(txn) || txn->coord->stopping ||
         !txn->coord->recovered)
         return;
-    bool obeys = txn->obey && txn->record.state == CHXA_COMMITTED;
-    txn->obey = false;
+    bool obeys = txn->node->obey && txn->record.state == CHXA_COMMITTED;
+    txn->node->obey = false;
     if (txn->record.state == CHXA_COMMITTING || obeys)
         commit_start(txn, true);
     else if (txn->record.state == CHXA_PREPARED && txn->record.blocked && !is_wanted_aborted(txn))
@@ -569,7 +442,7 @@ static void resume_decided(struct txn *txn)
 static void txn_drop_if_idle(struct txn *txn)
 {
     if (txn->op || txn->convert || txn->promise || txn->loading || txn->writes_in_flight ||
-        txn->obey || !TAILQ_EMPTY(&txn->waiters))
+        txn->node->obey || !TAILQ_EMPTY(&txn->waiters))
         return;
     if (txn_is_open(txn) && txn_is_ours(txn))
         return;
@@ -580,7 +453,7 @@ static void txn_drop_if_idle(struct txn *txn)
         recover_again(coord);
 }
 
-static void pump_one(struct txn *txn)
+void requests_serve(struct txn *txn)
 {
     if (txn->load_error.code) {
         fail_waiters(txn);
@@ -603,154 +476,32 @@ static void pump_one(struct txn *txn)
     txn_drop_if_idle(txn);
 }
 
-static void pump_fired(uv_timer_t *timer)
+/* ---- the folders' states ---- */
+
+void requests_txn_new(struct txn *txn)
 {
-    struct coord *coord = timer->data;
-    if (coord->halted)
-        return;
-    TAILQ_HEAD(, txn) now;
-    TAILQ_INIT(&now);
-    TAILQ_CONCAT(&now, &coord->pumps, pump_link);
-    struct txn *txn;
-    while ((txn = TAILQ_FIRST(&now)) != NULL) {
-        TAILQ_REMOVE(&now, txn, pump_link);
-        txn->pumping = false;
-        pump_one(txn);
-    }
+    txn->node = mem_alloc(sizeof *txn->node);
+    repair_txn_new(txn);
+    commits_txn_new(txn);
+    write_txn_new(txn);
+    shards_txn_new(txn);
 }
 
-void txn_pump(struct txn *txn)
+void requests_txn_free(struct txn *txn)
 {
-    if (txn->pumping)
-        return;
-    struct coord *coord = txn->coord;
-    txn->pumping = true;
-    TAILQ_INSERT_TAIL(&coord->pumps, txn, pump_link);
-    if (!uv_is_active((uv_handle_t *)&coord->pump_timer))
-        uv_timer_start(&coord->pump_timer, pump_fired, 0, 0);
+    shards_txn_free(txn);
+    write_txn_free(txn);
+    commits_txn_free(txn);
+    repair_txn_free(txn);
+    free(txn->node);
 }
 
-#define OVERDUE_POLL_MS 10u
-
-/* wait_ms has passed. It only limits the wait for the operation. There is no true answer yet while
- * the record is being read (that has its own deadline), before the waiter was examined, or for a
- * rollback while a commit decision is being stored. */
-static void waiter_timed_out(uv_timer_t *timer)
+void requests_txn_reused(struct txn *txn)
 {
-    struct waiter *waiter = timer->data;
-    struct txn *txn = waiter->txn;
-    bool too_late = waiter->event == TXN_ROLLBACK && txn->deciding;
-    if (txn->loading || !txn->loaded || txn->pumping || too_late) {
-        uv_timer_start(timer, waiter_timed_out, OVERDUE_POLL_MS, 0);
-        return;
-    }
-    if (waiter->role != WAITER_OBEYS && promise_is_pending(waiter)) /* the root has that request */
-        return;
-    if (waiter->unpromised)
-        waiter_answer_error(waiter, CHXA_E_STORE_UNKNOWN,
-                            "the request is not done yet, and cannot be noted on the disk: send it "
-                            "again");
-    else if (txn->record.state != CHXA_UNKNOWN)
-        waiter_answer_record(waiter, false, true);
-    else
-        waiter_answer_error(waiter, CHXA_E_STORE_UNAVAILABLE,
-                            "the store did not answer within wait_ms");
-    txn_pump(txn);
+    shards_txn_reused(txn);
 }
 
-void txn_hurry(struct waiter *waiter)
+void requests_op_ended(struct txn *txn)
 {
-    uv_timer_start(&waiter->timer, waiter_timed_out, 0, 0);
-}
-
-static struct waiter *waiter_add(struct coord *coord, struct access_caller *caller, const char *xid,
-                                 enum txn_event event, coord_cb *done, void *arg)
-{
-    struct txn *txn = txn_ensure(coord, xid);
-    struct waiter *waiter = mem_alloc(sizeof *waiter);
-    waiter->txn = txn;
-    waiter->event = event;
-    waiter->caller = access_hold(caller);
-    waiter->done = done;
-    waiter->arg = arg;
-    uv_timer_init(coord->loop, &waiter->timer);
-    waiter->timer.data = waiter;
-    TAILQ_INSERT_TAIL(&txn->waiters, waiter, link);
-    txn_pump(txn);
-    return waiter;
-}
-
-void coord_begin(struct coord *coord, const char *xid, const struct coord_begin *params,
-                 coord_cb *done, void *arg)
-{
-    const struct access_caller *caller = params->caller;
-    struct waiter *waiter = waiter_add(coord, params->caller, xid, TXN_BEGIN, done, arg);
-    waiter->txn->touched_ms = clock_monotonic_ms(); /* coord_get does not reset the idle time */
-    waiter->begin = (struct chxa_record){
-        .user = mem_strdup(caller ? caller->signature : params->user),
-        .address = mem_strdup(caller && *caller->address ? caller->address : NULL),
-        .timeout_ms = params->timeout_ms,
-        .sink = mem_strdup(params->sink),
-        .sink_epoch = params->epoch,
-        .meta = mem_strdup(params->meta),
-        .batch = params->batch,
-        .checkpointed = params->checkpointed,
-        .quorum = params->quorum,
-        .token = mem_strdup(params->token),
-        .parent = mem_strdup(params->parent),
-        .parent_owner = mem_strdup(params->parent_owner),
-    };
-    /* A begin skips the read: if the xid exists, the create returns its record. */
-    struct txn *txn = waiter->txn;
-    if (!txn->loaded && !txn->loading && TAILQ_FIRST(&txn->waiters) == waiter)
-        txn->loaded = true;
-}
-
-struct waiter *txn_request(struct coord *coord, struct access_caller *caller, const char *xid,
-                           enum txn_event event, const char *reason, const char *meta,
-                           uint64_t wait_ms, coord_cb *done, void *arg)
-{
-    struct waiter *waiter = waiter_add(coord, caller, xid, event, done, arg);
-    waiter->given_reason = mem_strdup(reason);
-    waiter->meta = mem_strdup(meta);
-    waiter->txn->touched_ms = clock_monotonic_ms();
-    uv_timer_start(&waiter->timer, waiter_timed_out, wait_ms, 0);
-    return waiter;
-}
-
-void coord_finish(struct coord *coord, struct access_caller *caller, const char *xid,
-                  enum txn_event event, const char *reason, const char *meta, uint64_t wait_ms,
-                  coord_cb *done, void *arg)
-{
-    txn_request(coord, caller, xid, event, reason, meta, wait_ms, done, arg);
-}
-
-void coord_prepare(struct coord *coord, struct access_caller *caller, const char *xid,
-                   struct coord_stated stated, const char *meta, uint64_t wait_ms, coord_cb *done,
-                   void *arg)
-{
-    json_incref(stated.names);
-    txn_request(coord, caller, xid, TXN_PREPARE, NULL, meta, wait_ms, done, arg)->stated = stated;
-}
-
-void coord_resolve(struct coord *coord, struct access_caller *caller, const char *xid,
-                   enum coord_resolve action, const char *reason, uint64_t wait_ms, coord_cb *done,
-                   void *arg)
-{
-    struct waiter *waiter = waiter_add(coord, caller, xid, TXN_COMMIT, done, arg);
-    waiter->resolve = action;
-    waiter->given_reason = mem_strdup(reason);
-    uv_timer_start(&waiter->timer, waiter_timed_out, wait_ms, 0);
-}
-
-void coord_get(struct coord *coord, const char *xid, coord_cb *done, void *arg)
-{
-    waiter_add(coord, NULL, xid, TXN_BEGIN, done, arg)->read_only = true;
-}
-
-void coord_forget(struct coord *coord, struct access_caller *caller, const char *xid,
-                  coord_cb *done, void *arg)
-{
-    struct waiter *waiter = waiter_add(coord, caller, xid, TXN_BEGIN, done, arg);
-    waiter->read_only = waiter->forget = true;
+    commits_op_ended(txn);
 }

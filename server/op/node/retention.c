@@ -20,6 +20,8 @@
  * Time is measured by the store's age (store.h), which only grows while a node is running. So no
  * change to a wall clock can expire a record early.
  */
+#include "op/node/node.h"
+#include "op/node/node_state.h"
 #include "op/node/upgrade.h"
 #include "op/shards/branch.h"
 #include "op/txn/txn.h"
@@ -75,18 +77,18 @@ void retention_start(struct coord *coord)
     uint64_t now_ms = clock_monotonic_ms();
     uint64_t interval_ms = (first_pass ? config->sink_retention_ms : config->retention_ms) / 20;
     metrics_set(METRIC_store_upgraded, is_upgraded, NULL);
-    if (coord->retention == NULL && store_upgrade_due(coord->store))
+    if (coord->node->retention == NULL && store_upgrade_due(coord->store))
         upgrade_store_start(coord);
-    if (coord->retention || now_ms < coord->retention_due_ms)
+    if (coord->node->retention || now_ms < coord->node->retention_due_ms)
         return;
     if (interval_ms < INTERVAL_MIN_MS)
         interval_ms = INTERVAL_MIN_MS;
     if (interval_ms > INTERVAL_MAX_MS)
         interval_ms = INTERVAL_MAX_MS;
-    coord->retention_due_ms = now_ms + interval_ms;
+    coord->node->retention_due_ms = now_ms + interval_ms;
     struct retention *retention = mem_alloc(sizeof *retention);
     retention->first_pass = first_pass;
-    coord->retention = &retention->op;
+    coord->node->retention = &retention->op;
     op_start(&retention->op, &retention_kind, coord, NULL, NULL);
 }
 
@@ -364,7 +366,7 @@ static void retention_count(struct op *op)
 static void retention_finished(struct op *op, int code)
 {
     (void)code;
-    op->coord->retention = NULL;
+    op->coord->node->retention = NULL;
 }
 
 static void retention_release(struct op *op)

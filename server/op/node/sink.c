@@ -11,6 +11,7 @@
  * know all of the sink's prepared transactions (a rescaled job) also lists the ones to roll back,
  * and the rest stay. Another node's transactions get NOT_OWNER, with the owner's current URL.
  */
+#include "op/node/node.h"
 #include "op/txn/txn.h"
 
 #include "base/clock.h"

@@ -18,7 +18,7 @@ typedef void upgrade_node_cb(void *arg, int code, const struct error *error, boo
 void upgrade_node_start(struct coord *coord, upgrade_node_cb *done, void *arg);
 
 /* Converts and indexes all nodes' records, in the background, if store_upgrade_due. It runs in
- * place of retention: coord->retention must be free. */
+ * place of retention: coord->node->retention must be free. */
 void upgrade_store_start(struct coord *coord);
 
 #endif

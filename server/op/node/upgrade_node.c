@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "op/txn/saved.h"
 #include "op/txn/txn.h"
 #include "staging/part_files.h"
 #include "staging/staging_upgrade.h"

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "op/node/node_state.h"
 #include "op/txn/txn.h"
 
 #include <stdlib.h>
@@ -45,7 +46,7 @@ void upgrade_store_start(struct coord *coord)
 {
     struct upgrade_store *upgrade = mem_alloc(sizeof *upgrade);
     upgrade->era = store_upgrade_era(coord->store);
-    coord->retention = &upgrade->op;
+    coord->node->retention = &upgrade->op;
     log_info("converting the records of older releases", "%s", "");
     op_start(&upgrade->op, &upgrade_store_kind, coord, NULL, NULL);
 }
@@ -168,8 +169,8 @@ static void upgrade_store_end(struct op *op)
 static void upgrade_store_finished(struct op *op, int code)
 {
     (void)code;
-    op->coord->retention = NULL;
-    op->coord->retention_due_ms = 0; /* its interval depends on the stage */
+    op->coord->node->retention = NULL;
+    op->coord->node->retention_due_ms = 0; /* its interval depends on the stage */
 }
 
 static void upgrade_store_release(struct op *op)

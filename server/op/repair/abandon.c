@@ -15,6 +15,8 @@
  * more, so a decided root is `hazard` even if it has no parts of its own.
  */
 #include "op/txn/txn.h"
+#include "op/txn/txn_store.h"
+#include "op/txn/txn_writes.h"
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -102,17 +104,6 @@ static void abandon_read(struct op *op)
 }
 
 /* ---- record ---- */
-
-void record_discard_all(struct chxa_record *next, const struct chxa_record *record)
-{
-    size_t n = 0;
-    uint64_t *numbers = mem_array(chxa_record_totals(record).parts, sizeof *numbers);
-    for (size_t i = 0; i < record->n_writes; i++)
-        for (size_t j = 0; j < record->writes[i].n_parts; j++)
-            numbers[n++] = record->writes[i].parts[j].number;
-    chxa_record_set_discarded(next, record, numbers, n);
-    free(numbers);
-}
 
 static void was_recorded(void *arg, const struct store_result *result)
 {

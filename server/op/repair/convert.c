@@ -25,6 +25,9 @@
 #include "op/commit/commit_private.h"
 #include "op/commit/quorum.h"
 #include "op/repair/branch_convert.h"
+#include "op/repair/repair.h"
+#include "op/repair/repair_state.h"
+#include "op/txn/txn_writes.h"
 
 #include "base/log.h"
 #include "base/mem.h"
@@ -93,7 +96,7 @@ void convert_start(struct txn *txn, const char *reason, bool tries)
     struct convert *convert = mem_alloc(sizeof *convert);
     convert->other = mem_printf("%s" CHXA_TAIL_CONVERTED, txn_xid(txn));
     convert->reason = mem_strdup(reason);
-    convert->tries = txn->convert_tries = tries;
+    convert->tries = txn->repair->convert_tries = tries;
     txn->convert = &convert->op;
     op_start(&convert->op, &convert_kind, txn->coord, txn, NULL);
 }

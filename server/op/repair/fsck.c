@@ -14,7 +14,9 @@
 #include "base/mem.h"
 #include "base/record_branch.h"
 #include "ch/ch_ask.h"
+#include "op/repair/repair_state.h"
 #include "op/shards/peers.h"
+#include "op/txn/saved.h"
 #include "proto/advice.h"
 #include "proto/member.h"
 #include "proto/text.h"
@@ -634,14 +636,14 @@ static void list_open(struct fsck *fsck)
 static void fsck_load(struct op *op)
 {
     struct fsck *fsck = (struct fsck *)op;
-    if (op->coord->fsck && op->coord->fsck != op) {
+    if (op->coord->repair->fsck && op->coord->repair->fsck != op) {
         op_fail(op, CHXA_E_BUSY,
                 "an fsck is already running on this node: try again when it has ended");
         return;
     }
-    if (op->coord->fsck == NULL)
+    if (op->coord->repair->fsck == NULL)
         list_open(fsck);
-    op->coord->fsck = op;
+    op->coord->repair->fsck = op;
     if (fsck->next_xid < fsck->n_xids)
         store_get(op->coord->store, fsck->xids[fsck->next_xid], one_loaded, fsck);
     else
@@ -852,8 +854,8 @@ static void fsck_recheck(struct op *op)
 static void fsck_finished(struct op *op, int code)
 {
     struct fsck *fsck = (struct fsck *)op;
-    if (op->coord->fsck == op)
-        op->coord->fsck = NULL;
+    if (op->coord->repair->fsck == op)
+        op->coord->repair->fsck = NULL;
     struct coord_fsck_reply reply = {
         .code = code,
         .error = &op->error,

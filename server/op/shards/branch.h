@@ -27,6 +27,8 @@
 
 #include "base/record_branch.h"
 #include "op/txn/txn.h"
+#include "op/txn/txn_store.h"
+#include "op/txn/waiters.h"
 
 #define BRANCH_LOOK_MS 2000u /* between a branch's own looks at its root */
 #define BRANCH_GRACE_MS                                                                            \

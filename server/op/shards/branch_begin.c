@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "op/shards/peers.h"
+#include "op/shards/shards_state.h"
 #include "proto/member.h"
 
 #include <stdlib.h>
@@ -118,8 +119,8 @@ static void begun(void *arg, const struct peer_answer *answer)
     enum chxa_state state = chxa_state_from_name(member_text(answer->body, "state"));
     branch_count_request("begin", answer->code);
     if (answer->code == 0) {
-        txn->begun = txn->begun ? txn->begun : json_object();
-        json_object_set_new(txn->begun, beginning->node, json_string(beginning->xid));
+        txn->shards->begun = txn->shards->begun ? txn->shards->begun : json_object();
+        json_object_set_new(txn->shards->begun, beginning->node, json_string(beginning->xid));
     } else if (state == CHXA_ABORTING || state == CHXA_ABORTED) {
         error_set(&beginning->error, CHXA_E_ROLLBACK_ONLY,
                   "node %s has rolled back its branch %s: roll back and write the rows again",
@@ -159,7 +160,7 @@ static void send_begin(struct beginning *beginning)
 bool branch_begin(struct txn *txn, const char *node, branch_begun_cb *done, void *arg)
 {
     if (strcmp(node, txn->record.owner) == 0 || strcmp(node, root_owner(&txn->record)) == 0 ||
-        json_object_get(txn->begun, node))
+        json_object_get(txn->shards->begun, node))
         return true;
     struct beginning *beginning = mem_alloc(sizeof *beginning);
     beginning->txn = txn;

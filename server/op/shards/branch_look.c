@@ -7,6 +7,8 @@
  * the next look comes to the same verdict, because a root never returns to an earlier state.
  */
 #include "op/shards/branch_prepare.h"
+#include "op/shards/shards_state.h"
+#include "op/txn/saved.h"
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -55,9 +57,9 @@ void branch_sweep(struct txn *txn, uint64_t now_ms)
 {
     const struct chxa_record *record = &txn->record;
     bool undecided = record->state == CHXA_INITIALIZED || record->state == CHXA_PREPARED;
-    if (!(undecided || (record->blocked && !record->discarding)) || now_ms < txn->look_ms)
+    if (!(undecided || (record->blocked && !record->discarding)) || now_ms < txn->shards->look_ms)
         return;
-    txn->look_ms = now_ms + BRANCH_LOOK_MS;
+    txn->shards->look_ms = now_ms + BRANCH_LOOK_MS;
     coord_look(txn->coord, record->xid, 0, ignored, NULL);
 }
 
@@ -65,7 +67,7 @@ void branches_tell(const struct txn *txn)
 {
     json_t *branches = chxa_branches_elsewhere(&txn->record), *xid;
     const char *node;
-    json_object_foreach (txn->begun, node, xid)
+    json_object_foreach (txn->shards->begun, node, xid)
         if (!chxa_branches_list(&txn->record, json_string_value(xid)))
             json_array_append_new(branches, json_pack("{s:O,s:s}", "xid", xid, "node", node));
     struct branch_round *round = branch_round_new(txn->coord, branches);
@@ -156,9 +158,10 @@ static void obey(struct look *look, struct txn *txn, enum verdict verdict)
 {
     const struct chxa_record *root = &look->root;
     bool commits = verdict == VERDICT_COMMIT;
-    txn->orphaned = verdict == VERDICT_ORPHAN;
-    char *reason = txn->orphaned ? mem_printf("the store has no root %s any more", look->parent)
-                   : commits     ? mem_printf("its root %s is committed", look->parent)
+    txn->shards->orphaned = verdict == VERDICT_ORPHAN;
+    char *reason = txn->shards->orphaned
+                       ? mem_printf("the store has no root %s any more", look->parent)
+                   : commits ? mem_printf("its root %s is committed", look->parent)
                    : root->state == CHXA_ABORTING || root->state == CHXA_ABORTED
                        ? mem_printf("its root %s was rolled back", look->parent)
                        : mem_printf("its root %s needs none of its rows", look->parent);

@@ -6,6 +6,7 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
+#include "op/shards/shards_state.h"
 #include "op/txn/stated.h"
 #include "proto/member.h"
 #include "staging/part_files.h"
@@ -83,14 +84,14 @@ int shares_choose(struct txn *txn, struct error *error)
                          record->xid);
     if (record->parent == NULL) {
         char *text = shares_text(record, record->owner);
-        json_decref(txn->keep);
-        txn->keep = shares_parse(text);
+        json_decref(txn->shards->keep);
+        txn->shards->keep = shares_parse(text);
         free(text);
     }
-    if (check_missing(record, txn->keep, error))
+    if (check_missing(record, txn->shards->keep, error))
         return error->code;
     for (size_t i = 0; i < record->n_writes; i++)
-        if (is_to_drop(record, txn->keep, &record->writes[i]))
+        if (is_to_drop(record, txn->shards->keep, &record->writes[i]))
             record->writes[i].dropped = true;
     return 0;
 }

@@ -22,7 +22,7 @@ bool shares_matter(const struct txn *txn);
 /* Turns write ids that are separated by spaces into a set: an object with them as its keys. */
 json_t *shares_parse(const char *keep);
 /* Marks what does not count as dropped: the writes that are not in txn->named, if there is one, and
- * the shares that are not in txn->keep. A root gets that from its writes; a branch got it with the
+ * the shares that are not in txn->shards->keep. A root gets that from its writes; a branch got it with the
  * request. PARTS_LOST: one of these shares is missing. */
 int shares_choose(struct txn *txn, struct error *error);
 /* Removes the parts of the dropped entries, durably. Worker thread. */

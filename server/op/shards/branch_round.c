@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "op/shards/peers.h"
+#include "op/shards/shards_state.h"
 #include "proto/member.h"
 
 #include <assert.h>
@@ -45,7 +46,7 @@ struct branch_round *branch_round_new(struct coord *coord, json_t *branches)
     round->started_ms = clock_monotonic_ms();
     round->replies = mem_array(n, sizeof *round->replies);
     round->n_replies = n;
-    TAILQ_INSERT_TAIL(&coord->rounds, round, link);
+    TAILQ_INSERT_TAIL(&coord->shards->rounds, round, link);
     for (size_t i = 0; i < n; i++) {
         const json_t *branch = json_array_get(branches, i);
         round->replies[i] = (struct branch_reply){.round = round,
@@ -77,7 +78,7 @@ void branch_round_free(struct branch_round *round)
 {
     if (round == NULL)
         return;
-    TAILQ_REMOVE(&round->coord->rounds, round, link);
+    TAILQ_REMOVE(&round->coord->shards->rounds, round, link);
     round->freed = true;
     if (round->n_running == 0)
         destroy(round);
@@ -245,23 +246,24 @@ void branch_count_request(const char *action, int code)
     metrics_count(METRIC_branch_requests_total, 1, action, code ? chxa_error_name(code) : "ok");
 }
 
-/* coord->awaited remembers the nodes, so that their series return to 0. */
+/* coord->shards->awaited remembers the nodes, so that their series return to 0. */
 static void count_awaited(struct coord *coord)
 {
     const struct branch_round *round;
     const char *node;
     json_t *count;
-    coord->awaited = coord->awaited ? coord->awaited : json_object();
-    json_object_foreach (coord->awaited, node, count)
+    coord->shards->awaited = coord->shards->awaited ? coord->shards->awaited : json_object();
+    json_object_foreach (coord->shards->awaited, node, count)
         json_integer_set(count, 0);
-    TAILQ_FOREACH (round, &coord->rounds, link)
+    TAILQ_FOREACH (round, &coord->shards->rounds, link)
         for (size_t i = 0; is_slow(round) && i < round->n_replies; i++) {
             const struct branch_reply *reply = &round->replies[i];
             bool waits = reply->running || reply->pending || reply->error.code || reply->blocked;
-            json_int_t n = member_number(coord->awaited, reply->node) + (waits && !reply->settled);
-            json_object_set_new(coord->awaited, reply->node, json_integer(n));
+            json_int_t n =
+                member_number(coord->shards->awaited, reply->node) + (waits && !reply->settled);
+            json_object_set_new(coord->shards->awaited, reply->node, json_integer(n));
         }
-    json_object_foreach (coord->awaited, node, count)
+    json_object_foreach (coord->shards->awaited, node, count)
         metrics_set(METRIC_roots_waiting, (double)json_integer_value(count), node);
 }
 

@@ -13,6 +13,7 @@
 #include "op/shards/share_access.h"
 #include "op/shards/share_member.h"
 #include "op/shards/turn.h"
+#include "op/txn/upward.h"
 #include "proto/member.h"
 #include "scratch/outbox.h"
 

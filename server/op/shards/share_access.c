@@ -8,6 +8,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "op/shards/peers.h"
+#include "op/shards/shards_state.h"
 #include "scratch/outbox.h"
 #include "sql/insert_head.h"
 
@@ -43,14 +44,14 @@ bool share_access_applies(const struct access_caller *caller)
 static void make_key(struct coord *coord, const struct access_caller *caller, const char *node,
                      const char *insert, char ret_key[HASH_HEX_BYTES + 1])
 {
-    if (coord->grants == NULL) {
-        coord->grants = mem_alloc(sizeof *coord->grants);
-        size_t bytes = sizeof coord->grants->secret;
-        if (getrandom(coord->grants->secret, bytes, 0) != (ssize_t)bytes)
+    if (coord->shards->grants == NULL) {
+        coord->shards->grants = mem_alloc(sizeof *coord->shards->grants);
+        size_t bytes = sizeof coord->shards->grants->secret;
+        if (getrandom(coord->shards->grants->secret, bytes, 0) != (ssize_t)bytes)
             abort();
     }
     struct hash *hash = hash_new();
-    hash_update(hash, coord->grants->secret, sizeof coord->grants->secret);
+    hash_update(hash, coord->shards->grants->secret, sizeof coord->shards->grants->secret);
     hash_text(hash, caller->user);
     hash_text(hash, caller->password);
     hash_text(hash, caller->address);
@@ -65,7 +66,7 @@ static struct grant *place_of(struct coord *coord, const char *key)
 {
     char digits[8] = {0};
     memcpy(digits, key, sizeof digits - 1);
-    return &coord->grants->grants[strtoul(digits, NULL, 16) % GRANTS_MAX];
+    return &coord->shards->grants->grants[strtoul(digits, NULL, 16) % GRANTS_MAX];
 }
 
 static void member_answered(void *arg, const struct peer_answer *answer)

@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "op/shards/peers.h"
+#include "op/shards/shards_state.h"
 #include "proto/member.h"
 
 #include <stdlib.h>
@@ -19,22 +20,22 @@ static char *shard_key(const char *cluster, int64_t shard)
 /* After a restart, the shares in the journal say who the members are. */
 static json_t *members_of(struct txn *txn)
 {
-    if (txn->members)
-        return txn->members;
-    txn->members = mem_made(json_object());
+    if (txn->shards->members)
+        return txn->shards->members;
+    txn->shards->members = mem_made(json_object());
     for (size_t i = 0; i < txn->record.n_writes; i++) {
         const char *text = txn->record.writes[i].shares;
         json_t *shares = text ? json_loads(text, 0, NULL) : NULL;
         for (size_t j = 0; j < json_array_size(shares); j++) {
             const json_t *share = json_array_get(shares, j);
             char *key = shard_key(member_text(share, "cluster"), member_number(share, "shard"));
-            if (json_object_get(txn->members, key) == NULL)
-                json_object_set(txn->members, key, json_object_get(share, "node"));
+            if (json_object_get(txn->shards->members, key) == NULL)
+                json_object_set(txn->shards->members, key, json_object_get(share, "node"));
             free(key);
         }
         json_decref(shares);
     }
-    return txn->members;
+    return txn->shards->members;
 }
 
 static bool is_replica(struct peers *peers, const struct cluster_shard *shard, const char *node)

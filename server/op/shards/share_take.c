@@ -6,8 +6,8 @@
 
 #include "base/mem.h"
 #include "base/record_branch.h"
+#include "op/txn/known.h"
 #include "op/txn/write_limits.h"
-#include "op/write/batch.h"
 #include "scratch/outbox.h"
 
 #include <string.h>

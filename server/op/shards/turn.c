@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "op/shards/shards_state.h"
 
 #include <assert.h>
 
@@ -27,15 +28,15 @@ static size_t turns_max(const struct config *config, enum turn_kind kind, unsign
 static struct turn_line *line_of(struct coord *coord, enum turn_kind kind, unsigned hop)
 {
     assert(hop < LINES_PER_KIND);
-    if (coord->turns == NULL) {
-        coord->turns = mem_array(TURN_KINDS * LINES_PER_KIND, sizeof *coord->turns);
+    if (coord->shards->turns == NULL) {
+        coord->shards->turns = mem_array(TURN_KINDS * LINES_PER_KIND, sizeof *coord->shards->turns);
         for (unsigned i = 0; i < TURN_KINDS * LINES_PER_KIND; i++) {
-            coord->turns[i].free =
+            coord->shards->turns[i].free =
                 turns_max(coord->config, (enum turn_kind)(i / LINES_PER_KIND), i % LINES_PER_KIND);
-            TAILQ_INIT(&coord->turns[i].waiting);
+            TAILQ_INIT(&coord->shards->turns[i].waiting);
         }
     }
-    return &coord->turns[kind * LINES_PER_KIND + hop];
+    return &coord->shards->turns[kind * LINES_PER_KIND + hop];
 }
 
 bool turn_take(struct turn *turn, struct op *op, enum turn_kind kind, unsigned hop)

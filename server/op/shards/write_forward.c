@@ -7,10 +7,10 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "op/shards/peers.h"
+#include "op/shards/shards_state.h"
 #include "op/shards/share_access.h"
 #include "op/shards/share_member.h"
 #include "op/txn/write_limits.h"
-#include "op/write/batch_rules.h"
 #include "proto/member.h"
 #include "scratch/outbox.h"
 
@@ -138,7 +138,7 @@ static char *joining_key(const struct forward *forward)
 static bool members_join(const struct forward *forward)
 {
     char *key = joining_key(forward);
-    int64_t until_ms = member_number(forward->origin.txn->coord->joining, key);
+    int64_t until_ms = member_number(forward->origin.txn->coord->shards->joining, key);
     free(key);
     return (int64_t)clock_monotonic_ms() < until_ms;
 }
@@ -149,14 +149,15 @@ static void note_joining(const struct forward *forward)
     struct coord *coord = forward->origin.txn->coord;
     int64_t now_ms = (int64_t)clock_monotonic_ms(), until_ms = now_ms + JOINING_MS;
     char *key = joining_key(forward);
-    if (coord->joining == NULL)
-        coord->joining = mem_made(json_object());
-    if (json_object_size(coord->joining) >= JOINING_MAX)
-        json_object_clear(coord->joining);
+    if (coord->shards->joining == NULL)
+        coord->shards->joining = mem_made(json_object());
+    if (json_object_size(coord->shards->joining) >= JOINING_MAX)
+        json_object_clear(coord->shards->joining);
     if (forward->apart)
-        json_object_set_new(coord->joining, key, json_integer(-until_ms));
-    else if (-member_number(coord->joining, key) < now_ms)
-        json_object_set_new(coord->joining, key, json_integer(forward->error.code ? 0 : until_ms));
+        json_object_set_new(coord->shards->joining, key, json_integer(-until_ms));
+    else if (-member_number(coord->shards->joining, key) < now_ms)
+        json_object_set_new(coord->shards->joining, key,
+                            json_integer(forward->error.code ? 0 : until_ms));
     free(key);
 }
 

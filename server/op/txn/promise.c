@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "op/txn/txn_writes.h"
 #include "staging/staging_request.h"
 
 #include <stdlib.h>

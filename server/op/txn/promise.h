@@ -11,6 +11,7 @@
 #define CHXA_OP_PROMISE_H
 
 #include "op/txn/txn.h"
+#include "op/txn/waiters.h"
 
 /* Call it before a 202. If the disk does not agree with that answer yet, it sees to that and
  * returns true: ask again when the waiter's timer fires. It fires as soon as the disk is done, and

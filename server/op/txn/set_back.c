@@ -6,6 +6,9 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "op/txn/saved.h"
+#include "op/txn/txn_writes.h"
+#include "op/txn/upward.h"
 #include "proto/text.h"
 
 #include <stdlib.h>

@@ -22,6 +22,8 @@
 #define CHXA_OP_SET_BACK_H
 
 #include "op/txn/txn.h"
+#include "op/txn/txn_store.h"
+#include "op/txn/waiters.h"
 #include "proto/advice.h"
 
 /* Call it before `record` replaces the one in memory. Notices a state that has gone back. */

@@ -15,6 +15,7 @@
 #define CHXA_OP_STATED_H
 
 #include "op/txn/txn.h"
+#include "op/txn/waiters.h"
 
 /* For a prepare or commit that has not started. PARTS_LOST if the transaction does not have what
  * the request states, INVALID_REQUEST if it cannot have names. Changes nothing. */

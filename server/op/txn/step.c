@@ -245,3 +245,18 @@ uint64_t op_backoff_ms(unsigned tries, uint64_t first_ms, uint64_t max_ms)
     uint64_t quarter = delay / 4;
     return delay - quarter + (uint64_t)random() % (2 * quarter + 1);
 }
+
+void op_next_or_end(struct op *op, int code, struct error *error)
+{
+    if (code) {
+        error_move(&op->error, error);
+        op_end(op, code);
+    } else {
+        op_next(op);
+    }
+}
+
+void op_worked(struct op *op)
+{
+    op_next_or_end(op, op->work_code, &op->work_error);
+}

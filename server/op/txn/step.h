@@ -95,6 +95,8 @@ void op_end(struct op *op, int code);
 /* Sets op->error and ends with it. */
 void op_fail(struct op *op, int code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* Calls op_next if code is 0. Otherwise takes over the error and ends the operation. */
+void op_next_or_end(struct op *op, int code, struct error *error);
 
 /* Fault point: the step's effect is under way. */
 void op_sent(struct op *op);
@@ -109,6 +111,8 @@ void op_wake(struct op *op);
  * fields.
  */
 void op_blocking(struct op *op, void (*work)(struct op *op), void (*worked)(struct op *op));
+/* op_next_or_end with the result of op_blocking's `work`. */
+void op_worked(struct op *op);
 
 /* Delay before try number `tries` + 1: doubling from first_ms up to max_ms, with ±25 % jitter. */
 uint64_t op_backoff_ms(unsigned tries, uint64_t first_ms, uint64_t max_ms);

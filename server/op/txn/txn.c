@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of transactions in memory, with each one's record and reason. Requests are handled in
- * requests.c.
+ * The table of transactions in memory, with each one's record and reason.
  */
 #include "op/txn/txn.h"
-#include "op/commit/quorum.h"
+#include "op/txn/known.h"
 #include "op/txn/promise.h"
 #include "op/txn/set_back.h"
-#include "op/write/batch.h"
+#include "op/txn/upward.h"
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -53,8 +52,7 @@ struct txn *txn_ensure(struct coord *coord, const char *xid)
     txn->touched_ms = clock_monotonic_ms();
     TAILQ_INIT(&txn->waiters);
     TAILQ_INIT(&txn->targets);
-    TAILQ_INIT(&txn->writes);
-    TAILQ_INIT(&txn->batches);
+    requests_txn_new(txn);
     mem_made(tsearch(txn, &coord->by_xid, by_xid));
     TAILQ_INSERT_TAIL(&coord->txns, txn, link);
     coord->n_txns++;
@@ -78,23 +76,18 @@ void txn_free(struct txn *txn)
         free(target->quorum_key);
         free(target);
     }
-    batch_clear(txn);
-    json_decref(txn->members);
+    requests_txn_free(txn);
+    known_clear(txn);
     error_clear(&txn->load_error);
     chxa_record_clear(&txn->record);
     free(txn->home);
-    free(txn->lost);
     free(txn->noted);
     free(txn->newer);
     free(txn->request);
     free(txn->encoded);
     free(txn->note);
     free(txn->new_meta);
-    free(txn->waiver);
-    json_decref(txn->begun);
-    json_decref(txn->keep);
     json_decref(txn->named);
-    quorum_wait_free(txn->quorum_wait);
     free(txn->given_reason);
     access_release(txn->ender);
     free(txn);
@@ -122,6 +115,17 @@ bool txn_is_open(const struct txn *txn)
 {
     enum chxa_state_kind kind = chxa_state_kind(txn->record.state);
     return kind == CHXA_KIND_ACTIVE || kind == CHXA_KIND_IN_DOUBT;
+}
+
+bool prepare_runs(const struct txn *txn)
+{
+    return txn->drain != NULL;
+}
+
+bool prepare_drains(const struct txn *txn)
+{
+    return prepare_runs(txn) && txn->op->kind->steps[txn->op->at].run == txn->drain &&
+           txn->writes_in_flight > 0;
 }
 
 void txn_set_state(struct txn *txn, enum chxa_state state)
@@ -167,8 +171,8 @@ void txn_take_record(struct txn *txn, struct chxa_record *record)
     }
     if (txn->record.created_ms != record->created_ms) { /* the xid was reused */
         txn->expires_ms = 0;
-        txn->fenced = txn->orphaned = false;
-        json_object_clear(txn->begun);
+        txn->fenced = false;
+        requests_txn_reused(txn);
         mem_replace(&txn->noted, NULL);
     }
     /* The tree is ordered by the xid string's content, so the string may be replaced while it is in
@@ -330,15 +334,13 @@ void txn_op_finished(struct txn *txn, struct op *op, enum txn_event event, int c
     mem_replace(&txn->note, code && txn->promised ? error_message(&op->error) : NULL);
     mem_replace(&txn->new_meta, NULL);
     mem_replace(&txn->given_reason, NULL);
-    mem_replace(&txn->waiver, NULL);
     txn->new_quorum = 0;
-    quorum_wait_free(txn->quorum_wait);
-    txn->quorum_wait = NULL;
+    requests_op_ended(txn);
     txn->record.tries = 0;
     txn->record.next_try_ms = 0;
     txn_set_ender(txn, NULL);
     txn->discard_asked = txn->promised = false;
-    txn->commit_waits = txn->give_way = txn->decide_anyway = false;
+    txn->commit_waits = txn->give_way = false;
     if (event == TXN_BEGIN && chxa_error_retryable(code))
         txn->coord->unsure_begins = true;
     if (code && event == TXN_COMMIT && !txn->coord->stopping)

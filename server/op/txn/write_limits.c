@@ -4,7 +4,7 @@
  */
 #include "op/txn/write_limits.h"
 
-#include "op/write/batch.h"
+#include "op/txn/txn_writes.h"
 
 #include <jansson.h>
 #include <string.h>
@@ -102,10 +102,9 @@ int write_limits_check(const struct txn *txn, struct txn_target *target,
     return 0;
 }
 
-bool write_limits_are_near(const struct txn *txn, const struct txn_target *target)
+bool write_limits_are_near(const struct txn *txn, const struct txn_target *target, size_t open)
 {
     const struct config *config = txn->coord->config;
-    size_t open = batch_count(txn);
     return target->fullest + open >= config->parts_per_partition_max ||
            txn->n_parts + open >= config->parts_per_transaction_max;
 }

@@ -9,6 +9,8 @@
 #include "op/txn/txn.h"
 #include "staging/part_files.h"
 
+#define BATCH_PARTITIONS_SETTING "max_partitions_per_insert_block"
+
 /* Checks the parts that one INSERT has left in a scratch table, before they are staged. 0 or
  * TOO_MANY_PARTS. Any thread. */
 int write_limits_of_insert(const struct config *config, const struct part_list *parts,
@@ -26,8 +28,8 @@ int write_limits_check(const struct txn *txn, struct txn_target *target,
                        const struct write_pending *pending, struct error *error);
 
 /* True if another batch might pass a limit. The write must then run by itself, because a batched
- * write is answered before its parts are known. */
-bool write_limits_are_near(const struct txn *txn, const struct txn_target *target);
+ * write is answered before its parts are known. open: the batches whose rows are not staged yet. */
+bool write_limits_are_near(const struct txn *txn, const struct txn_target *target, size_t open);
 
 /* A member tells how many more parts of the target fit, and the sender of the share notes that for
  * its own target, the Distributed table. */

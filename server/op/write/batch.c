@@ -8,17 +8,18 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
-#include "base/record_branch.h"
+#include "op/txn/known.h"
+#include "op/write/write_private.h"
+#include "op/write/write_state.h"
 
 #include <assert.h>
 #include <jansson.h>
-#include <search.h>
 #include <stdlib.h>
 #include <string.h>
 
 struct batch {
-    TAILQ_ENTRY(batch) link;   /* in txn->batches */
-    TAILQ_ENTRY(batch) by_use; /* in coord->batches (LRU order) until it ends */
+    TAILQ_ENTRY(batch) link;   /* in txn->write->batches */
+    TAILQ_ENTRY(batch) by_use; /* in coord->writes->batches (LRU order) until it ends */
     struct txn *txn;
     uint64_t number; /* in the transaction, from 1 */
     char *query, *client_database;
@@ -37,60 +38,6 @@ struct batch {
     TAILQ_HEAD(batch_items, batch_item) queue;
 };
 
-/* ---- lost writes ---- */
-
-int batch_check(const struct txn *txn, struct error *error)
-{
-    if (txn->newer)
-        return error_set(error, CHXA_E_INVALID_RECORD, "%s", txn->newer);
-    if (txn->lost)
-        return error_set(error, CHXA_E_ROLLBACK_ONLY, "%s", txn->lost);
-    if (txn->unread)
-        return error_set(error, CHXA_E_NOT_READY, "the journal of transaction %s is being read",
-                         txn_xid(txn));
-    if (!txn->record.batch)
-        return 0;
-    if (txn->begun_ms != txn->record.created_ms)
-        return error_set(error, CHXA_E_ROLLBACK_ONLY,
-                         "the node restarted after transaction %s began, so rows of batched writes "
-                         "may be lost: roll back and write the rows again",
-                         txn_xid(txn));
-    return 0;
-}
-
-/* ---- known writes ---- */
-
-static int by_write_id(const void *a, const void *b)
-{
-    return strcmp(((const struct batch_known *)a)->write_id,
-                  ((const struct batch_known *)b)->write_id);
-}
-
-const struct batch_known *batch_find(const struct txn *txn, const char *write_id)
-{
-    struct batch_known probe = {.write_id = (char *)(uintptr_t)write_id};
-    void *node = tfind(&probe, &txn->known, by_write_id);
-    return node ? *(struct batch_known **)node : NULL;
-}
-
-void batch_remember(struct txn *txn, const struct batch_known *known)
-{
-    if (batch_find(txn, known->write_id))
-        return;
-    struct batch_known *copy = mem_alloc(sizeof *copy);
-    *copy = *known;
-    copy->write_id = mem_strdup(known->write_id);
-    mem_made(tsearch(copy, &txn->known, by_write_id));
-    txn->n_known += !chxa_is_share(&txn->record, known->write_id);
-}
-
-static void known_free(void *item)
-{
-    struct batch_known *known = item;
-    free(known->write_id);
-    free(known);
-}
-
 /* ---- one batch ---- */
 
 static void close_to_more(struct batch *batch)
@@ -99,14 +46,14 @@ static void close_to_more(struct batch *batch)
     if (batch->ending)
         return;
     batch->ending = true;
-    TAILQ_REMOVE(&coord->batches, batch, by_use);
-    coord->n_batches--;
+    TAILQ_REMOVE(&coord->writes->batches, batch, by_use);
+    coord->writes->n_batches--;
 }
 
 static void batch_free(struct batch *batch)
 {
     close_to_more(batch);
-    TAILQ_REMOVE(&batch->txn->batches, batch, link);
+    TAILQ_REMOVE(&batch->txn->write->batches, batch, link);
     ch_params_free(batch->settings, batch->n_settings);
     free(batch->query);
     free(batch->client_database);
@@ -238,7 +185,7 @@ static void check_partitions(struct batch *batch, const char *write_id)
 /* Starts the INSERT of a waiting batch, unless it must follow an earlier one. */
 static void start_if_first(struct batch *batch)
 {
-    const struct batch *earlier = TAILQ_FIRST(&batch->txn->batches);
+    const struct batch *earlier = TAILQ_FIRST(&batch->txn->write->batches);
     while (earlier != batch && !batch_rules_meet(earlier->graph, batch->graph))
         earlier = TAILQ_NEXT(earlier, link);
     if (earlier == batch)
@@ -256,7 +203,7 @@ static void insert_done(void *arg, const struct coord_reply *reply)
         check_partitions(batch, reply->write->write_id);
     assert(TAILQ_EMPTY(&batch->queue));
     batch_free(batch);
-    TAILQ_FOREACH (next, &txn->batches, link)
+    TAILQ_FOREACH (next, &txn->write->batches, link)
         if (next->insert == NULL)
             start_if_first(next);
 }
@@ -295,7 +242,7 @@ void batch_sweep(struct coord *coord)
 {
     uint64_t now_ms = clock_monotonic_ms();
     struct batch *batch, *next;
-    for (batch = TAILQ_FIRST(&coord->batches); batch; batch = next) {
+    for (batch = TAILQ_FIRST(&coord->writes->batches); batch; batch = next) {
         next = TAILQ_NEXT(batch, by_use);
         if (now_ms - batch->used_ms >= coord->config->batch_idle_ms ||
             now_ms - batch->opened_ms >= coord->config->batch_age_ms)
@@ -319,7 +266,7 @@ static struct batch *batch_new(struct txn *txn, const struct coord_write_params 
     struct coord *coord = txn->coord;
     struct batch *batch = mem_alloc(sizeof *batch);
     batch->txn = txn;
-    batch->number = ++txn->last_batch;
+    batch->number = ++txn->write->last_batch;
     batch->query = mem_strdup(params->query);
     batch->client_database = mem_strdup(params->database);
     batch->skip_views = params->skip_views;
@@ -330,11 +277,12 @@ static struct batch *batch_new(struct txn *txn, const struct coord_write_params 
     batch->partitions_max = item->partitions_max;
     batch->opened_ms = clock_monotonic_ms();
     TAILQ_INIT(&batch->queue);
-    if (coord->n_batches >= batches_max(coord->config) && !TAILQ_EMPTY(&coord->batches))
-        end_batch(TAILQ_FIRST(&coord->batches));
-    TAILQ_INSERT_TAIL(&txn->batches, batch, link);
-    TAILQ_INSERT_TAIL(&coord->batches, batch, by_use);
-    coord->n_batches++;
+    if (coord->writes->n_batches >= batches_max(coord->config) &&
+        !TAILQ_EMPTY(&coord->writes->batches))
+        end_batch(TAILQ_FIRST(&coord->writes->batches));
+    TAILQ_INSERT_TAIL(&txn->write->batches, batch, link);
+    TAILQ_INSERT_TAIL(&coord->writes->batches, batch, by_use);
+    coord->writes->n_batches++;
     return batch;
 }
 
@@ -342,7 +290,7 @@ void batch_put(struct txn *txn, const struct coord_write_params *params, struct 
 {
     /* A batch is open only until a later write meets it. So joining one overtakes no write. */
     struct batch *batch;
-    TAILQ_FOREACH (batch, &txn->batches, link)
+    TAILQ_FOREACH (batch, &txn->write->batches, link)
         if (suits(batch, params, item))
             break;
     if (batch == NULL) {
@@ -353,8 +301,8 @@ void batch_put(struct txn *txn, const struct coord_write_params *params, struct 
     TAILQ_INSERT_TAIL(&batch->queue, item, link);
     struct coord *coord = batch->txn->coord;
     batch->used_ms = clock_monotonic_ms();
-    TAILQ_REMOVE(&coord->batches, batch, by_use);
-    TAILQ_INSERT_TAIL(&coord->batches, batch, by_use);
+    TAILQ_REMOVE(&coord->writes->batches, batch, by_use);
+    TAILQ_INSERT_TAIL(&coord->writes->batches, batch, by_use);
     if (prepare_runs(txn))
         end_batch(batch);
     else if (batch->insert)
@@ -364,17 +312,17 @@ void batch_put(struct txn *txn, const struct coord_write_params *params, struct 
 void batch_end(struct txn *txn)
 {
     struct batch *batch;
-    TAILQ_FOREACH (batch, &txn->batches, link)
+    TAILQ_FOREACH (batch, &txn->write->batches, link)
         end_batch(batch);
 }
 
 bool batch_end_before(struct txn *txn, const struct view_graph *graph, uint64_t *behind)
 {
     if (*behind == 0)
-        *behind = txn->last_batch;
+        *behind = txn->write->last_batch;
     struct batch *batch;
     bool any = false;
-    TAILQ_FOREACH (batch, &txn->batches, link)
+    TAILQ_FOREACH (batch, &txn->write->batches, link)
         if (batch->number <= *behind && batch_rules_meet(batch->graph, graph)) {
             end_batch(batch);
             any = true;
@@ -386,9 +334,14 @@ size_t batch_count(const struct txn *txn)
 {
     const struct batch *batch;
     size_t n = 0;
-    TAILQ_FOREACH (batch, &txn->batches, link)
+    TAILQ_FOREACH (batch, &txn->write->batches, link)
         n++;
     return n;
+}
+
+size_t batch_count_open(const struct coord *coord)
+{
+    return coord->writes->n_batches;
 }
 
 /* ---- lifecycle ---- */
@@ -396,25 +349,20 @@ size_t batch_count(const struct txn *txn)
 void batch_end_all(struct coord *coord)
 {
     struct batch *batch;
-    while ((batch = TAILQ_FIRST(&coord->batches)) != NULL)
+    while ((batch = TAILQ_FIRST(&coord->writes->batches)) != NULL)
         end_batch(batch);
 }
 
 void batch_begin(struct txn *txn)
 {
-    assert(TAILQ_EMPTY(&txn->batches));
-    batch_clear(txn);
+    assert(TAILQ_EMPTY(&txn->write->batches));
+    known_clear(txn);
     txn->begun_ms = txn->record.created_ms;
 }
 
 void batch_clear(struct txn *txn)
 {
     struct batch *batch;
-    while ((batch = TAILQ_FIRST(&txn->batches)) != NULL)
+    while ((batch = TAILQ_FIRST(&txn->write->batches)) != NULL)
         batch_free(batch);
-    tdestroy(txn->known, known_free);
-    txn->known = NULL;
-    txn->n_known = txn->n_batch_inserts = 0;
-    free(txn->lost);
-    txn->lost = NULL;
 }

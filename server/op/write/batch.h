@@ -40,10 +40,6 @@ struct batch_item {
     void (*taken)(struct batch_item *item, int code, const struct error *error);
 };
 
-/* Returns 0, ROLLBACK_ONLY if acknowledged writes (batched or not) may be lost, or NOT_READY until
- * recovery has read the journal. */
-int batch_check(const struct txn *txn, struct error *error);
-
 /* Queues a body. Writes share an INSERT if they have the same header and definitions, and their
  * params the same query, database, settings and skip_views. */
 void batch_put(struct txn *txn, const struct coord_write_params *params, struct batch_item *item);
@@ -55,27 +51,17 @@ void batch_end(struct txn *txn);
  */
 bool batch_end_before(struct txn *txn, const struct view_graph *graph, uint64_t *behind);
 
-/* An acknowledged write of an Initialized transaction, batched or recorded, indexed to detect
- * retries quickly. Hashes as in struct chxa_write. batch_find returns NULL for a new write_id. */
-struct batch_known {
-    char *write_id;
-    char query_hash[CHXA_HASH_HEX_BYTES + 1];
-    char body_hash[CHXA_HASH_HEX_BYTES + 1];
-    uint64_t body_bytes;
-};
-const struct batch_known *batch_find(const struct txn *txn, const char *write_id);
-/* Adds a copy to the index, unless the write_id is already there. */
-void batch_remember(struct txn *txn, const struct batch_known *known);
-
 /* Call after this process has created the transaction's record. */
 void batch_begin(struct txn *txn);
 /* Ends the batches that are idle or too old. Call it four times a second. */
 void batch_sweep(struct coord *coord);
-/* For txn_free and coord_stop. */
+/* For write_txn_free and coord_stop. */
 void batch_clear(struct txn *txn);
 void batch_end_all(struct coord *coord);
 
 /* The batches whose rows are not staged yet. */
 size_t batch_count(const struct txn *txn);
+/* Those of all transactions that still take writes. */
+size_t batch_count_open(const struct coord *coord);
 
 #endif

@@ -8,9 +8,8 @@
 #define CHXA_OP_BATCH_RULES_H
 
 #include "format/batch_body.h"
+#include "op/txn/write_limits.h"
 #include "op/write/write_settings.h"
-
-#define BATCH_PARTITIONS_SETTING "max_partitions_per_insert_block"
 
 /*
  * True if the statement, its settings, its tables and their views allow batching.

@@ -4,6 +4,7 @@
  */
 #include "base/mem.h"
 #include "lib/suite.h"
+#include "op/txn/saved.h"
 #include "op/txn/txn.h"
 #include "unit/base/record_fixture.h"
 #include "unit/staging/part_lab.h"

@@ -8,6 +8,8 @@
 
 #include "lib/loop.h"
 #include "lib/suite.h"
+#include "op/node/node.h"
+#include "op/node/node_state.h"
 #include "op/txn/txn.h"
 
 #define RETENTION_MS 20000u
@@ -16,7 +18,8 @@
 static struct lab lab;
 static struct lab_node *node;
 static const struct config config = {.node = "n1", .retention_ms = RETENTION_MS};
-static struct coord coord = {.config = &config};
+static struct coord_node state;
+static struct coord coord = {.config = &config, .node = &state};
 
 static void setup(void)
 {
@@ -43,13 +46,13 @@ static void teardown(void)
 
 static void run_to_the_end(void)
 {
-    while (coord.retention)
+    while (state.retention)
         loop_turn(&lab.loop);
 }
 
 static void retention(void)
 {
-    coord.retention_due_ms = 0;
+    state.retention_due_ms = 0;
     retention_start(&coord);
     run_to_the_end();
 }
@@ -237,7 +240,7 @@ START_TEST(comes_back)
     put("later", "n1", CHXA_ABORTED, RETENTION_MS + 1000);
     clock_shift(0, AGE_MS + RETENTION_MS / 20 - 500);
     retention_start(&coord);
-    ck_assert_ptr_null(coord.retention);
+    ck_assert_ptr_null(state.retention);
     clock_shift(0, AGE_MS + RETENTION_MS / 20);
     retention_start(&coord);
     run_to_the_end();
@@ -253,7 +256,7 @@ START_TEST(halted_in_the_middle)
         put(xid, "n1", CHXA_COMMITTED, RETENTION_MS + 1000);
     }
     retention_start(&coord);
-    for (int i = 0; i < _i && coord.retention; i++)
+    for (int i = 0; i < _i && state.retention; i++)
         loop_turn(&lab.loop);
     coord.halted = true;
     lab_stop(&lab, node);

@@ -8,6 +8,9 @@
 #include "lib/loop.h"
 #include "lib/suite.h"
 #include "op/commit/commit_private.h"
+#include "op/node/node_state.h"
+#include "op/txn/txn_writes.h"
+#include "op/txn/waiters.h"
 #include "store/store_impl.h"
 #include "unit/ch/fake_clickhouse.h"
 
@@ -139,7 +142,7 @@ static void setup(void)
         .clickhouse_timeout_ms = 1000,
     };
     coord = coord_new(&loop, &config, "http://n1", NULL, client);
-    coord->retention_due_ms = UINT64_MAX;
+    coord->node->retention_due_ms = UINT64_MAX;
     script = (struct script){0};
     store_base_init(&script.base, &script_impl, &loop, &config, "http://n1", no_event, NULL);
     script.base.ready = script.base.upgraded = true;
@@ -923,7 +926,7 @@ START_TEST(clickhouse_is_upgraded)
     unsigned outdated = 0;
     coord_on_ready(coord, NULL, count, &outdated);
     coord->caps.version = mem_strdup("26.1.9");
-    coord->seen_ms = clock_monotonic_ms();
+    coord->node->seen_ms = clock_monotonic_ms();
     config.clickhouse_down_ms = 1000;
     while (fake.n_requests < 4) {
         ck_assert_uint_eq(outdated, 0);

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * commit/ ends a transaction: prepare, commit and rollback.
+ */
+#ifndef CHXA_OP_COMMIT_COMMIT_H
+#define CHXA_OP_COMMIT_COMMIT_H
+
+#include "op/txn/txn.h"
+
+/* one_phase: check and make durable, without recording Prepared; then commit. */
+void prepare_start(struct txn *txn, bool one_phase);
+/* recovering: the record already says Committing, so check the disk first. Or it says Committed
+ * because an operator abandoned it: then attach nothing, and set the remaining parts aside. */
+void commit_start(struct txn *txn, bool recovering);
+/* Runs the checks of a prepared branch's commit, and ends like a prepare. */
+void commit_start_check(struct txn *txn);
+/* True while that runs. */
+bool commit_only_checks(const struct txn *txn);
+/* reason may be NULL. If the transaction is rollback-only, the cause is recorded too. */
+void rollback_start(struct txn *txn, const char *reason);
+
+/* An operator asked to discard: the blocked commit decides although it is blocked. */
+void commit_decide_anyway(struct txn *txn);
+/* True once the commit has come to wait for other replicas. */
+bool commit_awaits_quorum(const struct txn *txn);
+/* An operator ends that wait, here and at the branches. */
+void commit_waive(struct txn *txn, const char *reason);
+
+void commits_open(struct coord *coord);
+/* Call it four times a second. */
+void commits_sweep(struct coord *coord);
+void commits_txn_new(struct txn *txn);
+void commits_op_ended(struct txn *txn);
+void commits_txn_free(struct txn *txn);
+
+#endif

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What only commit/ knows of the node and of a transaction.
+ */
+#ifndef CHXA_OP_COMMIT_COMMIT_STATE_H
+#define CHXA_OP_COMMIT_COMMIT_STATE_H
+
+#include "op/txn/txn.h"
+#include "tables/replica_quorum.h"
+
+struct coord_commits {
+    struct merge_wakes *wakes;
+    json_t *types;                    /* those that an ATTACH accepts, see table_types.h */
+    struct replica_listings listings; /* for the commits that wait for a quorum */
+};
+
+/* It lasts for one operation. */
+struct txn_commit {
+    bool decide_anyway; /* an operator asked to discard: decide although it is blocked */
+    struct quorum_wait *quorum_wait; /* the commit has come to wait for other replicas; or NULL */
+    char *waiver;                    /* an operator's reason for ending that wait; or NULL */
+};
+
+#endif

@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * node/ runs the node: its start and stop, its timers, and what each request starts.
+ */
+#ifndef CHXA_OP_NODE_NODE_H
+#define CHXA_OP_NODE_NODE_H
+
+#include "op/txn/waiters.h"
+
+void begin_start(struct txn *txn, const struct waiter *waiter);
+/* Stops writes to this node's Initialized transactions that an older epoch of the sink began. */
+void txn_fence_older(struct coord *coord, const char *sink, uint64_t epoch);
+/* Starts a retention round if one is due and none is running. */
+void retention_start(struct coord *coord);
+/* Sets why requests are refused. NULL: serve them. */
+void coord_set_not_ready(struct coord *coord, const char *why);
+
+#endif

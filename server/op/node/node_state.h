@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What only node/ knows of the node and of a transaction.
+ */
+#ifndef CHXA_OP_NODE_NODE_STATE_H
+#define CHXA_OP_NODE_NODE_STATE_H
+
+#include "op/txn/txn.h"
+#include "op/txn/upward.h"
+
+struct coord_node {
+    int *locks; /* one staging area lock per root, see staging/staging_lock.h */
+    size_t n_locks;
+    uint64_t setbacks;         /* store_setbacks, as recovery last saw it */
+    uv_timer_t sweep_timer;    /* time-outs of batches and of Initialized transactions */
+    bool recover_again;        /* rerun recovery when it ends: its inputs have changed */
+    struct op *retention;      /* running, or NULL */
+    uint64_t retention_due_ms; /* monotonic: start of the next round */
+    uint64_t seen_ms; /* monotonic: ClickHouse's last answer; 0: recovery waits for the first */
+    bool asking;      /* a health check of ClickHouse is in flight */
+    bool missed;      /* the last health check got no answer */
+    char *clickhouse_down; /* the message after clickhouse_down_ms without an answer; or NULL */
+    void (*on_ready)(void *arg);
+    void (*on_outdated)(void *arg);
+    void *on_ready_arg;
+    void (*on_stopped)(void *arg);
+    void *on_stopped_arg;
+    uv_timer_t stop_timer;
+    uint64_t stop_deadline_ms;
+};
+
+struct txn_node {
+    bool obey; /* another node recorded Committed: set the staged parts aside, attach nothing */
+};
+
+#endif

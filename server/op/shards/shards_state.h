@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What only shards/ knows of the node and of a transaction.
+ */
+#ifndef CHXA_OP_SHARDS_SHARDS_STATE_H
+#define CHXA_OP_SHARDS_SHARDS_STATE_H
+
+#include "op/txn/txn.h"
+
+struct coord_shards {
+    struct turn_line *turns;     /* made by the first write that has shares, see turn.h */
+    struct share_grants *grants; /* likewise, see share_access.h */
+    json_t *joining; /* likewise: the tables whose members allow batches (write_forward.c) */
+    TAILQ_HEAD(, branch_round) rounds; /* requests of roots to their branches */
+    json_t *awaited;                   /* {node: roots that wait for it}, for the metric; or NULL */
+};
+
+struct txn_shards {
+    json_t *members;  /* by shard, see share_member.h; NULL until needed */
+    json_t *begun;    /* {node: xid} of the branches that this process has begun; or NULL */
+    json_t *keep;     /* the last prepare's shares, as in struct waiter; or NULL */
+    uint64_t look_ms; /* monotonic: when a branch next looks at its root */
+    bool orphaned;    /* its last look found no root */
+};
+
+#endif

@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The record that is saved beside prepared rows, and the folders in lost/.
+ *
+ * The prepare adds the file "record" to a folder, and removal deletes that file first. So
+ * recovery need not know why a transaction is not open: a lost store, an old backup, or an
+ * operator. restore_put_away keeps all prepared rows that are in no table. The exception is a
+ * rolled-back transaction, even if a power cut brings its folder back. A disk that went back to
+ * before the prepare lacks that file; restore_note_unprepared makes it from the journal.
+ */
+#ifndef CHXA_OP_TXN_SAVED_H
+#define CHXA_OP_TXN_SAVED_H
+
+#include "op/txn/txn.h"
+
+/* The record's given_reason during and after a restore. */
+#define RESTORING "being restored from lost/"
+#define RESTORED  "restored from lost/"
+
+/* Saves the record, with its new meta, beside the staged rows, in case the store is lost.
+ * writes: encoded, or NULL for the record's own. Worker thread. */
+int restore_note(const struct txn *txn, const char *writes, struct error *error);
+/* Returns the text that restore_note saves, malloc'd. */
+char *restore_text(const struct chxa_record *record, const char *writes);
+/* The meta in the first line of that text, malloc'd; or NULL. */
+char *restore_meta(const char *text);
+/* Disposes of the folder of a transaction that is not open. Moves it to lost/ (*ret_kept) if it has
+ * prepared rows that are in no table; otherwise removes it. ended: the store's finished record with
+ * this xid, or NULL. On failure, *ret_kept says whether it may have such rows. Worker thread. */
+int restore_put_away(const char *root, const char *xid, const struct chxa_record *ended,
+                     bool *ret_kept, struct error *error);
+/* Call it before restore_put_away. If the folder is from before the prepare, and its rows may have
+ * been committed, saves a record beside them, so that they are kept. forgotten_ms: the store may have
+ * dropped the records of transactions that began before that. Worker thread. */
+int restore_note_unprepared(const struct coord *coord, const char *root, const char *xid,
+                            const struct chxa_record *ended, int64_t forgotten_ms,
+                            struct error *error);
+/* True if the staging folder `name` may have prepared rows that are in no table. Worker thread. */
+bool restore_has_parts(const char *root, const char *name);
+/* Moves lost/<name> back to the staging area (*ret_done) if it belongs to the transaction in `text`
+ * (restore_text). Worker thread. */
+int restore_put_back(const char *root, const char *name, const char *text, bool *ret_done,
+                     struct error *error);
+/* restore_moves is true while the folder is being moved back from lost/. Poll at this interval. */
+#define RESTORE_POLL_MS 20u
+bool restore_moves(const struct coord *coord, const char *xid);
+/* A restore made this record and did not finish: its rows are in lost/. */
+bool restore_is_incomplete(const struct chxa_record *record);
+
+/* Reads a text of restore_text. 0 or INVALID_RECORD. */
+int saved_parse(const char *text, struct chxa_record *ret_record);
+/* True if an operator gave up parts of the record. */
+bool saved_was_given_up(const struct chxa_record *record);
+/* Checks whether lost/<name> on this disk belongs to the record. Worker thread. */
+int saved_is_folder_of(const char *root, const char *name, const struct chxa_record *record,
+                       bool *ret_is, struct error *error);
+/* Makes a root or a branch an ordinary transaction of the rows at this node. */
+void saved_stand_alone(struct chxa_record *record);
+
+#endif

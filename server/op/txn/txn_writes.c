@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See txn_writes.h.
+ */
+#include "op/txn/txn_writes.h"
+
+#include "base/mem.h"
+#include "base/record_branch.h"
+#include "op/txn/known.h"
+#include "tables/table_schema.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+bool target_equal(const struct chxa_target *a, const struct chxa_target *b)
+{
+    return strcmp(a->database, b->database) == 0 && strcmp(a->table, b->table) == 0;
+}
+
+/* Adds those targets that are not there yet. */
+static size_t add_targets(const struct chxa_record *record, bool of_views,
+                          const struct chxa_target **targets, size_t n)
+{
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_target *target = &record->writes[i].target;
+        size_t j = 0;
+        while (j < n && !target_equal(targets[j], target))
+            j++;
+        if (j == n && (record->writes[i].view != NULL) == of_views)
+            targets[n++] = target;
+    }
+    return n;
+}
+
+const struct chxa_target **txn_targets(const struct txn *txn, size_t *ret_n)
+{
+    const struct chxa_record *record = &txn->record;
+    const struct chxa_target **targets = mem_array(record->n_writes, sizeof *targets);
+    *ret_n = add_targets(record, false, targets, 0);
+    *ret_n = add_targets(record, true, targets, *ret_n);
+    return targets;
+}
+
+struct txn_target *txn_find_target(struct txn *txn, const struct chxa_target *named)
+{
+    struct txn_target *target;
+    TAILQ_FOREACH (target, &txn->targets, link)
+        if (strcmp(target->alone->tables[0].database, named->database) == 0 &&
+            strcmp(target->alone->tables[0].table, named->table) == 0)
+            return target;
+    return NULL;
+}
+
+struct chxa_part *record_parts(const struct chxa_record *record, const struct chxa_target *target,
+                               size_t *ret_n)
+{
+    struct chxa_part *parts = mem_array(chxa_record_totals(record).parts, sizeof *parts);
+    size_t n = 0;
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *write = &record->writes[i];
+        if (target && !target_equal(&write->target, target))
+            continue;
+        for (size_t j = 0; j < write->n_parts; j++)
+            parts[n++] = write->parts[j];
+    }
+    *ret_n = n;
+    return parts;
+}
+
+bool record_names_part(const struct chxa_record *record, uint64_t number, uint64_t inode)
+{
+    for (size_t i = 0; i < record->n_writes; i++)
+        for (size_t j = 0; j < record->writes[i].n_parts; j++)
+            if (record->writes[i].parts[j].number == number &&
+                record->writes[i].parts[j].inode == inode)
+                return true;
+    return false;
+}
+
+/* Checks that every schema under which rows were staged for this target fits the current table. */
+int txn_check_schema(const struct txn *txn, const struct chxa_target *target,
+                     const struct ch_table *now, struct error *error)
+{
+    const struct chxa_record *record = &txn->record;
+    if (now->moved_to)
+        return error_set(error, CHXA_E_SCHEMA_CHANGED,
+                         "the table %s.%s was renamed: it is now %s, and another has its name",
+                         target->database, target->table, now->moved_to);
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_target *staged = &record->writes[i].target;
+        if (staged->schema == NULL || !target_equal(staged, target))
+            continue;
+        char *why = NULL;
+        char *copied = txn->copied ? table_schema_take_folder(staged->schema, now->schema) : NULL;
+        bool fits = table_schema_compatible_on(txn->coord->caps.version,
+                                               copied ? copied : staged->schema, now->schema, &why);
+        free(copied);
+        if (!fits) {
+            error_set(error, CHXA_E_SCHEMA_CHANGED, "%s.%s was altered after rows were staged: %s",
+                      target->database, target->table, why);
+            free(why);
+            return error->code;
+        }
+    }
+    return 0;
+}
+
+/* Returns the table's paths in the order of the target's roots, which part->disk indexes. An entry
+ * is NULL if the table no longer uses that disk. */
+char **table_paths_by_root(const struct ch_table *table, const struct chxa_target *target)
+{
+    char **paths = mem_array(target->n_roots, sizeof *paths);
+    for (size_t i = 0; i < target->n_roots; i++)
+        for (size_t j = 0; j < table->n_disks && paths[i] == NULL; j++)
+            if (strcmp(target->roots[i], table->disks[j].root) == 0)
+                paths[i] = mem_strdup(table->disks[j].table_path);
+    return paths;
+}
+
+static void add_root(char **roots, size_t *n, const char *root)
+{
+    for (size_t i = 0; i < *n; i++)
+        if (strcmp(roots[i], root) == 0)
+            return;
+    roots[(*n)++] = mem_strdup(root);
+}
+
+char **txn_roots(const struct txn *txn, bool with_node, size_t *ret_n)
+{
+    const struct coord *coord = txn->coord;
+    const struct chxa_record *record = &txn->record;
+    size_t most = coord->n_roots, n = 0;
+    for (size_t i = 0; i < record->n_writes; i++)
+        most += record->writes[i].target.n_roots;
+    char **roots = mem_array(most + 1, sizeof *roots);
+    if (txn->home)
+        add_root(roots, &n, txn->home);
+    for (size_t i = 0; with_node && i < coord->n_roots; i++)
+        add_root(roots, &n, coord->roots[i]);
+    for (size_t i = 0; i < record->n_writes; i++)
+        for (size_t j = 0; j < record->writes[i].target.n_roots; j++)
+            add_root(roots, &n, record->writes[i].target.roots[j]);
+    *ret_n = n;
+    return roots;
+}
+
+void txn_add_write(struct txn *txn, struct chxa_write *write)
+{
+    struct chxa_record *record = &txn->record;
+    if (write->seq > txn->last_seq)
+        txn->last_seq = write->seq;
+    txn->n_parts += write->n_parts;
+    if (write->view == NULL || chxa_is_share(record, write->write_id)) {
+        struct batch_known known = {.write_id = write->write_id, .body_bytes = write->body_bytes};
+        memcpy(known.query_hash, write->query_hash, sizeof known.query_hash);
+        memcpy(known.body_hash, write->body_hash, sizeof known.body_hash);
+        batch_remember(txn, &known);
+    }
+    record->writes = mem_realloc(record->writes, (record->n_writes + 1) * sizeof *record->writes);
+    size_t at = record->n_writes++;
+    for (; at && record->writes[at - 1].seq > write->seq; at--)
+        record->writes[at] = record->writes[at - 1];
+    record->writes[at] = *write;
+    *write = (struct chxa_write){0};
+}
+
+void record_discard_all(struct chxa_record *next, const struct chxa_record *record)
+{
+    size_t n = 0;
+    uint64_t *numbers = mem_array(chxa_record_totals(record).parts, sizeof *numbers);
+    for (size_t i = 0; i < record->n_writes; i++)
+        for (size_t j = 0; j < record->writes[i].n_parts; j++)
+            numbers[n++] = record->writes[i].parts[j].number;
+    chxa_record_set_discarded(next, record, numbers, n);
+    free(numbers);
+}

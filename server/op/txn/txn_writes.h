@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The writes of a transaction: their tables, parts and disks.
+ */
+#ifndef CHXA_OP_TXN_TXN_WRITES_H
+#define CHXA_OP_TXN_TXN_WRITES_H
+
+#include "op/txn/txn.h"
+
+/* Inserts a recorded write in seq order. Takes ownership of its contents. */
+void txn_add_write(struct txn *txn, struct chxa_write *write);
+/* Returns the target as this transaction last saw it in this process, or NULL. */
+struct txn_target *txn_find_target(struct txn *txn, const struct chxa_target *named);
+/* Lists all parts of `record`, which must have its writes, as discarded in `next`. */
+void record_discard_all(struct chxa_record *next, const struct chxa_record *record);
+
+/* Returns the distinct targets in order of first use. Tables that only views write to come last, so
+ * that no aggregate appears before its rows. The array points into the record; free() it. */
+const struct chxa_target **txn_targets(const struct txn *txn, size_t *ret_n);
+/* Returns the distinct roots of the disks that the transaction uses (with_node: and all other known
+ * roots). The caller frees the strings and the array. */
+char **txn_roots(const struct txn *txn, bool with_node, size_t *ret_n);
+/* Returns shallow copies of the target's parts (NULL: all) in write order; free() the array. */
+struct chxa_part *record_parts(const struct chxa_record *record, const struct chxa_target *target,
+                               size_t *ret_n);
+/* Compares the inode too, because part numbers start over with a new store. */
+bool record_names_part(const struct chxa_record *record, uint64_t number, uint64_t inode);
+int txn_check_schema(const struct txn *txn, const struct chxa_target *target,
+                     const struct ch_table *now, struct error *error);
+char **table_paths_by_root(const struct ch_table *table, const struct chxa_target *target);
+bool target_equal(const struct chxa_target *a, const struct chxa_target *b);
+
+#endif

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The calls that go up to a higher folder. tests/lint/layers has the exact list.
+ */
+#ifndef CHXA_OP_TXN_UPWARD_H
+#define CHXA_OP_TXN_UPWARD_H
+
+#include "op/txn/txn.h"
+
+/* ---- from txn/ to node/ ---- */
+
+/* Gives a new transaction the states of the folders above, and frees them. */
+void requests_txn_new(struct txn *txn);
+void requests_txn_free(struct txn *txn);
+/* The xid now stands for another transaction. */
+void requests_txn_reused(struct txn *txn);
+/* Its exclusive operation has ended. */
+void requests_op_ended(struct txn *txn);
+/* Loads the transaction if need be, and serves its waiters. May free it. */
+void requests_serve(struct txn *txn);
+/* Starts recovery now, or after the running one has ended. */
+void recover_again(struct coord *coord);
+
+/* ---- from shards/ to write/: a share for this node is a write (coord_write_start) ---- */
+
+/* coord_write_fail that also ends a write whose body is complete, if that write has shares. */
+void write_cancel(struct coord_write *write, int code, const char *message);
+
+#endif

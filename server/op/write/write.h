@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * write/ stages rows. coord.h has what a client calls, and write.c the table of steps.
+ */
+#ifndef CHXA_OP_WRITE_WRITE_H
+#define CHXA_OP_WRITE_WRITE_H
+
+#include "op/txn/txn.h"
+
+/* Cancels every write of the transaction (a rollback does not wait for bodies). */
+void write_cancel_all(struct txn *txn);
+/* The same for a prepare that lists its writes: those were answered, so they do not run. */
+void write_cancel_unlisted(struct txn *txn);
+/* Fails the running writes because the sink has a newer epoch. */
+void write_fence_all(struct txn *txn);
+
+void write_open(struct coord *coord);
+void write_txn_new(struct txn *txn);
+void write_txn_free(struct txn *txn);
+
+#endif

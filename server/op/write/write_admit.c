@@ -1,0 +1,348 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Admits a write: its writer, its transaction, its write_id, and its caller.
+ */
+#include "op/write/write_private.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "op/shards/share_take.h"
+#include "op/txn/known.h"
+#include "op/write/write_state.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- fence ---- */
+
+static void fence_read(void *arg, const struct store_result *result)
+{
+    struct coord_write *write = arg;
+    struct op *op = &write->op;
+    if (result->code == 0 && result->sink->epoch > write->epoch)
+        op_fail(op, CHXA_E_FENCED, "sink %s has the newer epoch %llu: this write is of epoch %llu",
+                write->sink, (unsigned long long)result->sink->epoch,
+                (unsigned long long)write->epoch);
+    else if (write_gave_up(write))
+        return;
+    else if (result->code)
+        op_fail(op, result->code, "cannot read the epoch of sink %s from the store: %s",
+                write->sink, coord_error_text(op->coord, result->code));
+    else
+        op_next(op);
+}
+
+static void fence_found(void *arg, const struct coord_reply *reply)
+{
+    struct coord_write *write = arg;
+    struct op *op = &write->op;
+    if (reply->code) {
+        op_fail(op, reply->code, "%s", error_message(reply->error));
+    } else if (reply->record->sink == NULL) {
+        op_fail(op, CHXA_E_INVALID_REQUEST,
+                "transaction %s belongs to no sink, so its writes have no epoch", op->xid);
+    } else {
+        write->sink = mem_strdup(reply->record->sink);
+        op_goto(op, write_fence);
+    }
+}
+
+void write_fence(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    if (write->sink)
+        store_sink_get(op->coord->store, write->sink, fence_read, write);
+    else
+        coord_get(op->coord, op->xid, fence_found, write);
+}
+
+/* True if this writer began the transaction, or gave no epoch. */
+static bool is_writers(const struct coord_write *write, const struct chxa_record *record)
+{
+    return !write->names_epoch || (record->sink && strcmp(record->sink, write->sink) == 0 &&
+                                   record->sink_epoch == write->epoch);
+}
+
+/* ---- admit ---- */
+
+/* Searches backwards: it is usually the last. */
+const struct chxa_write *write_find(const struct txn *txn, const char *write_id)
+{
+    for (size_t i = txn->record.n_writes; i > 0; i--) {
+        const struct chxa_write *write = &txn->record.writes[i - 1];
+        if (write->view == NULL && !write->dropped && strcmp(write->write_id, write_id) == 0)
+            return write;
+    }
+    return NULL;
+}
+
+/* A write that was answered before: recorded, or batched. */
+struct known {
+    const char *query_hash, *body_hash; /* NULL: it is not known */
+};
+
+static struct known find_known(const struct txn *txn, const char *write_id)
+{
+    if (txn->record.state == CHXA_INITIALIZED) {
+        const struct batch_known *known = batch_find(txn, write_id);
+        return known ? (struct known){known->query_hash, known->body_hash} : (struct known){0};
+    }
+    const struct chxa_write *write = write_find(txn, write_id);
+    return write ? (struct known){write->query_hash, write->body_hash} : (struct known){0};
+}
+
+static bool write_id_in_flight(const struct txn *txn, const char *write_id)
+{
+    const struct coord_write *other;
+    TAILQ_FOREACH (other, &txn->write->writes, link)
+        if (strcmp(other->write_id, write_id) == 0)
+            return true;
+    return false;
+}
+
+/* True for a retry of a write after the prepare. It gets its original answer, unless the
+ * transaction was rolled back. */
+static bool repeats_kept(const struct txn *txn, const char *write_id)
+{
+    enum chxa_state state = txn->record.state;
+    return (state == CHXA_PREPARED || state == CHXA_COMMITTING || state == CHXA_COMMITTED) &&
+           write_find(txn, write_id) != NULL;
+}
+
+static void join(struct coord_write *write, struct txn *txn)
+{
+    write->op.txn = txn;
+    txn->writes_in_flight++;
+    txn->touched_ms = clock_monotonic_ms();
+    TAILQ_INSERT_TAIL(&txn->write->writes, write, link);
+}
+
+static void refuse_for_state(struct op *op, const struct txn *txn, int code)
+{
+    char *state = txn_state_text(txn);
+    op_fail(op, code, "cannot write: transaction %s is %s", op->xid, state);
+    free(state);
+}
+
+/* The transaction is in memory and loaded. */
+static void admit(struct coord_write *write, struct txn *txn)
+{
+    struct op *op = &write->op;
+    struct coord *coord = op->coord;
+    struct txn_cell cell = txn_next(txn->record.state, TXN_WRITE);
+    const char *user = txn->record.user;
+    bool is_share = write->share.hop > 0; /* it belongs to a write that was admitted */
+    if (coord->stopping && !is_share) {
+        op_fail(op, CHXA_E_NOT_READY, "the node is stopping");
+    } else if (share_admit(txn, write->caller, write->write_id, &write->share, &op->error)) {
+        op_end(op, op->error.code);
+    } else if (!is_share && !access_owns(write->caller, user)) {
+        op_fail(op, CHXA_E_ACCESS_DENIED, TXN_OTHER_USER, op->xid, user, write->caller->user);
+    } else if (!txn_is_ours(txn) && chxa_state_kind(txn->record.state) != CHXA_KIND_FINAL) {
+        op_fail(op, CHXA_E_NOT_OWNER, "transaction %s is owned by node %s at %s: write there",
+                op->xid, txn->record.owner, txn->record.owner_url);
+    } else if (!is_writers(write, &txn->record)) {
+        op_fail(op, CHXA_E_WRONG_STATE,
+                "transaction %s was begun by epoch %llu of sink %s, not by epoch %llu of %s",
+                op->xid, (unsigned long long)txn->record.sink_epoch,
+                txn->record.sink ? txn->record.sink : "none", (unsigned long long)write->epoch,
+                write->sink);
+    } else if (repeats_kept(txn, write->write_id)) {
+        join(write, txn);
+        op_next(op);
+    } else if (cell.verdict != TXN_GO) {
+        refuse_for_state(op, txn, cell.error);
+    } else if (txn->op && find_known(txn, write->write_id).body_hash) {
+        op_fail(op, CHXA_E_BUSY, "the %s of transaction %s is running; try write %s again",
+                txn->op->kind->name, op->xid, write->write_id);
+    } else if (txn->op && !(write->batches && prepare_runs(txn)) &&
+               !(is_share && prepare_drains(txn))) {
+        op_fail(op, CHXA_E_WRONG_STATE, "cannot write: the %s of transaction %s has begun",
+                txn->op->kind->name, op->xid);
+    } else if (txn->has_dropped) {
+        op_fail(op, CHXA_E_WRONG_STATE,
+                "cannot write: a prepare of transaction %s has listed its writes", op->xid);
+    } else if (txn->fenced && !is_share) {
+        op_fail(op, CHXA_E_FENCED,
+                "transaction %s was begun by epoch %llu of sink %s, which has a newer epoch now",
+                op->xid, (unsigned long long)txn->record.sink_epoch, txn->record.sink);
+    } else if (batch_check(txn, &op->error)) {
+        op_end(op, op->error.code);
+    } else if (txn->stale) {
+        /* Our last change has an unknown outcome, and may have ended Initialized. */
+        op_fail(op, CHXA_E_STORE_UNAVAILABLE,
+                "the store has not confirmed the last change of transaction %s yet: try again",
+                op->xid);
+    } else if (write_id_in_flight(txn, write->write_id)) {
+        op_fail(op, CHXA_E_BUSY, "write %s is still running; try again", write->write_id);
+    } else if (txn->n_known + txn->writes_in_flight >= coord->config->writes_per_transaction_max &&
+               !write->batches && !is_share && !find_known(txn, write->write_id).body_hash) {
+        op_fail(op, CHXA_E_TOO_MANY_PARTS,
+                "transaction %s has %zu writes already (writes_per_transaction_max)", op->xid,
+                txn->n_known);
+    } else {
+        join(write, txn);
+        /* Parse after joining, so that a syntax error's reply includes the transaction. */
+        if (insert_head_parse(write->query, strlen(write->query), &write->head, &op->error) != 0)
+            op_end(op, op->error.code);
+        else
+            op_next(op);
+    }
+}
+
+static void admit_loaded(void *arg, const struct coord_reply *reply)
+{
+    struct coord_write *write = arg;
+    struct op *op = &write->op;
+    struct txn *txn = txn_find(op->coord, op->xid);
+    if (write_gave_up(write))
+        return;
+    if (reply->code || txn == NULL)
+        op_fail(op, reply->code ? reply->code : CHXA_E_TXN_NOT_FOUND, "%s",
+                reply->error ? error_message(reply->error) : "no such transaction");
+    else
+        admit(write, txn);
+}
+
+void write_admit(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    if (write_gave_up(write))
+        return;
+    struct txn *txn = txn_find(op->coord, op->xid);
+    if (txn && txn->loaded && !txn->loading && !txn->stale && txn->record.state != CHXA_UNKNOWN)
+        admit(write, txn);
+    else
+        coord_get(op->coord, op->xid, admit_loaded, write);
+}
+
+/* ---- compare ---- */
+
+/* The first release's REST interface fingerprinted a compressed body without decoding it. */
+static bool is_same_as_sent(struct coord_write *write, const char *body_hash)
+{
+    char as_sent[HASH_HEX_BYTES + 1];
+    if (!write->is_encoded)
+        return false;
+    hash_final(write->as_sent, as_sent);
+    write->as_sent = NULL;
+    return strcmp(body_hash, as_sent) == 0;
+}
+
+static void compare_body(struct coord_write *write)
+{
+    struct op *op = &write->op;
+    char body_hash[HASH_HEX_BYTES + 1];
+    hash_final(write->hash, body_hash);
+    write->hash = NULL;
+    struct known known = find_known(op->txn, write->write_id);
+    if (known.body_hash == NULL) /* the record was removed while the body arrived */
+        op_fail(op, CHXA_E_TXN_NOT_FOUND, "%s", chxa_error_text(CHXA_E_TXN_NOT_FOUND));
+    else if (strcmp(known.body_hash, body_hash) != 0 && !is_same_as_sent(write, known.body_hash))
+        op_fail(op, CHXA_E_WRITE_ID_REUSED, "write_id %s was used with another body",
+                write->write_id);
+    else
+        op_end(op, 0);
+}
+
+static void name_target(struct coord_write *write)
+{
+    const char *database = write->head.database     ? write->head.database
+                           : write->client_database ? write->client_database
+                                                    : write->op.coord->caps.default_database;
+    write->write.target.database = mem_strdup(database);
+    write->write.target.table = mem_strdup(write->head.table);
+}
+
+/* The default database is part of a statement's meaning. */
+static void hash_statement(struct coord_write *write)
+{
+    struct hash *hash = hash_new();
+    hash_update(hash, write->query, strlen(write->query));
+    if (write->client_database) {
+        hash_update(hash, "\n", 1);
+        hash_update(hash, write->client_database, strlen(write->client_database));
+    }
+    hash_final(hash, write->write.query_hash);
+}
+
+/* The first release hashed a statement without the default database. */
+static bool is_same_statement(const struct coord_write *write, const char *query_hash)
+{
+    char bare[HASH_HEX_BYTES + 1];
+    if (strcmp(query_hash, write->write.query_hash) == 0)
+        return true;
+    const struct chxa_write *earlier = write_find(write->op.txn, write->write_id);
+    hash_of(write->query, strlen(write->query), bare);
+    return earlier && earlier->bare_hash && strcmp(query_hash, bare) == 0;
+}
+
+void write_compare(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    if (write_gave_up(write))
+        return;
+    if (write->replaying) {
+        compare_body(write);
+        return;
+    }
+    hash_statement(write);
+    struct known known = find_known(op->txn, write->write_id);
+    if (known.body_hash == NULL && op->txn->record.state != CHXA_INITIALIZED) {
+        refuse_for_state(op, op->txn, CHXA_E_WRONG_STATE);
+    } else if (known.body_hash == NULL) {
+        name_target(write);
+        op_next(op);
+    } else if (!is_same_statement(write, known.query_hash)) {
+        op_fail(op, CHXA_E_WRITE_ID_REUSED, "write_id %s was used with another statement",
+                write->write_id);
+    } else {
+        write->replaying = true;
+        hash_free(write->hash);
+        write->hash = hash_new_fingerprint(known.body_hash);
+        const struct chxa_write *earlier = write_find(op->txn, write->write_id);
+        if (earlier && earlier->bare_hash)
+            write->as_sent = hash_new_fingerprint(known.body_hash);
+        write->flow(write->arg, true);
+    }
+}
+
+/* ---- access ---- */
+
+static void access_told(void *arg, int code, struct error *error)
+{
+    struct coord_write *write = arg;
+    if (!write_gave_up(write))
+        op_next_or_end(&write->op, code, error);
+}
+
+void write_access(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    const struct insert_head *head = &write->head;
+    if (write_gave_up(write))
+        return;
+    /* The INSERT runs as the node, which may read more than the caller. */
+    if (write->caller && !write->caller->is_node && head->reads) {
+        op_fail(
+            op, CHXA_E_ACCESS_DENIED,
+            "user %s%s may not read in a transaction: chxad runs its INSERTs with its own account, "
+            "which may see more. Leave out SELECT, WITH and format_schema_source, and send the "
+            "rows",
+            write->caller->user, write->caller->n_roles ? ", with chosen roles," : "");
+        return;
+    }
+    char *clauses =
+        mem_strndup(write->query + head->target_end, head->source_begin - head->target_end);
+    const struct access_insert insert = {
+        .database = write->write.target.database,
+        .table = write->write.target.table,
+        .current_database = write->client_database,
+        .clauses = clauses,
+        .settings = write->settings,
+        .n_settings = write->n_settings,
+    };
+    if (access_insert(write->caller, &insert, access_told, write))
+        op_next(op);
+    free(clauses);
+}

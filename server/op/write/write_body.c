@@ -1,0 +1,344 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Moves a write's bytes: from its client into a batch, or into the INSERT of a scratch table.
+ *
+ * The body is streamed: coord_write_data passes it to the upload, and `flow` pauses the client while
+ * the upload's buffer is full. We must detect a truncated body ourselves, because ClickHouse answers
+ * 200 to it.
+ */
+#include "op/write/write_private.h"
+
+#include "base/budget.h"
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "op/txn/known.h"
+#include "op/txn/write_limits.h"
+#include "scratch/outbox.h"
+
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- called by the HTTP layer ---- */
+
+static void hold_back(struct coord_write *write, bool hold)
+{
+    if (write->held_back == hold)
+        return;
+    write->held_back = hold;
+    write->flow(write->arg, !hold);
+}
+
+/* Resumes the step that waits for the body, on a later turn. */
+static void go_on(struct coord_write *write)
+{
+    op_retry(&write->op, NULL, 0);
+}
+
+bool coord_write_needs_body(const struct coord_write *write)
+{
+    const struct insert_head *head = &write->head;
+    const char *rest = write->query + head->data_begin;
+    return head->source != INSERT_SELECT && rest[strspn(rest, " \t\r\n")] == '\0';
+}
+
+void write_drop_kept(struct coord_write *write)
+{
+    buf_clear(&write->kept);
+    budget_hold(write->op.coord->memory, &write->kept_held, 0);
+}
+
+/* Appends to `kept`. Returns false if the body is now too large to batch, or memory is short. */
+static bool keep(struct coord_write *write, const void *data, size_t len)
+{
+    const struct coord *coord = write->op.coord;
+    /* Buffered bodies must leave enough memory for their INSERT to start. */
+    size_t left = coord->memory ? coord->memory->bytes_max / 2 : 0;
+    bool fits = write->kept.len + len <= coord->config->batch_body_bytes_max &&
+                budget_take_leaving(coord->memory, len, left);
+    if (!fits) /* the data is already here, and will be uploaded soon */
+        budget_take_anyway(coord->memory, len);
+    write->kept_held += len;
+    buf_append(&write->kept, data, len);
+    return fits;
+}
+
+/* Returns false if the upload's buffer is full. */
+static bool upload(struct coord_write *write, const void *data, size_t len, bool is_last)
+{
+    if (write->abort.code)
+        return true;
+    if (write->values && write_values_put(write->values, &data, &len, is_last, &write->abort)) {
+        ch_request_cancel(write->upload);
+        return true;
+    }
+    bool has_room = len == 0 || ch_upload_write(write->upload, data, len);
+    if (is_last)
+        ch_upload_end(write->upload);
+    return has_room;
+}
+
+void coord_write_data(struct coord_write *write, const void *data, size_t len)
+{
+    if (write->abort.code || write->op.over)
+        return;
+    hash_update(write->hash, data, len);
+    write->write.body_bytes += len;
+    if (write->collects || (write->kept.len && write->upload == NULL)) {
+        if (!keep(write, data, len) && write->collects) {
+            write->collects = false;
+            hold_back(write, true);
+            go_on(write);
+        }
+        return;
+    }
+    if (write->replaying || write->upload == NULL)
+        return;
+    if (write->head.source == INSERT_SELECT) {
+        coord_write_fail(write, CHXA_E_INVALID_REQUEST, "an INSERT … SELECT takes no body");
+        return;
+    }
+    if (!upload(write, data, len, false))
+        hold_back(write, true);
+}
+
+void coord_write_encoded(struct coord_write *write, const void *data, size_t len)
+{
+    if (write->as_sent == NULL)
+        return;
+    write->is_encoded = true;
+    hash_update(write->as_sent, data, len);
+}
+
+void coord_write_end(struct coord_write *write)
+{
+    if (write->abort.code || write->op.over)
+        return;
+    write->body_ended = true;
+    if (write->replaying || write->collects)
+        go_on(write);
+    else if (write->upload)
+        upload(write, "", 0, true);
+}
+
+void coord_write_fail(struct coord_write *write, int code, const char *message)
+{
+    if (write->abort.code || write->body_ended || write->op.over)
+        return;
+    error_set(&write->abort, code, "%s", message);
+    if (write->upload)
+        ch_request_cancel(write->upload);
+    else if (write->replaying || write->collects)
+        go_on(write);
+}
+
+void write_note_batch(struct coord_write *write, size_t n_writes, uint64_t partitions_max)
+{
+    if (write->forward)
+        forward_note_batch(write->forward, n_writes, partitions_max);
+}
+
+/* ---- batch ---- */
+
+/* The end of an INSERT takes ClickHouse some milliseconds. */
+#define BATCH_POLL_MS 2u
+
+static void batch_taken(struct batch_item *item, int code, const struct error *error)
+{
+    struct coord_write *write =
+        (struct coord_write *)((char *)item - offsetof(struct coord_write, item));
+    struct op *op = &write->op;
+    struct batch_known known = {.write_id = write->write_id, .body_bytes = write->write.body_bytes};
+    write_drop_kept(write);
+    if (code) {
+        op_fail(op, code, "%s", error_message(error));
+        return;
+    }
+    write->batched = true;
+    memcpy(known.query_hash, write->write.query_hash, sizeof known.query_hash);
+    hash_final(write->hash, known.body_hash);
+    write->hash = NULL;
+    batch_remember(op->txn, &known);
+    op_end(op, 0);
+}
+
+/* Continues as a separate INSERT, after the batches that it meets have ended. */
+static void batch_not(struct coord_write *write)
+{
+    struct op *op = &write->op;
+    if (follows_batches(write) && batch_end_before(op->txn, write->graph, &write->behind))
+        op_retry(op, NULL, BATCH_POLL_MS);
+    else
+        op_next(op);
+}
+
+void write_batch(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    if (write_gave_up(write))
+        return;
+    if (op->tries == 1) {
+        write->collects = write->may_batch && !write->unready;
+        if (write->collects) {
+            write->flow(write->arg, true);
+            return;
+        }
+    }
+    bool whole = write->collects && write->body_ended;
+    write->collects = false;
+    const struct write_insert insert = insert_of(write);
+    if (whole && !write_limits_are_near(op->txn, write->target, batch_count(op->txn)) &&
+        batch_rules_join(&insert, &op->coord->caps, &write->kept, &write->item.header)) {
+        struct coord_write_params params = {
+            .query = write->query,
+            .database = write->client_database,
+            .skip_views = write->skip_views,
+            .settings = write->settings,
+            .n_settings = write->n_settings,
+        };
+        write->item.data = write->kept.data;
+        write->item.len = write->kept.len;
+        write->item.graph = write->graph;
+        write->item.taken = batch_taken;
+        batch_put(op->txn, &params, &write->item);
+    } else {
+        batch_not(write);
+    }
+}
+
+/* ---- insert ---- */
+
+static void upload_drained(void *arg)
+{
+    hold_back(arg, false);
+}
+
+/* Skips the parts that a rejected INSERT left, so that the next write does not stage them. */
+static void look_work(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    for (size_t i = 0; i < n_filled(write) && op->work_code == 0; i++) {
+        struct part_list left = {0};
+        op->work_code = scratch_list(&write->scratch[i], &left, &op->work_error);
+        part_list_clear(&left);
+    }
+}
+
+static void looked(struct op *op)
+{
+    ((struct coord_write *)op)->retire = op->work_code != 0;
+    op_end(op, op->error.code);
+}
+
+static void inserted(void *arg, const struct ch_answer *answer)
+{
+    struct coord_write *write = arg;
+    struct op *op = &write->op;
+    write->upload = NULL;
+    if (!ch_answer_count(answer, "written_rows", &write->rows_written))
+        write->rows_written = WRITE_COUNT_UNKNOWN;
+    bool missing = scratch_is_missing(write->scratch, answer);
+    /* Retire the scratch table unless we learn what the INSERT left, or may still leave, in it. */
+    write->retire = answer->code != CHXA_E_CLICKHOUSE_UNAVAILABLE;
+    if (write_gave_up(write))
+        return;
+    if (missing) {
+        op_fail(op, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                "somebody has dropped the scratch table %s.%s: try again", write->scratch->database,
+                write->scratch->name);
+        return;
+    }
+    if (answer->code == CHXA_E_CLICKHOUSE_UNKNOWN) {
+        /* The rows may be in the scratch table, which is retired: for the client nothing has
+         * happened. */
+        op_fail(op, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s", error_message(answer->error));
+    } else if (answer->code == 0 && !write->body_ended) {
+        /* ClickHouse reported success early. The rest of the body would be lost. */
+        op_fail(op, CHXA_E_CLICKHOUSE_REJECTED, "ClickHouse answered before all rows were sent");
+    } else if (answer->code == CHXA_E_CLICKHOUSE_REJECTED) {
+        error_move(&op->error, answer->error);
+        if (ch_is_overloaded(answer->ch_code, error_message(&op->error)))
+            error_set(&op->error, CHXA_E_BUSY, "ClickHouse is overloaded: try again. %s",
+                      error_message(&op->error));
+        write_settings_explain(answer->ch_code, &op->error);
+        if (write->values)
+            write_values_explain(write->values, &op->error);
+        op_blocking(op, look_work, looked);
+    } else {
+        op_next_or_end(op, answer->code, answer->error);
+    }
+}
+
+/* ClickHouse gains nothing by splitting such a body among threads. */
+#define SMALL_BODY_BYTES (1u << 20)
+
+static bool needs_one_thread(const struct coord_write *write)
+{
+    uint64_t bytes = write->body_ended ? write->write.body_bytes : write->body_bytes_told;
+    return bytes > 0 && bytes <= SMALL_BODY_BYTES && write->graph->n_views == 0 &&
+           write->head.source != INSERT_SELECT;
+}
+
+void write_insert(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    if (write_gave_up(write))
+        return;
+    const struct write_insert insert = insert_of(write);
+    struct buf sql = {0};
+    write->values = write_values_new(&insert, write->caller);
+    insert_head_rewrite(write->query, write->values ? write->head.data_begin : strlen(write->query),
+                        &write->head, write->scratch->database, write->scratch->name, &sql);
+    if (write->values && write_values_begin(write->values, &sql, &op->error)) {
+        buf_clear(&sql);
+        op_end(op, op->error.code);
+        return;
+    }
+    write->query_id = coord_query_id(op->coord, op->xid, "write");
+    const struct ch_caps *caps = &op->coord->caps;
+    bool guest = write->caller && !write->caller->is_node;
+    struct ch_param *params =
+        mem_array(write->n_settings + caps->n_one_thread_params + caps->n_insert_params +
+                      caps->n_guest_params + caps->n_share_params + 2,
+                  sizeof *params);
+    size_t n = 0;
+    for (size_t i = 0; needs_one_thread(write) && i < caps->n_one_thread_params; i++)
+        if (write_setting(&insert, NULL, caps->one_thread_params[i].name) == NULL)
+            params[n++] = caps->one_thread_params[i];
+    bool is_unlimited = caps->n_unlimited_params && outbox_has_all_partitions(write->graph);
+    for (size_t i = 0; i < write->n_settings; i++)
+        if (!is_unlimited || strcmp(write->settings[i].name, caps->unlimited_params->name) != 0)
+            params[n++] = write->settings[i];
+    if (is_unlimited)
+        params[n++] = *caps->unlimited_params;
+    for (size_t i = 0; guest && i < caps->n_guest_params; i++)
+        if (!write->values || !chxa_has_prefix(caps->guest_params[i].name, "input_format_values_"))
+            params[n++] = caps->guest_params[i];
+    for (size_t i = 0; write->share.hop && i < caps->n_share_params; i++)
+        params[n++] = caps->share_params[i];
+    for (size_t i = 0; i < caps->n_insert_params; i++)
+        params[n++] = caps->insert_params[i];
+    if (write->client_database)
+        params[n++] = (struct ch_param){"database", write->client_database};
+    struct ch_statement statement = {
+        .sql = buf_str(&sql),
+        .query_id = write->query_id,
+        .params = params,
+        .n_params = n,
+        .is_own = write->caller == NULL && write->head.source == INSERT_SELECT, /* a conversion */
+        .timeout_ms = op->coord->config->clickhouse_timeout_ms,
+    };
+    write->upload = ch_upload(op->coord->client, &statement, upload_drained, inserted, write);
+    op_sent(op);
+    free(params);
+    buf_clear(&sql);
+    write->held_back = !ch_upload_takes(write->upload);
+    if (write->kept.len) {
+        upload(write, write->kept.data, write->kept.len, false);
+        write_drop_kept(write);
+    }
+    if (write->body_ended)
+        upload(write, "", 0, true);
+    else if (!write->held_back)
+        write->flow(write->arg, true);
+}

@@ -1,0 +1,371 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Plans a write: the tables that it fills, its settings, and the replicas and shards that it needs.
+ */
+#include "op/write/write_private.h"
+
+#include "base/mem.h"
+#include "op/txn/txn_writes.h"
+#include "scratch/mirror.h"
+#include "scratch/outbox.h"
+#include "sql/table_engine.h"
+#include "tables/insert_quorum.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- target ---- */
+
+static void name_roots(struct chxa_target *recorded, const struct ch_table *table)
+{
+    recorded->roots = mem_array(table->n_disks, sizeof *recorded->roots);
+    for (size_t i = 0; i < table->n_disks; i++)
+        recorded->roots[recorded->n_roots++] = mem_strdup(table->disks[i].root);
+}
+
+#define ALIASES_MAX 16u
+
+/* Starts over with the table behind the Alias, which the caller must be allowed to write to. */
+static void follow_alias(struct coord_write *write, const struct ch_table *alias)
+{
+    struct chxa_target *named = &write->write.target;
+    char *database, *table;
+    if (++write->n_aliases > ALIASES_MAX ||
+        !table_engine_alias(alias->engine_plain, alias->database, &database, &table)) {
+        op_fail(&write->op, CHXA_E_TARGET_UNSUPPORTED,
+                "the Alias %s.%s leads to no table: insert into the table itself", alias->database,
+                alias->table);
+        return;
+    }
+    free(named->database);
+    free(named->table);
+    named->database = database;
+    named->table = table;
+    op_goto(&write->op, write_access);
+}
+
+static void use_target(struct coord_write *write)
+{
+    struct op *op = &write->op;
+    const struct ch_table *table = &write->seen->tables[0];
+    bool feeds = table->n_views && !write->skip_views;
+    if (!feeds && strcmp(table->engine, TABLE_ALIAS) == 0) {
+        follow_alias(write, table);
+        return;
+    }
+    if (!feeds && strcmp(table->engine, TABLE_NULL) == 0) {
+        op_fail(op, CHXA_E_TARGET_UNSUPPORTED,
+                "%s.%s keeps no rows, its engine is Null: only its materialized views get them",
+                table->database, table->table);
+        return;
+    }
+    if (outbox_check_columns(table, &op->coord->caps, &op->error) ||
+        outbox_check_types(table, &op->coord->caps, write->query, &write->head, write->share.types,
+                           &op->error)) {
+        op_end(op, op->error.code);
+        return;
+    }
+    name_roots(&write->write.target, table);
+    if (feeds) {
+        op_next(op);
+    } else {
+        write->graph = view_graph_hold(write->seen);
+        op_goto(op, write_profile);
+    }
+}
+
+static void target_loaded(void *arg, int code, struct error *error, struct ch_table *table)
+{
+    struct coord_write *write = arg;
+    struct op *op = &write->op;
+    if (write_gave_up(write))
+        return;
+    if (code) {
+        op_next_or_end(op, code, error);
+        return;
+    }
+    write->target = txn_find_target(op->txn, &write->write.target);
+    if (write->target == NULL) {
+        write->target = mem_alloc(sizeof *write->target);
+        TAILQ_INSERT_TAIL(&op->txn->targets, write->target, link);
+    }
+    view_graph_release(write->target->alone);
+    write->target->alone = view_graph_alone(table);
+    view_graph_replace(&write->seen, write->target->alone);
+    use_target(write);
+}
+
+static void load_target(struct coord_write *write)
+{
+    struct coord *coord = write->op.coord;
+    table_cache_load(coord->tables, &coord->caps, TABLE_VIEWS, write->write.target.database,
+                     write->write.target.table, NULL, coord->config->clickhouse_timeout_ms,
+                     target_loaded, write);
+}
+
+/* With an old definition, a write would silently lose the values of a column that was added. */
+static void check_seen_work(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    write->is_outdated = !view_graph_is_current(write->seen);
+}
+
+static void seen_checked(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    if (write_gave_up(write))
+        return;
+    if (op->work_code || write->is_outdated)
+        load_target(write);
+    else
+        use_target(write);
+}
+
+void write_target(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    if (write_gave_up(write))
+        return;
+    const char *database = write->write.target.database;
+    if (strcmp(database, op->coord->config->database) == 0 ||
+        mirror_owns(op->coord->config->database, database)) {
+        /* Parts in a scratch table would be credited to the write that has borrowed it. */
+        op_fail(op, CHXA_E_TARGET_UNSUPPORTED,
+                "%s is a database that chxad stages rows in: choose another table", database);
+        return;
+    }
+    struct txn_target *known = write->target = txn_find_target(op->txn, &write->write.target);
+    if (known == NULL) {
+        load_target(write);
+        return;
+    }
+    bool feeds = known->alone->tables[0].n_views && !write->skip_views;
+    view_graph_replace(&write->seen, feeds && known->graph ? known->graph : known->alone);
+    op_blocking(op, check_seen_work, seen_checked);
+}
+
+/* ---- views ---- */
+
+#define VIEW_NAMES_BYTES 200u
+
+/* Returns the names of the views that write to the table, for the record. Shortens a long list. */
+static char *views_into(const struct view_graph *graph, size_t table)
+{
+    struct buf names = {0};
+    size_t more = 0;
+    for (size_t i = 0; i < graph->n_views; i++) {
+        const struct view *view = &graph->views[i];
+        if (view->target != table)
+            continue;
+        if (names.len < VIEW_NAMES_BYTES)
+            buf_printf(&names, "%s%s.%s", names.len ? ", " : "", view->database, view->name);
+        else
+            more++;
+    }
+    if (more)
+        buf_printf(&names, " and %zu more", more);
+    return buf_take(&names);
+}
+
+static void use_graph(struct coord_write *write, struct view_graph *graph)
+{
+    write->graph = view_graph_hold(graph);
+    write->views = mem_array(graph->n_tables - 1, sizeof *write->views);
+    for (size_t i = 1; i < graph->n_tables; i++) {
+        struct chxa_write *entry = &write->views[i - 1];
+        entry->view = views_into(graph, i);
+        entry->target.database = mem_strdup(graph->tables[i].database);
+        entry->target.table = mem_strdup(graph->tables[i].table);
+        name_roots(&entry->target, &graph->tables[i]);
+    }
+    op_next(&write->op);
+}
+
+static void graph_loaded(void *arg, int code, struct error *error, struct view_graph *graph)
+{
+    struct coord_write *write = arg;
+    struct op *op = &write->op;
+    if (write_gave_up(write))
+        return;
+    if (code) {
+        op_next_or_end(op, code, error);
+    } else {
+        view_graph_replace(&write->target->graph, graph);
+        use_graph(write, graph);
+    }
+}
+
+void write_views(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    struct coord *coord = op->coord;
+    if (write->seen->n_views)
+        use_graph(write, write->seen);
+    else
+        view_graph_load(coord->client, coord->tables, &coord->caps, &write->seen->tables[0],
+                        write->target->graph, coord->config->clickhouse_timeout_ms, graph_loaded,
+                        write);
+}
+
+/* ---- profile ---- */
+
+/* profile: NULL if nothing needs it. */
+static void use_profile(struct coord_write *write, const struct caller_profile *profile)
+{
+    struct op *op = &write->op;
+    const struct config *config = op->coord->config;
+    const char *user = write->share.hop ? op->txn->record.user
+                       : write->caller  ? write->caller->user
+                                        : NULL;
+    if (profile)
+        write_settings_merge(profile, &write->settings, &write->n_settings);
+    const struct write_insert insert = insert_of(write);
+    write->may_batch = profile && follows_batches(write) &&
+                       write->body_bytes_told <= config->batch_body_bytes_max &&
+                       batch_rules_allow(&insert, profile, config, &write->item.partitions_max);
+    if (user && strcmp(user, config->clickhouse_user) == 0 &&
+        !(write->caller && write->caller->n_roles))
+        user = NULL;
+    if (write_settings_check(&insert, profile, user, &op->error) ||
+        write_settings_check_request(&insert, profile, write->caller, &op->error) ||
+        outbox_check_zone(&write->graph->tables[0], write->query, &write->head, write->share.types,
+                          write->settings, write->n_settings, &op->error))
+        op_end(op, op->error.code);
+    else
+        op_next(op);
+}
+
+static void profile_told(void *arg, int code, struct error *error,
+                         const struct caller_profile *profile)
+{
+    struct coord_write *write = arg;
+    if (write_gave_up(write))
+        return;
+    if (code)
+        op_next_or_end(&write->op, code, error);
+    else
+        use_profile(write, profile);
+}
+
+void write_profile(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    const struct write_insert insert = insert_of(write);
+    const struct caller_profile *profile;
+    struct caller_profile_key key;
+    if (write->batches) /* its writes have brought their settings along */
+        op_next(op);
+    else if (!write_settings_key(&insert, write->caller, &key) && !follows_batches(write))
+        use_profile(write, NULL);
+    else if ((profile = caller_profile_get(op->coord->profiles, &key, profile_told, write)))
+        use_profile(write, profile);
+}
+
+/* ---- quorum ---- */
+
+static void quorum_checked(struct coord_write *write)
+{
+    op_goto(&write->op, outbox_in(write->graph) ? write_shards : write_batch);
+}
+
+static struct insert_quorum quorum_asked(const struct coord_write *write)
+{
+    const struct write_insert insert = insert_of(write);
+    return (struct insert_quorum){
+        .tables = write->graph->tables,
+        .n_tables = write->graph->n_tables,
+        .at_least = write->op.txn->record.quorum,
+        .listed = write->share.copies,
+        .quorum = write_setting(&insert, NULL, "insert_quorum"),
+        .parallel = write_setting(&insert, NULL, "insert_quorum_parallel"),
+    };
+}
+
+/* Writes with the same key have the same quorums. */
+static char *quorum_key(const struct insert_quorum *asked)
+{
+    return mem_printf("%zu %llu\n%s\n%s", asked->n_tables, (unsigned long long)asked->listed,
+                      asked->quorum ? asked->quorum : "\n",
+                      asked->parallel ? asked->parallel : "\n");
+}
+
+/* The target keeps the quorums, so that the INSERT of a batch need not ask again. */
+static void quorum_known(void *arg, int code, struct error *error, const uint64_t *quorums)
+{
+    struct coord_write *write = arg;
+    struct txn_target *target = write->target;
+    struct insert_quorum asked = quorum_asked(write);
+    if (write_gave_up(write))
+        return;
+    for (size_t i = 0; code == 0 && i < asked.n_tables; i++) {
+        if (i == target->n_quorums) {
+            target->quorums = mem_grow(target->quorums, i, sizeof *target->quorums);
+            target->quorums[target->n_quorums++] = 0;
+        }
+        if (quorums[i] > target->quorums[i])
+            target->quorums[i] = quorums[i];
+    }
+    if (code == 0) {
+        free(target->quorum_key);
+        target->quorum_key = quorum_key(&asked);
+        quorum_checked(write);
+    } else {
+        op_next_or_end(&write->op, code, error);
+    }
+}
+
+void write_quorum(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    struct insert_quorum asked = quorum_asked(write);
+    bool asks = false;
+    int code = outbox_check_copies(write->graph, write->share.copies, &op->error);
+    for (size_t i = 0; code == 0 && i < asked.n_tables; i++) {
+        code = ch_table_check_writable(&asked.tables[i], &op->error);
+        if (asked.tables[i].replicated)
+            asks = !write->batches;
+        else if (code == 0 && asked.tables[i].route == NULL) /* else the members check it */
+            code = insert_quorum_check(&asked.tables[i], asked.at_least, 0, &op->error);
+    }
+    if (asks && write->target->quorum_key) {
+        char *key = quorum_key(&asked);
+        asks = strcmp(key, write->target->quorum_key) != 0;
+        free(key);
+    }
+    if (code)
+        op_end(op, code);
+    else if (asks)
+        insert_quorum_load(op->coord->client, &op->coord->caps, &asked,
+                           op->coord->config->clickhouse_timeout_ms, quorum_known, write);
+    else
+        quorum_checked(write);
+}
+
+/* ---- shards ---- */
+
+static void shards_asked(void *arg, bool ready)
+{
+    struct coord_write *write = arg;
+    write->unready = !ready;
+    op_next(&write->op);
+}
+
+void write_shards(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    struct share_origin origin = {
+        .txn = op->txn,
+        .caller = write->caller,
+        .settings = write->settings,
+        .n_settings = write->n_settings,
+        .as_share = write->share,
+        .skip_views = write->skip_views,
+    };
+    bool ready = true;
+    origin.as_share.batched |= write->batches;
+    write->forward = forward_new(&origin, &write->head, write->graph, write->target);
+    if (forward_check(write->forward, &op->error))
+        op_end(op, op->error.code);
+    else if (!write->may_batch || forward_is_ready(write->forward, &ready, shards_asked, write))
+        shards_asked(write, ready);
+}

@@ -1,0 +1,131 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The state of a write. Private to write.c and the files with its steps.
+ */
+#ifndef CHXA_OP_WRITE_WRITE_PRIVATE_H
+#define CHXA_OP_WRITE_WRITE_PRIVATE_H
+
+#include "base/buf.h"
+#include "base/hash.h"
+#include "op/shards/turn.h"
+#include "op/shards/write_forward.h"
+#include "op/txn/write_count.h"
+#include "op/write/batch.h"
+#include "op/write/write_settings.h"
+#include "op/write/write_values.h"
+#include "sql/insert_head.h"
+
+struct coord_write {
+    struct op op;
+    TAILQ_ENTRY(coord_write) link; /* in txn->write->writes while it counts as in flight */
+    coord_cb *done;
+    void *arg;
+    void (*flow)(void *arg, bool want);
+    /* what the client asked for */
+    char *query, *write_id, *client_database;
+    bool names_epoch; /* the client gave an epoch: the next two fields apply */
+    char *sink;       /* or NULL: the transaction's */
+    uint64_t epoch;
+    uint64_t body_bytes_told; /* declared by the client; 0: unknown */
+    bool skip_views, is_trial;
+    struct ch_param *settings; /* after "profile", also those of the caller's profile */
+    size_t n_settings;
+    struct insert_head head;
+    struct access_caller *caller; /* a counted reference; NULL: the node itself */
+    struct coord_share share;     /* its view is owned */
+    /* progress */
+    bool batches;     /* it is the INSERT of a batch */
+    bool may_batch;   /* its statement, settings and tables allow batching */
+    bool collects;    /* its body is kept in `kept`, to be batched */
+    bool batched;     /* a batch has taken the body */
+    struct buf kept;  /* body bytes buffered until their destination is known */
+    size_t kept_held; /* bytes charged to the memory budget */
+    uint64_t behind;  /* it waits for earlier batches up to this one; 0: not yet known */
+    struct batch_item item;
+    struct error abort; /* code: the body will not come, or the transaction is being rolled back */
+    struct txn_target *target;
+    struct view_graph *seen;  /* a counted reference: the definitions that it goes by */
+    bool is_outdated;         /* one of them may have changed since it was loaded */
+    unsigned n_aliases;       /* that it has followed to its target */
+    struct view_graph *graph; /* a counted reference: the target and its views' targets */
+    struct scratch *scratch;  /* a scratch table for each of them */
+    bool retire;              /* the scratch tables' contents are unknown: do not reuse them */
+    char *query_id;           /* of the INSERT */
+    struct ch_request *upload;
+    struct write_values *values; /* guards the uploaded rows; or NULL */
+    bool body_ended, held_back;
+    bool is_over; /* already failed; now checking whether the writer is fenced */
+    struct hash *hash;
+    struct hash *as_sent;     /* of the encoded body, only if it repeats a write of 8f42924 */
+    bool is_encoded;          /* as_sent has been fed */
+    struct chxa_write write;  /* what will be recorded */
+    struct chxa_write *views; /* the same for the views' targets: graph->tables[1…] */
+    bool replaying;           /* the write_id is known: only compare */
+    bool recording;           /* it has passed the limits, and counts against them */
+    uint64_t rows_written;    /* as ClickHouse says; or WRITE_COUNT_UNKNOWN */
+    struct write_count rows_read;
+    struct forward *forward; /* NULL: the graph has no outbox */
+    struct turn turn;        /* for the outboxes */
+    bool unready;            /* a shard may refuse its rows, so it is not batched */
+};
+
+/* How many tables the INSERT writes to. */
+static inline size_t n_filled(const struct coord_write *write)
+{
+    return write->graph ? write->graph->n_tables : 1;
+}
+
+static inline struct write_insert insert_of(const struct coord_write *write)
+{
+    return (struct write_insert){write->query,    &write->head,      write->graph,
+                                 write->settings, write->n_settings, write->share.hop > 0};
+}
+
+/* True for a client's write in a transaction with `batch`. */
+static inline bool follows_batches(const struct coord_write *write)
+{
+    return write->op.txn->record.batch && !write->batches && write->share.hop == 0;
+}
+
+/* A table that the INSERT wrote to, and its entry. Index 0 is the target; views' targets follow. */
+struct filled {
+    struct scratch *scratch;
+    const struct ch_table *table;
+    struct chxa_write *entry;
+};
+
+static inline struct filled filled_at(struct coord_write *write, size_t i)
+{
+    return (struct filled){&write->scratch[i], &write->graph->tables[i],
+                           i ? &write->views[i - 1] : &write->write};
+}
+
+/* ---- write.c ---- */
+
+/* Returns true, and ends the step, if the write was aborted. */
+bool write_gave_up(struct coord_write *write);
+
+/* ---- write_admit.c ---- */
+
+op_step_run write_fence, write_admit, write_compare, write_access;
+/* Finds the INSERT's own entry, not its views'. */
+const struct chxa_write *write_find(const struct txn *txn, const char *write_id);
+
+/* ---- write_plan.c ---- */
+
+op_step_run write_target, write_views, write_profile, write_quorum, write_shards;
+
+/* ---- write_body.c ---- */
+
+op_step_run write_batch, write_insert;
+/* Frees the buffered bytes of the body. */
+void write_drop_kept(struct coord_write *write);
+/* Call before the body of a batch's INSERT ends: see forward_note_batch. */
+void write_note_batch(struct coord_write *write, size_t n_writes, uint64_t partitions_max);
+
+/* ---- write_stage.c ---- */
+
+op_step_run write_journal, write_announce, write_turn, write_scratch, write_link, write_forward,
+    write_record;
+
+#endif

@@ -1,0 +1,393 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Stages a write: its journal, the scratch tables that it borrows, and the parts that they get.
+ */
+#include "op/write/write_private.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "op/shards/branch.h"
+#include "op/txn/txn_writes.h"
+#include "op/txn/write_limits.h"
+#include "op/write/write_state.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- journal, announce ---- */
+
+#define ANNOUNCE_POLL_MS 2u
+
+static void journal_work(struct op *op)
+{
+    const struct txn *txn = op->txn;
+    op->work_code =
+        staged_writes_begin(txn->home, op->xid, txn->record.created_ms, &op->work_error);
+}
+
+static void journal_made(struct op *op)
+{
+    if (op->work_code)
+        op->txn->announcing = false;
+    op_worked(op);
+}
+
+static op_step_run *after_announce(const struct coord_write *write)
+{
+    return write->forward ? root_announce : write_scratch;
+}
+
+void write_journal(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    struct txn *txn = op->txn;
+    if (write_gave_up(write))
+        return;
+    if (txn->record.has_writes) {
+        op_goto(op, after_announce(write));
+    } else if (txn->announcing) {
+        op_retry(op, NULL, ANNOUNCE_POLL_MS);
+    } else {
+        txn->announcing = true;
+        const struct ch_table *table = &write->graph->tables[0];
+        if (txn->home == NULL)
+            txn->home = mem_strdup(table->n_disks ? table->disks[0].root : op->coord->roots[0]);
+        op_blocking(op, journal_work, journal_made);
+        op_sent(op);
+    }
+}
+
+/* Nothing is staged yet, so even an unknown outcome is a plain failure for the client. */
+static void announced(struct op *op, int code)
+{
+    op->txn->announcing = false;
+    if (code == 0)
+        op_goto(op, after_announce((struct coord_write *)op));
+    else if (code == CHXA_E_STORE_UNKNOWN || code == CHXA_E_STORE_CONFLICT)
+        op_fail(op, CHXA_E_STORE_UNAVAILABLE,
+                "the store has not confirmed the transaction's first write: try again");
+    else
+        op_end(op, code);
+}
+
+static void amend_has_writes(struct op *op, struct chxa_record *record)
+{
+    record->has_writes = true;
+    if (((struct coord_write *)op)->forward)
+        root_amend_token(op, record);
+}
+
+void write_announce(struct op *op)
+{
+    txn_store_amended(op, CHXA_INITIALIZED, op->txn->record.reason, false, amend_has_writes,
+                      announced);
+}
+
+/* ---- turn, scratch ---- */
+
+void write_turn(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    if (!write_gave_up(write) && turn_take(&write->turn, op, TURN_OUTBOX, write->share.hop))
+        op_next(op);
+}
+
+static void scratch_check_work(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    for (size_t i = 0; i < n_filled(write) && op->work_code == 0; i++)
+        if (!scratch_is_untouched(op->coord->pool, &write->scratch[i]))
+            op->work_code = scratch_tampered(&write->scratch[i], "changed", &op->work_error);
+}
+
+/* Nothing was sent yet, so other tables will do. A RESTORE may have spoiled the whole pool. */
+static void scratch_checked(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    if (op->work_code) {
+        scratch_retire(op->coord->pool, write->scratch, NULL);
+        write->scratch = NULL;
+    }
+    if (op->work_code && op->tries <= op->coord->config->scratch_tables_max)
+        op_retry(op, NULL, 0);
+    else
+        op_worked(op);
+}
+
+static void scratch_lent(void *arg, int code, struct error *error, struct scratch *scratch)
+{
+    struct coord_write *write = arg;
+    if (code) {
+        op_next_or_end(&write->op, code, error);
+        return;
+    }
+    write->scratch = scratch;
+    op_blocking(&write->op, scratch_check_work, scratch_checked);
+}
+
+void write_scratch(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    if (write_gave_up(write))
+        return;
+    scratch_acquire(op->coord->pool, write->graph, scratch_lent, write);
+}
+
+/* ---- link ---- */
+
+static void unlink_parts(struct coord_write *write)
+{
+    struct error ignored = {0};
+    for (size_t i = 0; i < n_filled(write); i++) {
+        const struct chxa_write *entry = i ? &write->views[i - 1] : &write->write;
+        for (size_t j = 0; j < entry->n_parts; j++)
+            if (entry->parts[j].name)
+                staged_remove_part(write->op.xid, entry->target.roots[entry->parts[j].disk],
+                                   entry->parts[j].number, &ignored);
+    }
+    error_clear(&ignored);
+}
+
+/* Returns a unique mark for the part (part_mark.h), or NULL if none is needed. */
+static char *mark_text(const struct coord_write *write, const struct filled *filled,
+                       uint64_t number)
+{
+    const struct coord *coord = write->op.coord;
+    const struct ch_table *table = filled->table;
+    if (!(table->replicated || table->tiered || table->n_disks > 1) ||
+        !coord->caps.may_drop_repeats)
+        return NULL;
+    /* Include the process: nodes with separate stores may use the same xid and number. */
+    return mem_printf("chxa %s %llu %s-%016llx\n", write->op.xid, (unsigned long long)number,
+                      coord->config->node, (unsigned long long)coord->random_id);
+}
+
+static int link_parts(struct coord_write *write, const struct filled *filled,
+                      const struct part_list *fresh, struct error *error)
+{
+    const struct coord *coord = write->op.coord;
+    const struct scratch *scratch = filled->scratch;
+    struct chxa_write *entry = filled->entry;
+    if (write_limits_of_insert(coord->config, fresh, scratch->old_syntax, error))
+        return error->code;
+    entry->parts = mem_array(fresh->n_entries, sizeof *entry->parts);
+    for (size_t i = 0; i < fresh->n_entries; i++) {
+        const struct part_entry *found = &fresh->entries[i];
+        struct chxa_part *part = &entry->parts[entry->n_parts];
+        uint64_t number = coord_number(write->op.coord);
+        char *mark = mark_text(write, filled, number);
+        int code = part_link(scratch->paths[found->disk], found->name, scratch->old_syntax,
+                             entry->target.roots[found->disk], found->disk, write->op.xid, number,
+                             mark, scratch->metadata_version, part, error);
+        free(mark);
+        if (code)
+            return code;
+        if (part->name == NULL)
+            continue;
+        entry->n_parts++;
+        entry->rows += part->rows;
+        entry->bytes += part->bytes;
+    }
+    return 0;
+}
+
+/* Links the new parts of one table. */
+static int link_table(struct coord_write *write, const struct filled *filled, struct error *error)
+{
+    struct scratch *scratch = filled->scratch;
+    struct part_list fresh = {0};
+    int code = scratch_list(scratch, &fresh, error);
+    if (code == 0)
+        code = link_parts(write, filled, &fresh, error);
+    /* A part that has moved may have lost files while they were being linked. */
+    for (size_t i = 0; i < fresh.n_entries && code == 0; i++)
+        if (!part_stands(&fresh.entries[i], scratch->paths))
+            code = scratch_tampered(scratch, "moved or removed parts of", error);
+    part_list_clear(&fresh);
+    return code;
+}
+
+static int check_rows(struct coord_write *write, struct error *error)
+{
+    uint64_t *rows = mem_array(n_filled(write), sizeof *rows);
+    for (size_t i = 0; i < n_filled(write); i++)
+        rows[i] = filled_at(write, i).entry->rows;
+    bool fit = write_count_rows(write->graph, rows, write->rows_written, &write->rows_read);
+    free(rows);
+    return fit ? 0 : scratch_tampered(write->scratch, "changed", error);
+}
+
+/* On a worker thread: touches only this write and its own scratch tables' directories. */
+static void link_work(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    for (size_t i = 0; i < n_filled(write) && op->work_code == 0; i++) {
+        struct filled filled = filled_at(write, i);
+        const char *view = i ? filled.entry->view : write->share.view;
+        op->work_code = filled.table->route ? forward_list(write->forward, i, filled.scratch, view,
+                                                           &filled.entry->rows, &op->work_error)
+                                            : link_table(write, &filled, &op->work_error);
+    }
+    if (op->work_code == 0)
+        op->work_code = check_rows(write, &op->work_error);
+    if (op->work_code)
+        unlink_parts(write);
+}
+
+static void write_linked(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    write->retire = op->work_code != 0; /* possibly tampered with */
+    if (op->work_code || write->forward)
+        op_worked(op);
+    else
+        op_goto(op, write_record);
+}
+
+void write_link(struct op *op)
+{
+    op_blocking(op, link_work, write_linked);
+    op_sent(op);
+}
+
+/* ---- forward, record ---- */
+
+static void unlink_work(struct op *op)
+{
+    unlink_parts((struct coord_write *)op);
+}
+
+static void unlinked(struct op *op)
+{
+    if (!write_gave_up((struct coord_write *)op))
+        op_end(op, op->error.code);
+}
+
+static void forwarded(void *arg, struct error *error, bool spoiled, const json_t *shares)
+{
+    struct coord_write *write = arg;
+    struct op *op = &write->op;
+    write->retire = spoiled;
+    if (error->code) {
+        error_move(&op->error, error);
+        op_blocking(op, unlink_work, unlinked);
+    } else {
+        write->write.shares = mem_made(json_dumps(shares, JSON_COMPACT));
+        op_next(op);
+    }
+}
+
+void write_forward(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    if (write->abort.code)
+        op_blocking(op, unlink_work, unlinked);
+    else if (forward_start(write->forward, forwarded, write))
+        op_sent(op);
+    else
+        op_next(op);
+}
+
+/* Worker thread. txn->home does not change while there are writes. */
+static void record_work(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    struct chxa_write *entries = mem_array(n_filled(write), sizeof *entries); /* shallow */
+    size_t n = 0;
+    for (size_t i = 0; i < n_filled(write); i++) {
+        const struct chxa_write *entry = filled_at(write, i).entry;
+        if (i == 0 || entry->n_parts)
+            entries[n++] = *entry;
+    }
+    op->work_code = staged_writes_add(op->txn->home, op->xid, entries, n, &op->work_error);
+    free(entries);
+}
+
+static void write_recorded(struct op *op)
+{
+    if (op->work_code == 0) {
+        op_next(op);
+    } else {
+        if (op->work_code == CHXA_E_ROLLBACK_ONLY && op->txn->lost == NULL)
+            op->txn->lost = mem_strdup(error_message(&op->work_error));
+        error_move(&op->error, &op->work_error);
+        op_blocking(op, unlink_work, unlinked);
+    }
+}
+
+/* True if an earlier write to the table recorded this schema (of_views: this view stamp). It can
+ * differ after an ALTER. Entries from views and from clients count separately, because the first
+ * of either kind may represent the table (txn_targets). */
+static bool is_described(const struct txn *txn, const struct chxa_write *entry, bool of_views,
+                         const char *text)
+{
+    for (size_t i = 0; i < txn->record.n_writes; i++) {
+        const struct chxa_write *earlier = &txn->record.writes[i];
+        const char *said = of_views ? earlier->target.views : earlier->target.schema;
+        if (said && (earlier->view == NULL) == (entry->view == NULL) &&
+            target_equal(&earlier->target, &entry->target) && strcmp(said, text) == 0)
+            return true;
+    }
+    return false;
+}
+
+static void add_pending(struct write_pending *pending, struct coord_write *write)
+{
+    for (size_t i = 0; i < n_filled(write); i++) {
+        pending->entries = mem_grow(pending->entries, pending->n, sizeof(struct chxa_write *));
+        pending->entries[pending->n++] = filled_at(write, i).entry;
+    }
+}
+
+static int check_limits(struct coord_write *write)
+{
+    struct txn *txn = write->op.txn;
+    struct write_pending pending = {.n_own = n_filled(write),
+                                    .answered = write->batches || write->share.batched,
+                                    .is_share = write->share.hop > 0};
+    struct coord_write *other;
+    add_pending(&pending, write);
+    TAILQ_FOREACH (other, &txn->write->writes, link)
+        if (other->recording)
+            add_pending(&pending, other);
+    int code = write_limits_check(txn, write->target, &pending, &write->op.error);
+    free(pending.entries);
+    write->recording = code == 0;
+    return code;
+}
+
+void write_record(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    struct txn *txn = op->txn;
+    if (check_limits(write)) {
+        op_blocking(op, unlink_work, unlinked);
+        return;
+    }
+    /* The views' entries share the INSERT's write_id and hashes. */
+    struct chxa_write *own = &write->write;
+    hash_final(write->hash, own->body_hash);
+    write->hash = NULL;
+    own->view = mem_strdup(write->share.view);
+    const char *views = write->graph->stamp;
+    if (!write->skip_views && !is_described(txn, own, true, views))
+        own->target.views = mem_strdup(views);
+    for (size_t i = 0; i < n_filled(write); i++) {
+        struct filled filled = filled_at(write, i);
+        struct chxa_write *entry = filled.entry;
+        char *schema = table_schema_add_copies(filled.scratch->schema, write->share.copies);
+        if (!is_described(txn, entry, false, schema))
+            entry->target.schema = mem_strdup(schema);
+        free(schema);
+        entry->write_id = mem_strdup(write->write_id);
+        entry->seq = ++txn->last_seq;
+        entry->time_ms = clock_wall_ms();
+        entry->quorum = i < write->target->n_quorums ? write->target->quorums[i] : 0;
+        if (i) {
+            memcpy(entry->query_hash, own->query_hash, sizeof entry->query_hash);
+            memcpy(entry->body_hash, own->body_hash, sizeof entry->body_hash);
+        }
+    }
+    op_blocking(op, record_work, write_recorded);
+    op_sent(op);
+}

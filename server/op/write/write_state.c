@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See write_state.h.
+ */
+#include "op/write/write_state.h"
+
+#include "base/mem.h"
+#include "op/write/batch.h"
+#include "op/write/write.h"
+
+#include <stdlib.h>
+
+void write_open(struct coord *coord)
+{
+    coord->writes = mem_alloc(sizeof *coord->writes);
+    TAILQ_INIT(&coord->writes->batches);
+}
+
+void write_txn_new(struct txn *txn)
+{
+    txn->write = mem_alloc(sizeof *txn->write);
+    TAILQ_INIT(&txn->write->writes);
+    TAILQ_INIT(&txn->write->batches);
+}
+
+void write_txn_free(struct txn *txn)
+{
+    batch_clear(txn);
+    free(txn->write);
+}

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What only write/ knows of the node and of a transaction.
+ */
+#ifndef CHXA_OP_WRITE_WRITE_STATE_H
+#define CHXA_OP_WRITE_WRITE_STATE_H
+
+#include "op/txn/txn.h"
+
+struct coord_writes {
+    TAILQ_HEAD(, batch) batches; /* open batches, least recently used first */
+    size_t n_batches;
+};
+
+struct txn_write {
+    TAILQ_HEAD(, coord_write) writes; /* those in flight */
+    uint64_t last_batch;
+    TAILQ_HEAD(batch_list, batch) batches; /* in the order of their first write */
+};
+
+#endif
