@@ -181,6 +181,7 @@ start_cluster() {
     step "building chxad and chxa" build_chxa
     credentials=()
     mkdir -p "$cluster"
+    choose_engine "$cluster" "$cluster/shard1"
     stop_cluster > /dev/null
     choose_ports
     step "starting ZooKeeper" start_zookeeper
@@ -197,6 +198,7 @@ start_cluster() {
         say "  shard $shard    ClickHouse $(ask_shard "$shard" 'SELECT version()') http://127.0.0.1:${http_ports[shard]}" \
             "  chxad n$shard http://127.0.0.1:${chxad_ports[shard]}"
     done
+    advise_on_version "$(ask_shard 1 'SELECT version()')"
     say "Use:   export CHXA=$chxad CHXA_URL=$chxad PATH=$build:\$PATH"
     say "       chxa list --all --branches"
     say "       The cluster's name in ClickHouse is two_shards. deploy/docs/cluster.md says more."

@@ -18,7 +18,7 @@ GO = ["env", "-u", "GOROOT", f"GOPATH={CACHE}/go", "GOFLAGS=-modcacherw", "CGO_E
 @pytest.mark.parametrize("engine_name, store_name", [("26.7", "sqlite")])
 def test_go(engine, node):
     folder = install("go", [*GO, "build", "-mod=mod", "-buildvcs=false", "-o", "client"])
-    line = re.search(r"\| Go, clickhouse-go \| `(.*)`", (ROOT / "README.md").read_text())[1]
+    line = re.search(r"\| Go, clickhouse-go \| `(.*)`", (ROOT / "deploy" / "docs" / "clients.md").read_text())[1]
     assert line.replace('"load-43"', "xid") in (folder / "main.go").read_text()
     seen = run(["./client"], folder, node, engine)
     check(seen, 10_001, engine)
