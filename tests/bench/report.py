@@ -239,8 +239,8 @@ def page_section(kind, cases, result, titles, plots):
         return "\n\n".join(page_table(title, mine, rows_of(mine, titles)) for title, mine in tables.items())
     if kind == "machine":
         lines = [
-            f"* {machine['date']}, a {machine['size']} run on {machine['cores']} cores ({machine['model']}), {machine['memory_gb']} GB;\n"
-            f"  revision {machine['revision']}; load average before it {machine['load_average']:.1f}"
+            f"* {machine['date']}, a {machine['size']} run on {machine['cores']} cores ({machine['model']}), {machine['memory_gb']} GB;"
+            f" load average before it {machine['load_average']:.1f}"
             for machine in result["machines"]
         ]
         if any(machine.get("lacks_journal") for machine in result["machines"]):

@@ -34,3 +34,15 @@ def test_page_holds_what_was_measured(tmp_path):
     assert page.read_text() == (docs / "measurements.md").read_text()
     for plot in re.findall(r"\]\((plots/.*?)\)", page.read_text()):
         assert (docs / plot).exists(), plot
+
+
+def test_leading_figures_are_in_the_sections_that_they_name():
+    text = (servers.ROOT / "deploy" / "docs" / "measurements.md").read_text()
+    sections = {re.sub(r"[^\w ]", "", part.partition("\n")[0]).lower().replace(" ", "-"): part for part in text.split("\n## ")}
+    rows = re.findall(r"^\| \[.*\]\(#(.*?)\)(.*)", sections["the-figures-that-decide"], re.M)
+    assert rows
+    for anchor, cells in rows:
+        figures = re.findall(r"\| (\d+\.\d+) ", cells)
+        assert figures, cells
+        for figure in figures:
+            assert f"| {figure} (" in sections[anchor], (anchor, figure)
