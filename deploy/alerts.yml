@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Alerts for Prometheus; deploy/docs/operations.md says what each means and what to do.
+# Alerts for Prometheus; deploy/docs/metrics.md says what each means.
 groups:
   - name: chxad
     rules:
