@@ -54,6 +54,9 @@ SERVER_CONFIG = """
   <mlock_executable>false</mlock_executable>
   <disable_internal_dns_cache>1</disable_internal_dns_cache>
   <send_crash_reports><enabled>false</enabled></send_crash_reports>
+  <!-- With the defaults, an idle server takes 6 % of a processor. -->
+  <async_insert_threads>1</async_insert_threads>
+  <asynchronous_metrics_update_period_s>120</asynchronous_metrics_update_period_s>
 """
 
 

@@ -22,7 +22,6 @@ CALLER, ACCOUNT, PASSWORD = "loader", "chxa", "secret"
 CALLER_GRANTS = ["GRANT SELECT, INSERT ON db*.*"]
 SECONDS = 30
 NO_TABLE = "no table: "
-IDLE = "<asynchronous_metrics_update_period_s>120</asynchronous_metrics_update_period_s>"
 
 _numbers = itertools.count(1)
 
@@ -261,7 +260,7 @@ class Rig:
 def rig(lab, home):
     if "sweep" not in lab.running:
         users = user_xml(CALLER, "default", CALLER_GRANTS)
-        lab.running["sweep"] = ClickHouses(lab.folder / "sweep", lab.zookeeper, "26.7", users=users, settings=IDLE)
+        lab.running["sweep"] = ClickHouses(lab.folder / "sweep", lab.zookeeper, "26.7", users=users)
     rig = Rig(lab.running["sweep"].start(), lab.zookeeper, home)
     yield rig
     rig.close()
