@@ -10,6 +10,8 @@ As a program it starts servers, puts their addresses into the environment and ru
 """
 import argparse
 import atexit
+import concurrent.futures
+import contextlib
 import http.client
 import os
 import pathlib
@@ -21,6 +23,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import urllib.parse
 import uuid
@@ -68,7 +71,27 @@ def free_port():
 
 def child(command, **options):
     """Starts a process that dies with ours. Ctrl-C at the terminal is for the test runner, which then stops its servers."""
-    return subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *map(str, command)], process_group=0, **options)
+
+    def start():
+        return subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *map(str, command)], process_group=0, **options)
+
+    if threading.current_thread() is threading.main_thread():
+        return start()
+    started = concurrent.futures.Future()
+
+    def parent():
+        """The signal comes when the parent thread ends, so this one stays as long as its child."""
+        try:
+            process = start()
+        except Exception as error:
+            started.set_exception(error)
+            return
+        started.set_result(process)
+        with contextlib.suppress(ChildProcessError):
+            os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOWAIT)
+
+    threading.Thread(target=parent, daemon=True).start()
+    return started.result()
 
 
 class Server:
