@@ -49,10 +49,10 @@ class FlinkJob(servers.Server):
         return [*self.jvm, *(f"-D{key}={value}" for key, value in given.items()), "Job"]
 
     def hurry(self):
-        """Faults have held the job up. It writes the rest at full speed."""
+        """Faults have held the job up. It writes the rest at full speed, with gaps that a slow commit does not fill."""
         if not self.is_done:
             self.kill()
-            self.properties["rate"] = 50 * ROWS_A_SECOND
+            self.properties.update(rate=50 * ROWS_A_SECOND, gap="15 s")
             self.spawn()
 
     @property
