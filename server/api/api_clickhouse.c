@@ -9,6 +9,9 @@
  *
  * A request with a session may be WAITING before either (callers/session.h).
  *
+ * BEGIN, COMMIT and the like are answered here. They, and every statement of a session that is bound
+ * to a transaction, first wait for their ruling (op/session/session.h).
+ *
  * An INSERT with a transaction of its own (implicit) is also begun, committed, and rolled back when
  * it fails:
  *
@@ -25,6 +28,7 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "http/reply.h"
+#include "op/session/session.h"
 #include "op/shards/peers.h"
 #include "sql/insert_head.h"
 
@@ -34,15 +38,14 @@
 #include <string.h>
 #include <strings.h>
 
-/* Limit for a decoded statement, without its rows. ClickHouse's max_query_size is 256 KiB. */
-#define STATEMENT_BYTES_MAX ((size_t)1024 * 1024)
 /* Limit for the raw body while we look for the statement, so empty frames cannot fill memory. */
 #define RAW_BYTES_MAX ((size_t)4 * 1024 * 1024)
 /* Bytes to decode at a time. */
 #define SNIFF_BYTES ((size_t)16 * 1024)
 /* Applies to a proxied request and to its answer. */
-#define HEADERS_MAX 256u
-#define CH_READONLY "164"
+#define HEADERS_MAX          256u
+#define CH_READONLY          "164"
+#define CH_SESSION_IS_LOCKED 373
 /* The id of an implicit transaction, from its query id. */
 #define IMPLICIT_XID "insert:%s"
 
@@ -63,6 +66,14 @@ struct proxy {
     bool reads_only;                  /* forwarded with readonly=2 */
     char write_id[CHXA_XID_BYTES_MAX + 1];
     char *query_id; /* returned in the answer; owned */
+
+    /* transactions in SQL */
+    struct sql_turn sql;
+    struct txn_statement statement;
+    char *insert;    /* its text, until the ruling has come */
+    bool is_ruled;   /* an error now leaves the session's transaction as it is */
+    bool is_locked;  /* the answer is that the session is */
+    bool is_relayed; /* we have tried to pass the statement to the transaction's owner */
 
     /* SNIFFING */
     struct buf raw;   /* the undecoded body, in case we must forward it */
@@ -88,6 +99,14 @@ struct proxy {
 
 static void read_body(struct proxy *proxy);
 
+/* Pauses the body, and keeps what still arrives. */
+static void begin_waiting(struct proxy *proxy)
+{
+    proxy->state = PROXY_WAITING;
+    if (proxy->in.reading && !proxy->in.body_over)
+        http_request_pause(proxy->request);
+}
+
 /* Frees the buffers used for sniffing. */
 static void forget_beginning(struct proxy *proxy)
 {
@@ -104,6 +123,8 @@ static void proxy_free(struct proxy *proxy)
     error_clear(&proxy->failure);
     error_clear(&proxy->abort);
     session_turn_leave(&proxy->turn);
+    sql_turn_leave(&proxy->sql);
+    free(proxy->insert);
     free(proxy->token.meta);
     free(proxy->query_id);
     free(proxy);
@@ -147,10 +168,11 @@ static void answer(struct proxy *proxy, int status, const struct http_field *hea
 /* An empty 200, with one header that tells what was written. */
 static void answer_written(struct proxy *proxy, bool replay, const char *name, const char *value)
 {
+    const char *xid = *proxy->xid ? proxy->xid : NULL;
     if (proxy->query_id == NULL)
-        proxy->query_id = mem_strdup(*proxy->write_id ? proxy->write_id : proxy->xid);
+        proxy->query_id = mem_strdup(*proxy->write_id ? proxy->write_id : xid);
     const struct http_field headers[] = {{"X-ClickHouse-Query-Id", proxy->query_id},
-                                         {"X-Chxa-Transaction", proxy->xid},
+                                         {"X-Chxa-Transaction", xid},
                                          {name, value},
                                          {"X-Chxa-Replay", "true"}};
     answer(proxy, 200, headers, replay ? 4 : 3, "");
@@ -168,19 +190,27 @@ static void answer_rows(struct proxy *proxy, bool replay, uint64_t rows, uint64_
     answer_written(proxy, replay, "X-ClickHouse-Summary", summary);
 }
 
-/* "Code: N. DB::Exception: …" */
+static sql_cb ruled;
+
+/* "Code: N. DB::Exception: …". In a bound session, its transaction is rolled back first. */
 static void answer_error(struct api_call *call, const struct error *error)
 {
     struct proxy *proxy = call->proxy;
     const char *message = error_message(error);
     size_t i = 0;
+    if (proxy->sql.is_bound && !proxy->is_ruled) {
+        begin_waiting(proxy);
+        sql_turn_fail(&proxy->sql, error, ruled, proxy);
+        return;
+    }
     while (exceptions[i].code && exceptions[i].code != error->code)
         i++;
     int own = error->code == CHXA_E_CLICKHOUSE_REJECTED ? own_number(message) : 0;
-    int number = own ? own : exceptions[i].number;
+    int number = own ? own : proxy->is_locked ? CH_SESSION_IS_LOCKED : exceptions[i].number;
+    const char *name = proxy->is_locked ? "SESSION_IS_LOCKED" : exceptions[i].name;
     char *text = own ? mem_printf("%s\n", message)
                      : mem_printf("Code: %d. DB::Exception: %s. (%s) (version chxa %s)\n", number,
-                                  message, exceptions[i].name, CHXA_VERSION);
+                                  message, name, CHXA_VERSION);
     char number_text[16];
     snprintf(number_text, sizeof number_text, "%d", number);
     const struct http_field headers[] = {{"X-ClickHouse-Query-Id", proxy->query_id},
@@ -229,6 +259,9 @@ static void answer_head(void *arg, int status, const struct ch_param *from, size
             proxy->is_stopped = strcmp(from[i].value, CH_READONLY) == 0;
     if (proxy->is_stopped)
         return;
+    /* Without a last chunk to wait for, the client's next statement may come before answer_end. */
+    if (body_bytes >= 0 || strcmp(http_request_head(proxy->request)->method, "HEAD") == 0)
+        sql_turn_leave(&proxy->sql);
     /* Scripts in such an answer would run with the rights of this node's page, and with the
      * browser's saved password. Other sites must not read data with that password either. */
     bool is_chosen = is_chosen_by_link(http_request_head(proxy->request));
@@ -261,6 +294,9 @@ static void answer_end(void *arg, const struct ch_answer *end)
     struct proxy *proxy = arg;
     struct api_call *call = proxy->call;
     if (proxy->is_stopped) {
+        proxy->is_ruled = false; /* it was no read */
+        proxy->forwarded = NULL;
+        http_request_on_gone(proxy->request, NULL, NULL);
         api_answer_error(call, CHXA_E_METHOD_NOT_ALLOWED,
                          "Cannot execute query in readonly mode. chxad has set readonly = 2, "
                          "because it cannot read "
@@ -363,14 +399,6 @@ static char *make_route(const struct http_request *request)
     return buf_take(&route);
 }
 
-/* Pauses the body, and keeps what still arrives. */
-static void begin_waiting(struct proxy *proxy)
-{
-    proxy->state = PROXY_WAITING;
-    if (proxy->in.reading && !proxy->in.body_over)
-        http_request_pause(proxy->request);
-}
-
 /* Takes the first bytes of a forwarded statement. */
 static void note_statement(struct proxy *proxy, const char *text, size_t len)
 {
@@ -431,6 +459,8 @@ static void forward_now(void *arg)
     free(route);
     if (proxy->raw.len)
         ch_upload_write(proxy->forwarded, proxy->raw.data, proxy->raw.len);
+    body_decoder_free(proxy->in.decoder);
+    proxy->in.decoder = NULL;
     forget_beginning(proxy);
     if (proxy->in.body_over)
         ch_upload_end(proxy->forwarded);
@@ -560,6 +590,8 @@ static void written(void *arg, const struct coord_reply *reply)
     struct proxy *proxy = arg;
     if (api_asks_operator(proxy->call, reply->code, reply->error))
         return;
+    if (reply->code == 0 && !reply->replay && proxy->sql.is_bound)
+        sql_turn_staged(&proxy->sql);
     if (reply->code == CHXA_E_WRITE_ID_REUSED && proxy->token.drops_any)
         answer_rows(proxy, true, 0, 0);
     else if (reply->code && proxy->implicit)
@@ -709,9 +741,10 @@ static int read_names(struct proxy *proxy, struct error *error)
                          "chxa_write_id must be 1-280 characters of A-Z a-z 0-9 . _ : -");
     if (xid)
         memcpy(proxy->xid, xid, strlen(xid) + 1);
-    proxy->implicit = xid == NULL && !required && proxy->api->config->implicit_transactions;
+    bool has_none = xid == NULL && !proxy->sql.is_bound;
+    proxy->implicit = has_none && !required && proxy->api->config->implicit_transactions;
     /* Any staging option implies that the client wants a transaction. */
-    proxy->needs_txn = xid == NULL && !proxy->implicit && (required || write_id || views || epoch);
+    proxy->needs_txn = has_none && !proxy->implicit && (required || write_id || views || epoch);
     if (write_id == NULL && query_id && !chxa_xid_valid(query_id)) {
         /* ClickHouse accepts any text as a query id; write ids are stricter. */
         char hash[HASH_HEX_BYTES + 1];
@@ -742,6 +775,90 @@ static int check_insert(struct proxy *proxy, const char *statement, struct error
     return code || epoch == NULL ? code : write_request_writer(&proxy->in, NULL, epoch, error);
 }
 
+/* True if an INSERT in this request must be staged or refused, never forwarded. */
+static bool is_staged(const struct proxy *proxy)
+{
+    return *proxy->xid || proxy->implicit || proxy->needs_txn || proxy->sql.is_bound;
+}
+
+/* ---- transactions in SQL ---- */
+
+static void start_insert(struct proxy *proxy);
+
+static void ask_ruling(struct api_call *call)
+{
+    struct proxy *proxy = call->proxy;
+    const struct sql_request request = {
+        .statement = proxy->statement,
+        .caller = call->caller,
+        .named = named(proxy->request, "chxa_txn", "X-Chxa-Transaction"),
+        .requires_txn = named(proxy->request, "chxa_txn_required", "X-Chxa-Transaction-Required"),
+    };
+    proxy->is_ruled = sql_turn_run(&proxy->sql, &request, ruled, proxy);
+    if (proxy->is_ruled)
+        forward(proxy);
+    else
+        begin_waiting(proxy);
+}
+
+static void served_elsewhere(struct api_call *call)
+{
+    write_request_close(&call->proxy->in);
+    proxy_free(call->proxy);
+}
+
+/* Any node and any operator may end a prepared transaction. Returns true if it sees to that. */
+static bool ends_another_way(struct proxy *proxy, const struct sql_reply *reply)
+{
+    enum txn_verb verb = proxy->statement.verb;
+    if (verb != VERB_COMMIT_PREPARED && verb != VERB_ROLLBACK_PREPARED)
+        return false;
+    if (reply->error->code != CHXA_E_NOT_OWNER || !proxy->api->config->forward)
+        return api_asks_operator(proxy->call, reply->error->code, reply->error);
+    if (proxy->is_relayed) {
+        relay_answer_missed(proxy->call, reply->xid, NULL);
+        return true;
+    }
+    proxy->is_relayed = true;
+    relay_read_or(proxy->call, reply->xid, &proxy->raw, ask_ruling, served_elsewhere);
+    return true;
+}
+
+static void ruled(void *arg, const struct sql_reply *reply)
+{
+    struct proxy *proxy = arg;
+    proxy->is_ruled = reply->action != SQL_STAGE;
+    proxy->is_locked = reply->refusal == SQL_LOCKED;
+    if (reply->action == SQL_PASS) {
+        forward(proxy);
+    } else if (reply->refusal == SQL_ACCEPTED) {
+        snprintf(proxy->xid, sizeof proxy->xid, "%s", reply->xid);
+        if (reply->action == SQL_STAGE)
+            start_insert(proxy);
+        else
+            answer_rows(proxy, reply->replay, 0, 0);
+    } else if (!ends_another_way(proxy, reply)) {
+        answer_error(proxy->call, reply->error);
+    }
+}
+
+static void controller_known(void *arg, int code, struct error *refusal)
+{
+    struct proxy *proxy = arg;
+    if (code)
+        api_refuse(proxy->call, refusal);
+    else
+        ask_ruling(proxy->call);
+}
+
+/* ClickHouse never sees such a statement, so it cannot check the login. */
+static void control(struct proxy *proxy)
+{
+    begin_waiting(proxy);
+    if (access_enter(proxy->call->caller, controller_known, proxy))
+        ask_ruling(proxy->call);
+}
+
 /* ---- classifying the statement ---- */
 
 static void session_known(void *arg, int code, struct error *error)
@@ -756,6 +873,8 @@ static void session_known(void *arg, int code, struct error *error)
     }
     proxy->state = PROXY_WRITING;
     forget_beginning(proxy);
+    if (code == 0 && proxy->sql.is_bound)
+        code = sql_turn_check_held(&proxy->sql, *proxy->call->session.digest, error);
     if (code || write_request_take_session(&proxy->in, error))
         answer_failure(proxy, error);
     else if (proxy->abort.code)
@@ -766,19 +885,30 @@ static void session_known(void *arg, int code, struct error *error)
         write_request_start(&proxy->in, written, proxy);
 }
 
+static void start_insert(struct proxy *proxy)
+{
+    struct error error = {0};
+    int code = check_insert(proxy, proxy->insert, &error);
+    mem_replace(&proxy->insert, NULL);
+    if (proxy->sql.is_bound)
+        session_doubt(proxy->api->sessions, proxy->call->caller,
+                      http_request_param(proxy->request, "session_id"));
+    if (code || write_request_read_session(&proxy->in, session_known, proxy))
+        session_known(proxy, code, &error);
+}
+
 /* Stages the INSERT in text[0, len). The rows received so far start at offset `rows`. */
 static void stage(struct proxy *proxy, const struct insert_head *head, size_t len, size_t rows)
 {
     const char *text = buf_str(&proxy->text);
-    struct error error = {0};
-    char *statement = mem_strndup(text, len < head->end ? len : head->end);
+    proxy->insert = mem_strndup(text, len < head->end ? len : head->end);
     if (rows < proxy->text.len)
         buf_append(&proxy->in.rows, text + rows, proxy->text.len - rows);
     begin_waiting(proxy); /* until the coordinator wants rows */
-    int code = check_insert(proxy, statement, &error);
-    free(statement);
-    if (code || write_request_read_session(&proxy->in, session_known, proxy))
-        session_known(proxy, code, &error);
+    if (proxy->sql.is_bound)
+        ask_ruling(proxy->call);
+    else
+        start_insert(proxy);
 }
 
 /* Stages or refuses the INSERT, or returns false if it needs more text. `whole`: the text contains
@@ -819,30 +949,90 @@ static void refuse_unreadable(struct proxy *proxy)
                      problem ? ", because it has " : "", problem ? problem : "");
 }
 
-/* Returns true once the request is staged, forwarded or refused. The proxy may then be freed. */
-static bool decide(struct proxy *proxy, bool whole)
+/* True if the request may begin or end a transaction. */
+static bool may_control(const struct http_request *request)
 {
-    if (!whole && proxy->text.len < proxy->try_again)
-        return false;
-    proxy->try_again = proxy->text.len + proxy->text.len / 8 + 1; /* do not reparse at every byte */
+    const struct http_head *head = http_request_head(request);
+    return strcmp(head->method, "POST") == 0 && strcmp(head->path, "/") == 0 && !has_form(request);
+}
+
+/* Sets proxy->statement. Only a bound session needs more than the verbs that control it. */
+static enum txn_verb read_verb(struct proxy *proxy, const char *text, size_t len, bool whole)
+{
+    struct txn_statement *statement = &proxy->statement;
+    txn_statement_read(text, len, whole, statement);
+    if (txn_verb_controls(statement->verb) && !may_control(proxy->request)) /* it is ClickHouse's */
+        *statement = (struct txn_statement){.verb = statement->problem ? VERB_OTHER : VERB_READ};
+    else if (statement->verb == VERB_OTHER && proxy->sql.is_bound)
+        statement->verb = txn_statement_sort(text, len, whole);
+    return statement->verb;
+}
+
+/* Takes a statement that is not about the session's transaction. Returns false if it needs more
+ * text. */
+static bool try_unbound(struct proxy *proxy, bool whole)
+{
+    sql_turn_leave(&proxy->sql);
+    if (!is_staged(proxy)) {
+        forward(proxy);
+        return true;
+    }
     switch (insert_head_kind(buf_str(&proxy->text), proxy->text.len, whole)) {
     case INSERT_KIND_OTHER:
         forward(proxy);
         return true;
     case INSERT_KIND_INSERT:
-        if (try_insert(proxy, whole))
-            return true;
-        break;
+        return try_insert(proxy, whole);
     case INSERT_KIND_UNREADABLE:
         refuse_unreadable(proxy);
         return true;
     case INSERT_KIND_UNDECIDED:
         break;
     }
+    return false;
+}
+
+static bool try_statement(struct proxy *proxy, bool whole)
+{
+    enum txn_verb verb = read_verb(proxy, buf_str(&proxy->text), proxy->text.len, whole);
+    if (verb == VERB_UNDECIDED)
+        return false;
+    if (verb == VERB_INSERT)
+        return try_insert(proxy, whole);
+    if (proxy->sql.is_bound)
+        ask_ruling(proxy->call);
+    else if (txn_verb_controls(verb))
+        control(proxy);
+    else
+        return try_unbound(proxy, whole);
+    return true;
+}
+
+/* If no INSERT would be staged, ClickHouse may make sense of what we cannot read. */
+static void stop_sniffing(struct proxy *proxy, struct error *error)
+{
+    if (is_staged(proxy)) {
+        answer_failure(proxy, error);
+        return;
+    }
+    error_clear(error);
+    try_unbound(proxy, false);
+}
+
+/* Returns true once the request is staged, forwarded or refused. The proxy may then be freed. */
+static bool decide(struct proxy *proxy, bool whole)
+{
+    struct error error = {0};
+    if (!whole && proxy->text.len < proxy->try_again)
+        return false;
+    proxy->try_again = proxy->text.len + proxy->text.len / 8 + 1; /* do not reparse at every byte */
+    if (try_statement(proxy, whole))
+        return true;
     if (proxy->text.len < STATEMENT_BYTES_MAX)
         return false;
-    api_answer_error(proxy->call, CHXA_E_INVALID_QUERY,
-                     "the first MiB of the body does not contain the whole head of the statement");
+    error_set(&error, CHXA_E_INVALID_QUERY,
+              "the first MiB of the body does not contain the whole head of the statement");
+    stop_sniffing(proxy, &error);
     return true;
 }
 
@@ -864,9 +1054,33 @@ static void sniff(struct proxy *proxy, bool whole)
     if (code == 0 && whole)
         code = body_decoder_end(proxy->in.decoder, false, &error);
     if (code)
-        answer_failure(proxy, &error);
+        stop_sniffing(proxy, &error);
     else if (whole)
         decide(proxy, true);
+}
+
+/* The first piece of a plain body mostly decides, so a proxied request needs no budget for it. */
+static bool passes_at_once(struct proxy *proxy, const char *data, size_t len)
+{
+    if (is_staged(proxy) || !proxy->in.clear || proxy->text.len ||
+        read_verb(proxy, data, len, false) != VERB_OTHER)
+        return false;
+    buf_append(&proxy->text, data, len < SNIFF_BYTES ? len : SNIFF_BYTES);
+    return try_unbound(proxy, false);
+}
+
+static void sniff_more(struct proxy *proxy, const char *data, size_t len)
+{
+    struct error error = {0};
+    buf_append(&proxy->raw, data, len);
+    if (proxy->raw.len > RAW_BYTES_MAX) {
+        error_set(&error, CHXA_E_INVALID_QUERY,
+                  "the first 4 MiB of the body do not contain a statement");
+        stop_sniffing(proxy, &error);
+    } else if (!passes_at_once(proxy, data, len)) {
+        body_decoder_put(proxy->in.decoder, data, len);
+        sniff(proxy, false);
+    }
 }
 
 /* ---- the body ---- */
@@ -876,13 +1090,7 @@ static void body_data(struct http_request *request, void *arg, const char *data,
     struct proxy *proxy = arg;
     switch (proxy->state) {
     case PROXY_SNIFFING:
-        if (!buf_append(&proxy->raw, data, len)) {
-            api_answer_error(proxy->call, CHXA_E_INVALID_QUERY,
-                             "the first 4 MiB of the body do not contain a statement");
-            return;
-        }
-        body_decoder_put(proxy->in.decoder, data, len);
-        sniff(proxy, false);
+        sniff_more(proxy, data, len);
         break;
     case PROXY_WAITING: /* the body is paused */
         break;
@@ -946,16 +1154,29 @@ static void read_body(struct proxy *proxy)
         return;
     }
     proxy->in.reading = true;
-    uint64_t bytes_max = proxy->state == PROXY_FORWARDING ? 0 : proxy->api->config->body_bytes_max;
+    bool may_write = proxy->state != PROXY_FORWARDING && is_staged(proxy);
+    uint64_t bytes_max = may_write ? proxy->api->config->body_bytes_max : 0;
     http_request_read(proxy->request, &handler, bytes_max, proxy);
 }
 
 /* ---- entry point ---- */
 
-/* True if an INSERT in this request must be staged or refused, never forwarded. */
-static bool is_staged(const struct proxy *proxy)
+/* We only parse POST and PUT, and no forms, whose statement is in one of the parts. The rest is
+ * forwarded read-only. ClickHouse enforces that by itself for a GET. */
+static void forward_unread(struct proxy *proxy, const char *query)
 {
-    return *proxy->xid || proxy->implicit || proxy->needs_txn;
+    proxy->reads_only = true;
+    if (!proxy->sql.is_bound) {
+        sql_turn_leave(&proxy->sql);
+        forward(proxy);
+        return;
+    }
+    enum txn_verb verb = read_verb(proxy, query, strlen(query), true);
+    if (verb == VERB_INSERT)
+        api_answer_error(proxy->call, CHXA_E_METHOD_NOT_ALLOWED,
+                         "inside a transaction, send an INSERT and its rows as a plain POST");
+    else
+        ask_ruling(proxy->call);
 }
 
 static void serve_here(struct api_call *call)
@@ -965,26 +1186,23 @@ static void serve_here(struct api_call *call)
     const struct http_head *head = http_request_head(request);
     const char *query = http_request_param(request, "query");
     struct error error = {0};
-    if (!is_staged(proxy)) {
-        forward(proxy);
+    if (!is_staged(proxy) && !may_control(request)) {
+        try_unbound(proxy, false);
         return;
     }
     /* Another path may be a ClickHouse handler with a predefined statement. */
-    if (*proxy->xid && !reads(request) && strcmp(head->path, "/") != 0) {
+    if ((*proxy->xid || proxy->sql.is_bound) && !reads(request) && strcmp(head->path, "/") != 0) {
         api_answer_error(proxy->call, CHXA_E_INVALID_REQUEST,
                          "inside a transaction, send statements to the path /");
         return;
     }
-    /* We only parse POST and PUT, and no forms, whose statement is in one of the parts. The rest is
-     * forwarded read-only. ClickHouse enforces that by itself for a GET. */
     bool posts = strcmp(head->method, "POST") == 0 || strcmp(head->method, "PUT") == 0;
     if (!posts || has_form(request)) {
-        proxy->reads_only = true;
-        forward(proxy);
+        forward_unread(proxy, query ? query : "");
         return;
     }
     if (write_request_open(&proxy->in, proxy->call, &error)) {
-        answer_failure(proxy, &error);
+        stop_sniffing(proxy, &error);
         return;
     }
     if (query && *query) {
@@ -999,18 +1217,13 @@ static void serve_here(struct api_call *call)
     }
 }
 
-static void served_elsewhere(struct api_call *call)
-{
-    proxy_free(call->proxy);
-}
-
 /* Called with the result of the login check, or directly if ClickHouse will do the check. */
 static void let_in(void *arg, int code, struct error *refusal)
 {
     struct proxy *proxy = arg;
     if (code) {
         api_refuse(proxy->call, refusal);
-    } else if (*proxy->xid) {
+    } else if (*proxy->xid && !proxy->sql.is_bound) {
         relay_or(proxy->call, proxy->xid, serve_here, served_elsewhere);
     } else if (proxy->implicit && *proxy->write_id) { /* an earlier try may have begun it */
         char *xid = mem_printf(IMPLICIT_XID, proxy->write_id);
@@ -1021,30 +1234,13 @@ static void let_in(void *arg, int code, struct error *refusal)
     }
 }
 
-void api_clickhouse(struct api_call *call)
+static void check_request(struct proxy *proxy)
 {
-    if (call->proxy) { /* second call: an operator writes to another user's transaction */
-        write_request_start(&call->proxy->in, written, call->proxy);
-        return;
-    }
-    struct proxy *proxy = mem_alloc(sizeof *proxy);
-    const struct http_head *head = http_request_head(call->request);
+    struct access_caller *caller = proxy->call->caller; /* NULL: the request needs no login */
+    const struct http_head *head = http_request_head(proxy->request);
     struct error error = {0};
-    call->proxy = proxy;
-    call->fail = answer_error;
-    proxy->call = call;
-    proxy->api = call->api;
-    proxy->request = call->request;
-    proxy->raw.bytes_max = RAW_BYTES_MAX;
-    bool open = call->route->access == OPEN && is_ping(call->request);
-    if (!open &&
-        caller_read(call->request, call->api->config, call->api->access, &call->caller, &error)) {
-        api_refuse(call, &error);
-        error_clear(&error);
-        return;
-    }
     if (head->n_headers >= HEADERS_MAX) { /* forwarding could drop the header that names the user */
-        api_answer_code(call, CHXA_E_HEADERS_TOO_LARGE);
+        api_answer_code(proxy->call, CHXA_E_HEADERS_TOO_LARGE);
         return;
     }
     int code = read_names(proxy, &error);
@@ -1052,7 +1248,60 @@ void api_clickhouse(struct api_call *call)
     if (code || check_names(&param_names, head->params, head->n_params, staged, &error) ||
         check_names(&header_names, head->headers, head->n_headers, staged, &error))
         answer_failure(proxy, &error);
-    else if (open || (staged ? access_enter(call->caller, let_in, proxy)
-                             : access_proxy(call->caller, let_in, proxy)))
+    else if (caller == NULL || proxy->sql.is_bound ||
+             (staged ? access_enter(caller, let_in, proxy) : access_proxy(caller, let_in, proxy)))
         let_in(proxy, 0, NULL);
+}
+
+/* From here on, any error ends the session's transaction. A wrong password must not do that. */
+static void owner_known(void *arg, int code, struct error *refusal)
+{
+    struct proxy *proxy = arg;
+    if (code) {
+        proxy->is_ruled = !chxa_error_retryable(code);
+        api_refuse(proxy->call, refusal);
+        return;
+    }
+    sql_turn_take(&proxy->sql);
+    check_request(proxy);
+}
+
+static void find_session(void *arg)
+{
+    struct proxy *proxy = arg;
+    struct access_caller *caller = proxy->call->caller;
+    sql_turn_open(&proxy->sql, proxy->api->coord, caller,
+                  http_request_param(proxy->request, "session_id"));
+    if (!proxy->sql.is_bound)
+        check_request(proxy);
+    else if (access_enter(caller, owner_known, proxy))
+        owner_known(proxy, 0, NULL);
+}
+
+void api_clickhouse(struct api_call *call)
+{
+    if (call->proxy) { /* second call: an operator acts on another user's transaction */
+        if (txn_verb_controls(call->proxy->statement.verb))
+            ask_ruling(call);
+        else
+            write_request_start(&call->proxy->in, written, call->proxy);
+        return;
+    }
+    struct proxy *proxy = mem_alloc(sizeof *proxy);
+    struct error error = {0};
+    call->proxy = proxy;
+    call->fail = answer_error;
+    proxy->call = call;
+    proxy->api = call->api;
+    proxy->request = call->request;
+    bool open = call->route->access == OPEN && is_ping(call->request);
+    if (!open &&
+        caller_read(call->request, call->api->config, call->api->access, &call->caller, &error)) {
+        api_refuse(call, &error);
+        error_clear(&error);
+        return;
+    }
+    if (http_request_param(call->request, "session_id") == NULL ||
+        sql_sessions_load(call->api->coord, find_session, proxy))
+        find_session(proxy);
 }

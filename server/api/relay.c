@@ -22,6 +22,7 @@ struct relay {
     struct api_call *call;
     api_handler *here, *leave;
     char *xid, *owner;
+    const struct buf *body; /* NULL: it is unread */
     struct ch_request *sent;
     struct relay_watch *watch;
     bool reading; /* the client's body has not ended */
@@ -219,7 +220,11 @@ static bool send_to_owner(struct relay *relay)
         error_clear(&error);
         return false;
     }
-    relay->reading = body_bytes != 0;
+    relay->reading = body_bytes != 0 && relay->body == NULL;
+    if (body_bytes != 0 && relay->body) {
+        ch_upload_write(relay->sent, buf_str(relay->body), relay->body->len);
+        ch_upload_end(relay->sent);
+    }
     relay->watch = relay_watch_start(call, relay->owner, relay->sent);
     relay_watch_moved(relay->watch, relay->reading);
     http_request_on_gone(call->request, client_gone, relay);
@@ -271,11 +276,18 @@ static void record_read(void *arg, const struct coord_reply *reply)
 
 void relay_or(struct api_call *call, const char *xid, api_handler *here, api_handler *leave)
 {
+    relay_read_or(call, xid, NULL, here, leave);
+}
+
+void relay_read_or(struct api_call *call, const char *xid, const struct buf *body,
+                   api_handler *here, api_handler *leave)
+{
     if (!relay_is_allowed(call) || coord_not_ready(call->api->coord) || !chxa_xid_valid(xid)) {
         here(call);
         return;
     }
     struct relay *relay = mem_alloc(sizeof *relay);
-    *relay = (struct relay){.call = call, .here = here, .leave = leave, .xid = mem_strdup(xid)};
+    *relay = (struct relay){
+        .call = call, .here = here, .leave = leave, .xid = mem_strdup(xid), .body = body};
     coord_get(call->api->coord, xid, record_read, relay);
 }

@@ -18,6 +18,9 @@ bool relay_is_allowed(const struct api_call *call);
 /* Relays the call to the owner of xid, or else calls `here`. The body must be unread. `leave` is
  * NULL, or frees what the handler holds: it runs before the owner's answer frees the call. */
 void relay_or(struct api_call *call, const char *xid, api_handler *here, api_handler *leave);
+/* The same for a call whose whole body has been read. The body must live until it is answered. */
+void relay_read_or(struct api_call *call, const char *xid, const struct buf *body,
+                   api_handler *here, api_handler *leave);
 /* Answers a request that met NOT_OWNER here: the owner is down, or has only just begun the
  * transaction. record may be NULL. */
 void relay_answer_missed(struct api_call *call, const char *xid, const struct chxa_record *record);

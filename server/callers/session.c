@@ -428,6 +428,15 @@ bool session_read(struct sessions *sessions, const struct access_caller *caller,
     return false;
 }
 
+void session_doubt(struct sessions *sessions, const struct access_caller *caller, const char *id)
+{
+    if (caller->login == NULL)
+        return;
+    struct session_entry *entry = entry_use(sessions, caller->login, id);
+    entry->n_empty = 0;
+    entry->n_users--;
+}
+
 /* ---- proxied requests ---- */
 
 bool session_turn_take(struct sessions *sessions, const struct access_caller *caller,

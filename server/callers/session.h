@@ -62,6 +62,9 @@ bool session_read(struct sessions *sessions, const struct access_caller *caller,
                   const struct session_name *name, struct session *ret_session, session_cb *done,
                   void *arg);
 
+/* Makes the next session_read look, even if the session was just found empty. */
+void session_doubt(struct sessions *sessions, const struct access_caller *caller, const char *id);
+
 /* ---- proxied requests ---- */
 
 /* The caller owns it, and starts with it zeroed. */

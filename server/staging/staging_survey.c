@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "staging/part_dirs.h"
 #include "staging/part_files.h"
+#include "staging/session_marker.h"
 #include "staging/staging_format.h"
 
 #include <errno.h>
@@ -121,7 +122,8 @@ static int area_visit(void *arg, int dir, const struct dirent64 *entry)
     struct surveying *surveying = arg;
     struct staging_survey *survey = surveying->survey;
     struct stat status;
-    if (!surveying->in_lost && (strcmp(name, "owner") == 0 || strcmp(name, "lost") == 0))
+    if (!surveying->in_lost && (strcmp(name, "owner") == 0 || strcmp(name, "lost") == 0 ||
+                                strcmp(name, STAGING_SESSIONS) == 0))
         return 0;
     if (fstatat(dir, name, &status, AT_SYMLINK_NOFOLLOW) != 0)
         return errno == ENOENT ? 0

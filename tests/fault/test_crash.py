@@ -46,7 +46,7 @@ WITHOUT_EFFECT = {
 # Effects that are not announced (op_sent): a question, or work on a thread that can be killed at its end only.
 WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
     "write.fence", "write.target", "write.views", "write.scratch", "prepare.check", "commit.quiet", "commit.check", "commit.replica", "commit.look", "commit.verify", "commit.confirm", "commit.explain",
-    "recover.probe", "recover.lock", "recover.views", "recover.pool", "recover.history", "recover.list", "recover.load", "recover.journals", "recover.folders",
+    "recover.probe", "recover.lock", "recover.sessions", "recover.views", "recover.pool", "recover.history", "recover.list", "recover.load", "recover.journals", "recover.folders",
     "recover.judge", "recover.gap", "recover.clean", "sink_recover.list", "sink_recover.owners", "sink_recover.read",
     "commit.discard", "restore.judge", "abandon.read", "fsck.load", "fsck.tables", "fsck.look", "fsck.judge",
     "fsck.revisit", "fsck.recheck", "convert.target", "convert.look", "convert.path",
@@ -57,7 +57,8 @@ WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
 ASK_ONCE = {"write.target", "write.profile", "prepare.check", "prepare.limits", "commit.check"}
 # Retention runs beside all, and begins anew after each start: in test_retention.c.
 # The migrations have their faults in tests/upgrade.
-ELSEWHERE = ("retention.", "upgrade_node.", "upgrade_store.")
+# Transactions in SQL have theirs in test_crash_sql.py.
+ELSEWHERE = ("retention.", "upgrade_node.", "upgrade_store.", "statement.", "bindings.")
 # Only a transaction over several shards has these.
 ON_SHARDS = (
     "write.shards", "write.root", "write.turn", "write.forward", "share.", "prepare.keep", "prepare.branches", "commit.ask", "commit.gather",

@@ -13,6 +13,7 @@
 #include "op/node/node.h"
 #include "op/node/node_state.h"
 #include "op/repair/repair.h"
+#include "op/session/session.h"
 #include "op/shards/branch.h"
 #include "op/shards/peers.h"
 #include "op/shards/shards.h"
@@ -148,6 +149,7 @@ static void sweep(uv_timer_t *timer)
     if (!coord->recovered || !coord->store_ready)
         return;
     retention_start(coord);
+    bindings_sweep(coord, now_ms);
     struct txn *txn, *next;
     for (txn = TAILQ_FIRST(&coord->txns); txn; txn = next) {
         next = TAILQ_NEXT(txn, link);
@@ -213,6 +215,7 @@ struct coord *coord_new(uv_loop_t *loop, const struct config *config, const char
     coord->tables = table_cache_new(client);
     coord->profiles = caller_profiles_new(client, config, &coord->caps);
     coord->node = mem_alloc(sizeof *coord->node);
+    bindings_open(coord);
     repair_open(coord);
     commits_open(coord);
     write_open(coord);

@@ -17,6 +17,7 @@
 #include "op/node/node.h"
 #include "op/node/node_state.h"
 #include "op/node/upgrade.h"
+#include "op/session/session.h"
 #include "op/shards/peers.h"
 #include "op/txn/promise.h"
 #include "op/txn/saved.h"
@@ -34,6 +35,7 @@
 #include "scratch/mirror.h"
 #include "scratch/view_probe.h"
 #include "sql/sql.h"
+#include "staging/session_marker.h"
 #include "staging/staging_lock.h"
 #include "staging/staging_request.h"
 #include "staging/staging_survey.h"
@@ -87,6 +89,7 @@ struct recover {
     bool relocks;       /* the store has changed under this process */
     bool surveyed;
     char *databases; /* the mirror databases in ClickHouse, one per line */
+    struct session_markers markers;
 };
 
 static void folder_clear(struct folder *folder)
@@ -101,13 +104,14 @@ static void folder_clear(struct folder *folder)
     chxa_record_clear(&folder->ended);
 }
 
-static op_step_run recover_probe, recover_lock, recover_views, recover_pool, recover_sweep,
-    recover_history, recover_list, recover_load, recover_upgrade, recover_journals, recover_folders,
-    recover_judge, recover_gap, recover_clean, recover_resume;
+static op_step_run recover_probe, recover_lock, recover_sessions, recover_views, recover_pool,
+    recover_sweep, recover_history, recover_list, recover_load, recover_upgrade, recover_journals,
+    recover_folders, recover_judge, recover_gap, recover_clean, recover_resume;
 
 static const struct op_step recover_steps[] = {
     {"probe", recover_probe},       /* find ClickHouse's capabilities and disks */
     {"lock", recover_lock},         /* lock the staging areas */
+    {"sessions", recover_sessions}, /* read which sessions are bound to a transaction */
     {"views", recover_views},       /* probe how ClickHouse runs materialized views */
     {"pool", recover_pool},         /* drop leftover scratch tables and mirrors */
     {"sweep", recover_sweep},       /* (old servers) remove folders that a dropped mirror left */
@@ -234,7 +238,7 @@ static void locked(struct op *op)
         log_warn("this is not the store of the last start: it does not know the finished "
                  "transactions and checkpoints of that one",
                  "store=%s", op->coord->config->store);
-    op_goto(op, ((struct recover *)op)->relocks ? recover_history : recover_views);
+    op_goto(op, ((struct recover *)op)->relocks ? recover_history : recover_sessions);
 }
 
 static void recover_lock(struct op *op)
@@ -249,6 +253,27 @@ static void recover_lock(struct op *op)
         coord->history = (struct staging_history){.records_lost = true};
     }
     op_blocking(op, lock_work, locked);
+}
+
+/* ---- sessions ---- */
+
+static void sessions_work(struct op *op)
+{
+    op->work_code = session_markers_read(op->coord->roots, op->coord->n_roots,
+                                         &((struct recover *)op)->markers, &op->work_error);
+}
+
+static void sessions_read(struct op *op)
+{
+    if (waits(op, op->work_code, &op->work_error))
+        return;
+    bindings_restore(op->coord, &((struct recover *)op)->markers);
+    op_next(op);
+}
+
+static void recover_sessions(struct op *op)
+{
+    op_blocking(op, sessions_work, sessions_read);
 }
 
 /* ---- views ---- */
@@ -972,7 +997,7 @@ static void recover_resume(struct op *op)
         resume(op);
     else if (coord->stopping)
         op_fail(op, CHXA_E_CANCELLED, "stopping");
-    else if (coord->history.rebooted && abort_damaged(coord))
+    else if ((coord->history.rebooted && abort_damaged(coord)) || bindings_abort_open(coord))
         op_retry(op, NULL, RETRY_MIN_MS);
     else
         op_blocking(op, note_work, noted);
@@ -1015,5 +1040,6 @@ static void recover_release(struct op *op)
     free(recover->after);
     free(recover->identity);
     free(recover->databases);
+    free(recover->markers.items);
     free(recover);
 }

@@ -62,6 +62,7 @@ struct coord {
     /* Each is defined in that folder's *_state.h. */
     struct coord_doctor *doctor; /* NULL before the first self-test */
     struct coord_node *node;
+    struct coord_sessions *sessions;
     struct coord_repair *repair;
     struct coord_commits *commits;
     struct coord_writes *writes;

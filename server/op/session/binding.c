@@ -1,0 +1,379 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The node's table of bound sessions, and their turns. See session.h.
+ */
+#include "op/session/session_state.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "op/commit/commit.h"
+#include "op/txn/waiters.h"
+
+#include <search.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Beyond that, a BEGIN in another session is BUSY. */
+#define ACTIVE_MAX 100000U
+/* Beyond that, the oldest session forgets that its last statement was a COMMIT. */
+#define COMMITTED_MAX     10000U
+#define EXPIRED_PER_SWEEP 16U
+
+void bindings_open(struct coord *coord)
+{
+    coord->sessions = mem_alloc(sizeof *coord->sessions);
+    TAILQ_INIT(&coord->sessions->active);
+    TAILQ_INIT(&coord->sessions->committed);
+}
+
+/* ---- the table ---- */
+
+static int compare_keys(const void *left, const void *right)
+{
+    return strcmp(left, right);
+}
+
+static struct binding *binding_find(const struct coord_sessions *sessions, const char *key)
+{
+    struct binding **found = tfind(key, &sessions->by_key, compare_keys);
+    return found ? *found : NULL;
+}
+
+static struct binding *binding_new(struct coord_sessions *sessions, const char *key)
+{
+    struct binding *binding = mem_alloc(sizeof *binding);
+    memcpy(binding->key, key, sizeof binding->key);
+    mem_made(tsearch(binding, &sessions->by_key, compare_keys));
+    TAILQ_INSERT_TAIL(&sessions->active, binding, link);
+    sessions->n_active++;
+    return binding;
+}
+
+/* It must be in no list. */
+static void binding_free(struct coord_sessions *sessions, struct binding *binding)
+{
+    tdelete(binding, &sessions->by_key, compare_keys);
+    free(binding->xid);
+    free(binding->root);
+    free(binding);
+}
+
+static bool rests(const struct binding *binding)
+{
+    return binding->state == SQL_COMMITTED && binding->n_turns == 0;
+}
+
+static void forget_commit(struct coord_sessions *sessions, struct binding *binding)
+{
+    TAILQ_REMOVE(&sessions->committed, binding, link);
+    sessions->n_committed--;
+    binding_free(sessions, binding);
+}
+
+static struct binding *binding_hold(struct coord_sessions *sessions, struct binding *binding)
+{
+    if (rests(binding)) {
+        TAILQ_REMOVE(&sessions->committed, binding, link);
+        TAILQ_INSERT_TAIL(&sessions->active, binding, link);
+        sessions->n_committed--;
+        sessions->n_active++;
+    }
+    binding->n_turns++;
+    return binding;
+}
+
+static void binding_release(struct coord_sessions *sessions, struct binding *binding)
+{
+    if (--binding->n_turns || sql_state_is_bound(binding->state))
+        return;
+    TAILQ_REMOVE(&sessions->active, binding, link);
+    sessions->n_active--;
+    if (binding->state == SQL_FREE) {
+        binding_free(sessions, binding);
+        return;
+    }
+    TAILQ_INSERT_TAIL(&sessions->committed, binding, link);
+    if (++sessions->n_committed > COMMITTED_MAX)
+        forget_commit(sessions, TAILQ_FIRST(&sessions->committed));
+}
+
+void binding_set_state(struct binding *binding, enum sql_state state)
+{
+    static const char *const names[SQL_STATE_COUNT] = {"free",   "committed", "refused", "open",
+                                                       "ending", "failed",    "restored"};
+    if (state != binding->state)
+        log_debug("session", "key=%.8s xid=%s from=%s to=%s", binding->key,
+                  binding->xid ? binding->xid : "-", names[binding->state], names[state]);
+    binding->state = state;
+    if (state == SQL_FREE || state == SQL_REFUSED)
+        mem_replace(&binding->xid, NULL);
+}
+
+/* Returns its transaction if that is open, else NULL. */
+static struct txn *binding_txn(struct coord *coord, const struct binding *binding)
+{
+    struct txn *txn = binding->xid ? txn_find(coord, binding->xid) : NULL;
+    bool is_its = txn && txn->loaded && txn->record.created_ms == binding->created_ms;
+    return is_its && txn_is_ours(txn) && txn_is_open(txn) ? txn : NULL;
+}
+
+bool binding_touch(struct coord *coord, const struct binding *binding)
+{
+    struct txn *txn = binding_txn(coord, binding);
+    if (txn)
+        txn->touched_ms = clock_monotonic_ms();
+    return txn != NULL;
+}
+
+/* ---- turns ---- */
+
+void sql_turn_open(struct sql_turn *turn, struct coord *coord, const struct access_caller *caller,
+                   const char *session_id)
+{
+    *turn = (struct sql_turn){.coord = coord};
+    if (session_id == NULL || *session_id == '\0')
+        return;
+    struct hash *hash = hash_new();
+    hash_text(hash, caller->login ? caller->login : "");
+    hash_text(hash, session_id);
+    hash_final(hash, turn->key);
+    struct binding *binding = binding_find(coord->sessions, turn->key);
+    if (binding && (sql_state_is_bound(binding->state) || binding->is_locked))
+        turn->binding = binding_hold(coord->sessions, binding);
+    turn->is_bound = turn->binding || coord->sessions->markers == MARKERS_UNREAD;
+}
+
+void sql_turn_take(struct sql_turn *turn)
+{
+    struct binding *binding = turn->binding;
+    if (binding == NULL)
+        return;
+    /* If the session is free by now, another statement has overtaken this one. */
+    turn->is_second = binding->is_locked || !sql_state_is_bound(binding->state);
+    if (!turn->is_second)
+        turn->has_lock = binding->is_locked = true;
+}
+
+bool sql_turn_bind(struct sql_turn *turn)
+{
+    struct coord_sessions *sessions = turn->coord->sessions;
+    struct binding *binding = binding_find(sessions, turn->key);
+    if (binding == NULL && sessions->n_active >= ACTIVE_MAX)
+        return false;
+    turn->binding = binding =
+        binding_hold(sessions, binding ? binding : binding_new(sessions, turn->key));
+    /* Likewise, if it is bound by now. */
+    turn->is_second = binding->is_locked || sql_state_is_bound(binding->state);
+    if (!turn->is_second)
+        turn->has_lock = binding->is_locked = true;
+    return true;
+}
+
+void sql_turn_leave(struct sql_turn *turn)
+{
+    struct binding *binding = turn->binding;
+    if (*turn->key == '\0')
+        return;
+    struct coord_sessions *sessions = turn->coord->sessions;
+    if (turn->has_lock) {
+        binding->is_locked = false;
+        binding->expires_ms = clock_monotonic_ms() + turn->coord->config->retention_ms;
+        binding_touch(turn->coord, binding);
+    }
+    if (binding)
+        binding_release(sessions, binding);
+    else if (!turn->has_run && (binding = binding_find(sessions, turn->key)) && rests(binding))
+        forget_commit(sessions, binding);
+    *turn = (struct sql_turn){.coord = turn->coord};
+}
+
+/* ClickHouse forgets a session after session_timeout, also while a long INSERT is staged. */
+int sql_turn_check_held(struct sql_turn *turn, bool holds_something, struct error *error)
+{
+    if (turn->binding->holds_something && !holds_something)
+        return error_set(error, CHXA_E_SETTING_REFUSED,
+                         "ClickHouse has lost what USE and SET have put into the session, so this "
+                         "INSERT could mean something else. Raise session_timeout, or put the "
+                         "database and the settings into the URL");
+    turn->binding->holds_something = holds_something;
+    return 0;
+}
+
+void sql_turn_staged(struct sql_turn *turn)
+{
+    turn->binding->n_writes++;
+}
+
+/* ---- after a restart ---- */
+
+/* The file is as old as the BEGIN, and its transaction may have run for long. A script also needs
+ * time to find the node again, whatever the wall clock says. */
+static uint64_t time_left_ms(const struct config *config, const struct session_marker *marker)
+{
+    int64_t left_ms = marker->modified_ms + (int64_t)config->transaction_timeout_ms +
+                      (int64_t)config->retention_ms - clock_wall_ms();
+    uint64_t ms =
+        left_ms > (int64_t)config->idle_timeout_ms ? (uint64_t)left_ms : config->idle_timeout_ms;
+    return ms < config->retention_ms ? ms : config->retention_ms;
+}
+
+static void take_markers(struct coord *coord, const struct session_markers *markers)
+{
+    for (size_t i = 0; i < markers->n_items; i++) {
+        const struct session_marker *marker = &markers->items[i];
+        if (binding_find(coord->sessions, marker->key))
+            continue;
+        struct binding *binding = binding_new(coord->sessions, marker->key);
+        binding->xid = *marker->xid ? mem_strdup(marker->xid) : NULL;
+        binding->created_ms = marker->created_ms;
+        binding->root = mem_strdup(marker->root);
+        binding->is_newer = marker->is_newer;
+        binding->expires_ms = clock_monotonic_ms() + time_left_ms(coord->config, marker);
+        binding_set_state(binding, binding->xid || marker->is_newer ? SQL_RESTORED : SQL_REFUSED);
+    }
+}
+
+void bindings_restore(struct coord *coord, const struct session_markers *markers)
+{
+    take_markers(coord, markers);
+    coord->sessions->markers = MARKERS_OURS;
+}
+
+size_t bindings_abort_open(struct coord *coord)
+{
+    size_t n = 0;
+    struct binding *binding;
+    TAILQ_FOREACH (binding, &coord->sessions->active, link) {
+        bool is_earlier = binding->state == SQL_RESTORED;
+        struct txn *txn = is_earlier ? binding_txn(coord, binding) : NULL;
+        if (txn && txn->request) /* its COMMIT was answered "still running" (txn/promise.h) */
+            binding_set_state(binding, SQL_ENDING);
+        /* With `noted` or `doubt`, the store may have lost its prepare or its commit. */
+        if (txn == NULL || txn->newer || txn->noted || txn->doubt ||
+            !sql_rules_close(binding->state, txn->record.state))
+            continue;
+        n++;
+        if (txn->stale)
+            txn_pump(txn);
+        else if (txn->op == NULL)
+            rollback_start(txn, "chxad was restarted before the session's COMMIT");
+    }
+    return n;
+}
+
+/* ---- before recovery ---- */
+
+/* The proxy works without the store, but recovery does not. This changes nothing. */
+struct bindings {
+    struct op op;
+    char **roots;
+    size_t n_roots;
+    struct session_markers markers;
+    void (*done)(void *arg);
+    void *arg;
+};
+
+static op_step_run bindings_probe, bindings_read;
+
+static const struct op_step bindings_steps[] = {
+    {"probe", bindings_probe}, /* find ClickHouse's disks */
+    {"read", bindings_read},   /* read their markers */
+};
+
+OP_KIND(bindings);
+
+bool sql_sessions_load(struct coord *coord, void (*done)(void *arg), void *arg)
+{
+    if (coord->sessions->markers != MARKERS_UNREAD)
+        return true;
+    struct bindings *load = mem_alloc(sizeof *load);
+    load->done = done;
+    load->arg = arg;
+    op_start(&load->op, &bindings_kind, coord, NULL, NULL);
+    return false;
+}
+
+static void probed(void *arg, int code, struct error *error, struct ch_caps *caps)
+{
+    struct bindings *load = arg;
+    if (code == 0) {
+        load->roots = caps->roots;
+        load->n_roots = caps->n_roots;
+        caps->roots = NULL;
+        caps->n_roots = 0;
+    }
+    op_next_or_end(&load->op, code, error);
+}
+
+static void bindings_probe(struct op *op)
+{
+    ch_caps_probe(op->coord->client, op->coord->config->clickhouse_timeout_ms, probed, op);
+}
+
+static void read_work(struct op *op)
+{
+    struct bindings *load = (struct bindings *)op;
+    op->work_code =
+        session_markers_read(load->roots, load->n_roots, &load->markers, &op->work_error);
+}
+
+static void bindings_read(struct op *op)
+{
+    op_blocking(op, read_work, op_worked);
+}
+
+static void bindings_finished(struct op *op, int code)
+{
+    struct bindings *load = (struct bindings *)op;
+    struct coord_sessions *sessions = op->coord->sessions;
+    if (code == 0 && sessions->markers == MARKERS_UNREAD) {
+        take_markers(op->coord, &load->markers);
+        sessions->markers = MARKERS_READ;
+    }
+    load->done(load->arg);
+}
+
+static void bindings_release(struct op *op)
+{
+    struct bindings *load = (struct bindings *)op;
+    mem_free_texts(load->roots, load->n_roots);
+    free(load->markers.items);
+    free(load);
+}
+
+/* ---- time ---- */
+
+static void expired(void *arg, const struct sql_reply *reply)
+{
+    (void)reply;
+    sql_turn_leave(arg);
+    free(arg);
+}
+
+static void expire(struct coord *coord, struct binding *binding)
+{
+    struct sql_turn *turn = mem_alloc(sizeof *turn);
+    *turn = (struct sql_turn){.coord = coord, .binding = binding_hold(coord->sessions, binding)};
+    memcpy(turn->key, binding->key, sizeof turn->key);
+    log_info("session freed: it was not used for retention_ms", "xid=%s",
+             binding->xid ? binding->xid : "-");
+    sql_turn_take(turn);
+    statement_free_session(turn, expired, turn);
+}
+
+void bindings_sweep(struct coord *coord, uint64_t now_ms)
+{
+    size_t n_expired = 0;
+    struct binding *binding;
+    TAILQ_FOREACH (binding, &coord->sessions->active, link) {
+        if (binding->is_locked)
+            binding_touch(coord, binding);
+        /* The time counts from the end of the transaction, at the earliest. */
+        if (binding->state != SQL_FAILED && binding_txn(coord, binding))
+            binding->expires_ms = now_ms + coord->config->retention_ms;
+        else if (now_ms >= binding->expires_ms && binding->n_turns == 0 && !binding->is_newer &&
+                 n_expired++ < EXPIRED_PER_SWEEP)
+            expire(coord, binding);
+    }
+}

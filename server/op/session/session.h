@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * session/ runs transactions in SQL: it binds a caller's session to a transaction, and carries out
+ * what sql_rules.h says of each statement. A marker file keeps the binding across a restart
+ * (staging/session_marker.h). What the session holds in ClickHouse is callers/session.h's subject.
+ *
+ * Each request of a session has a *turn*:
+ *
+ *   open ──> (take, if it is bound) ──> run ──> (staged, or fail) ──> leave
+ *
+ * Threads: the loop's. Every callback runs exactly once, on a later turn of the loop.
+ */
+#ifndef CHXA_OP_SESSION_SESSION_H
+#define CHXA_OP_SESSION_SESSION_H
+
+#include "base/hash.h"
+#include "op/coord.h"
+#include "op/session/sql_rules.h"
+
+struct session_markers;
+
+/* The caller owns it, and starts with it zeroed. It may read is_bound. */
+struct sql_turn {
+    struct coord *coord;
+    char key[HASH_HEX_BYTES + 1]; /* "": the request has no session */
+    struct binding *binding;      /* or NULL */
+    bool is_bound; /* the session was bound or in use when the request came, or that is not known */
+    bool is_second, has_lock, has_run;
+};
+
+/* Returns true if the node knows its bound sessions. Otherwise it reads them first, without the
+ * store, and calls done. If that fails, every session counts as bound. */
+bool sql_sessions_load(struct coord *coord, void (*done)(void *arg), void *arg);
+
+/* session_id may be NULL. */
+void sql_turn_open(struct sql_turn *turn, struct coord *coord, const struct access_caller *caller,
+                   const char *session_id);
+/* Locks a bound session. Call it once the caller is logged in. */
+void sql_turn_take(struct sql_turn *turn);
+/* Touches only memory. Calling it again is harmless. */
+void sql_turn_leave(struct sql_turn *turn);
+
+struct sql_request {
+    struct txn_statement statement; /* with its verb sorted, if the session is bound */
+    struct access_caller *caller;   /* logged in; referenced until the reply */
+    const char *named;              /* the xid in a header or a parameter, or NULL */
+    bool requires_txn;              /* chxa_txn_required=1 */
+};
+
+struct sql_reply {
+    enum sql_action action; /* SQL_ANSWER, SQL_PASS or SQL_STAGE */
+    enum sql_refusal refusal;
+    const struct error *error; /* if it is refused; the metrics have counted it */
+    const char *xid;           /* the transaction that the statement was about; "": none */
+    bool replay;
+};
+/* The reply is valid during the call. */
+typedef void sql_cb(void *arg, const struct sql_reply *reply);
+
+/* Returns true, without calling done, for a read that may pass. The request is copied. */
+bool sql_turn_run(struct sql_turn *turn, const struct sql_request *request, sql_cb *done,
+                  void *arg);
+/* After SQL_STAGE: tells whether the session holds anything in ClickHouse. SETTING_REFUSED: it has
+ * lost what it held at the last INSERT. */
+int sql_turn_check_held(struct sql_turn *turn, bool holds_something, struct error *error);
+/* After SQL_STAGE: the transaction has one more write. */
+void sql_turn_staged(struct sql_turn *turn);
+/* The request of a turn that was taken has failed, and was not a read. The reply has that error. */
+void sql_turn_fail(struct sql_turn *turn, const struct error *error, sql_cb *done, void *arg);
+
+/* ---- for node/ ---- */
+
+void bindings_open(struct coord *coord);
+/* Takes the markers that recovery has read while it holds the staging areas. */
+void bindings_restore(struct coord *coord, const struct session_markers *markers);
+/* Rolls back the open transactions of an earlier process's sessions. Returns how many remain. */
+size_t bindings_abort_open(struct coord *coord);
+/* Keeps the transactions of running statements alive, and frees sessions after retention_ms. */
+void bindings_sweep(struct coord *coord, uint64_t now_ms);
+
+#endif

@@ -1,0 +1,529 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Runs one statement of a session: finds the facts, and does what sql_rules.h says.
+ *
+ * After a crash                  the session is
+ *   before "reserve"             as it was.
+ *   before "mark" of a BEGIN     bound to no transaction. An empty one may be left, and times out.
+ *   later, until it is freed     bound. Recovery rolls back an Initialized transaction, unless its
+ *                                commit goes on. COMMIT then reports the outcome.
+ *   after "mark" has freed it    free. COMMIT finds no transaction, and says so.
+ */
+#include "op/session/session_state.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/metrics.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* It needs no grant, and works only with allow_experimental_transactions. */
+#define ASK_OWN "SELECT transactionLatestSnapshot() FORMAT TabSeparated"
+enum { CH_UNKNOWN_FUNCTION = 46, CH_NOT_IMPLEMENTED = 48 };
+
+struct statement {
+    struct op op; /* its error is the cause of SQL_CAUSE */
+    struct sql_turn *turn;
+    struct sql_request request;
+    char *named;
+    char xid[CHXA_XID_BYTES_MAX + 1]; /* the subject; "": none */
+    int64_t created_ms;               /* if that is the session's own; else 0 */
+    char *state_text;                 /* the subject's last state, with its reason; or NULL */
+    struct sql_facts facts;
+    struct sql_ruling ruling;
+    struct session_marker marker;
+    bool binds; /* it makes a new binding, which "mark" must sync */
+    bool replay;
+    sql_cb *done;
+    void *arg;
+};
+
+static op_step_run statement_ask, statement_read, statement_reserve, statement_begin, statement_end,
+    statement_mark;
+
+static const struct op_step statement_steps[] = {
+    {"ask", statement_ask},         /* (once) find out if ClickHouse has transactions of its own */
+    {"read", statement_read},       /* read the transaction's state, and apply the rules */
+    {"reserve", statement_reserve}, /* (BEGIN) write a marker without a transaction */
+    {"begin", statement_begin},     /* (BEGIN) begin the transaction */
+    {"end", statement_end},         /* (prepare, commit or roll it back) */
+    {"mark", statement_mark}, /* sync the marker of a BEGIN, or remove that of a free session */
+};
+
+OP_KIND(statement);
+
+static enum sql_state state_of(const struct sql_turn *turn)
+{
+    if (turn->binding)
+        return turn->binding->state;
+    return turn->is_bound ? SQL_RESTORED : SQL_FREE;
+}
+
+static struct sql_facts facts_of(const struct sql_turn *turn, const struct sql_request *request)
+{
+    const struct txn_statement *statement = &request->statement;
+    const char *own = turn->binding && turn->binding->xid ? turn->binding->xid : "";
+    bool is_inside = sql_rules_subject(state_of(turn), statement->verb) == SQL_ABOUT_OWN;
+    const char *meant = *statement->xid && !is_inside ? statement->xid : own;
+    return (struct sql_facts){
+        .verb = statement->verb,
+        .is_malformed = statement->problem != NULL,
+        .is_second = turn->is_second,
+        .has_session = *turn->key != '\0',
+        .names_own = *own && strcmp(statement->xid, own) == 0,
+        .names_other = request->named && strcmp(request->named, meant) != 0 &&
+                       (turn->binding || !turn->is_bound),
+        .may_stray = turn->coord->config->forward && !request->requires_txn,
+    };
+}
+
+static struct statement *statement_new(struct sql_turn *turn, sql_cb *done, void *arg)
+{
+    struct statement *statement = mem_alloc(sizeof *statement);
+    statement->turn = turn;
+    statement->done = done;
+    statement->arg = arg;
+    turn->has_run = true;
+    return statement;
+}
+
+bool sql_turn_run(struct sql_turn *turn, const struct sql_request *request, sql_cb *done, void *arg)
+{
+    enum txn_verb verb = request->statement.verb;
+    bool has_room = turn->is_bound || turn->binding || *turn->key == '\0' || sql_turn_bind(turn);
+    const struct sql_facts facts = facts_of(turn, request);
+    if ((verb == VERB_READ || verb == VERB_SET) &&
+        sql_rules_decide(state_of(turn), &facts).action == SQL_PASS) {
+        if (verb == VERB_SET && turn->binding)
+            turn->binding->holds_something = false;
+        return true;
+    }
+    struct statement *statement = statement_new(turn, done, arg);
+    statement->request = *request;
+    statement->request.named = statement->named = mem_strdup(request->named);
+    statement->facts = facts;
+    access_hold(request->caller);
+    if (!has_room)
+        error_set(&statement->op.error, CHXA_E_BUSY,
+                  "too many sessions are bound to a transaction: end them with ROLLBACK");
+    op_start(&statement->op, &statement_kind, turn->coord, NULL, NULL);
+    return false;
+}
+
+void sql_turn_fail(struct sql_turn *turn, const struct error *error, sql_cb *done, void *arg)
+{
+    struct statement *statement = statement_new(turn, done, arg);
+    statement->facts.has_failed = true;
+    error_set(&statement->op.error, error->code, "%s", error_message(error));
+    op_start(&statement->op, &statement_kind, turn->coord, NULL, statement_read);
+}
+
+void statement_free_session(struct sql_turn *turn, sql_cb *done, void *arg)
+{
+    struct statement *statement = statement_new(turn, done, arg);
+    binding_set_state(turn->binding, SQL_FREE);
+    op_start(&statement->op, &statement_kind, turn->coord, NULL, statement_mark);
+}
+
+static void follow(struct statement *statement, struct sql_ruling ruling)
+{
+    struct binding *binding = statement->turn->binding;
+    statement->ruling = ruling;
+    /* Without the lock, a statement can only make the transaction fail. */
+    if (statement->turn->has_lock ||
+        (binding && binding->state == SQL_OPEN && ruling.state == SQL_FAILED))
+        binding_set_state(binding, ruling.state);
+    if (ruling.action == SQL_BEGIN)
+        op_goto(&statement->op, statement_reserve);
+    else if (ruling.action > SQL_BEGIN)
+        op_goto(&statement->op, statement_end);
+    else
+        op_goto(&statement->op, statement_mark);
+}
+
+/* ---- ask ---- */
+
+static bool may_be_clickhouses(const struct statement *statement)
+{
+    const struct sql_request *request = &statement->request;
+    return request->statement.is_clickhouses && !request->requires_txn &&
+           !sql_state_is_bound(state_of(statement->turn));
+}
+
+static void asked(void *arg, const struct ch_answer *answer)
+{
+    struct op *op = arg;
+    struct coord_sessions *sessions = op->coord->sessions;
+    if (answer->code == 0)
+        sessions->clickhouses_own = OWN_ON;
+    else if (answer->ch_code == CH_NOT_IMPLEMENTED || answer->ch_code == CH_UNKNOWN_FUNCTION)
+        sessions->clickhouses_own = OWN_OFF;
+    else
+        error_set(&op->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "cannot find out if ClickHouse has transactions of its own: %s",
+                  error_message(answer->error));
+    op_next(op);
+}
+
+static void statement_ask(struct op *op)
+{
+    const struct ch_statement ask = {.sql = ASK_OWN,
+                                     .timeout_ms = op->coord->config->clickhouse_timeout_ms};
+    if (may_be_clickhouses((struct statement *)op) &&
+        op->coord->sessions->clickhouses_own == OWN_UNKNOWN)
+        ch_query(op->coord->client, &ask, asked, op);
+    else
+        op_next(op);
+}
+
+/* ---- read ---- */
+
+/* Returns the subject's state. An xid that was forgotten may stand for another transaction now. */
+static enum chxa_state take_record(struct statement *statement, const struct chxa_record *record)
+{
+    if (record == NULL || (statement->created_ms && statement->created_ms != record->created_ms))
+        return CHXA_UNKNOWN;
+    const char *name = chxa_state_name(record->state);
+    const char *reason = record->reason ? record->reason : record->given_reason;
+    free(statement->state_text);
+    statement->state_text = reason ? mem_printf("%s (%s)", name, reason) : mem_strdup(name);
+    return record->state;
+}
+
+static void decide(struct statement *statement)
+{
+    struct sql_facts *facts = &statement->facts;
+    struct sql_turn *turn = statement->turn;
+    facts->is_clickhouses =
+        may_be_clickhouses(statement) && turn->coord->sessions->clickhouses_own == OWN_ON;
+    struct sql_ruling ruling = sql_rules_decide(state_of(turn), facts);
+    statement->binds = facts->verb == VERB_BEGIN && ruling.state == SQL_REFUSED;
+    follow(statement, ruling);
+}
+
+static void record_read(void *arg, const struct coord_reply *reply)
+{
+    struct statement *statement = arg;
+    statement->facts.is_unread = reply->code && reply->code != CHXA_E_TXN_NOT_FOUND;
+    if (statement->facts.is_unread && !statement->facts.has_failed)
+        error_set(&statement->op.error, reply->code, "%s", error_message(reply->error));
+    statement->facts.record = take_record(statement, reply->code ? NULL : reply->record);
+    decide(statement);
+}
+
+static void statement_read(struct op *op)
+{
+    struct statement *statement = (struct statement *)op;
+    const struct sql_turn *turn = statement->turn;
+    const struct binding *binding = turn->binding;
+    const char *not_ready = op->coord->not_ready;
+    bool is_newer = binding && binding->is_newer;
+    enum sql_subject subject = sql_rules_subject(state_of(turn), statement->facts.verb);
+    if (subject == SQL_ABOUT_NAMED) {
+        memcpy(statement->xid, statement->request.statement.xid, sizeof statement->xid);
+    } else if (binding && binding->xid &&
+               (subject == SQL_ABOUT_OWN || statement->facts.verb == VERB_COMMIT)) {
+        memcpy(statement->xid, binding->xid, strlen(binding->xid) + 1);
+        statement->created_ms = binding->created_ms;
+    }
+    if (op->error.code == 0 && is_newer)
+        error_set(&op->error, CHXA_E_INVALID_RECORD,
+                  "a newer chxad has bound this session to a transaction: run that version to end "
+                  "it, or use another session");
+    else if (op->error.code == 0 && (not_ready || (turn->is_bound && binding == NULL)))
+        error_set(&op->error, CHXA_E_NOT_READY, "%s", not_ready ? not_ready : "recovering");
+    statement->facts.is_unread = statement->facts.has_failed ? not_ready != NULL : op->error.code;
+    if (subject == SQL_ABOUT_NONE || *statement->xid == '\0' || statement->facts.is_unread)
+        decide(statement);
+    else
+        coord_get(op->coord, statement->xid, record_read, statement);
+}
+
+/* ---- reserve, begin ---- */
+
+/* Copies the binding for a worker thread. Its root stays while the turn has the lock. */
+static void copy_marker(struct statement *statement)
+{
+    struct binding *binding = statement->turn->binding;
+    struct session_marker *marker = &statement->marker;
+    if (binding->root == NULL)
+        binding->root = mem_strdup(statement->op.coord->roots[0]);
+    *marker = (struct session_marker){.root = binding->root, .created_ms = binding->created_ms};
+    memcpy(marker->key, binding->key, sizeof marker->key);
+    if (binding->xid)
+        memcpy(marker->xid, binding->xid, strlen(binding->xid) + 1);
+}
+
+static void reserve_work(struct op *op)
+{
+    op->work_code = session_marker_put(&((struct statement *)op)->marker, false, &op->work_error);
+}
+
+static void conclude(struct statement *statement, enum sql_outcome outcome, enum chxa_state record)
+{
+    follow(statement, sql_rules_conclude(statement->ruling, outcome, record));
+}
+
+static void reserved(struct op *op)
+{
+    if (op->work_code == 0) {
+        op_next(op);
+        return;
+    }
+    error_move(&op->error, &op->work_error);
+    conclude((struct statement *)op, SQL_NOT_DONE, CHXA_UNKNOWN);
+}
+
+static void statement_reserve(struct op *op)
+{
+    copy_marker((struct statement *)op);
+    op_blocking(op, reserve_work, reserved);
+    op_sent(op);
+}
+
+static void begun(void *arg, const struct coord_reply *reply)
+{
+    struct statement *statement = arg;
+    struct binding *binding = statement->turn->binding;
+    enum chxa_state record = take_record(statement, reply->record);
+    bool exists = reply->code ? record && !chxa_error_retryable(reply->code) : reply->replay;
+    if (exists) {
+        error_set(&statement->op.error, CHXA_E_WRONG_STATE,
+                  "transaction %s exists already, and is %s. Joining it could double its rows: use "
+                  "a new id for new rows",
+                  statement->xid, statement->state_text);
+    } else if (reply->code) {
+        error_set(&statement->op.error, reply->code, "%s", error_message(reply->error));
+    } else {
+        mem_replace(&binding->xid, statement->xid);
+        statement->created_ms = binding->created_ms = reply->record->created_ms;
+        binding->n_writes = 0;
+        binding->holds_something = false;
+    }
+    conclude(statement, statement->op.error.code ? SQL_NOT_DONE : SQL_DONE, record);
+}
+
+/* A node that has begun to stop, or has lost its store, takes no request. */
+static bool is_held_up(struct statement *statement)
+{
+    const char *not_ready = statement->op.coord->not_ready;
+    if (not_ready == NULL)
+        return false;
+    if (statement->ruling.refusal == SQL_ACCEPTED)
+        error_set(&statement->op.error, CHXA_E_NOT_READY, "%s", not_ready);
+    conclude(statement, SQL_UNSURE, CHXA_UNKNOWN);
+    return true;
+}
+
+static void statement_begin(struct op *op)
+{
+    struct statement *statement = (struct statement *)op;
+    const struct coord_begin params = {.caller = statement->request.caller};
+    if (is_held_up(statement))
+        return;
+    memcpy(statement->xid, statement->request.statement.xid, sizeof statement->xid);
+    if (*statement->xid == '\0') {
+        char *made = coord_op_id(op->coord);
+        snprintf(statement->xid, sizeof statement->xid, "sql:%s", made);
+        free(made);
+    }
+    coord_begin(op->coord, statement->xid, &params, begun, statement);
+}
+
+/* ---- end ---- */
+
+static void ended(void *arg, const struct coord_reply *reply)
+{
+    struct statement *statement = arg;
+    struct error *error = &statement->op.error;
+    enum chxa_state record = take_record(statement, reply->record);
+    int code = reply->code;
+    bool is_pending =
+        reply->pending && !(statement->ruling.action == SQL_ROLLBACK && record == CHXA_ABORTING);
+    bool is_unsure =
+        is_pending || (code && (chxa_error_retryable(code) || !chxa_error_outcome_known(code)));
+    statement->replay = reply->replay;
+    if (statement->ruling.refusal == SQL_ACCEPTED && is_pending)
+        error_set(error, reply->record->blocked ? CHXA_E_BLOCKED : CHXA_E_CLICKHOUSE_UNKNOWN,
+                  "the statement is still running, and its outcome is not known yet");
+    else if (statement->ruling.refusal == SQL_ACCEPTED && code)
+        error_set(error, code, "%s", error_message(reply->error));
+    conclude(statement, is_unsure ? SQL_UNSURE : code ? SQL_NOT_DONE : SQL_DONE, record);
+}
+
+/* Every user can read it, so it has no text of the statement or its rows. */
+static char *rollback_reason(const struct statement *statement)
+{
+    if (statement->ruling.refusal == SQL_ACCEPTED)
+        return NULL;
+    if (statement->ruling.refusal != SQL_CAUSE)
+        return mem_strdup("a statement of its session was refused");
+    return mem_printf("a statement of its session failed with %s",
+                      chxa_error_name(statement->op.error.code));
+}
+
+static void statement_end(struct op *op)
+{
+    struct statement *statement = (struct statement *)op;
+    struct access_caller *caller = statement->request.caller;
+    uint64_t wait_ms = op->coord->config->wait_ms_default;
+    uint64_t n_writes = statement->created_ms ? statement->turn->binding->n_writes : 0;
+    if (is_held_up(statement))
+        return;
+    if (statement->ruling.action == SQL_PREPARE) {
+        coord_prepare(op->coord, caller, statement->xid, (struct coord_stated){.count = n_writes},
+                      NULL, wait_ms, ended, statement);
+    } else if (statement->ruling.action == SQL_COMMIT) {
+        coord_commit_quorum(op->coord, caller, statement->xid, 0, n_writes, NULL, NULL, wait_ms,
+                            ended, statement);
+    } else {
+        char *reason = rollback_reason(statement);
+        coord_rollback(op->coord, reason ? NULL : caller, statement->xid, reason, false, wait_ms,
+                       ended, statement);
+        free(reason);
+    }
+}
+
+/* ---- mark ---- */
+
+static void mark_work(struct op *op)
+{
+    const struct statement *statement = (struct statement *)op;
+    bool durable = op->coord->config->fsync;
+    op->work_code = statement->binds
+                        ? session_marker_put(&statement->marker, durable, &op->work_error)
+                        : session_marker_remove(&statement->marker, durable, &op->work_error);
+}
+
+static void marked(struct op *op)
+{
+    struct statement *statement = (struct statement *)op;
+    struct binding *binding = statement->turn->binding;
+    if (op->work_code)
+        log_warn("cannot change the marker of a session", "xid=%s error=\"%s\"", statement->xid,
+                 error_message(&op->work_error));
+    /* A marker that stays binds the session again after a restart, until its ROLLBACK. */
+    if (op->work_code == 0 && !statement->binds)
+        mem_replace(&binding->root, NULL);
+    if (op->work_code == 0 || !statement->binds || statement->ruling.refusal) {
+        op_next(op);
+        return;
+    }
+    const struct sql_facts facts = {.has_failed = true, .record = CHXA_INITIALIZED};
+    statement->binds = false;
+    error_move(&op->error, &op->work_error);
+    follow(statement, sql_rules_decide(binding->state, &facts));
+}
+
+static void statement_mark(struct op *op)
+{
+    struct statement *statement = (struct statement *)op;
+    const struct binding *binding = statement->turn->binding;
+    if (!statement->turn->has_lock || op->coord->sessions->markers != MARKERS_OURS ||
+        !(statement->binds || (binding->root && !sql_state_is_bound(binding->state)))) {
+        op_next(op);
+        return;
+    }
+    copy_marker(statement);
+    op_blocking(op, mark_work, marked);
+    op_sent(op);
+}
+
+/* ---- the reply ---- */
+
+static const struct {
+    int code;
+    const char *text;
+} refusals[] = {
+    [SQL_LOCKED] = {CHXA_E_WRONG_STATE,
+                    "the session is locked by another statement: send one at a time"},
+    [SQL_MALFORMED] = {CHXA_E_INVALID_QUERY, NULL},
+    [SQL_NO_SESSION] = {CHXA_E_INVALID_REQUEST,
+                        "BEGIN needs a session: put the same session_id into the URL of each "
+                        "statement of the transaction"},
+    [SQL_MAY_STRAY] = {CHXA_E_INVALID_REQUEST,
+                       "BEGIN needs chxa_txn_required=1 in the URL of each statement, because "
+                       "another node would not know the session (forward = true)"},
+    [SQL_NAMES_OTHER] = {CHXA_E_WRONG_STATE,
+                         "chxa_txn or X-Chxa-Transaction names a transaction that is not the "
+                         "session's: leave it out, or begin and end that one at /v1/transactions"},
+    [SQL_NO_TRANSACTION] =
+        {CHXA_E_WRONG_STATE,
+         "the session has no transaction. If the answer to an earlier COMMIT was "
+         "lost, that one may have succeeded: a transaction that is begun with "
+         "BEGIN TRANSACTION 'id' can be looked up"},
+    [SQL_NESTED] = {CHXA_E_WRONG_STATE, "the session has a transaction already"},
+    [SQL_IRREVERSIBLE] = {CHXA_E_WRONG_STATE,
+                          "this statement could not be rolled back. A transaction allows only "
+                          "INSERT, SELECT, WITH, SHOW, DESCRIBE, EXISTS, EXPLAIN, SET and USE"},
+    [SQL_NOT_OPEN] = {CHXA_E_WRONG_STATE, "the session's transaction cannot take this statement"},
+    [SQL_OTHER_ID] = {CHXA_E_WRONG_STATE,
+                      "the id is not that of the session's transaction, and an id is fixed at the "
+                      "begin: use BEGIN TRANSACTION 'id'"},
+    [SQL_NOT_PREPARED] = {CHXA_E_WRONG_STATE, "no prepared transaction has this id"},
+};
+
+/* Adds what has become of the transaction, and what the client can do now. */
+static void explain(const struct statement *statement, struct buf *text)
+{
+    enum sql_refusal refusal = statement->ruling.refusal;
+    enum sql_state state = statement->ruling.state;
+    int code = statement->op.error.code;
+    bool is_unsure = refusal == SQL_CAUSE && statement->facts.verb > VERB_BEGIN &&
+                     (chxa_error_retryable(code) || !chxa_error_outcome_known(code));
+    if (statement->state_text && !(statement->binds && refusal == SQL_CAUSE))
+        buf_printf(text, ". Transaction %s is %s", statement->xid, statement->state_text);
+    else if (*statement->xid && statement->created_ms && refusal != SQL_CAUSE)
+        buf_printf(text, ". The store no longer has transaction %s", statement->xid);
+    else if (refusal == SQL_NOT_OPEN)
+        buf_puts(text, ", because its BEGIN has failed");
+    if (is_unsure)
+        buf_puts(text, ". Send the statement again");
+    else if (refusal == SQL_LOCKED || statement->turn->binding == NULL)
+        return;
+    else if (state == SQL_ENDING)
+        buf_puts(text, ". Send COMMIT or PREPARE TRANSACTION again to learn its outcome");
+    else if (sql_state_is_bound(state) && state != SQL_OPEN)
+        buf_puts(text, ". The session takes no INSERT until you send ROLLBACK");
+}
+
+static void statement_finished(struct op *op, int code)
+{
+    struct statement *statement = (struct statement *)op;
+    enum sql_refusal refusal = statement->ruling.refusal;
+    struct error error = {0};
+    struct buf text = {0};
+    (void)code; /* every step goes on */
+    if (statement->facts.has_failed) {
+        error_move(&error, &op->error); /* unchanged, because clients parse ClickHouse's */
+    } else if (refusal) {
+        buf_puts(&text, refusal == SQL_CAUSE       ? error_message(&op->error)
+                        : refusal == SQL_MALFORMED ? statement->request.statement.problem
+                                                   : refusals[refusal].text);
+        explain(statement, &text);
+        error = (struct error){refusal == SQL_CAUSE ? op->error.code : refusals[refusal].code,
+                               buf_take(&text)};
+        if (refusal != SQL_CAUSE)
+            metrics_error(error.code);
+    }
+    const struct sql_reply reply = {
+        .action = statement->ruling.action,
+        .refusal = refusal,
+        .error = refusal ? &error : NULL,
+        .xid = statement->xid,
+        .replay = statement->replay ||
+                  (statement->ruling.state == SQL_COMMITTED && statement->state_text == NULL),
+    };
+    statement->done(statement->arg, &reply);
+    error_clear(&error);
+}
+
+static void statement_release(struct op *op)
+{
+    struct statement *statement = (struct statement *)op;
+    access_release(statement->request.caller);
+    free(statement->named);
+    free(statement->state_text);
+    free(statement);
+}

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Fuzz target of the statements of a session. The input is a request's text.
+ */
+#include "fuzz/target.h"
+#include "sql/insert_head.h"
+#include "sql/txn_statement.h"
+
+#define CUTS 16U
+
+static enum txn_verb verb_of(const char *text, size_t len, bool whole)
+{
+    struct txn_statement statement;
+    txn_statement_read(text, len, whole, &statement);
+    assert(*statement.xid == '\0' || (chxa_xid_valid(statement.xid) && !statement.problem));
+    assert(txn_verb_controls(statement.verb) ||
+           (!*statement.xid && !statement.problem && !statement.is_clickhouses));
+    assert(statement.verb < VERB_PREPARE || statement.problem || *statement.xid);
+    return statement.verb == VERB_OTHER ? txn_statement_sort(text, len, whole) : statement.verb;
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    const char *text = (const char *)data;
+    enum txn_verb verb = verb_of(text, size, true);
+    assert(verb != VERB_UNDECIDED);
+    /* An INSERT that could be staged never passes. */
+    struct insert_head head = {0};
+    struct error error = {0};
+    assert(insert_head_parse(text, size, &head, &error) != 0 || verb == VERB_INSERT);
+    insert_head_clear(&head);
+    error_clear(&error);
+    /* The start of a text neither passes nor controls. Only a heredoc's end can undo an INSERT. */
+    for (size_t len = 0; size < STATEMENT_BYTES_MAX && len <= size; len += size / CUTS + 1) {
+        enum txn_verb early = verb_of(text, len, false);
+        assert(early == VERB_UNDECIDED || early == VERB_INSERT || early == VERB_OTHER);
+        assert(early == VERB_UNDECIDED || early == verb || memchr(text, '$', len));
+    }
+    return 0;
+}
