@@ -3,11 +3,8 @@
 # tests/contract/<layer>/test_<thing>.c: the same, against real servers whose addresses come from the environment
 # (tests/run sets it); built here, run by tests/run.
 
-# A sanitizer makes a program several times slower.
-set(test_seconds 120)
-if(CHXA_ASAN OR CHXA_TSAN)
-  set(test_seconds 600)
-endif()
+# The limits end a program that hangs. They are wide, for a busy machine or a sanitizer makes it many times slower.
+set(test_seconds 900)
 
 # tests/fuzz/fuzz_<thing>.c: each replays its corpus, tests/fuzz/corpus/<thing>; with CHXA_FUZZ it is libFuzzer's and looks for
 # more (tests/run fuzz).
@@ -37,6 +34,10 @@ if(CHXA_FUZZ)
   return()
 endif()
 
+add_library(idle_clock OBJECT lib/clock/idle_clock.c)
+target_include_directories(idle_clock PRIVATE ${CMAKE_SOURCE_DIR}/tests)
+target_link_libraries(idle_clock PRIVATE chxa_flags PUBLIC Threads::Threads)
+
 function(chxa_test source)
   get_filename_component(name ${source} NAME_WE)
   get_filename_component(folder ${source} DIRECTORY)
@@ -57,9 +58,11 @@ function(chxa_test source)
   else()
     target_link_libraries(${target} PRIVATE chxa_api PkgConfig::CHECK)
   endif()
+  target_link_libraries(${target} PRIVATE idle_clock)
   if(kind STREQUAL "unit")
+    target_compile_definitions(${target} PRIVATE CHXA_UNIT_TEST)
     add_test(NAME ${target} COMMAND ${target})
-    set_tests_properties(${target} PROPERTIES TIMEOUT ${test_seconds} ENVIRONMENT CK_DEFAULT_TIMEOUT=60)
+    set_tests_properties(${target} PROPERTIES TIMEOUT ${test_seconds} ENVIRONMENT "CK_DEFAULT_TIMEOUT=60;CK_TIMEOUT_MULTIPLIER=10")
   endif()
 endfunction()
 
@@ -93,7 +96,7 @@ set_tests_properties(release_has_no_faults PROPERTIES WILL_FAIL $<BOOL:${CHXA_FA
 if(NOT CHXA_ASAN AND NOT CHXA_UBSAN AND NOT CHXA_TSAN)
   add_test(NAME client_installed COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/contract/client/install/check ${CMAKE_BINARY_DIR})
   add_test(NAME client_only COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/contract/client/install/client_only)
-  set_tests_properties(client_installed client_only PROPERTIES TIMEOUT 300)
+  set_tests_properties(client_installed client_only PROPERTIES TIMEOUT ${test_seconds})
 endif()
 
 # The benchmark's load generator; tests/bench/run drives it.

@@ -6,9 +6,13 @@
  *
  * Each test runs in a process of its own, between setup and teardown (or NULL), and has so many seconds (0: what the environment
  * says). A loop test runs so many times, with _i from 0. A program with several setups calls suite_case for each, then suite_run.
+ *
+ * Those seconds only end a test that hangs. A unit test's own time passes only while it sleeps: see clock/idle_clock.c.
  */
 #ifndef CHXA_TESTS_LIB_SUITE_H
 #define CHXA_TESTS_LIB_SUITE_H
+
+#include "lib/clock/idle_clock.h"
 
 #include <check.h>
 #include <errno.h>
@@ -34,6 +38,9 @@ static inline TCase *suite_add(double seconds, SFun setup, SFun teardown,
     TCase *tcase = tcase_create(program_invocation_short_name);
     if (seconds > 0)
         tcase_set_timeout(tcase, seconds);
+#ifdef CHXA_UNIT_TEST
+    tcase_add_checked_fixture(tcase, idle_clock_start, NULL);
+#endif
     tcase_add_checked_fixture(tcase, setup, teardown);
     for (; tests->test; tests++)
         tcase_add_loop_test(tcase, tests->test, 0, tests->times);

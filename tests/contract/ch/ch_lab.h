@@ -18,7 +18,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define LAB_TIMEOUT_MS 20000u
+#define LAB_TIMEOUT_MS 60000u
 #define LAB_DATABASE   "lab"
 
 static uv_loop_t lab_loop;

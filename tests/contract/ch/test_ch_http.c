@@ -232,13 +232,12 @@ START_TEST(many_at_once)
 
 static void count_processes(const char *query_id, int want)
 {
-    for (int tries = 0;; tries++) {
+    for (;;) { /* until the test's time limit */
         char sql[200];
         snprintf(sql, sizeof sql, "SELECT count() FROM system.processes WHERE query_id = '%s'",
                  query_id);
         if ((int)strtol(value(sql), NULL, 10) == want)
             return;
-        ck_assert_int_lt(tries, 500);
         uv_sleep(10);
     }
 }

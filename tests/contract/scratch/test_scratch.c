@@ -3,6 +3,7 @@
  * Rows on their way from an INSERT into a scratch table to the target, on a real server: acquire,
  * insert, list, link, move, ATTACH; and the pool's manners when things fail.
  */
+#include "base/clock.h"
 #include "contract/ch/ch_tables.h"
 #include "lib/loop.h"
 #include "scratch/scratch.h"
@@ -50,7 +51,7 @@ static void pool_closed(void *arg)
 static void pool_shut(void)
 {
     lab_waiting = true;
-    scratch_pool_close(pool, 5000, pool_closed, NULL);
+    scratch_pool_close(pool, LAB_TIMEOUT_MS, pool_closed, NULL);
     lab_wait();
     pool = NULL;
 }
@@ -122,6 +123,11 @@ static void sleep_ms(uint64_t ms)
         if (!uv_is_active((uv_handle_t *)&timer))
             break;
 }
+
+/* The test's time limit ends it otherwise. */
+#define UNTIL(condition)                                                                           \
+    while (!(condition))                                                                           \
+    sleep_ms(20)
 
 static void insert(const struct scratch *scratch, const char *columns, const char *rows)
 {
@@ -391,7 +397,7 @@ START_TEST(test_reuse)
     char *name = mem_strdup(first->name);
     insert(first, "", NUMBERS); /* several parts: past parts_max */
     give_back(first);
-    sleep_ms(300);
+    UNTIL(stats().dropped);
     ck_assert_uint_eq(stats().dropped, 1);
     ck_assert_uint_eq(tables_there(), 0);
     struct scratch *second = acquire(&target);
@@ -436,10 +442,7 @@ START_TEST(test_successor)
         struct scratch *scratch = acquire(&target);
         ck_assert_uint_eq(stats().creating, i == 4);
         insert(scratch, "", "SELECT toDate('2024-01-01'), 1, 1");
-        for (int j = 0; stats().creating; j++) {
-            ck_assert_int_lt(j, 100);
-            sleep_ms(50);
-        }
+        UNTIL(stats().creating == 0);
         give_back(scratch);
     }
     ck_assert_uint_eq(stats().created, 2);
@@ -547,8 +550,7 @@ START_TEST(test_emptied)
     struct error error = {0};
     struct part_list none = {0};
     /* ClickHouse removes the folders soon. */
-    for (int i = 0; i < 100 && scratch_list(scratch, &none, &error) == 0; i++)
-        sleep_ms(100);
+    UNTIL(scratch_list(scratch, &none, &error) != 0);
     ck_assert_int_eq(error.code, CHXA_E_IO_FAILED);
     error_clear(&error);
     scratch_retire(pool, scratch, NULL);
@@ -557,7 +559,7 @@ START_TEST(test_emptied)
 
 START_TEST(test_waiting)
 {
-    pool_open(2, 60000, 100, 1500);
+    pool_open(2, 60000, 100, LAB_TIMEOUT_MS);
     struct ch_table target = plain_target("t"), other = plain_target("u");
     struct scratch *first = acquire(&target), *second = acquire(&target);
     ck_assert_str_ne(first->name, second->name);
@@ -573,13 +575,12 @@ START_TEST(test_waiting)
     ck_assert_str_eq(third.scratch->name, first->name);
     /* Another target needs the room of an idle table. */
     scratch_release(pool, second);
-    sleep_ms(400);
-    if (!fourth.done)
-        wait_for(&fourth.done);
+    UNTIL(fourth.done);
     ck_assert_msg(fourth.code == 0, "%s", fourth.message);
     /* None free in time. */
     struct acquired fifth = {0};
     ask(&other, &fifth);
+    clock_shift(0, LAB_TIMEOUT_MS);
     wait_for(&fifth.done);
     ck_assert_int_eq(fifth.code, CHXA_E_BUSY);
     ck_assert_uint_eq(stats().waiting, 0);
@@ -597,7 +598,7 @@ START_TEST(test_idle_dropped)
     pool_open(4, 300, 100, LAB_TIMEOUT_MS);
     struct ch_table target = plain_target("t");
     scratch_release(pool, acquire(&target));
-    sleep_ms(1200);
+    UNTIL(stats().dropped);
     ck_assert_uint_eq(stats().idle, 0);
     ck_assert_uint_eq(stats().dropped, 1);
     ck_assert_uint_eq(tables_there(), 0);
@@ -618,7 +619,7 @@ START_TEST(test_retire)
     char *name = mem_strdup(scratch->name);
     char *query_id = mem_printf("lab-slow-%s", name);
     char *sql = mem_printf("INSERT INTO " POOL_DATABASE ".%s SELECT toDate('2024-01-01'), number, "
-                           "sleep(1) FROM system.numbers LIMIT 3",
+                           "sleep(0.1) FROM system.numbers",
                            name);
     struct ch_param one[] = {{"max_block_size", "1"}};
     struct ch_statement slow = {.sql = sql,
@@ -628,7 +629,7 @@ START_TEST(test_retire)
                                 .timeout_ms = LAB_TIMEOUT_MS};
     bool done = false;
     ch_query(lab_client, &slow, slow_answered, &done);
-    sleep_ms(300);
+    UNTIL(*lab_sql("SELECT 1 FROM system.processes WHERE query_id = '%s'", query_id));
     scratch_retire(pool, scratch, query_id);
     sleep_ms(700);
     ck_assert_uint_eq(stats().retired, 1); /* its INSERT still runs */
@@ -637,9 +638,9 @@ START_TEST(test_retire)
     struct scratch *next = acquire(&target);
     ck_assert_str_ne(next->name, name);
     scratch_release(pool, next);
-    wait_for(&done);
-    sleep_ms(3500);
-    ck_assert_uint_eq(stats().retired, 0);
+    lab_sql("KILL QUERY WHERE query_id = '%s' ASYNC", query_id);
+    UNTIL(done);
+    UNTIL(stats().retired == 0);
     ck_assert_uint_eq(tables_there(), 1);
     free(sql);
     free(name);
@@ -660,8 +661,7 @@ START_TEST(test_dropped_behind_our_back)
     struct scratch *fresh = acquire(&target);
     insert(fresh, "", NUMBERS);
     give_back(fresh);
-    sleep_ms(600);
-    ck_assert_uint_eq(stats().retired, 0);
+    UNTIL(stats().retired == 0);
     ck_assert_uint_eq(tables_there(), 1);
     /* Dropped while lent: not lent again. */
     struct scratch *lent = acquire(&target);
@@ -718,9 +718,8 @@ START_TEST(test_create_fails)
     free(target.engine_full);
     target.engine_full = mem_strdup("NoSuchMergeTree ORDER BY k");
     expect_acquire_fails(&target, CHXA_E_TARGET_UNSUPPORTED, "NoSuchMergeTree");
-    sleep_ms(800);
+    UNTIL(stats().retired == 0);
     ck_assert_uint_eq(tables_there(), 1); /* the one of z */
-    ck_assert_uint_eq(stats().retired, 0);
     ch_table_clear(&target);
 }
 

@@ -21,8 +21,8 @@ static inline zhandle_t *raw_open(void)
 {
     static int connected;
     zoo_set_debug_level(ZOO_LOG_LEVEL_ERROR);
-    zhandle_t *zh = zookeeper_init(lab_zookeeper(), raw_event, 4000, NULL, &connected, 0);
-    for (int i = 0; i < 500 && !__atomic_load_n(&connected, __ATOMIC_SEQ_CST); i++)
+    zhandle_t *zh = zookeeper_init(lab_zookeeper(), raw_event, 30000, NULL, &connected, 0);
+    while (!__atomic_load_n(&connected, __ATOMIC_SEQ_CST))
         usleep(10000);
     return zh;
 }

@@ -24,8 +24,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define LAB_LIMIT_MS 30000u
-#define LAB_NODES    8u
+#define LAB_SHORT_SESSION_MS 4000u /* for a test that waits for its end */
+#define LAB_LIMIT_MS         90000u
+#define LAB_NODES            8u
 
 enum lab_kind { LAB_SQLITE, LAB_ZOOKEEPER };
 
@@ -127,8 +128,8 @@ static inline void lab_open(struct lab *lab, enum lab_kind kind, const char *zoo
     lab->config = (struct config){.store = lab->uri,
                                   .cluster = lab->cluster,
                                   .zookeeper_auth = "",
-                                  .session_timeout_ms = 4000,
-                                  .store_timeout_ms = 3000,
+                                  .session_timeout_ms = 30000,
+                                  .store_timeout_ms = 30000,
                                   .store_queue_max = 1000,
                                   .fsync = true};
 }

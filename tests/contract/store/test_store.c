@@ -432,7 +432,6 @@ static bool list_expects(const struct store_filter *filter, int i)
 START_TEST(lists_filter_and_page)
 {
     LAB(_i);
-    lab.config.store_timeout_ms = 20000; /* no page ends early on a busy machine */
     struct lab_node *node = lab_node(&lab, NODE);
     struct page_count none = list_all(&lab, node, (struct store_filter){.limit = 10});
     ck_assert_uint_eq(none.n_records, 0);
@@ -494,7 +493,7 @@ START_TEST(a_page_in_vain_ends)
     struct store_filter filter = {.prefix = "none", .limit = 1};
     OWN_ANSWER answer = {0};
     store_list(node->store, &filter, lab_listed, &answer);
-    clock_shift(0, 2000); /* of 3000 */
+    clock_shift(0, 20000); /* of 30000 */
     ck_assert_int_eq(lab_finish(&lab, &answer), 0);
     clock_shift(0, 0);
     ck_assert_ptr_nonnull(answer.next);

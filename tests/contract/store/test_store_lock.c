@@ -22,6 +22,7 @@ START_TEST(second_is_refused_until_the_first_closes)
     OWN_RECORD record = lab_record("x", "n1");
     ck_assert_int_eq(lab_create(&lab, first, &record), 0);
     lab.url = OTHER_URL;
+    lab.config.session_timeout_ms = LAB_SHORT_SESSION_MS;
     struct lab_node *second = lab_start(&lab, "n1");
     lab_wait_count(&lab, &second->n_refused, 1);
     ck_assert_ptr_nonnull(strstr(second->detail, "n1"));
@@ -169,6 +170,7 @@ static void child_main(enum lab_kind kind)
 {
     struct lab lab;
     lab_open(&lab, kind, NULL);
+    lab.config.session_timeout_ms = LAB_SHORT_SESSION_MS;
     struct lab_node *node = lab_node(&lab, "n1");
     ssize_t n = write(1, lab.cluster, sizeof lab.cluster);
     ck_assert_int_eq(n, sizeof lab.cluster);
@@ -216,6 +218,7 @@ static void child_kill(struct child *child)
 static void lab_open_child(struct lab *lab, enum lab_kind kind, const struct child *child)
 {
     lab_open(lab, kind, NULL);
+    lab->config.session_timeout_ms = LAB_SHORT_SESSION_MS;
     snprintf(lab->cluster, sizeof lab->cluster, "%s", child->cluster);
     free(lab->uri);
     lab->uri = kind == LAB_SQLITE ? mem_printf("sqlite:%s/%s.db", lab_tmp(), lab->cluster)

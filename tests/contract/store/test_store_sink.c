@@ -339,7 +339,6 @@ START_TEST(a_crowd_gets_through)
 {
     enum { N = 100 };
     LAB(_i);
-    lab.config.store_timeout_ms = 20000;
     struct lab_node *nodes[2] = {lab_node(&lab, "n1"), lab_node(&lab, "n2")};
     struct crowd crowd = {0};
     struct chxa_record records[N];

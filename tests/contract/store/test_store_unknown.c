@@ -13,16 +13,23 @@ struct scene {
     struct lab lab;
     struct proxy_lab proxy;
     struct lab_node *node;
+    struct lab_node *eyes; /* not behind the proxy */
+    char *direct_uri;
     struct chxa_record record;
     char *writes; /* that come with the cas */
     struct lab_answer answer;
 };
 
-static void scene_open(struct scene *scene, enum change change)
+static void scene_open(struct scene *scene, enum change change, uint64_t session_timeout_ms)
 {
     memset(scene, 0, sizeof *scene);
     proxy_open(&scene->proxy, lab_zookeeper());
     lab_open(&scene->lab, LAB_ZOOKEEPER, scene->proxy.address);
+    scene->direct_uri = mem_printf("zookeeper:%s/chxa-test/deep", lab_zookeeper());
+    scene->lab.config.store = scene->direct_uri;
+    scene->eyes = lab_node(&scene->lab, "eyes");
+    scene->lab.config.store = scene->lab.uri;
+    scene->lab.config.session_timeout_ms = session_timeout_ms;
     scene->node = lab_node(&scene->lab, "n1");
     scene->record = lab_record("x", change == ABANDON ? "n2" : "n1");
     struct chxa_write write = lab_write(1, 1);
@@ -39,6 +46,7 @@ static void scene_close(struct scene *scene)
     free(scene->writes);
     lab_close(&scene->lab);
     proxy_close(&scene->proxy);
+    free(scene->direct_uri);
 }
 
 static void start(struct scene *scene, enum change change, uint64_t settle_ms)
@@ -70,24 +78,10 @@ static void start(struct scene *scene, enum change change, uint64_t settle_ms)
         store_settle_remove(store, "x", 0, deadline_ms, lab_answered, answer);
 }
 
-/* Starts the change and loses its deciding request (the one that checks the epoch) or the answer to
- * it; what a change reads before passes. */
-static void lose(struct scene *scene, enum change change, enum loss loss, uint64_t settle_ms)
-{
-    proxy_do(&scene->proxy, loss == BEHIND ? "swallow-on epochs/n1" : "drop-on epochs/n1");
-    start(scene, change, settle_ms);
-    while (!proxy_mode_is(&scene->proxy, loss == BEHIND ? "swallow" : "drop"))
-        loop_run_ms(&scene->lab.loop, 10);
-    loop_run_ms(&scene->lab.loop, 200); /* the server answers into the void */
-}
-
 /* Whether the change is in the store, seen by a node that is not behind the proxy. */
 static bool was_made(struct scene *scene, enum change change)
 {
-    char *uri = mem_printf("zookeeper:%s/chxa-test/deep", lab_zookeeper());
-    scene->lab.config.store = uri;
-    struct lab_node *eyes = lab_node(&scene->lab, "eyes");
-    struct lab_answer answer = lab_get(&scene->lab, eyes, "x");
+    struct lab_answer answer = lab_get(&scene->lab, scene->eyes, "x");
     bool made = false;
     switch (change) {
     case CREATE:
@@ -103,9 +97,19 @@ static bool was_made(struct scene *scene, enum change change)
     }
     ck_assert(answer.code == 0 || answer.code == CHXA_E_TXN_NOT_FOUND);
     lab_answer_clear(&answer);
-    lab_stop(&scene->lab, eyes);
-    free(uri);
     return made;
+}
+
+/* Starts the change and loses its deciding request (the one that checks the epoch) or the answer to
+ * it; what a change reads before passes. */
+static void lose(struct scene *scene, enum change change, enum loss loss, uint64_t settle_ms)
+{
+    proxy_do(&scene->proxy, loss == BEHIND ? "swallow-on epochs/n1" : "drop-on epochs/n1");
+    start(scene, change, settle_ms);
+    while (!proxy_mode_is(&scene->proxy, loss == BEHIND ? "swallow" : "drop"))
+        loop_run_ms(&scene->lab.loop, 10);
+    while (loss == BEHIND && !was_made(scene, change)) /* the server answers into the void */
+        loop_run_ms(&scene->lab.loop, 10);
 }
 
 START_TEST(lost_answers_are_unknown)
@@ -113,7 +117,7 @@ START_TEST(lost_answers_are_unknown)
     enum change change = (enum change)(_i / N_LOSSES);
     enum loss loss = (enum loss)(_i % N_LOSSES);
     struct scene scene;
-    scene_open(&scene, change);
+    scene_open(&scene, change, 30000);
     lose(&scene, change, loss, 0);
     ck_assert(!scene.answer.done);
     proxy_do(&scene.proxy, "pass");
@@ -133,7 +137,7 @@ START_TEST(lost_answers_are_settled)
     enum change change = (enum change)(_i / N_LOSSES);
     enum loss loss = (enum loss)(_i % N_LOSSES);
     struct scene scene;
-    scene_open(&scene, change);
+    scene_open(&scene, change, 30000);
     lose(&scene, change, loss, 20000);
     ck_assert(!scene.answer.done);
     proxy_do(&scene.proxy, "pass");
@@ -151,7 +155,8 @@ START_TEST(settling_ends_at_its_deadline)
 {
     enum change change = (enum change)_i;
     struct scene scene;
-    scene_open(&scene, change);
+    scene_open(&scene, change, 30000);
+    idle_clock_start();
     uint64_t start_ms = clock_monotonic_ms();
     lose(&scene, change, BEHIND, 2500);
     proxy_do(&scene.proxy, "refuse");
@@ -172,9 +177,11 @@ START_TEST(silence_ends_at_the_deadline)
     proxy_open(&scene.proxy, lab_zookeeper());
     lab_open(&scene.lab, LAB_ZOOKEEPER, scene.proxy.address);
     scene.lab.config.store_timeout_ms = 500;
+    scene.lab.config.session_timeout_ms = LAB_SHORT_SESSION_MS;
     scene.node = lab_node(&scene.lab, "n1");
     scene.record = lab_record("x", "n1");
     proxy_do(&scene.proxy, "swallow");
+    idle_clock_start();
     uint64_t start_ms = clock_monotonic_ms();
     struct lab_answer get = {0};
     struct lab_answer list = {0};
@@ -200,7 +207,7 @@ START_TEST(silence_ends_at_the_deadline)
 START_TEST(a_new_session_takes_a_new_epoch)
 {
     struct scene scene;
-    scene_open(&scene, CAS);
+    scene_open(&scene, CAS, LAB_SHORT_SESSION_MS);
     proxy_do(&scene.proxy, "refuse");
     lab_wait_count(&scene.lab, &scene.node->n_lost, 1);
     ck_assert(!store_is_ready(scene.node->store));

@@ -415,8 +415,9 @@ static inline void test_server_start(struct test_server *server)
 
 static inline void wait_for(atomic_int *value, int at_least)
 {
-    for (int i = 0; atomic_load(value) < at_least; i++) {
-        ck_assert_msg(i < CLIENT_PATIENCE_MS / 2, "waited too long for %d, is %d", at_least,
+    uint64_t until = clock_monotonic_ms() + CLIENT_PATIENCE_MS;
+    while (atomic_load(value) < at_least) {
+        ck_assert_msg(clock_monotonic_ms() < until, "waited too long for %d, is %d", at_least,
                       atomic_load(value));
         sleep_ms(2);
     }
@@ -505,7 +506,11 @@ static inline int client_ask(const char *text)
 static inline bool client_readable(int fd, int timeout_ms)
 {
     struct pollfd poll_fd = {.fd = fd, .events = POLLIN};
-    return poll(&poll_fd, 1, timeout_ms) > 0;
+    uint64_t until = clock_monotonic_ms() + (uint64_t)timeout_ms;
+    for (uint64_t now; (now = clock_monotonic_ms()) < until;)
+        if (poll(&poll_fd, 1, (int)(until - now)) > 0)
+            return true;
+    return false;
 }
 
 /* Appends what arrives; false at the end of the connection (or when patience is). */

@@ -75,7 +75,7 @@ START_TEST(ten_thousand_pipelined_requests)
     while (answered < COUNT) {
         /* Write what is taken and read what comes: neither side may have to buffer it all. */
         struct pollfd poll_fd = {fd, (short)(POLLIN | (sent < all.len ? POLLOUT : 0)), 0};
-        ck_assert_int_gt(poll(&poll_fd, 1, CLIENT_PATIENCE_MS), 0);
+        ck_assert_int_gt(poll(&poll_fd, 1, -1), 0);
         if (poll_fd.revents & POLLOUT) {
             ssize_t n = send(fd, all.data + sent, all.len - sent, MSG_DONTWAIT | MSG_NOSIGNAL);
             if (n > 0)

@@ -69,8 +69,10 @@ static void run_until_closed(void)
 /* Lets the loop turn until the store holds n requests. What goes through a worker thread may take its time. */
 static void run_until_held(size_t n)
 {
+    uint64_t until_ns = uv_hrtime() + 3000000000u;
     for (int turns = 0; script.n_held < n; turns++) {
-        ck_assert_msg(turns < 3000, "%zu requests reached the store, not %zu", script.n_held, n);
+        ck_assert_msg(uv_hrtime() < until_ns, "%zu requests reached the store, not %zu",
+                      script.n_held, n);
         uv_run(&loop, UV_RUN_NOWAIT);
         if (turns > 100)
             uv_sleep(1);
