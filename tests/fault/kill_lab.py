@@ -24,7 +24,7 @@ class Lab:
         self.zookeeper = self.second = None
         if replicated or store_name == "zookeeper":
             self.zookeeper = self.start(servers.ZooKeeper(self.folder / "zookeeper"))
-        engine = servers.ClickHouse18 if engine_name == "18.16" else servers.ClickHouse26
+        engine = servers.KINDS[engine_name]
         # The first replica speaks to ZooKeeper through a proxy.
         self.proxy = Proxy(self.zookeeper.port) if replicated else None
         self.clickhouse = engine(self.folder / "r1", self.proxy or self.zookeeper, "r1")

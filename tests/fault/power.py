@@ -75,9 +75,8 @@ class Machine:
     def __init__(self, folder, engine_name, zookeeper):
         self.folder, self.zookeeper = folder, zookeeper
         self.disk = Disk(folder / "clickhouse" / "data")
-        kind = servers.ClickHouse18 if engine_name == "18.16" else servers.ClickHouse26
-        self.clickhouse = kind(folder / "clickhouse", zookeeper)
-        self.engine = Engine(self.clickhouse, "power")
+        self.clickhouse = servers.clickhouse(engine_name, folder / "clickhouse", zookeeper)
+        self.engine = Engine(self.clickhouse, "dbpower")
         self.life = None
 
     def start(self, store_name):

@@ -93,7 +93,7 @@ class World:
 
     def __init__(self, lab, home, engine_name, store_name, n_shards, on_image=None):
         self.home, self.keeper, self.disk, self.shards = home, None, None, None
-        self.clickhouses = ClickHouses(home / "servers", lab.zookeeper, engine_name, n_shards)
+        self.clickhouses = ClickHouses(home / "servers", lab.zookeeper, engine_name, n_shards, ordinary=True)
         self.store_name, self.on_image = store_name, on_image
 
     def start(self):
@@ -106,7 +106,7 @@ class World:
             self.disk = Disk(self.clickhouses.servers[self.on_image].folder / "data")
         self.shards = Shards(self.clickhouses.start(), self.home, store)
         if self.keeper:
-            self.shards.start_nodes(commit_retry_ms=50)
+            self.shards.start_nodes(commit_retry_ms=50, session_timeout_ms=4000)
         else:
             node = servers.Chxad(self.home / "n1", "n1", store, self.shards.servers[0], {"commit_retry_ms": 50}).start()
             self.shards.nodes, self.shards.clients = [node], [Client(node.url)]
@@ -274,6 +274,7 @@ def check_store_story(story):
     "engine_name,store_name,n_shards,restart",
     [
         ("18.16", "sqlite", 1, True),
+        ("25.8", "sqlite", 1, True),
         slow("18.16", "zookeeper", 1, False),
         slow("26.7", "zookeeper", 2, False),
         slow("18.16", "zookeeper", 2, True),
@@ -299,6 +300,7 @@ def restore_lost(world, place):
     "engine_name,store_name,n_shards,place,how,restart",
     [
         ("18.16", "sqlite", 1, 0, "copy", True),
+        ("25.8", "sqlite", 1, 0, "copy", True),
         slow("26.7", "sqlite", 1, 0, "copy", True),
         slow("18.16", "sqlite", 1, 0, "copy", False),
         slow("18.16", "sqlite", 1, 0, "snapshot", True),

@@ -712,8 +712,8 @@ def tell_all(world, story, faults):
     world.life.stop()
 
 
-PAIRS = [("18.16", "zookeeper"), ("26.7", "sqlite")]
-ALL_PAIRS = [(engine, store) for engine in ("18.16", "26.7") for store in ("sqlite", "zookeeper")]
+PAIRS = [("18.16", "zookeeper"), ("25.8", "zookeeper"), ("26.7", "sqlite")]
+ALL_PAIRS = [*PAIRS, ("18.16", "sqlite"), ("26.7", "zookeeper")]
 
 
 def assert_visited(visits, steps):
@@ -724,7 +724,7 @@ def assert_visited(visits, steps):
         assert visits[f"{step}:sent"] or step in WITHOUT_SENT, f"{step} does not call op_sent; if it only reads, add it to WITHOUT_SENT"
 
 
-@pytest.mark.parametrize("engine_name,store_name", [PAIRS[0], pytest.param(*PAIRS[1], marks=pytest.mark.slow)])
+@pytest.mark.parametrize("engine_name,store_name", [*PAIRS[:2], pytest.param(*PAIRS[2], marks=pytest.mark.slow)])
 def test_every_step_of_the_tables_is_visited(world, engine_name, store_name):
     visits = collections.Counter()
     for story in STORIES:
@@ -764,7 +764,7 @@ def sample_of(visits, heads):
     return [faults[step][len(faults[step]) * (number % 4) // 4] for number, step in enumerate(steps)]
 
 
-@pytest.mark.parametrize("engine_name,store_name,second", [("26.7", "sqlite", "MergeTree")])
+@pytest.mark.parametrize("second", ["MergeTree"])
 @pytest.mark.parametrize("story", STORIES)
 def test_sample(world, engine_name, store_name, second, story):
     """With plain tables only, which take a tenth of the time."""
@@ -811,7 +811,7 @@ def test_the_end_of_a_transaction_waits_for_its_restore(world, engine_name, stor
     world.check()
 
 
-@pytest.mark.parametrize("engine_name,store_name", PAIRS[:1])
+@pytest.mark.parametrize("engine_name,store_name", PAIRS[:2])
 def test_a_commit_that_reads_its_end_from_the_store_clears_up(world, engine_name, store_name):
     """The stored record no longer names the disks, and no write has told this transaction of one."""
     xid, restore = given_up(world)

@@ -332,7 +332,8 @@ SAMPLE = {
 def pair(lab, home, engine_name, role):
     shape = (engine_name, 2, 1, "")
     if shape not in lab.running:
-        lab.running[shape] = ClickHouses(lab.folder / f"pair-{next(_numbers)}", lab.zookeeper, engine_name)
+        folder = lab.folder / f"pair-{next(_numbers)}"
+        lab.running[shape] = ClickHouses(folder, lab.zookeeper, engine_name, ordinary=True)
     shards = Shards(lab.running[shape].start(), home, f"zookeeper:{lab.zookeeper.address}/{home.name}-pair")
     pair = Pair(shards, role)
     yield pair
@@ -340,7 +341,7 @@ def pair(lab, home, engine_name, role):
     shards.close()
 
 
-@pytest.mark.parametrize("engine_name", ["18.16"])
+@pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 @pytest.mark.parametrize("role", ROLES)
 def test_sample(pair, engine_name, role):
     """Every step of ON_SHARDS is visited at the owner or at the member. Those of SAMPLE get a fault."""
@@ -358,7 +359,9 @@ def test_sample(pair, engine_name, role):
 
 
 @pytest.mark.big
-@pytest.mark.parametrize("engine_name,kind", [*(("18.16", kind) for kind in KINDS), ("26.7", "crash")])
+@pytest.mark.parametrize(
+    "engine_name,kind", [*(("18.16", kind) for kind in KINDS), ("25.8", "crash"), ("26.7", "crash")]
+)
 @pytest.mark.parametrize("role", ROLES)
 @pytest.mark.parametrize("story", STORIES)
 def test_matrix(pair, engine_name, role, story, kind):

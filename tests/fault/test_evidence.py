@@ -17,15 +17,15 @@ from test_blocked import COLUMNS, DEFINITION, Half, forgets_soon
 from test_crash import PAIRS, dies, rows_of
 from test_resolve import discard, lost_parts
 
-ONE_PAIR = [("18.16", "sqlite")]
+ONE_PAIR = [("18.16", "sqlite"), ("25.8", "sqlite")]
 BOTH_ENGINES = [("18.16", "sqlite"), ("26.7", "sqlite")]
 
 
 @pytest.fixture
 def own(home, engine_name):
     """A ClickHouse that the test may kill."""
-    server = (servers.ClickHouse18 if engine_name == "18.16" else servers.ClickHouse26)(home / "clickhouse").start()
-    engine = Engine(server, "own")
+    server = servers.clickhouse(engine_name, home / "clickhouse").start()
+    engine = Engine(server, "dbown")
     engine.create()
     yield engine
     server.kill()

@@ -45,7 +45,7 @@ def test_a_commit_that_clears_up(life, engine, fault):
 @pytest.mark.parametrize("engine_name", ["26.7"])
 def test_a_commit_that_began_meanwhile(life, engine):
     """Its parts stand in detached/ when fsck looks, and the store did not know it when fsck asked."""
-    life.arm("fsck.tables:before:delay=1000,commit.send:before:delay=3000")
+    life.arm("fsck.tables:before:delay=1000,commit.send:before:delay=600000")
     with concurrent.futures.ThreadPoolExecutor() as pool:
         told = pool.submit(findings, life)
         until(lambda: "fsck.tables:before" in life.visits(), seconds=60, pause=0.01)
@@ -53,3 +53,4 @@ def test_a_commit_that_began_meanwhile(life, engine):
         life.client.commit("a", wait_ms=0).ok(202)
         assert told.result() == []
     assert "commit.send:after" not in life.visits()
+    life.server.kill()

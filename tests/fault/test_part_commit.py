@@ -17,8 +17,13 @@ _numbers = itertools.count(1)
 
 
 @pytest.fixture(scope="module", params=["18.16", "26.7"])
-def replicas(folder, request):
-    lab = Lab(folder, request.param, "sqlite", replicated=True)
+def engine_name(request):
+    return request.param
+
+
+@pytest.fixture(scope="module")
+def replicas(folder, engine_name):
+    lab = Lab(folder, engine_name, "sqlite", replicated=True)
     yield lab
     lab.stop()
 

@@ -120,6 +120,8 @@ def places_of(machine, replicated, operation):
 SAMPLES = {
     ("18.16", "sqlite", False): ("write", "prepare", "commit.move:after", "commit.attach:after", "commit"),
     ("18.16", "zookeeper", True): ("commit.attach:after", "commit"),
+    ("25.8", "sqlite", False): ("write", "prepare", "commit.move:after", "commit.attach:after", "commit"),
+    ("25.8", "zookeeper", True): ("commit.attach:after", "commit"),
     ("26.7", "sqlite", False): ("commit.attach:after",),
 }
 

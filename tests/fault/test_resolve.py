@@ -34,7 +34,7 @@ def home(engine, home):
 @pytest.fixture
 def other(lab, engine_name, folder):
     """A second node's ClickHouse."""
-    other = Engine(lab.clickhouse("18.16", "r2" if engine_name == "18.16" else "r1"), f"other{next(_numbers)}")
+    other = Engine(lab.beside(engine_name), f"dbother{next(_numbers)}")
     other.clean_staged()
     yield other
     other.clean_staged()

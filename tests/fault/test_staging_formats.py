@@ -11,7 +11,7 @@ from test_blocked import COLUMNS, DEFINITION, Half
 from test_crash import rows_of
 from test_evidence import answer_doubts, folder_of, insert_and_merge, kinds, until_only_merged_parts
 
-pytestmark = pytest.mark.parametrize("engine_name,store_name", [("18.16", "sqlite")])
+pytestmark = pytest.mark.parametrize("engine_name,store_name", [("18.16", "sqlite"), ("25.8", "sqlite")])
 
 
 def to_format_1(folder, keep="begin|write"):

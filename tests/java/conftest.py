@@ -22,14 +22,14 @@ OPENS = [f"--add-opens=java.base/java.{package}=ALL-UNNAMED" for package in ("la
 JVM = ["java", "-ea", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
 
 
-@pytest.fixture
-def engine_name():
-    return "26.7"
+@pytest.fixture(params=["25.8", "26.7"])
+def engine_name(request):
+    return request.param
 
 
 @pytest.fixture
-def store_name():
-    return "sqlite"
+def store_name(store_of_engine):
+    return store_of_engine
 
 
 def run(command, **options):

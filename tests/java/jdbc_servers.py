@@ -26,14 +26,14 @@ def user_xml(name, grants):
     )
 
 
-@pytest.fixture(scope="module")
-def secured_server():
-    folder = servers.Folder("chxa-jdbc-")
-    server = servers.ClickHouse26(folder.path)
-    server.users = "".join(user_xml(name, grants) for name, grants in GRANTS.items())
-    yield server.start()
-    server.stop()
-    folder.remove()
+@pytest.fixture
+def secured_server(lab, engine_name):
+    def make():
+        server = servers.KINDS[engine_name](lab.folder / f"jdbc-{engine_name}")
+        server.users = "".join(user_xml(name, grants) for name, grants in GRANTS.items())
+        return server
+
+    return lab._once(f"jdbc {engine_name}", make)
 
 
 @pytest.fixture

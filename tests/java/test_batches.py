@@ -39,7 +39,7 @@ def test_old_server(program, engine, node):
 
 def test_dead_nodes(program, start_pair):
     pair, nodes = start_pair()
-    engines = [Engine(engine.server, "shared") for engine in pair]
+    engines = [Engine(engine.server, "dbshared") for engine in pair]
     for engine in engines:
         engine.create()
     clickhouse = engines[0].server
@@ -56,7 +56,7 @@ def test_dead_nodes(program, start_pair):
              "freeze chxad": nodes[0].freeze, "mend": mend}
     try:
         call(program, ",".join(node.url for node in nodes), engines, "deadNodes", steps=steps)
-        assert [engine.count("shared.t") for engine in engines] == [0, 3]
+        assert [engine.count("dbshared.t") for engine in engines] == [0, 3]
     finally:
         mend()
         for engine in engines:
@@ -64,7 +64,7 @@ def test_dead_nodes(program, start_pair):
 
 
 def test_nodes_with_stores_of_their_own(program, engine, node, start_node, lab):
-    other = start_node(lab.clickhouse("18.16"), "sqlite", group=1)
+    other = start_node(lab.beside(engine.name), "sqlite", group=1)
     call(program, f"{node.url},{other.url}", [], "strangers")
 
 

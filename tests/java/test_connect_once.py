@@ -195,7 +195,7 @@ def test_topic_that_was_created_again(engine, node, connect, count):
 
 def test_nodes_without_a_common_store(lab, engine, node, start_node, connect):
     engine.make("t", "n Int64", BY_N)
-    other = start_node(lab.clickhouse("18.16"), "sqlite", "n2", group=1)
+    other = start_node(lab.beside(engine.name), "sqlite", "n2", group=1)
     with pytest.raises(DriverError, match="store"):
         connect.start([node, other])
 

@@ -29,7 +29,7 @@ def test_many_busy_partitions(engine, node, connect, count):
 @pytest.fixture
 def mortal(home, engine):
     """A second ClickHouse, which a test may kill, with the same database. It also has a user with a password."""
-    server = servers.ClickHouse26(home / "mortal")
+    server = servers.clickhouse(engine.name, home / "mortal")
     server.users = (
         "<ada><password>grüße</password><networks><ip>::/0</ip></networks>"
         "<profile>default</profile><quota>default</quota></ada>"

@@ -75,7 +75,7 @@ def test_takeover(engine, node, table, classpath):
     assert engine.count(table) == 0 and engine.staged() == []
 
 
-@pytest.mark.parametrize("engine_name", ["18.16", "26.7"])
+@pytest.mark.parametrize("engine_name", ["18.16", "25.8", "26.7"])
 def test_address_of_clickhouse(engine, classpath):
     run([*JVM, "-cp", classpath, "Core", "clickhouse", engine.server.url, "t"])
 
@@ -137,8 +137,8 @@ def test_redirects(start_pair, classpath):
     engines, nodes = start_pair()
     for engine in engines:
         engine.make("t", "n Int64, s String", "ENGINE = MergeTree ORDER BY n")
-    run([*JVM, "-cp", classpath, "Core", "redirects", ",".join(node.url for node in nodes), "pair1.t"])
-    assert engines[0].count("pair1.t") == 10
+    run([*JVM, "-cp", classpath, "Core", "redirects", ",".join(node.url for node in nodes), "dbpair1.t"])
+    assert engines[0].count("dbpair1.t") == 10
 
 
 @pytest.fixture

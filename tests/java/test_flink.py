@@ -186,7 +186,7 @@ def test_chxad_is_killed(jobs):
 def test_two_nodes(flink, classes, start_pair, tmp_path):
     """Transactions alternate between the nodes. Each has its share of the rows."""
     pair, nodes = start_pair("26.7")
-    engines = [Engine(engine.server, "shared") for engine in pair]
+    engines = [Engine(engine.server, "dbshared") for engine in pair]
     for engine in engines:
         engine.create()
         engine.make("t", "n Int64, s String", "ENGINE = MergeTree ORDER BY n")

@@ -43,7 +43,7 @@ def test_node_without_proxy(streams, engine, start_node):
 def pair(start_pair):
     """Two nodes whose servers have a database of the same name: (engines, nodes)."""
     started, nodes = start_pair()
-    engines = [Engine(engine.server, "shared") for engine in started]
+    engines = [Engine(engine.server, "dbshared") for engine in started]
     for engine in engines:
         engine.create()
     yield engines, nodes
@@ -63,7 +63,7 @@ def test_dead_clickhouse(streams, pair):
         if first.process.poll() is not None:
             first.spawn()
             first.wait_up()
-    seen = [[int(n) for (n,) in engine.rows("SELECT n FROM shared.t ORDER BY n")] for engine in engines]
+    seen = [[int(n) for (n,) in engine.rows("SELECT n FROM dbshared.t ORDER BY n")] for engine in engines]
     assert seen[0] and seen[1] and seen[0] + seen[1] == list(range(50))
 
 
@@ -79,7 +79,7 @@ def test_quorum(streams, pair):
         streams(nodes[:1], engines, "quorum", steps={"fetch": lambda: other.query("SYSTEM START FETCHES")})
     finally:
         other.query("SYSTEM START FETCHES")
-    assert other.count("shared.t") == 5
+    assert other.count("dbshared.t") == 5
 
 
 def test_jars(jars):

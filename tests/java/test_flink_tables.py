@@ -137,7 +137,7 @@ def test_version_column(engine, node, sql):
 @pytest.mark.slow
 def test_updates_at_several_nodes(lab, start_node, sql):
     """Only replicas of one table can replace each other's rows."""
-    engines = [Engine(lab.clickhouse("26.7", replica), "updates") for replica in ("r1", "r2")]
+    engines = [Engine(lab.clickhouse("26.7", replica), "dbupdates") for replica in ("r1", "r2")]
     nodes = [start_node(engine, "zookeeper", f"n{number}") for number, engine in enumerate(engines)]
     path = f"/flink-updates/{os.getpid()}"
     for number, engine in enumerate(engines):
@@ -162,9 +162,9 @@ def test_updates_at_several_nodes(lab, start_node, sql):
 
 
 @pytest.fixture
-def guarded(home):
+def guarded(home, engine_name):
     """A ClickHouse with a user who may only insert, and whose password is not ASCII."""
-    server = servers.ClickHouse26(home / "clickhouse")
+    server = servers.KINDS[engine_name](home / "clickhouse")
     server.users = ("<writer><password>grüße</password><networks><ip>::/0</ip></networks><profile>default</profile>"
                     "<grants><query>GRANT INSERT ON db0.t</query></grants></writer>")
     yield Engine(server.start(), "db0")

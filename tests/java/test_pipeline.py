@@ -109,9 +109,9 @@ def classpath(jars):
 
 
 @pytest.fixture
-def engine(lab):
+def engine(lab, engine_name):
     """The README makes its tables in the database that everybody has."""
-    engine = Engine(lab.clickhouse("26.7"), "default")
+    engine = Engine(lab.clickhouse(engine_name), "default")
     engine.clean_staged()
     yield engine
     for name in ("to_hourly", "hourly", "events"):

@@ -18,7 +18,7 @@ TYPES = {"object": dict, "array": list, "string": str, "boolean": bool}
 @functools.cache
 def spec():
     with open(ROOT / "proto" / "openapi.yaml", encoding="utf-8") as file:
-        return yaml.safe_load(file)
+        return yaml.load(file, yaml.CSafeLoader)
 
 
 def resolve(node):

@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Real servers for tests: ClickHouse 18.16 and 26.7, ZooKeeper 3.8, chxad.
+"""Real servers for tests: ClickHouse 18.16, 25.8 and 26.7, ZooKeeper 3.8, chxad.
 
 Each one listens on 127.0.0.1 only, on ports found free, lives in a folder of its own, ends with the
 process that started it (even when that one is killed), and is stopped by its own process id.
 
 As a program it starts servers, puts their addresses into the environment and runs a command:
 
-    servers.py --clickhouse 18 --zookeeper -- build/tests/contract_store_test_contract
+    servers.py --clickhouse 25.8 --zookeeper -- build/tests/contract_store_test_contract
 """
 import argparse
 import atexit
@@ -98,7 +98,7 @@ class Server:
     """One child process with a folder and a log. Subclasses say how to start and when it is up."""
 
     name = "server"
-    start_seconds = 60
+    start_seconds = 120
     stop_seconds = 8
     start_attempts = 3
 
@@ -202,14 +202,28 @@ class ClickHouseError(Exception):
 
 
 class ClickHouse(Server):
-    """What both engines share: the HTTP port and how to ask."""
+    """What all engines share: the HTTP port and how to ask."""
 
     engine = ""
     version = ""  # the real one, where engine says "26.7"
     http_port = 0
     users = ""  # of a test's own, as in users.xml
     profiles = ""  # likewise
-    settings = ""  # likewise, of 26.7's config.xml
+    settings = ""  # likewise, of config.xml; not on 18.16
+    # `default`, and so every client that names no user, has only ORDINARY_GRANTS. chxad then logs in as `chxa`, and
+    # query() as `admin`. Otherwise all three are `default`, who may do everything.
+    ordinary = False
+
+    @property
+    def is_ordinary(self):
+        return self.ordinary and self.version != versions.OLDEST and versions.has_users(self.version)
+
+    @property
+    def account(self):
+        """The options that make chxad log in."""
+        if not self.is_ordinary:
+            return {}
+        return {"clickhouse_user": "chxa", "clickhouse_password_file": self.folder / "chxa.password"}
 
     @property
     def url(self):
@@ -229,7 +243,7 @@ class ClickHouse(Server):
         versions.skip_unless_possible(self.version, statement)
         connection = http.client.HTTPConnection("127.0.0.1", self.http_port, timeout=timeout)
         try:
-            parameters = dict(settings or {})
+            parameters = {**({"user": "admin"} if self.is_ordinary else {}), **(settings or {})}
             if body is None:
                 body = statement.encode()
             else:
@@ -367,20 +381,36 @@ CONFIG_26 = """<clickhouse>
 </clickhouse>
 """
 
-# Besides the default user, the service account with no more rights than deploy/docs/operations.md gives it. The setting is on wherever
-# a profile has a `compatibility` before 22.4.
+# Besides the default user, the service account with no more rights than deploy/docs/operations.md gives it. The first setting is on wherever
+# a profile has a `compatibility` before 22.4. The second one keeps an idle server from waking up every 10 ms.
 USERS_26 = """<clickhouse>
-  <profiles><default><allow_settings_after_format_in_insert>1</allow_settings_after_format_in_insert></default></profiles>
+  <profiles><default><allow_settings_after_format_in_insert>1</allow_settings_after_format_in_insert>
+    <async_insert_poll_timeout_ms>1000</async_insert_poll_timeout_ms></default></profiles>
   <quotas><default/></quotas>
   <users>
-    <default><password/><networks><ip>::/0</ip></networks><profile>default</profile><quota>default</quota></default>
+    <default>
+      <password/><networks><ip>::/0</ip></networks><profile>default</profile><quota>default</quota>{default_grants}
+    </default>
+    <admin><password/><networks><ip>::/0</ip></networks><profile>default</profile><quota>default</quota></admin>
     <chxa>
       <password>secret</password><networks><ip>::/0</ip></networks><profile>default</profile><quota>default</quota>
-      <grants>{grants}</grants>
+      {grants}
     </chxa>
   </users>
 </clickhouse>
 """
+
+
+# Of a user who loads the tests' databases, reads them, and may act as an operator.
+ORDINARY_GRANTS = (
+    "GRANT SELECT, INSERT ON db*.*",
+    "GRANT INSERT ON chxa_s_by_default.*",
+    "GRANT INSERT ON chxa.operators",
+)
+
+
+def grants_xml(grants):
+    return "<grants>" + "".join(f"<query>{grant}</query>" for grant in grants) + "</grants>"
 
 
 def documented_grants():
@@ -430,8 +460,10 @@ class ClickHouse26(ClickHouse):
 
     def write_users(self):
         """Read at the start only: the engine in the library has no place for users that SQL makes."""
-        grants = "".join(f"<query>{grant}</query>" for grant in documented_grants())
-        users = self.with_own(USERS_26.format(grants=grants))
+        opens_ports = () if versions.is_whole(self.version) else ("GRANT SYSTEM LISTEN ON *.*",)  # as `default`
+        default_grants = grants_xml(ORDINARY_GRANTS + opens_ports) if self.is_ordinary else ""
+        users = self.with_own(USERS_26.format(grants=grants_xml(documented_grants()), default_grants=default_grants))
+        self.folder.joinpath("chxa.password").write_text("secret")
         self.folder.joinpath("users.xml").write_text(versions.users(self.version, users))
 
     def environment(self):
@@ -456,8 +488,25 @@ class ClickHouse26(ClickHouse):
             *self.flags,
             "--query",
             "SYSTEM START LISTEN HTTP; SYSTEM START LISTEN TCP; "
-            "SELECT sleepEachRow(3) FROM numbers(100000000) SETTINGS max_block_size=1 FORMAT Null",
+            "SELECT sleepEachRow(3) FROM numbers(100000000) SETTINGS max_block_size=1, interactive_delay=60000000 FORMAT Null",
         ]
+
+
+class ClickHouse25(ClickHouse26):
+    """The whole server 25.8, out of chDB's package."""
+
+    name = "clickhouse25"
+    engine = version = versions.WHOLE
+
+
+KINDS = {kind.engine: kind for kind in (ClickHouse18, ClickHouse25, ClickHouse26)}
+
+
+def clickhouse(engine_name, folder, zookeeper=None, replica="r1", ordinary=True):
+    """A server that is not started yet. Ordinary users may write to its databases db*."""
+    server = KINDS[engine_name](folder, zookeeper, replica)
+    server.ordinary = ordinary
+    return server
 
 
 class ZooKeeper(Server):
@@ -500,12 +549,15 @@ class ZooKeeper(Server):
             return False
 
 
+# A busy machine may need more than the default for a commit, which would then be answered 202.
+PATIENT = {"wait_ms_default": 300_000}
+
+
 class Chxad(Server):
     """The server under test. Its address is the one that it prints."""
 
     name = "chxad"
     address = ""
-    start_seconds = 20
     # Longer than its own deadline, stop_timeout_ms.
     stop_seconds = 40
     start_attempts = 1
@@ -528,12 +580,22 @@ class Chxad(Server):
             "listen": self.address or "127.0.0.1:0",
             "store": self.store,
             "clickhouse": self.clickhouse.url,
+            **({} if "clickhouse_user" in self.options else getattr(self.clickhouse, "account", {})),
             **self.options,
         }
         command = [BUILD / "chxad"]
         for key, value in flags.items():
             command += [f"--{key}", str(value)]
         return command
+
+    def bury(self):
+        """Kills it, and spares the test the wait for its lock. (A short session would also end on a busy machine.)"""
+        self.kill()
+        if self.store.startswith("zookeeper:"):
+            import stored  # only here is a ZooKeeper client needed
+
+            with stored.opened(self.store) as store:
+                store.zk.delete(f"{store.base}/nodes/{self.node}", recursive=True)
 
     def spawn(self):
         self.seen = self.log_path.stat().st_size if self.log_path.exists() else 0
@@ -565,7 +627,7 @@ class Folder:
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
-    parser.add_argument("--clickhouse", choices=["18", "26"])
+    parser.add_argument("--clickhouse", choices=KINDS)
     parser.add_argument("--zookeeper", action="store_true")
     parser.add_argument("command", nargs=argparse.REMAINDER)
     arguments = parser.parse_args()
@@ -581,8 +643,7 @@ def main():
             environment["CHXA_TEST_ZOOKEEPER"] = servers[-1].address
         if arguments.clickhouse:
             zookeeper = servers[0] if servers else None
-            engine = ClickHouse18 if arguments.clickhouse == "18" else ClickHouse26
-            servers.append(engine(folder.path / "clickhouse", zookeeper).start())
+            servers.append(KINDS[arguments.clickhouse](folder.path / "clickhouse", zookeeper).start())
             environment["CHXA_TEST_CLICKHOUSE"] = servers[-1].url
         return subprocess.run(command, env=environment, check=False).returncode
     finally:

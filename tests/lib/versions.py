@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Other versions of ClickHouse, from chDB's packages on PyPI. Each is fetched when a test first needs it.
 
-CHXA_CLICKHOUSE=25.8 puts that version in the place of 26.7. The tests still call it "26.7": the modern engine.
+25.8 is an engine of its own name. CHXA_CLICKHOUSE=24.8 puts that version in the place of 26.7, and the tests still call
+it "26.7". CHXA_CLICKHOUSE=18.16 replaces nothing: it chooses the tests that run on that engine.
 """
 import dataclasses
 import functools
@@ -12,8 +13,9 @@ import subprocess
 import unittest
 
 LIB = pathlib.Path(__file__).resolve().parent
-USUAL = "26.7"
-CHOSEN = os.environ.get("CHXA_CLICKHOUSE") or USUAL
+OLDEST, WHOLE, USUAL = "18.16", "25.8", "26.7"
+ONLY_OLDEST = os.environ.get("CHXA_CLICKHOUSE") == OLDEST
+CHOSEN = USUAL if ONLY_OLDEST else os.environ.get("CHXA_CLICKHOUSE") or USUAL
 
 
 @dataclasses.dataclass(frozen=True)
@@ -65,7 +67,7 @@ def numbers(version):
 
 
 def config(version, **values):
-    return (CONFIG + (SERVER_CONFIG if VERSIONS[version].mode == "server" else "")).format(**values)
+    return (CONFIG + (SERVER_CONFIG if is_whole(version) else "")).format(**values)
 
 
 def users(version, text):
@@ -73,13 +75,21 @@ def users(version, text):
     return re.sub(r" ON \w+\*\.\*", " ON *.*", text) if numbers(version) < (24, 10) else text
 
 
+def is_whole(version):
+    return version in VERSIONS and VERSIONS[version].mode == "server"
+
+
 def replicates(version):
     """Only a whole server has replicated tables, and 26.7 through its launcher."""
-    return version not in VERSIONS or VERSIONS[version].mode == "server"
+    return version not in VERSIONS or is_whole(version)
+
+
+def has_users(version):
+    return version not in VERSIONS or VERSIONS[version].mode != "front"
 
 
 def skip_unless_users(version):
-    if version in VERSIONS and VERSIONS[version].mode == "front":
+    if not has_users(version):
         raise unittest.SkipTest(f"chDB's package of {version} has only one user")
 
 
@@ -99,8 +109,9 @@ def is_wanted(item):
     if mark is None or "since" not in mark.kwargs:
         return True
     params = item.callspec.params if hasattr(item, "callspec") else {}
-    return params.get("engine_name", USUAL) == USUAL and numbers(CHOSEN) >= numbers(mark.kwargs["since"])
+    engine = params.get("engine_name", USUAL)
+    return numbers(CHOSEN if engine == USUAL else engine) >= numbers(mark.kwargs["since"])
 
 
 if __name__ == "__main__":
-    print(*VERSIONS)
+    print(OLDEST, *VERSIONS)

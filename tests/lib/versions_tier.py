@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """A plugin of pytest that keeps the tests of the tier `versions`: those marked `versions`, and the ones listed here.
 
-They run on the modern engine, which CHXA_CLICKHOUSE chooses, and with SQLite: ClickHouse never sees the store.
+They run on the engine "26.7", whose version CHXA_CLICKHOUSE chooses, and with SQLite: ClickHouse never sees the store.
 """
 import re
 
 import pytest
 
+import pairs
 import versions
 
 WANTED = re.compile(
@@ -25,7 +26,10 @@ WANTED = re.compile(
 
 def is_wanted(item):
     params = item.callspec.params if hasattr(item, "callspec") else {}
-    if (params.get("engine_name", versions.USUAL), params.get("store_name", "sqlite")) != (versions.USUAL, "sqlite"):
+    engine = params.get("engine_name", versions.USUAL)
+    if engine == versions.CHOSEN and pairs.named_engines(item) == [engine]:
+        engine = versions.USUAL  # it needs this very version
+    if (engine, params.get("store_name", "sqlite")) != (versions.USUAL, "sqlite"):
         return False
     if params.get("replicated") and not versions.replicates(versions.CHOSEN):
         return False

@@ -2,7 +2,18 @@
 import pytest
 
 from fixtures import *  # noqa: F403
+from fixtures import Lab
 from node import Node
+
+
+def pytest_runtest_setup():
+    """The grants that are documented today are not those of a release."""
+    Lab.ordinary = False
+
+
+@pytest.fixture(params=["18.16", "26.7"])
+def engine_name(request):
+    return request.param
 
 
 @pytest.fixture

@@ -82,8 +82,7 @@ def guarded_servers(folder):
 def guarded(guarded_servers, folder, engine_name):
     """ClickHouse with those users, and the tables clicks, narrow and secret."""
     if engine_name not in guarded_servers:
-        kind = servers.ClickHouse18 if engine_name == "18.16" else servers.ClickHouse26
-        server = kind(folder / f"guarded-{engine_name}")
+        server = servers.KINDS[engine_name](folder / f"guarded-{engine_name}")
         server.users = users_xml(engine_name == "18.16")
         server.profiles = "<bound/>" if engine_name == "18.16" else PROFILE
         server.settings = "<auth_use_forwarded_address>1</auth_use_forwarded_address>"
@@ -407,11 +406,11 @@ def other_users(engine, text, account):
 
     try:
         read(text)
-        until(lambda: not writes(), seconds=60)
+        until(lambda: not writes())
         yield
     finally:
         read(before)
-        until(writes, seconds=60)
+        until(writes)
 
 
 def test_a_revoked_right_ends_after_the_documented_time(guarded, clients, xid):

@@ -30,6 +30,7 @@ def numbers(engine, table):
 # ---- a person with curl ----
 
 
+@pytest.mark.own_account
 def test_the_whole_job_by_hand(engine, node, client, table, xid):
     client.begin(xid).ok(201)
     ask(node.url, query=f"INSERT INTO {table} FORMAT TSV", chxa_txn=xid, body=rows(0, 3)).ok()
@@ -88,6 +89,7 @@ def send_packed(node, xid, name, statement, data, in_url):
 @pytest.mark.parametrize("in_url", [True, False], ids=["url", "body"])
 @pytest.mark.parametrize("name", PACKINGS)
 @pytest.mark.any_pair
+@pytest.mark.sample(7)
 def test_packed(engine, node, client, table, xid, name, in_url):
     client.begin(xid).ok(201)
     send_packed(node, xid, name, f"INSERT INTO {table} FORMAT TSV", rows(0, 30_000), in_url).ok()
@@ -116,6 +118,7 @@ def test_native_blocks(engine, lab, node, client, table, xid, method, in_url):
 
 @pytest.mark.parametrize("name", [name for name in PACKINGS if name != "clear"])
 @pytest.mark.any_pair
+@pytest.mark.sample(4)
 def test_packed_and_cut_short(engine, node, client, table, xid, name):
     """HTTP says it is whole; its compression says it is not."""
     client.begin(xid).ok(201)
@@ -297,6 +300,7 @@ def test_a_target_named_by_parameters(engine, node, client, table, xid):
     assert engine.count(table) == 1
 
 
+@pytest.mark.own_account
 def test_parameters_of_a_select(engine, node, client, table, xid, only_26):
     client.begin(xid).ok(201)
     ask(node.url, body=f"INSERT INTO {table} SELECT {{x:UInt64}}, 'p'", param_x=5, chxa_txn=xid).ok()
@@ -305,6 +309,7 @@ def test_parameters_of_a_select(engine, node, client, table, xid, only_26):
 
 
 @pytest.mark.parametrize("size", [20_000, 200_000])
+@pytest.mark.own_account
 def test_a_long_statement_in_the_body(engine, node, client, table, xid, size):
     client.begin(xid).ok(201)
     values = ", ".join(f"({i}, 'value')" for i in range(size // 16))
@@ -378,6 +383,7 @@ def test_our_own_words_do_not_reach_clickhouse(node, client, xid):
     assert ask(node.url, path="/?chxa_txn=x&query=SELECT+1&chxa_views=skip&max_threads=1").ok().body == b"1\n"
 
 
+@pytest.mark.own_account
 def test_statements_are_proxied(engine, node):
     full = engine.table("made")
     ask(node.url, body=f"CREATE TABLE {full} (a UInt8) ENGINE = MergeTree ORDER BY a").ok()
@@ -456,6 +462,7 @@ def test_a_balancer_asks_whether_somebody_is_there(engine, start_node, settings)
         for method in ("GET", "HEAD"):
             same(ask(engine.server.url, method, path), ask(node.url, method, path))
 
+@pytest.mark.own_account
 def test_only_reads_are_proxied(engine, start_node, table, xid):
     node = start_node(engine, "sqlite", proxy="reads")
     client = Client(node.url)
@@ -523,6 +530,7 @@ def implicit(engine, start_node):
     return start_node(engine, "sqlite", implicit_transactions="true")
 
 
+@pytest.mark.own_account
 def test_an_insert_is_a_transaction_of_its_own(engine, implicit, table):
     ask(implicit.url, query=f"INSERT INTO {table} FORMAT TSV", body=rows(0, 3)).ok()
     ask(implicit.url, body=f"INSERT INTO {table} FORMAT TSV\n".encode() + rows(3, 1)).ok()

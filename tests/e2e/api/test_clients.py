@@ -11,10 +11,12 @@ import pytest
 from clients import CLIENTS, java_client, node_client, python_client
 from fixtures import sqlite as store_name
 
+pytestmark = pytest.mark.own_account  # the programs create their tables
+
 
 def run(command, folder, node, engine):
     done = subprocess.run(
-        [*command, node.url, engine.database], cwd=folder, capture_output=True, text=True, timeout=150
+        [*command, node.url, engine.database], cwd=folder, capture_output=True, text=True, timeout=500
     )
     assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-3000:]
     return json.loads(done.stdout)

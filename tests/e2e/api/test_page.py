@@ -18,7 +18,7 @@ COLUMNS = "day Date, key UInt32"
 DEFINITION = "ENGINE = MergeTree PARTITION BY day ORDER BY key"
 ROWS = b"2024-01-01\t1\n2024-01-02\t2\n"
 
-each = pytest.mark.parametrize("engine_name, store_name", [("26.7", "sqlite"), ("18.16", "zookeeper")])
+each = pytest.mark.parametrize("engine_name, store_name", [("26.7", "sqlite"), ("25.8", "zookeeper"), ("18.16", "zookeeper")])
 once = pytest.mark.parametrize("engine_name, store_name", [("26.7", "sqlite")])
 
 
@@ -158,7 +158,7 @@ def test_a_transaction(engine, client, page, browser):
     engine.query(f"RENAME TABLE {table} TO {engine.table('old')}")
     client.commit("job-cp7").fails("BLOCKED")
     text = page("/ui/transactions/job-cp7")
-    for wanted in ("Begun by sink job.1, epoch 3", "Written 500 rows", "Prepared", "Commit asked for", "Waiting after", "Next try in",
+    for wanted in ("Begun by default from 127.0.0.1 by sink job.1, epoch 3", "Written 500 rows", "Prepared", "Commit asked for", "Waiting after", "Next try in",
                    "Committed up to", "This one goes up to", "4711", "5011", "offsets.0"):
         assert wanted in text, (wanted, text)
     assert browser.run("[...document.querySelectorAll('.differs')].map(e => e.textContent).join()") == "5011"
@@ -287,7 +287,7 @@ def test_a_link_runs_no_script_here(node, browser):
 
 
 def test_a_node_that_is_down(start_pair, browser):
-    (engine, _), (one, two) = start_pair(session_timeout_ms=2000)
+    (engine, _), (one, two) = start_pair()
     table = engine.make("clicks", COLUMNS, DEFINITION)
     for xid in ("a", "b"):
         prepared(Client(one.url), xid, table)
@@ -302,7 +302,7 @@ def test_a_node_that_is_down(start_pair, browser):
     assert f'<a href="{one.url}/ui/">node n1</a>' in fetch(two, "GET", "/ui/")[1]  # of one entry for all of them
     for xid in alike:
         Client(one.url).rollback(xid).ok()
-    one.kill()
+    one.bury()
     for _ in range(60):
         browser.open(two.url)
         if "node n1 is down" in browser.text():

@@ -56,7 +56,7 @@ def with_certificate(pair, **options):
     return {"tls_certificate": pair[0], "tls_key": pair[1], **options}
 
 
-@pytest.mark.parametrize("engine_name", ["18.16"])
+@pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 class TestClients:
     def test_every_client(self, engine, table, start_node, authority, xid):
         node = start_node(engine, "sqlite", **with_certificate(authority.issue()))
@@ -72,10 +72,10 @@ class TestClients:
         code, text = curl(*trusting, f"{node.url}/?query=SELECT+count()+FROM+{engine.database}.t")
         assert (code, text) == (0, "300100\n")
         assert "--ca-file" not in Tool(node.url)("list", "--all", "--ca-file", authority.certificate).err
-        assert Tool(node.url)("list", "--deadline", "1s", exit=6).err.count("certificate")
+        assert Tool(node.url)("list", "--deadline", "5s", exit=6).err.count("certificate")
         assert Tool(node.url)("list", "--all", CHXA_CA_FILE=authority.certificate).out
         for command in ("list", "nodes"):
-            assert "--ca-file" in Tool(node.url)(command, "--deadline", "1s", exit=6).err
+            assert "--ca-file" in Tool(node.url)(command, "--deadline", "5s", exit=6).err
 
         driver = Driver()
         driver("open", node.url, FIRST, 5000, None, None, authority.certificate).ok()
@@ -110,7 +110,7 @@ class TestClients:
             assert code and "alert" in text, text
             assert curl("--tls-max", newest, "--cert", client_certificate[0], "--key", client_certificate[1], *trusting) == (0, "ok\n")
         tool = Tool(node.url)
-        tool("nodes", "--ca-file", authority.certificate, "--deadline", "1s", exit=3)
+        tool("nodes", "--ca-file", authority.certificate, "--deadline", "5s", exit=3)
         tool("nodes", "--ca-file", authority.certificate, "--cert-file", client_certificate[0], "--key-file", client_certificate[1])
 
     def test_reload(self, engine, table, start_node, authority, xid, tmp_path):
@@ -157,6 +157,7 @@ class TestClients:
         assert kept.getresponse().status == 200
         assert engine.count(table) == 1000
 
+    @pytest.mark.own_account
     def test_nothing_to_reload(self, engine, start_node):
         node = start_node(engine, "sqlite")
         node.process.send_signal(signal.SIGHUP)
@@ -187,7 +188,7 @@ class TestClients:
 
     def test_the_port_under_strangers(self, engine, table, start_node, authority, xid):
         """Some hundred handshakes that never end, and plain HTTP: clients are served all the time."""
-        node = start_node(engine, "sqlite", http_head_timeout_ms=2000, **with_certificate(authority.issue()))
+        node = start_node(engine, "sqlite", **with_certificate(authority.issue()))
         host, port = node.address.split(":")
         strangers = [socket.create_connection((host, int(port))) for _ in range(300)]
         for stranger in strangers[::2]:
@@ -197,7 +198,7 @@ class TestClients:
         client.commit(xid).ok()
         assert engine.count(table) == 1000
         for stranger in strangers:
-            stranger.settimeout(10)
+            stranger.settimeout(120)
             assert stranger.recv(1) == b""
         answer = ask(f"http://{node.address}", path="/ping", method="GET")
         assert answer.status == 400 and b"https://" in answer.body
@@ -279,13 +280,13 @@ def test_to_clickhouse(secure, start_node, authority, xid):
     assert ask(node.url, path="/ping", method="GET").body == b"Ok.\n"
 
 
-@pytest.mark.parametrize("engine_name", ["18.16"])
+@pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 def test_a_named_ca_replaces_those_of_the_system(engine, authority, tmp_path):
     """Neither chxa nor chxad looks for an unknown issuer in the system's folder."""
     stranger, trace = Authority(tmp_path).certificate, tmp_path / "trace"
     proxy = TlsProxy(f"127.0.0.1:{engine.server.http_port}", *authority.issue())
     for command in (
-        [CHXA, "list", "--url", proxy.url, "--ca-file", stranger, "--deadline", "2s"],
+        [CHXA, "list", "--url", proxy.url, "--ca-file", stranger, "--deadline", "10s"],
         [servers.BUILD / "chxad", "--node", "n1", "--listen", f"127.0.0.1:{servers.free_port()}",
          "--store", f"sqlite:{tmp_path}/db", "--clickhouse", proxy.url, "--clickhouse-ca", stranger],
     ):
@@ -297,7 +298,7 @@ def test_a_named_ca_replaces_those_of_the_system(engine, authority, tmp_path):
     proxy.close()
 
 
-@pytest.mark.parametrize("engine_name", ["18.16"])
+@pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 def test_clickhouse_is_verified(engine, folder, authority, tmp_path):
     """Nothing is sent to whom the certificate does not name, and /readyz says why."""
     stranger = Authority(tmp_path)
@@ -347,7 +348,7 @@ def test_a_cut_answer_is_not_whole(engine, table, start_node, authority):
     proxy.close()
 
 
-@pytest.mark.parametrize("engine_name", ["18.16"])
+@pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 @pytest.mark.parametrize("way, step", [("up", 500), ("down", 300)])
 def test_clickhouse_cut_anywhere(secure, start_node, authority, xid, way, step):
     """The connection to ClickHouse breaks once, after 0, 1 step, 2 steps … bytes: every row is there once."""

@@ -9,6 +9,7 @@ import pytest
 import servers
 from clickhouse_http import ask
 from rest import Client, until
+from skipping import Skipping
 
 COLUMNS = "day Date, key UInt32, text String"
 DEFINITION = "ENGINE = MergeTree PARTITION BY day ORDER BY key"
@@ -85,9 +86,11 @@ def test_refused_rows_end_the_transaction(engine, client, xid, table, insert):
 
 
 def test_a_time_out_keeps_what_was_lost(engine, start_node, store_name, xid, insert):
-    client = Client(start_node(engine, store_name, idle_timeout_ms=1000).url)
+    node = start_node(engine, store_name, kind=Skipping)
+    client = Client(node.url)
     client.written(xid, insert, b"2024-01-01\tno number\tx\n", batch=True)
     client.prepare(xid).fails("ROLLBACK_ONLY")
+    node.skip(601)
     # Not by a GET, which is a request for it, too.
     until(lambda: sum(client.metrics(r'transitions_total\{state="Aborted"')))
     assert client.get(xid).ok()["state"] == "Aborted"
@@ -121,14 +124,14 @@ def test_what_fails_before_an_answer_harms_nothing(engine, client, xid, table, i
 
 
 def test_a_restart_ends_it(engine, start_node, store_name, xid, table, insert):
-    node = start_node(engine, store_name, session_timeout_ms=2000)
+    node = start_node(engine, store_name)
     client = Client(node.url)
     client.begin(xid, batch=True).ok(201)
     client.begin(f"{xid}.prepared", batch=True).ok(201)
     for name in (xid, f"{xid}.prepared"):
         client.write(name, insert, tsv(0, 10), write_id="a").ok()
     client.prepare(f"{xid}.prepared").ok()
-    node.kill()
+    node.bury()
     node.start()
     client = Client(node.url)
     assert client.begin(xid, batch=True).ok()["replay"] is True
@@ -249,6 +252,7 @@ def written(client, xid, statement, bodies):
 
 @pytest.mark.parametrize("store_name", ["sqlite"])
 @pytest.mark.parametrize("kind", PIECES)
+@pytest.mark.own_account
 def test_rows_are_those_of_the_bodies_alone(engine, client, xid, kind):
     """Bodies that ClickHouse accepts one by one are the same rows when they are batched, or, seldom, refused."""
     alone, target = [engine.make(name, "a String, b String", "ENGINE = MergeTree ORDER BY a") for name in ("alone", "target")]
@@ -289,6 +293,7 @@ def random_rows(chance):
 
 @pytest.mark.parametrize("store_name", ["sqlite"])
 @pytest.mark.parametrize("listed", [False, True])
+@pytest.mark.own_account
 def test_values_are_those_of_the_bodies_alone(engine, client, xid, listed):
     """Of every type, as JDBC and home-made clients send them: to the last digit what each body alone would be."""
     names = [f"c{number}" for number in range(len(LITERALS))]

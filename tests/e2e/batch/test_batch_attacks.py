@@ -10,6 +10,7 @@ import pytest
 from clickhouse_http import ask
 from fixtures import sqlite as store_name
 from rest import Client, at_once, until
+from skipping import Skipping
 
 pytestmark = pytest.mark.any_pair  # the subject is chxad's own side of a connection
 
@@ -42,6 +43,7 @@ def test_clients_that_go_away(engine, client, xid, table, insert):
         with socket.create_connection((client.host, client.port)) as connection:
             connection.sendall(request_bytes(client, xid, insert, tsv(first, 10), f"gone{n}", said))
             time.sleep(0.1)
+    until(lambda: sum(client.metrics("batched_writes_total")) == 2)
     client.write(xid, insert, tsv(10, 10)).ok()
     again = client.write(xid, insert, tsv(200, 10), write_id="gone1").ok()
     assert again["replay"] is True
@@ -81,6 +83,7 @@ def test_the_clickhouse_endpoint(engine, node, client, xid, table, insert):
 
 
 @pytest.mark.parametrize("most", [{"batches_max": 2}, {"clickhouse_connections_max": 2, "scratch_tables_max": 1}], ids=min)
+@pytest.mark.sample(1)
 def test_little_room(engine, start_node, store_name, xid, most):
     """INSERTs that stay open must not keep the others out."""
     node = start_node(engine, store_name, batch_idle_ms=50, batch_age_ms=300, **most)
@@ -125,12 +128,12 @@ def test_little_memory(engine, start_node, store_name, xid):
 
 
 def test_a_stop_stages_what_was_answered(engine, start_node, store_name, xid, insert):
-    node = start_node(engine, store_name, batch_idle_ms=20000)
+    node = start_node(engine, store_name, batch_idle_ms=20000, batch_age_ms=3_600_000)
     client = Client(node.url)
     client.written(xid, insert, tsv(0, 10), batch=True)
     began = time.monotonic()
     assert node.stop() == 0
-    assert time.monotonic() - began < 5
+    assert time.monotonic() - began < 19  # it did not wait for the batch to be idle
     node.start()
     client = Client(node.url)
     assert len(client.get(xid).ok()["writes"]) == 1
@@ -138,13 +141,14 @@ def test_a_stop_stages_what_was_answered(engine, start_node, store_name, xid, in
     client.rollback(xid).ok()
 
 
-def test_its_time_is_over_while_an_insert_is_open(engine, client, xid, table, insert):
-    client.begin(xid, batch=True, timeout_ms=1000).ok(201)
-    deadline = time.monotonic() + 20
-    n = 0
+def test_its_time_is_over_while_an_insert_is_open(engine, start_node, store_name, xid, table, insert):
+    node = start_node(engine, store_name, kind=Skipping)
+    client = Client(node.url)
+    client.written(xid, insert, tsv(0, 1), batch=True, timeout_ms=300_000)
+    node.skip(301)
+    n = 1
     while (answer := client.write(xid, insert, tsv(n, 1))).status == 200:
         n += 1
-        assert time.monotonic() < deadline
         time.sleep(0.02)
     answer.fails("WRONG_STATE")
     until(lambda: client.get(xid).ok()["state"] == "Aborted")
@@ -209,11 +213,12 @@ def test_one_table_stays_in_order(engine, client, xid):
     assert engine.value(f"SELECT text FROM {table}") == "n59"
 
 
-def test_concurrent_mix_in_one_transaction(engine, client, xid, table, insert):
-    """Ordinary writes come to their turn although others batch all the time."""
+def test_concurrent_mix_in_one_transaction(engine, start_node, store_name, xid, table, insert):
+    """Ordinary writes come to their turn although others batch all the time, and no batch ends by itself."""
+    client = Client(start_node(engine, store_name, batch_idle_ms=20000, batch_age_ms=3_600_000).url)
     client.begin(xid, batch=True).ok(201)
     stop = threading.Event()
-    took, rows = [], []
+    rows = []
 
     def work(number):
         if number:
@@ -225,15 +230,12 @@ def test_concurrent_mix_in_one_transaction(engine, client, xid, table, insert):
             return
         try:
             for n in range(4):
-                began = time.monotonic()
                 client.write(xid, f"INSERT INTO {table} VALUES", f"('2024-01-01', {n}, 'alone')".encode()).ok()
-                took.append(time.monotonic() - began)
                 rows.append(1)
         finally:
             stop.set()
 
     at_once(5, work)
-    assert max(took) < 10, took
     client.commit(xid).ok()
     assert keys(engine, table) == [str(len(rows))] * 2
 

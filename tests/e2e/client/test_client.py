@@ -229,7 +229,7 @@ def test_deadline(opened, node, engine, table, xid):
             answer = call(*words)
             took = time.monotonic() - before
             assert answer["name"] == "LOST" and answer["retryable"], answer
-            assert 0.7 < took < 4, took
+            assert 0.7 < took < 20, took  # the client's own deadline is longer
     finally:
         node.thaw()
     call("rollback", xid).ok()
@@ -245,7 +245,7 @@ def test_stream(opened, engine, table, xid):
     call("flush").ok()
     assert call("get", xid).ok()["record"]["writes"] == 3
     call("append", 250000, 250010).ok()
-    until(lambda: call("get", xid).ok()["record"]["writes"] == 4, seconds=10)
+    until(lambda: call("get", xid).ok()["record"]["writes"] == 4)
     call("append", 250010, 250020).ok()
     call("stream_abort").ok()
     call("stream_open", insert(table)).ok()
@@ -324,7 +324,7 @@ def test_stream_over_a_restart(opened, node, engine, table, xid):
 
 
 @pytest.mark.parametrize("store_name", ["sqlite"])
-@pytest.mark.parametrize("engine_name", ["18.16"])
+@pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 def test_under_valgrind(node, engine, table, xid):
     """No error and no leak with a real server either."""
     call = Driver(*memcheck())
@@ -376,7 +376,7 @@ def test_cut_anywhere(driver, engine_name, engine, table, start_node, xid, way, 
 
 
 @pytest.mark.parametrize("store_name", ["sqlite"])
-@pytest.mark.parametrize("engine_name", ["18.16"])
+@pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 def test_tls(driver, start_node, engine, store_name, table, xid, tmp_path):
     """Certificates are verified, credentials go along, and nothing goes from https to http."""
     node = start_node(engine, store_name, access="none")  # ClickHouse does not know anna
@@ -408,7 +408,7 @@ def test_tls(driver, start_node, engine, store_name, table, xid, tmp_path):
 
 
 @pytest.mark.parametrize("store_name", ["sqlite"])
-@pytest.mark.parametrize("engine_name", ["18.16"])
+@pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 def test_client_certificate(driver, node, engine, xid, tmp_path):
     authority = Authority(tmp_path)
     certificate, key = authority.issue()
@@ -422,9 +422,9 @@ def test_client_certificate(driver, node, engine, xid, tmp_path):
     tls.close()
 
 
-@pytest.fixture(params=["18.16", "26.7"])
-def pair(request, start_pair):
-    engines, nodes = start_pair(request.param)
+@pytest.fixture
+def pair(engine_name, start_pair):
+    engines, nodes = start_pair(engine_name)
     for engine in engines:
         engine.make("t", COLUMNS, DEFINITION)
     return engines, nodes

@@ -59,6 +59,7 @@ def test_more_names_than_the_offsets_hold(job):
 
 
 @pytest.mark.parametrize("records_are_kept", [True, False])
+@pytest.mark.sample(2)
 def test_offsets_of_version_0_1(job, records_are_kept):
     arrive(job, 10, 8, 9)
     time.sleep(0.02)

@@ -329,7 +329,7 @@ def test_options_are_checked(make):
 
 def test_the_server_is_away(engine, node, client, make):
     """A snapshot that fails because nobody answers is repeated and goes on where it stopped; so is a notify."""
-    sink = make(deadline_ms=1500)
+    sink = make(deadline_ms=8000)
     sink.open().ok()
     sink.write(1, 3).ok()
     assert node.stop() == 0
@@ -371,11 +371,11 @@ def test_the_target_is_altered(engine, client, make):
     assert numbers(engine, sink) == [4, 5]
 
 
-@pytest.mark.parametrize("engine_name", ["18.16"])
+@pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 def test_two_nodes(lab, engine, start_node, start_writer):
     """Prepared at one node, restored through the other; each start stays at one node."""
     table = engine.make("t", "n UInt64", DEFINITION)
-    other = Engine(lab.clickhouse("18.16", "r2"), engine.database)
+    other = Engine(lab.beside(engine.name), engine.database)
     other.create()
     other.make("t", "n UInt64", DEFINITION)
     nodes = [start_node(engine, "zookeeper", "n1"), start_node(other, "zookeeper", "n2")]

@@ -8,6 +8,7 @@ import subprocess
 import pytest
 from rest import Client, until
 from servers import BUILD, memcheck
+from skipping import Skipping
 
 pytestmark = pytest.mark.any_pair  # the subject is the client
 
@@ -58,7 +59,7 @@ class Tm:
     def end(self):
         """Closes its input: it must end by itself, and well."""
         self.process.stdin.close()
-        return self.process.wait(timeout=60)
+        return self.process.wait()
 
 
 @pytest.fixture(autouse=True)
@@ -267,11 +268,12 @@ def test_the_table_is_altered_before_prepare(tm, table, engine, client):
 
 
 def test_a_branch_that_timed_out(engine, store_name, start_node, table):
-    node = start_node(engine, store_name, idle_timeout_ms=1000)
+    node = start_node(engine, store_name, kind=Skipping)
     tm = Tm()
     tm.ok("open", f"url={node.url}")
     work(tm, table, "g")
     work(tm, table, "h")
+    node.skip(601)
     client = Client(node.url)
     for gtrid in ("g", "h"):
         # Asking counts as life, so wait without.
@@ -380,7 +382,7 @@ def test_the_tm_is_killed_at_each_step(table, engine, info, client, when):
 def test_the_node_is_killed(node, tm, table, engine, info):
     """Trouble is XAER_RMFAIL, and the same call again succeeds once the node is back."""
     tm.ok("close")
-    tm.ok("open", info.replace("deadline_ms=20000", "deadline_ms=1500"))
+    tm.ok("open", info.replace("deadline_ms=20000", "deadline_ms=5000"))
     work(tm, table, "g", 0)
     work(tm, table, "h", 10)
     work(tm, table, "i", 20)
@@ -400,7 +402,7 @@ def test_the_node_is_killed(node, tm, table, engine, info):
     assert tm("commit", "g", "b", "TMNOWAIT") == "XAER_RMFAIL"
     node.start()
     assert tm.recover(9, "TMSTARTRSCAN|TMENDRSCAN") == ["g:b"]
-    tm.ok("commit", "g", "b", "TMNOWAIT")
+    assert until(lambda: (said := tm("commit", "g", "b", "TMNOWAIT")) != "XA_RETRY" and said) == "XA_OK"
     tm.ok("start", "j", "b", "0")
     tm.ok("end", "j", "b", "TMSUCCESS")
     tm.ok("rollback", "j", "b", "0")

@@ -83,6 +83,7 @@ def test_rows_from_before_and_after_are_converted_together(engine, client, xid):
 
 
 @batch_or_not
+@pytest.mark.versions(since="26.7")
 def test_an_alias_that_points_elsewhere(only_26, engine, client, xid, batch):
     blue, green = (engine.make(name, "a UInt8", PLAIN) for name in ("blue", "green"))
     alias = engine.table("current")

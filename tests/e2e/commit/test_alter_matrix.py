@@ -172,7 +172,7 @@ class Matrix:
             f"system.replicas WHERE {here} AND (is_readonly OR queue_size OR log_pointer <= log_max_index)"
         )
         try:
-            until(lambda: not any(server.value(busy) for server in self.servers), seconds=45, pause=0.2)
+            until(lambda: not any(server.value(busy) for server in self.servers), pause=0.2)
         except AssertionError:
             self.failures.append(f"still busy: {[server.value(busy).split() for server in self.servers]}")
 
@@ -217,6 +217,7 @@ def test_every_alter(shards, replicated):
     Matrix(shards, replicated, cases_for(shards)).run(restarts=True)
 
 
-@pytest.mark.parametrize("engine_name", ["26.7"])
+@pytest.mark.usefixtures("only_26")
+@pytest.mark.slow
 def test_a_sample(shards):
     Matrix(shards, True, {name: CASES[name] for name in SAMPLE}).run(restarts=False)

@@ -13,9 +13,6 @@ from rest import Client, until
 from tables import Engine, literal
 from test_attacks import Proxy
 
-PLACES = [("18.16", "MergeTree"), ("18.16", "ReplicatedMergeTree"), ("26.7", "MergeTree"),
-          ("26.7", "ReplicatedMergeTree")]
-
 COLUMNS = (
     "a UInt32, b UInt32, c UInt32, day Date DEFAULT '2020-01-01', d UInt32 DEFAULT a * 10, m UInt32 MATERIALIZED a * 3"
 )
@@ -30,18 +27,18 @@ class Alter:
     again, and they read like those of an INSERT. columns: after it, the client writes these.
     """
 
-    def __init__(self, *statements, reason="", converts=False, engine=None, columns="a b c", ttl="", waits=False):
+    def __init__(self, *statements, reason="", converts=False, is_new=False, columns="a b c", ttl="", waits=False):
         self.statements = [s if "{}" in s else f"ALTER TABLE {{}} {s}" for s in statements]
         self.reason = reason
         self.converts = converts
-        self.engine = engine
+        self.is_new = is_new
         self.columns = columns.split()
         self.ttl = ttl
         self.waits = waits
 
 
 def new(*statements, **options):
-    return Alter(*statements, engine="26.7", **options)
+    return Alter(*statements, is_new=True, **options)
 
 
 STOP = "SYSTEM STOP MERGES {}"
@@ -130,7 +127,7 @@ class Place:
     def wait_for(self, what, table, which):
         """Until system.<what> has none of these."""
         where = f"database = {literal(self.engine.database)} AND table = {literal(table.split('`')[-2])} AND {which}"
-        until(lambda: self.engine.value(f"SELECT count() FROM system.{what} WHERE {where}") == "0", seconds=60)
+        until(lambda: self.engine.value(f"SELECT count() FROM system.{what} WHERE {where}") == "0")
 
     def rows(self, table):
         """All of it, and what a SELECT finds that may use an index."""
@@ -138,12 +135,15 @@ class Place:
         return sorted(text.splitlines())
 
 
-# The ordinary run has a plain table on one engine, and a replicated one on the other.
-@pytest.fixture(scope="module", ids="-".join,
-                params=[place if place in PLACES[::3] else pytest.param(place, marks=pytest.mark.slow) for place in PLACES])
-def place(request, lab, folder):
-    version, kind = request.param
-    engine = Engine(lab.clickhouse(version), f"alters_{kind}")
+@pytest.fixture(scope="module", params=servers.KINDS)
+def engine_name(request):
+    return request.param
+
+
+@pytest.fixture(scope="module", params=["MergeTree", "ReplicatedMergeTree"])
+def place(request, lab, folder, engine_name):
+    version, kind = engine_name, request.param
+    engine = Engine(lab.clickhouse(version), f"dbalters_{kind}")
     engine.clean_staged()
     engine.create()
     home = folder / f"alters-{version}-{kind}"
@@ -190,11 +190,12 @@ class Write:
 
 
 @pytest.mark.parametrize("name", ALTERS)
+@pytest.mark.sample(20)
 def test_alter(place, name):
     alter = ALTERS[name]
-    if alter.engine not in (None, place.engine.name):
+    if alter.is_new and place.engine.is_old:
         pytest.skip(f"{place.engine.name} has no such ALTER")
-    if name == "drop and add, unfinished" and (place.engine.name, place.kind) == PLACES[-1]:
+    if name == "drop and add, unfinished" and not place.engine.is_old and place.kind == "ReplicatedMergeTree":
         pytest.skip("a replica reads the second ALTER when it is through with the first")
     number = next(_numbers)
     both = table, direct = [place.make(f"{kind}{number}", alter) for kind in ("t", "direct")]

@@ -11,7 +11,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from rest import COMMIT_STEPS, STORE_FAILURES, Client, until
+from rest import COMMIT_STEPS, LENT_TABLES, STORE_FAILURES, Client, until
+from skipping import Skipping
 from test_attacks import Proxy
 from test_operator import COLUMNS, DEFINITION, ROWS, lost, post
 from test_states import undeletable
@@ -117,6 +118,7 @@ def test_sound_tables_are_finished(engine, client, xid):
 
 @pytest.mark.parametrize("engine_name,store_name", [("26.7", "sqlite")])
 @pytest.mark.parametrize("replicated", [False, True])
+@pytest.mark.own_account
 def test_rights_of_the_service_account(engine, store_name, start_node, folder, xid, replicated):
     """Those that deploy/docs/operations.md lists are enough, and without one that it lists a write is refused."""
     password = folder / "password"
@@ -144,7 +146,7 @@ def test_rights_of_the_service_account(engine, store_name, start_node, folder, x
 @pytest.mark.parametrize("verb,end", [("commit", "Committed"), ("rollback", "Aborted"), ("prepare", "Prepared")])
 def test_what_was_promised_is_recorded_in_the_end(engine, store_name, start_node, xid, verb, end):
     """The store cannot be written when the request comes: 202 says that it goes on, and it does."""
-    node = start_node(engine, store_name, store_timeout_ms=100, commit_retry_ms=50)
+    node = start_node(engine, store_name, commit_retry_ms=50)
     client = Client(node.url)
     engine.make("a", COLUMNS, DEFINITION)
     client.written(xid, engine.table("a"), ROWS)
@@ -170,7 +172,7 @@ def test_a_refusal_after_the_answer(client, engine, xid):
         client.commit(xid, wait_ms=0).ok(202)
     finally:
         engine.server.thaw()
-    until(lambda: client.get(xid).ok()["reason"] is not None, seconds=10)
+    until(lambda: client.get(xid).ok()["reason"] is not None)
     found = client.get(xid).ok()
     assert found["state"] == "Initialized" and "column value was" in found["reason"]
     client.rollback(xid).ok()
@@ -180,21 +182,20 @@ def test_a_refusal_after_the_answer(client, engine, xid):
 @pytest.mark.parametrize("engine_name,store_name", [("26.7", "sqlite")])
 def test_what_was_promised_behind_a_prepare(engine, store_name, start_node, xid):
     """A commit that stands in line is answered 202. When its turn comes, the store cannot record it."""
-    node = start_node(engine, store_name, store_timeout_ms=100, commit_retry_ms=50)
+    node = start_node(engine, store_name, kind=Skipping, commit_retry_ms=50)
     client = Client(node.url)
     table = engine.make("a", COLUMNS, DEFINITION)
     client.begin(xid).ok((200, 201))
-    slow = http.client.HTTPConnection(node.address, timeout=30)
+    slow = client.connect()
     slow.putrequest("POST", Client.path(xid, "writes", query=f"INSERT INTO {table} FORMAT TabSeparated"))
     slow.putheader("Content-Length", str(len(ROWS)))
     slow.endheaders(ROWS[:5])
-    time.sleep(0.2)
+    until(lambda: sum(client.metrics(LENT_TABLES)))
     prepare = threading.Thread(target=client.prepare, args=(xid,))
     prepare.start()  # waits for the write
-    time.sleep(0.2)
+    until(lambda: client.write(xid, f"INSERT INTO {table} FORMAT TabSeparated").code == "WRONG_STATE")
     client.commit(xid, wait_ms=0).ok(202)
-    begun = time.monotonic()
-    assert client.get(xid).ok()["state"] == "Initialized" and time.monotonic() < begun + 2  # who only looks stands in no line
+    assert client.get(xid).ok()["state"] == "Initialized"  # who only looks stands in no line
     with contextlib.closing(sqlite3.connect(node.store.partition(":")[2], isolation_level=None)) as other:
         other.execute(
             "CREATE TRIGGER refuse BEFORE UPDATE ON txns WHEN NEW.record LIKE '%Committing%' BEGIN SELECT RAISE(ABORT, 'full'); END"
@@ -202,7 +203,10 @@ def test_what_was_promised_behind_a_prepare(engine, store_name, start_node, xid)
         slow.send(ROWS[5:])
         assert slow.getresponse().status in (200, 201)
         prepare.join()
-        time.sleep(0.5)
+        for _ in range(2):
+            client.wait_for_more(STORE_FAILURES)
+            node.skip(11)  # beyond store_timeout_ms
+        client.wait_for_more(STORE_FAILURES)
         assert client.get(xid).ok()["state"] == "Prepared"
         other.execute("DROP TRIGGER refuse")
     until(lambda: client.get(xid).ok()["state"] == "Committed", node.log_tail)
@@ -318,9 +322,8 @@ def test_what_is_attached_and_merged_is_not_given_up(only_18, engine, start_node
     engine.query(f"INSERT INTO {table} VALUES (2, 2)")
     engine.query(f"OPTIMIZE TABLE {table} FINAL")
     engine.query(f"ALTER TABLE {table} MODIFY COLUMN value UInt16")
-    folder, deadline = engine.paths("a")[0], time.monotonic() + 60
-    while any(path.name.endswith("_0") for path in folder.glob("all_*")) and time.monotonic() < deadline:
-        time.sleep(0.2)
+    folder = engine.paths("a")[0]
+    until(lambda: not any(path.name.endswith("_0") for path in folder.glob("all_*")))
     node.kill()
     node.start()
     answer = post(client, xid, "resolve", {"action": action, "reason": "altered"}).ok()
@@ -352,8 +355,8 @@ def test_a_part_that_cannot_be_moved_back(engine, start_node, xid, stuck):
         client.prepare(xid).ok()
         client.commit(xid).fails("BLOCKED")
         post(client, xid, "resolve", {"action": "discard", "reason": "damaged"}, wait_ms=1000)
-        record = client.get(xid).ok()
-        assert record["state"] == "Committing" and "cannot be moved back" in record["reason"], record
+        until(lambda: "cannot be moved back" in (client.get(xid).ok()["reason"] or ""), lambda: client.get(xid))
+        assert client.get(xid).ok()["state"] == "Committing"
         until(lambda: len(engine.detached("a")) == 1)
     client.commit(xid, wait_ms=1000)
     answer = post(client, xid, "resolve", {"action": "retry"}).ok()

@@ -41,7 +41,7 @@ def test_a_sink_waits_also_when_it_restarts(driver, engine, node, pair):  # noqa
 
 def test_xa(engine, node, pair):
     tm = Tm()
-    tm.ok("open", f"url={node.url} quorum=2 nowait_ms=1500")
+    tm.ok("open", f"url={node.url} quorum=2 nowait_ms=5000")
     work(tm, f"{pair.here}(k)", "g")
     tm.ok("prepare", "g", "b", "0")
     assert tm("commit", "g", "b", "TMNOWAIT") == "XA_RETRY"
@@ -54,7 +54,7 @@ def test_the_tool(engine, node, client, pair, xid):
     tool = Tool(node.url)
     client.prepared(xid, INSERT.format(pair.here), ROW)
     assert "quorum must be" in tool("commit", xid, "--quorum", 1001, exit=2).err
-    assert "not finished yet" in tool("commit", xid, "--quorum", 2, "--deadline", "1500ms", exit=3).err
+    assert "not finished yet" in tool("commit", xid, "--quorum", 2, "--deadline", "5s", exit=3).err
     assert "quorum    2 replicas" in tool("show", xid).out
     pair.fetch()
     tool("commit", xid, "--quorum", 2)

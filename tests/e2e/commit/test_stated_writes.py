@@ -13,7 +13,7 @@ DEFINITION = "ENGINE = MergeTree ORDER BY k"
 
 @pytest.fixture
 def node(engine, store_name, start_node):
-    return start_node(engine, store_name, session_timeout_ms=1000)
+    return start_node(engine, store_name)
 
 
 def insert(table):
@@ -51,7 +51,7 @@ def test_a_disk_that_went_back_is_noticed(engine, table, node, client, xid):
     journal = journal_of(engine, xid)
     snapshot = journal.read_bytes()
     write(client, xid, table, 2, 2)
-    node.kill()
+    node.bury()
     journal.write_bytes(snapshot)
     node.start()
     assert "has 1 writes, but its client had 2" in client.prepare(xid, writes=2).fails("PARTS_LOST").error["message"]
@@ -118,7 +118,7 @@ def test_a_list_keeps_exactly_its_writes(engine, table, node, client, xid):
         until(lambda: client.metrics(LENT_TABLES) == [1])
         assert client.prepare(xid, writes=["w2", "w3"]).ok()["rows"] == 20
         read_response(hanging).fails("WRONG_STATE")
-    node.kill()
+    node.bury()
     node.start()
     assert client.prepare(xid, writes=["w3", "w2"]).ok()["replay"]
     client.prepare(xid, writes=["w2"]).fails("PARTS_LOST")
@@ -144,7 +144,7 @@ def test_after_a_failed_prepare_with_a_list_only_that_list_will_do(engine, table
         client.prepare(xid).fails("PARTS_LOST")
         client.commit(xid).fails("PARTS_LOST")
         client.prepare(xid, writes=["w1", "w2"]).fails("PARTS_LOST")
-        node.kill()
+        node.bury()
         node.start()
     client.prepare(xid, writes=["w2"]).ok()
     client.commit(xid).ok()

@@ -51,6 +51,7 @@ def test_nothing_before_everything_after(engine, client, xid):
 
 
 @pytest.mark.parametrize("prepared", [False, True])
+@pytest.mark.all_engines
 def test_rollback_leaves_nothing(engine, client, node, xid, prepared):
     table = engine.make("t", COLUMNS, BY_DAY)
     other = engine.make("u", COLUMNS, BY_RANGE)
@@ -81,13 +82,14 @@ def test_idle_scratch_tables_go(engine, store_name, start_node, xid):
     client = Client(node.url)
     table = engine.make("t", COLUMNS, BY_DAY)
     client.written(xid, table, rows(0, 300))
-    until(lambda: not engine.scratch_tables(), seconds=15)
+    until(lambda: not engine.scratch_tables())
     assert engine.scratch_tables() == []
     # The staged parts do not depend on them.
     client.commit(xid).ok()
     assert engine.count(table) == 300
 
 
+@pytest.mark.all_engines
 def test_two_tables_many_partitions_in_parallel(engine, client, xid):
     """8 connections, 5 writes each, alternating between two tables with several partitions each."""
     tables = [engine.make("t", COLUMNS, BY_DAY), engine.make("u", COLUMNS, BY_RANGE)]
@@ -129,6 +131,7 @@ def test_two_transactions_at_once(engine, client, xid):
     assert engine.value(f"SELECT count(), min(key), max(key) FROM {table}") == "400\t0\t399"
 
 
+@pytest.mark.own_account
 def test_insert_select_and_values(engine, client, xid):
     source = engine.make("source", COLUMNS, BY_DAY)
     table = engine.make("t", COLUMNS, BY_DAY)
@@ -143,6 +146,7 @@ def test_insert_select_and_values(engine, client, xid):
     assert engine.value(f"SELECT value FROM {table} WHERE key = 9 AND day = '2024-06-06'") == "x;y"
 
 
+@pytest.mark.own_account
 def test_write_without_rows(engine, client, xid):
     table = engine.make("t", COLUMNS, BY_DAY)
     client.begin(xid).ok((200, 201))
@@ -152,6 +156,7 @@ def test_write_without_rows(engine, client, xid):
     assert engine.count(table) == 0
 
 
+@pytest.mark.own_account
 def test_table_in_the_default_database(engine, client, xid):
     """A statement that names no database means the service account's."""
     name = f"plain_{engine.database}"

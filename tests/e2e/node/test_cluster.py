@@ -8,9 +8,9 @@ DEFINITION = "ENGINE = MergeTree PARTITION BY day ORDER BY key"
 ROWS = b"2024-01-01\t1\n2024-01-02\t2\n"
 
 
-@pytest.fixture(params=["18.16", "26.7"])
-def pair(request, start_pair):
-    engines, nodes = start_pair(request.param)
+@pytest.fixture
+def pair(engine_name, start_pair):
+    engines, nodes = start_pair(engine_name)
     for engine in engines:
         engine.make("t", COLUMNS, DEFINITION)
     return engines, nodes

@@ -5,7 +5,6 @@ A node that has seen the table before is measured, as it is in life: the scratch
 definition is known and was not touched for a while. A count that falls is written down here as the new bound.
 """
 import collections
-import functools
 import re
 import signal
 import subprocess
@@ -13,6 +12,7 @@ import time
 
 import pytest
 from rest import Client, at_once
+from skipping import Skipping
 
 COLUMNS = "day Date, key UInt32, value String"
 DEFINITION = "ENGINE = MergeTree PARTITION BY tuple() ORDER BY key"
@@ -23,7 +23,13 @@ WRITES = 20
 @pytest.fixture
 def start_node(start_node):
     """A node that knows its ClickHouse's address does not ask for it every few seconds, in the midst of a count."""
-    return functools.partial(start_node, clickhouse_addresses="127.0.0.1:9000")
+
+    def start(*arguments, **options):
+        node = start_node(*arguments, kind=Skipping, clickhouse_addresses="127.0.0.1:9000", **options)
+        node.stop_clock()  # nor does it wake merges, or ask for a user's grants again
+        return node
+
+    return start
 
 
 def rows(number):
@@ -89,6 +95,7 @@ def test_statements_after_an_alter(engine, client, xid, warm_table):
     transaction(client, warm_table, xid, 2)
     sent = counters(client, "clickhouse_statements_total") - before
     # The definition at the first write, the new scratch table's folder, and the views at the prepare.
+    assert sent.pop("other", 0) == engine.server.is_ordinary  # CHECK GRANT, for an account that may not insert everywhere
     assert sent == {"select": 4, "insert": 2, "alter": 1, "create": 1}  # one compares the copy with the table
 
 

@@ -10,7 +10,7 @@ ROWS = b"1\n2\n"
 
 @pytest.fixture
 def node(engine, store_name, start_node):
-    return start_node(engine, store_name, session_timeout_ms=1000)
+    return start_node(engine, store_name)
 
 
 @pytest.fixture
@@ -34,7 +34,7 @@ def test_an_open_transaction_is_read_back(engine, table, node, client, xid):
     first = client.write(xid, insert(table), ROWS, write_id="a").ok()
     client.write(xid, insert(table), b"3\n", write_id="b").ok()
     before = client.get(xid).ok()["writes"]
-    node.kill()
+    node.bury()
     node.start()
     assert client.get(xid).ok()["writes"] == before
     again = client.write(xid, insert(table), ROWS, write_id="a").ok()
@@ -50,7 +50,7 @@ def test_an_open_transaction_is_read_back(engine, table, node, client, xid):
 def test_altered_over_a_restart(engine, table, node, client, xid):
     """What is written after the restart has the table's structure of then, and is compared by that."""
     client.written(xid, insert(table), ROWS)
-    node.kill()
+    node.bury()
     engine.query(f"ALTER TABLE {table} ADD COLUMN more UInt64")
     node.start()
     client.write(xid, insert(table), b"3\t4\n").ok()
@@ -69,9 +69,9 @@ def test_the_folder_is_removed(engine, table, node, client, xid, running):
         for _ in range(2):
             client.write(xid, insert(table), b"3\n", write_id="b").fails("ROLLBACK_ONLY")
         client.prepare(xid).fails("ROLLBACK_ONLY")
-        node.kill()
+        node.bury()
     else:
-        node.kill()
+        node.bury()
         remove_folders(engine, xid)
     node.start()
     assert "journal" in client.get(xid).ok()["reason"]
@@ -87,7 +87,7 @@ def test_nothing_was_written(engine, node, client, xid):
     """Then there is no folder, and none is missed."""
     client.begin(xid).ok(201)
     assert engine.staged() == []
-    node.kill()
+    node.bury()
     node.start()
     assert client.commit(xid).ok()["state"] == "Committed"
 

@@ -31,7 +31,7 @@ class NoSecondConnection(Relay):
             client.shutdown(socket.SHUT_RDWR)
 
 
-@pytest.mark.parametrize("engine_name", ["18.16"])
+@pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 def test_a_node_does_not_wait_for_its_own_old_lock(lab, engine, home, start_node):
     table = engine.make("t", "n UInt64", "ENGINE = MergeTree ORDER BY n")
     proxy = NoSecondConnection(("127.0.0.1", lab.zookeeper.port))
@@ -40,7 +40,7 @@ def test_a_node_does_not_wait_for_its_own_old_lock(lab, engine, home, start_node
     client = Client(node.url)
     client.prepared("x", table, b"1\n")
     proxy.cut()
-    until(lambda: node.log_path.read_text().count('msg="recovered"') == 2, node.log_tail, seconds=30)
+    until(lambda: node.log_path.read_text().count('msg="recovered"') == 2, node.log_tail)
     assert [(each["epoch"], each["live"]) for each in client.request("GET", "/v1/nodes")["nodes"]] == [(2, True)]
     client.commit("x").ok()
     assert engine.count(table) == 1

@@ -51,7 +51,7 @@ def nodes(engines, start_node):
         engine.clean_staged()
         engine.server.query("DROP TABLE IF EXISTS relayed.t")
         engine.make("t", COLUMNS, DEFINITION)
-    options = {"forward": "true", "implicit_transactions": "true", "session_timeout_ms": 3000}
+    options = {"forward": "true", "implicit_transactions": "true"}
     started = [start_node(engine, "zookeeper", f"n{number}", **options) for number, engine in enumerate(engines, 1)]
     until(lambda: Client(started[0].url).request("GET", "/v1/nodes")["nodes"][-1]["node"] == "n2")
     return started
@@ -134,7 +134,7 @@ def test_a_missing_owner_is_worth_a_retry(engines, nodes, xid, how):
     assert "n1" in other.commit(xid).fails("OWNER_UNAVAILABLE").error["message"]
     other.write(xid, INSERT, ROWS).fails("OWNER_UNAVAILABLE")
     assert other.recover("s", 2, [xid], wait_ms=0).ok()["complete"] is False
-    nodes[0].kill()
+    nodes[0].bury()
     nodes[0].start()
     until(lambda: other.commit(xid).status == 200)
     assert counts(engines) == [2, 0]

@@ -201,7 +201,7 @@ def test_sigterm_lets_a_write_finish(engine, node, client, xid):
     thread.start()
     until(lambda: answers or sum(client.metrics(LENT_TABLES)), pause=0.01)
     node.process.send_signal(signal.SIGTERM)
-    assert node.process.wait(20) == 0
+    assert node.process.wait() == 0
     thread.join()
     node.start()
     again = Client(node.url)

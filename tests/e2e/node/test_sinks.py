@@ -206,7 +206,7 @@ def test_forget_while_transactions_begin(table, client, sink):
 
 def test_forget_and_die(engine, start_node, store_name, sink):
     """Killed while it forgets sinks: each is forgotten or not, and the same request again does it."""
-    node = start_node(engine, store_name, session_timeout_ms=2000)
+    node = start_node(engine, store_name)
     names = [f"{sink}.{number}" for number in range(300)]
     client = Client(node.url)
     for name in names:
@@ -220,7 +220,7 @@ def test_forget_and_die(engine, start_node, store_name, sink):
     worker = threading.Thread(target=forget_all)
     worker.start()
     time.sleep(0.1)
-    node.kill()
+    node.bury()
     worker.join()
     node.start()
     client = Client(node.url)

@@ -13,7 +13,7 @@ from rest import Client, split_url, until
 
 COLUMNS = "k UInt64"
 BOTH = b"0\n1\n2\n"
-old_engine = pytest.mark.parametrize("engine_name", ["18.16"])
+one_engine = pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 
 
 class Gate(Relay):
@@ -53,7 +53,7 @@ def gate_at():
         gate.opened.set()
 
 
-@old_engine
+@one_engine
 @pytest.mark.parametrize("quorum", [None, pytest.param(2, marks=pytest.mark.slow)])
 def test_a_slow_check_is_joined(shards, gate_at, quorum):
     table, owner = shards.make("t", COLUMNS, engine="ReplicatedMergeTree"), shards.client
@@ -96,7 +96,7 @@ def test_the_tables_of_a_commit_are_checked_together(engine, start_node, gate_at
     assert [engine.count(table) for table in tables] == [3] * 4
 
 
-@old_engine
+@one_engine
 def test_waiting_commits_share_their_looks(engine, start_node):
     class Counter(Relay):
         listings = 0
@@ -121,7 +121,7 @@ def test_waiting_commits_share_their_looks(engine, start_node):
     assert engine.count(pair.there) == len(xids)
 
 
-@old_engine
+@one_engine
 def test_a_deleted_lock_is_taken_again(shards):
     table, owner = shards.make("t", COLUMNS), shards.client
     owner.prepared("before", table, BOTH)

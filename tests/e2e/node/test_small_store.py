@@ -13,7 +13,7 @@ from rest import Client, at_once, until
 
 COLUMNS = "n UInt64"
 DEFINITION = "ENGINE = MergeTree ORDER BY n"
-zookeeper = pytest.mark.parametrize("engine_name", ["18.16"])
+zookeeper = pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 
 
 def metric(client, pattern):
@@ -55,8 +55,7 @@ def test_a_finished_record_is_small(end, checkpointed, engine, node, client):
         client.write("job.3:42", statement, b"1\n", "w").fails("WRITE_ID_REUSED")
 
 
-@zookeeper
-def test_a_finished_record_lists_parts_with_dates_in_their_names(engine, start_node, xid):
+def test_a_finished_record_lists_parts_with_dates_in_their_names(only_18, engine, start_node, xid):
     table = engine.make("old", "d Date, n UInt8", "ENGINE = MergeTree(d, n, 8192)")
     client = Client(start_node(engine, "sqlite").url)
     client.prepared(xid, table, b"2024-01-02\t1\n2024-01-09\t2\n2024-03-01\t3\n")
@@ -83,7 +82,8 @@ def test_a_sink_lets_go_of_what_its_checkpoint_answers_for(engine, table, store_
     for xid in ("plain", "of-another-client", "committed"):
         client.commit(xid).ok()
 
-    until(lambda: metric(client, rf'store_records{{store="{store_name}"}}') == 4, lambda: client.list())
+    until(lambda: len(listed(client)) <= 4, client.list)
+    until(lambda: metric(client, rf'store_records{{store="{store_name}"}}') == 4, client.list)
     assert sorted(listed(client)) == ["of-another-client", "plain", "taken-back", "waits"]
     gone = client.request("GET", client.path("committed", sink="job")).fails("TXN_NOT_FOUND")
     assert (gone["sink"]["checkpoint"]["xid"], gone["history_starts_ms"]) == ("committed", history)
@@ -91,15 +91,16 @@ def test_a_sink_lets_go_of_what_its_checkpoint_answers_for(engine, table, store_
 
 @zookeeper
 def test_nothing_stays_of_an_expired_record(engine, table, start_node):
-    node = start_node(engine, "zookeeper", retention_ms=1500, sink_retention_ms=1000)
+    node = start_node(engine, "zookeeper", retention_ms=4000, sink_retention_ms=1000)
     client = Client(node.url)
     client.written("txn-plain", table, b"1\n")
     begin_checkpointed(client, "txn-of-sink").ok(201)
     client.begin("txn-removed-by-an-older-node").ok(201)
-    for xid in ("txn-plain", "txn-of-sink", "txn-removed-by-an-older-node"):
+    for xid in ("txn-plain", "txn-of-sink"):
         client.commit(xid).ok()
     client.forget_sink("job").ok()
     with stored.opened(node.store) as store:
+        client.commit("txn-removed-by-an-older-node").ok()
         store.zk.delete(store.path("txn-removed-by-an-older-node"))
         until(lambda: not any("txn-" in path or "by-sink/" in path for path in store.dump()), store.dump)
 

@@ -7,6 +7,7 @@ import time
 
 import pytest
 from rest import Client, at_once, until
+from skipping import Skipping
 
 COLUMNS = "day Date, key UInt32"
 DEFINITION = "ENGINE = MergeTree PARTITION BY day ORDER BY key"
@@ -122,7 +123,7 @@ def transaction_in(state, engine, client, xid, table):
             stack.enter_context(undeletable(held[0]))
             answer = client.rollback(xid, wait_ms=0)
             assert answer.status in (202, 500), answer
-            until(lambda: client.get(xid)["state"] == "Aborting", seconds=10)
+            until(lambda: client.get(xid)["state"] == "Aborting")
         yield
 
 
@@ -281,7 +282,7 @@ def test_wait_ms(engine, table, client, xid):
     # Not waited for at all, so the decision may not even be recorded yet.
     answer = client.commit(xid, wait_ms=0).ok((200, 202))
     assert answer["state"] in ("Initialized", "Committing", "Committed")
-    until(lambda: client.get(xid).ok()["state"] == "Committed", seconds=10)
+    until(lambda: client.get(xid).ok()["state"] == "Committed")
     assert engine.count(table) == 2
     client.commit(xid, wait_ms="soon").fails("INVALID_REQUEST")
     client.commit(xid, wait_ms=-1).fails("INVALID_REQUEST")
@@ -315,12 +316,14 @@ def test_bad_xids(engine_name, store_name, client, name):
 
 
 def test_idle_timeout_aborts_only_what_is_not_prepared(engine, store_name, start_node, xid):
-    client = Client(start_node(engine, store_name, idle_timeout_ms=500).url)
+    node = start_node(engine, store_name, kind=Skipping)
+    client = Client(node.url)
     table = engine.make("t", COLUMNS, DEFINITION)
     for name in ("open", "prepared"):
         client.written(f"{xid}.{name}", table, ROWS)
     client.prepare(f"{xid}.prepared").ok()
-    until(lambda: client.get(f"{xid}.open")["state"] == "Aborted", seconds=10)
+    node.skip(601)
+    until(lambda: client.get(f"{xid}.open")["state"] == "Aborted")
     record = client.get(f"{xid}.open").ok()
     assert record["state"] == "Aborted" and record["reason"]
     client.commit(f"{xid}.open").fails("WRONG_STATE")

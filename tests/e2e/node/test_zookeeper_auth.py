@@ -36,7 +36,7 @@ def readable(engine, path):
         return False
 
 
-@pytest.mark.parametrize("engine_name", ["18.16"])
+@pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 def test_closed_to_others(engine, start_node, auth, xid, tmp_path):
     table = engine.make("t", "n UInt64", "ENGINE = MergeTree ORDER BY n")
     node = start_node(engine, "zookeeper", zookeeper_auth_file=auth("chxa:secret"))
@@ -55,14 +55,14 @@ def test_closed_to_others(engine, start_node, auth, xid, tmp_path):
     stranger.address = f"127.0.0.1:{servers.free_port()}"
     stranger.spawn()
     try:
-        until(lambda: "ZooKeeper refuses" in stranger.log_path.read_text(), stranger.log_tail, seconds=15)
+        until(lambda: "ZooKeeper refuses" in stranger.log_path.read_text(), stranger.log_tail)
         assert Client(stranger.url).request("GET", "/readyz").fails("NOT_READY")
     finally:
         stranger.stop()
     node.start()
 
 
-@pytest.mark.parametrize("engine_name", ["18.16"])
+@pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 def test_a_tree_that_was_open(lab, engine, start_node, auth, xid):
     """As deploy/docs/install.md closes it: by ZooKeeper's own command."""
     table = engine.make("t", "n UInt64", "ENGINE = MergeTree ORDER BY n")

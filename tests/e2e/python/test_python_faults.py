@@ -21,6 +21,7 @@ STEP = 1 if "CHXA_SINK_KILLS" in os.environ else 3
 
 
 @pytest.mark.parametrize("prepare", [False, True])
+@pytest.mark.sample(1)
 def test_after_a_kill_the_rows_of_one_run_are_there_once(shop, engine, client, tap, prepare):
     """The second run has other rows, so that a mixture would show."""
     tapped, expected, replays = connect(tap.url, engine), [], set()
@@ -88,7 +89,6 @@ def test_a_write_of_unknown_outcome_is_never_committed(shop, engine, tap):
 def test_waits_for_a_node_that_was_killed(shop, node):
     def restart():
         node.kill()
-        # The node ends with the thread that has started it, so the script is the one that runs aside.
         go_on.set()
         time.sleep(0.3)
         node.start()

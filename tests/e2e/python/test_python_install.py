@@ -28,6 +28,7 @@ def run(*command, **options):
 
 @pytest.mark.any_pair
 @pytest.mark.parametrize("source", ["wheel", "git"])
+@pytest.mark.sample(1)
 def test_installs_and_loads(engine, node, home, source):
     checkout, python = home / "checkout", environment() / "bin" / "python"
     shutil.copytree(PACKAGE, checkout / "client" / "python")

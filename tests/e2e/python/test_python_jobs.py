@@ -99,6 +99,7 @@ def test_inserts_return_their_rows_and_the_end_states_them(shop, engine, tap):
     assert re.findall(rb"X-Chxa-Writes: (\d+)", tap.sent) == [b"2"]
 
 
+@pytest.mark.own_account
 def test_the_job_that_replaces_a_day_keeps_its_rows_and_logs_the_replay(shop, engine, caplog):
     for replay in (False, True):
         with chxa.transaction(shop.client, "day-1") as txn:
@@ -124,7 +125,7 @@ def test_the_message_says_how_to_free_a_name(shop, node, first, name):
 def test_only_a_living_transaction_outlasts_the_idle_time_out(engine, start_node, request):
     gc.freeze()  # a collection of all that pytest holds would stop the threads for longer than the time-out
     request.addfinalizer(gc.unfreeze)
-    node = start_node(engine, "sqlite", idle_timeout_ms=3000)
+    node = start_node(engine, "sqlite", idle_timeout_ms=9000)
     table, client = engine.make("t", "n UInt64", "ENGINE = MergeTree ORDER BY n"), Client(node.url)
     url = chxa.Node(node.url)
     with chxa.transaction(url, "slow") as txn, chxa.Sink(url, "job").transaction({"next": 1}) as of_sink:

@@ -41,7 +41,7 @@ def test_one_record_stops_only_its_own_sink(damage, upgraded, engine, table, nod
     assert engine.count(table) == 1
 
 
-@pytest.mark.parametrize(("engine_name", "store_name"), [("18.16", "sqlite")])
+@pytest.mark.parametrize(("engine_name", "store_name"), [("18.16", "sqlite"), ("25.8", "sqlite")])
 def test_a_newer_file(node):
     node.stop()
     with stored.opened(node.store) as store:
@@ -54,7 +54,7 @@ def test_a_newer_file(node):
     node.start()
 
 
-@pytest.mark.parametrize(("engine_name", "store_name"), [("18.16", "zookeeper")])
+@pytest.mark.parametrize(("engine_name", "store_name"), [("18.16", "zookeeper"), ("25.8", "zookeeper")])
 def test_a_newer_tree(node):
     """While the node runs, and at its next start."""
     client = Client(node.url)

@@ -9,7 +9,7 @@ PLAIN, REPLICATED = "MergeTree", "ReplicatedMergeTree('/{path}', '{replica}')"
 
 pytestmark = [
     pytest.mark.versions,
-    pytest.mark.parametrize("engine_name", ["26.7"]),
+    pytest.mark.usefixtures("only_26"),
     pytest.mark.skipif(not versions.replicates(versions.CHOSEN), reason="this package cannot replicate"),
 ]
 

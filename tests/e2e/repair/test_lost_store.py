@@ -381,7 +381,7 @@ def test_a_store_that_takes_no_changes(engine, table, folder, store_name):
     """What is wrong is in /readyz, in the errors and in the log; reads go on; it is over without anybody asking."""
     home = folder / f"full-{next(_numbers)}"
     home.mkdir()
-    node = Limited(home, "n1", f"sqlite:{home}/chxa.db", engine.server, {"store_timeout_ms": 500})
+    node = Limited(home, "n1", f"sqlite:{home}/chxa.db", engine.server, {"store_timeout_ms": 3000})
     client = Client(node.start().url)
     try:
         prepared(client, table, "x")

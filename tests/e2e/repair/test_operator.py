@@ -61,6 +61,7 @@ def test_no_reason(engine, table, client, xid):
      b'{"reason": "a\\u0000b"}', b'{"reason": "a\\nb"}', json.dumps({"reason": "x" * 1025}).encode(), b'{"reason": "\xff"}'],
 )
 @pytest.mark.any_pair
+@pytest.mark.sample(4)
 def test_bad_reason(engine, table, client, xid, body):
     """It is refused before anything is done."""
     prepared(client, engine, xid)
@@ -302,17 +303,17 @@ def test_convert_what_does_not_fit(engine, client, xid):
 # ---- abandon ----
 
 
-@pytest.fixture(params=["18.16", "26.7"])
-def pair(request, start_pair):
+@pytest.fixture
+def pair(engine_name, start_pair):
     """The owner n1, and clients of it and of the other node."""
-    (engine, _), nodes = start_pair(request.param, session_timeout_ms=2000)
+    (engine, _), nodes = start_pair(engine_name)
     engine.make("t", COLUMNS, DEFINITION)
     return engine, nodes[0], Client(nodes[0].url), Client(nodes[1].url)
 
 
 def abandon(client, xid, reason="n1 burnt down"):
     """As soon as the dead owner's session is over."""
-    return until(lambda: (answer := post(client, xid, "abandon", {"reason": reason})).code != "OWNER_ALIVE" and answer, seconds=30)
+    return until(lambda: (answer := post(client, xid, "abandon", {"reason": reason})).code != "OWNER_ALIVE" and answer)
 
 
 def test_abandon(pair, xid):
@@ -329,7 +330,7 @@ def test_abandon(pair, xid):
     redirected = post(two, xid, "resolve", {"action": "retry"}).ok(307)
     assert redirected.headers["Location"] == node.url + Client.path(xid, "resolve")
     assert one.get(xid).ok()["state"] == "Prepared"
-    node.kill()
+    node.bury()
     for name, rows in ((xid, 2), (f"{xid}.open", 0)):  # what was not prepared, the dead node alone knew
         answer = abandon(two, name).ok()
         assert answer["state"] == "Aborted" and answer["heuristic"] is None and answer["rows"] == rows
@@ -353,7 +354,7 @@ def test_abandon_a_decided_commit(pair, xid):
     prepared(one, engine, xid)
     obstacle = engine.obstruct("t", one.get(xid).ok())
     one.commit(xid).fails("BLOCKED")
-    node.kill()
+    node.bury()
     obstacle.rmdir()
     answer = abandon(two, xid).ok()
     assert answer["state"] == "Committed" and answer["heuristic"] == "hazard" and answer["discarded_rows"] == 2
@@ -382,7 +383,7 @@ def test_abandoned_while_the_owner_sleeps(pair, xid):
         node.thaw()
     answer = one.commit(xid)
     assert answer.code in ("WRONG_STATE", "STORE_CONFLICT", "STORE_UNAVAILABLE", "NOT_READY"), answer
-    until(lambda: len(lost(engine)) >= 4 and one.request("GET", "/readyz").status == 200, seconds=30)
+    until(lambda: len(lost(engine)) >= 4 and one.request("GET", "/readyz").status == 200)
     assert len(lost(engine)) == 4 and engine.staged_parts() == []
     assert engine.count(engine.table("t")) == 0 and engine.detached("t") == []
     one.commit(xid).fails("WRONG_STATE")

@@ -11,12 +11,12 @@ import pytest
 from life import abandon
 from rest import Client, until
 
-pytestmark = pytest.mark.parametrize("engine_name", ["18.16"])
+pytestmark = pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 
 COLUMNS = "k UInt64, s String"
 BOTH = b"0\ta\n1\tb\n2\tc\n3\td\n4\te\n"  # three rows for n1, two for n2
 SECOND = b"1\tb\n3\td\n"
-QUICK = {"session_timeout_ms": 1000, "commit_retry_ms": 50}
+QUICK = {"commit_retry_ms": 50}
 
 
 @pytest.fixture
@@ -68,7 +68,7 @@ def decided_without_n2(shards, xid, rows=BOTH):
     """The root is Committing, and its branch is Prepared at a dead node."""
     owner = shards.client
     branch = branch_of(owner.prepared(xid, shards.table("t"), rows))
-    shards.nodes[1].kill()
+    shards.nodes[1].bury()
     owner.commit(xid).fails("BLOCKED")
     body = b'{"action": "discard"}'  # decides without the branch's word; nothing is unattachable
     owner.request("POST", owner.path(xid, "resolve", reason="go on", wait_ms=0), body).ok(202)
@@ -288,7 +288,7 @@ def test_branches_follow_a_dead_owner(start_shards):
     owner, member = shards.clients
     undecided = branch_of(owner.prepared("y", shards.table("t"), SECOND))
     branch = decided_without_n2(shards, "x", SECOND)
-    shards.nodes[0].kill()
+    shards.nodes[0].bury()
     shards.nodes[1].start()
     reaches(member, branch, "Committed")
     assert shards.counts("t_local") == [0, 2] and state(member, undecided) == "Prepared"

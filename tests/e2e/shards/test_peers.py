@@ -10,7 +10,7 @@ from test_tls import SecureClient, with_certificate
 
 ROWS = b"".join(b"%d\n" % k for k in range(100_000))
 
-modern = pytest.mark.parametrize("engine_name", ["26.7"])
+modern = pytest.mark.usefixtures("only_26")
 
 
 def addresses(shards):
@@ -47,7 +47,7 @@ def test_the_setting_overrides_the_addresses(start_shards):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("engine_name", ["18.16"])
+@pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 def test_addresses_follow_the_configuration(shards):
     first = shards.servers[0]
     shards.clickhouses.define(cluster_xml("named", [[first]]).replace("127.0.0.1", "localhost"))

@@ -6,6 +6,7 @@ import time
 
 import pytest
 
+import versions
 from shards import cluster_xml
 from twins import KS, PLAIN, ROWS, Twins, tables
 
@@ -365,6 +366,8 @@ def test_replicas_that_get_the_rows_each(shards, twins):
 # ---- refusals ----
 
 
+@pytest.mark.own_account
+@pytest.mark.both_pairs
 def test_tables_that_are_refused(shards, twins):
     twins(key="").both_refuse("TARGET_UNSUPPORTED", "2 shards and no sharding key")
     twins(key="toDate(k + 200)").both_refuse("TARGET_UNSUPPORTED", "is a Date: use an integer")
@@ -380,8 +383,9 @@ def test_tables_that_are_refused(shards, twins):
     odd.refuses("TARGET_NOT_FOUND", "_nothing on shard", "INSERT INTO @hollow FORMAT TSV")
     if shards.is_old:
         twins(columns=f"{KS}, m Int64 MATERIALIZED k", local=f"{KS}, m Int64").refuses("TARGET_UNSUPPORTED", "DEFAULT")
-    odd.run(f"CREATE TABLE @computed ({KS}) ENGINE = {engine}")
-    odd.refuses("TARGET_UNSUPPORTED", "with plain names", "INSERT INTO @computed FORMAT TSV")
+    if shards.is_old or shards.servers[0].version == versions.USUAL:  # the versions between have neither
+        odd.run(f"CREATE TABLE @computed ({KS}) ENGINE = {engine}")
+        odd.refuses("TARGET_UNSUPPORTED", "with plain names", "INSERT INTO @computed FORMAT TSV")
 
 
 @pytest.mark.slow

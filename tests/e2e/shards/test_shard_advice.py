@@ -10,7 +10,7 @@ from tool import Tool
 
 ROWS = b"0\n1\n2\n"
 
-pytestmark = pytest.mark.parametrize("engine_name", ["26.7"])
+pytestmark = pytest.mark.usefixtures("only_26")
 
 
 def blocked_after_the_decision(shards):

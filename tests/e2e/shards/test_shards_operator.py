@@ -10,7 +10,7 @@ from tool import Tool
 
 ROWS = b"".join(b"%d\n" % k for k in (0, 1, 2, 3, 4))
 
-pytestmark = pytest.mark.parametrize("engine_name", ["26.7"])
+pytestmark = pytest.mark.usefixtures("only_26")
 
 
 def lines(tool, xid):

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A user needs INSERT on the tables behind a Distributed table, at each member.
 
-The Distributed tables are in the database front, the local ones in back and hidden: 18.16 grants only databases.
+The Distributed tables are in the database dbfront, the local ones in dbback and dbhidden: 18.16 grants only databases.
 """
 
 import pytest
@@ -11,9 +11,9 @@ from test_access import basic, user_xml
 from test_shares import COLUMNS, insert, rows
 
 GRANTS = {
-    "alice": (["front", "back"], ["INSERT ON front.*", "INSERT ON back.t"]),
-    "bob": (["front"], ["INSERT ON front.*"]),
-    "carl": (["front"], ["INSERT ON front.*", "INSERT(k) ON back.t"]),
+    "alice": (["dbfront", "dbback"], ["INSERT ON dbfront.*", "INSERT ON dbback.t"]),
+    "bob": (["dbfront"], ["INSERT ON dbfront.*"]),
+    "carl": (["dbfront"], ["INSERT ON dbfront.*", "INSERT(k) ON dbback.t"]),
 }
 CHECKS = r'http_requests_total\{route="/v1/target"'
 
@@ -34,13 +34,13 @@ def counts(shards, table):
 def start_guarded(start_shards, engine_name):
     def start(**options):
         shards = start_shards(users=users_xml(engine_name == "18.16"), **options)
-        for database in ("front", "back", "hidden"):
+        for database in ("dbfront", "dbback", "dbhidden"):
             shards.query_all(f"DROP DATABASE IF EXISTS {database}")
             shards.query_all(f"CREATE DATABASE {database}")
-        for name, database in (("t", "back"), ("by_v", "hidden")):
+        for name, database in (("t", "dbback"), ("by_v", "dbhidden")):
             shards.query_all(f"CREATE TABLE {database}.{name} ({COLUMNS}) ENGINE = MergeTree ORDER BY k")
-        shards.query_all(f"CREATE TABLE front.t ({COLUMNS}) ENGINE = Distributed('all', back, t, k)")
-        shards.query_all(f"CREATE TABLE back.by_v ({COLUMNS}) ENGINE = Distributed('all', hidden, by_v, v)")
+        shards.query_all(f"CREATE TABLE dbfront.t ({COLUMNS}) ENGINE = Distributed('all', dbback, t, k)")
+        shards.query_all(f"CREATE TABLE dbback.by_v ({COLUMNS}) ENGINE = Distributed('all', dbhidden, by_v, v)")
         return shards
 
     return start
@@ -49,7 +49,7 @@ def start_guarded(start_shards, engine_name):
 @pytest.mark.any_pair
 def test_each_member_checks_the_callers_grant(start_guarded, xid):
     shards = start_guarded()
-    shards.query_all("CREATE MATERIALIZED VIEW back.feed TO back.by_v AS SELECT k, v FROM back.t")
+    shards.query_all("CREATE MATERIALIZED VIEW dbback.feed TO dbback.by_v AS SELECT k, v FROM dbback.t")
     alice = client_of(shards, "alice")
     for batch in (False, True):
         for name in ("bob", "carl"):
@@ -57,19 +57,19 @@ def test_each_member_checks_the_callers_grant(start_guarded, xid):
             client.begin(one, batch=batch).ok(201)
             for key in (0, 1):
                 if batch:  # after this, the node would batch
-                    shards.client.written(f"{one}.{key}", "front.t", rows([0, 1]))
-                message = client.write(one, insert("front.t"), rows([key])).fails("ACCESS_DENIED").error["message"]
-                assert f"shard {key + 1}" in message and f"user {name} may not insert into back.t" in message
+                    shards.client.written(f"{one}.{key}", "dbfront.t", rows([0, 1]))
+                message = client.write(one, insert("dbfront.t"), rows([key])).fails("ACCESS_DENIED").error["message"]
+                assert f"shard {key + 1}" in message and f"user {name} may not insert into dbback.t" in message
             assert client.commit(one).ok()["rows"] == 0
-        alice.written(f"{xid}.{batch}", "front.t", rows([0, 1]), batch=batch)
+        alice.written(f"{xid}.{batch}", "dbfront.t", rows([0, 1]), batch=batch)
         checks = shards.clients[1].metrics(CHECKS)
-        assert ("batched" in alice.write(f"{xid}.{batch}", insert("front.t"), rows([0, 1])).ok().json) == batch
+        assert ("batched" in alice.write(f"{xid}.{batch}", insert("dbfront.t"), rows([0, 1])).ok().json) == batch
         assert shards.clients[1].metrics(CHECKS) == checks != []
-    share = next(write["write_id"] for write in alice.get(f"{xid}.False")["writes"] if write["database"] == "back")
-    alice.write(f"{xid}.False", insert("back.t"), rows([2]), f"{share}x", share_hop=1).fails("ACCESS_DENIED")
+    share = next(write["write_id"] for write in alice.get(f"{xid}.False")["writes"] if write["database"] == "dbback")
+    alice.write(f"{xid}.False", insert("dbback.t"), rows([2]), f"{share}x", share_hop=1).fails("ACCESS_DENIED")
     for batch in (False, True):
         alice.commit(f"{xid}.{batch}").ok()
-    assert (counts(shards, "back.t"), counts(shards, "hidden.by_v")) == ([4, 4], [8, 0])
+    assert (counts(shards, "dbback.t"), counts(shards, "dbhidden.by_v")) == ([4, 4], [8, 0])
 
 
 @pytest.mark.slow
@@ -89,12 +89,12 @@ def test_a_user_who_exists_on_one_server(start_guarded, xid, shard_access):
     try:
         bob = client_of(shards, "bob")
         bob.begin(xid).ok(201)
-        bob.write(xid, insert("front.t"), rows([0])).fails("ACCESS_DENIED")
-        answer = bob.write(xid, insert("front.t"), rows([1]))
+        bob.write(xid, insert("dbfront.t"), rows([0])).fails("ACCESS_DENIED")
+        answer = bob.write(xid, insert("dbfront.t"), rows([1]))
         if shard_access == "caller":
             assert "shard_access" in answer.fails("ACCESS_DENIED").error["message"]
         bob.commit(xid).ok()
-        assert counts(shards, "back.t") == [0, shard_access == "node"]
+        assert counts(shards, "dbback.t") == [0, shard_access == "node"]
     finally:
         restart_with(GRANTS)
 
@@ -104,12 +104,12 @@ def test_a_user_who_exists_on_one_server(start_guarded, xid, shard_access):
 @pytest.mark.parametrize("batch", [False, True])
 def test_a_second_distributed_table_hides_no_table_from_the_check(start_guarded, xid, batch):
     shards = start_guarded()
-    shards.query_all(f"CREATE TABLE front.twice ({COLUMNS}) ENGINE = Distributed('first', front, t)")
-    assert shards.client.written(f"{xid}.node", "front.twice", rows([0, 1]))["rows"] == 2
+    shards.query_all(f"CREATE TABLE dbfront.twice ({COLUMNS}) ENGINE = Distributed('first', dbfront, t)")
+    assert shards.client.written(f"{xid}.node", "dbfront.twice", rows([0, 1]))["rows"] == 2
     bob = client_of(shards, "bob")
     bob.begin(xid, batch=batch).ok(201)
-    answer = bob.write(xid, insert("front.twice"), rows([0, 1]))
+    answer = bob.write(xid, insert("dbfront.twice"), rows([0, 1]))
     refusal = bob.prepare(xid).fails("ROLLBACK_ONLY") if batch else answer.fails("ACCESS_DENIED")
     assert "Distributed table itself" in refusal.error["message"]
     assert shards.client.commit(f"{xid}.node").ok()["rows"] == 2
-    assert counts(shards, "back.t") == [1, 1]
+    assert counts(shards, "dbback.t") == [1, 1]

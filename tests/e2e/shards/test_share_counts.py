@@ -3,10 +3,11 @@
 
 import pytest
 
+import servers
 import versions
 from twins import Twins, tables
 
-pytestmark = [pytest.mark.parametrize("engine_name", ["26.7"]), pytest.mark.versions]
+pytestmark = [pytest.mark.usefixtures("only_26"), pytest.mark.versions]
 
 STATES = {
     "big": ("sumMap, Array(String), Array(UInt32)", "sumMapState(['a'], [toUInt32(3000000000)])"),
@@ -36,9 +37,10 @@ def test_aggregate_states(shards, version):
     assert version or twins.read("SELECT DISTINCT finalizeAggregation(big).2 FROM @t") == [["[15000000000]"]] * 2
 
 
-def test_a_row_policy_on_the_outbox(start_shards):
+@pytest.mark.both_pairs
+def test_a_row_policy_on_the_outbox(start_shards, engine_name):
     """A direct INSERT reads nothing, so the policy does not shorten it."""
-    if versions.CHOSEN not in ("24.8", "25.8"):
+    if not versions.is_whole(servers.KINDS[engine_name].version):
         pytest.skip("only a whole server has row policies that SQL makes")
     manager = "<boss><password/><networks><ip>127.0.0.1</ip></networks><access_management>1</access_management></boss>"
     shards = start_shards(users=manager)

@@ -88,4 +88,4 @@ def test_a_transaction_keeps_its_member_and_a_new_one_takes_another(start_shards
     until(lambda: client.write(xid, insert(table), rows([2, 3]), "w").code is None)
     assert members(client, xid) == [own, chosen]
     client.commit(xid).ok()
-    until(lambda: shards.counts("t_local") == [2, 2, 10, 10], lambda: shards.counts("t_local"), seconds=60)
+    until(lambda: shards.counts("t_local") == [2, 2, 10, 10], lambda: shards.counts("t_local"))

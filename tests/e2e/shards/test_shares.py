@@ -373,7 +373,7 @@ def test_a_frozen_member_holds_a_write_until_its_session_ends(shards, xid):
         in shards.client.write(xid, insert(table), rows([2, 3]), "w").fails("MEMBER_UNAVAILABLE").error["message"]
     )
     shards.nodes[1].thaw()
-    until(lambda: shards.client.write(xid, insert(table), rows([2, 3]), "w").code is None, seconds=40)
+    until(lambda: shards.client.write(xid, insert(table), rows([2, 3]), "w").code is None)
     shards.client.commit(xid).ok()
     assert shards.counts("t_local") == [2, 2]
 

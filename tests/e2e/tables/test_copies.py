@@ -10,7 +10,7 @@ from fixtures import sqlite as store_name  # noqa: F401
 from rest import Client, until
 from tables import Engine
 
-pytestmark = [pytest.mark.parametrize("engine_name", ["26.7"]), pytest.mark.versions]
+pytestmark = [pytest.mark.usefixtures("only_26"), pytest.mark.versions]
 
 C, M = "(k UInt32, s String)", "ENGINE = MergeTree ORDER BY k"
 T, OTHER = f"CREATE TABLE t {C} {M}", f"CREATE TABLE o {C} {M}"
@@ -248,7 +248,7 @@ def test_copies_do_not_block_ddl(engine, client, xid, name, end):
 
 @pytest.mark.slow
 def test_a_server_that_protects_what_views_name(engine_name, home, start_node, xid):
-    server = servers.ClickHouse26(home / "protective")
+    server = servers.KINDS[engine_name](home / "protective")
     check = "<check_referential_table_dependencies>1</check_referential_table_dependencies>"
     server.with_own = lambda users: users.replace("<profiles><default>", f"<profiles><default>{check}")
     engine = Engine(server.start(), "default")

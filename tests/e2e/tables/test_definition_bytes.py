@@ -58,7 +58,7 @@ def test_bytes_that_are_not_utf_8(engine, client):
         assert twins.read(select) == twins.read(select, twins.direct) != [[]], name
 
 
-@pytest.mark.parametrize("engine_name", ["26.7"])
+@pytest.mark.usefixtures("only_26")
 def test_definitions_that_differ_only_in_such_a_byte(engine, client, xid):
     table = engine.make("t", rf"{KS}, d Date DEFAULT today()", rf"{M} TTL d + 100 WHERE s = '\x80'")
     client.written(xid, f"INSERT INTO {table} (k, s) FORMAT TSV", ROWS)

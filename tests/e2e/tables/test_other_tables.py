@@ -2,6 +2,8 @@
 """What others do to tables beside a transaction: they drop theirs, and they rename its own."""
 import threading
 
+import pytest
+
 from fixtures import store_of_engine as store_name
 from rest import at_once
 
@@ -31,6 +33,7 @@ def test_others_are_dropped(only_18, engine, client, xid):
     at_once(5, work)
 
 
+@pytest.mark.own_account
 def test_it_is_renamed(only_26, engine, client, xid):
     """Whoever is told that the table is missing is told its new name, also one that begins like an exception."""
     table, away = engine.make("t", COLUMNS, DEFINITION), "`Code: 1. DB::x`.away"

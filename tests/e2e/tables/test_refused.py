@@ -54,6 +54,7 @@ def test_missing_table(engine, refused):
         ),
     ],
 )
+@pytest.mark.own_account
 def test_not_a_merge_tree(engine, refused, made, words):
     base = engine.make("base", COLUMNS, DEFINITION)
     engine.query("CREATE " + made.format(engine.table("other"), columns=COLUMNS, database=engine.database))
@@ -113,5 +114,6 @@ def test_table_function(engine, client, xid):
     assert engine.count(base) == 0
 
 
+@pytest.mark.own_account
 def test_system_table(engine, refused):
     refused("system.one", "TARGET_UNSUPPORTED", "one")

@@ -53,7 +53,7 @@ def test_views_a_quorum_and_kills(cluster, table):
         node.start()
     all_hold(cluster, [])
     client.rollback("undone").ok()
-    until(lambda: client.commit("kept").status == 200, seconds=60)
+    until(lambda: client.commit("kept").status == 200)
     assert cluster.counts("t") == [2] * 4
     all_hold(cluster, range(4))
 
@@ -103,7 +103,7 @@ def test_a_replica_of_the_database_is_made_again(cluster, table):
     for statement in ("DROP DATABASE {db} SYNC", CREATE, "SYSTEM SYNC DATABASE REPLICA {db}"):
         cluster.servers[1].query(statement.replace("{db}", cluster.database))
     for place in (1, 3):
-        until(lambda place=place: cluster.clients[place].commit(f"at{place}").status == 200, seconds=60)
+        until(lambda place=place: cluster.clients[place].commit(f"at{place}").status == 200)
     all_hold(cluster, [0, 1, 2, 7])
 
 

@@ -60,11 +60,12 @@ def transaction(client, xid, statement, bodies, **fields):
 def check(engine, table):
     """CHECK TABLE finds no part with a file too many, or changed."""
     if not engine.is_old:
-        assert {row[1] for row in engine.rows(f"CHECK TABLE {table}")} == {"1"}
+        assert {row[1] for row in engine.rows(f"CHECK TABLE {table}", settings={"check_query_single_value_result": 0})} == {"1"}
 
 
 @pytest.mark.parametrize("settings", ("", WIDE), ids=("compact", "wide"))
 @pytest.mark.parametrize("alters", ALTERS)
+@pytest.mark.sample(5)
 def test_altered_before_the_write(engine, client, xid, alters, settings):
     """Old ALTERs are none of the new rows' business; not when they are merged either."""
     if engine.is_old and (settings or "RENAME" in "".join(ALTERS[alters])):
@@ -98,7 +99,7 @@ def test_equal_rows(engine, client, xid):
 
 def test_fetched(lab, start_node, engine_name, xid):
     """Another replica gets the part with all that makes it what it is, and finds it good."""
-    first, second = engines = [Engine(lab.clickhouse(engine_name, replica), "fetched") for replica in ("r1", "r2")]
+    first, second = engines = [Engine(lab.clickhouse(engine_name, replica), "dbfetched") for replica in ("r1", "r2")]
     try:
         for engine in engines:
             engine.create()

@@ -76,6 +76,7 @@ def test_engines(engine, client, xid, kind):
     )  # fmt: skip
 
 
+@pytest.mark.own_account
 def test_aggregating(engine, client, xid):
     """Aggregate states come from an INSERT SELECT."""
     columns = "day Date, key UInt64, total AggregateFunction(sum, UInt64), seen AggregateFunction(uniq, String)"
@@ -91,6 +92,7 @@ def test_aggregating(engine, client, xid):
 
 
 @pytest.mark.parametrize("key", PARTITIONS)
+@pytest.mark.sample(4)
 def test_partition_keys(engine, client, xid, key):
     definition = f"ENGINE = MergeTree {PARTITIONS[key]} ORDER BY (key, day)"
     twins(
@@ -132,7 +134,7 @@ def test_replicated_with_two_replicas(lab, start_node, engine_name, store_name, 
     """Committed on one replica, fetched by the other."""
     from rest import Client
 
-    first, second = (Engine(lab.clickhouse(engine_name, replica), "replicated") for replica in ("r1", "r2"))
+    first, second = (Engine(lab.clickhouse(engine_name, replica), "dbreplicated") for replica in ("r1", "r2"))
     try:
         for engine in (first, second):
             engine.create()
@@ -196,14 +198,15 @@ def test_two_disks(only_26, engine, client, xid):
     assert engine.count(table) == 1000
 
 
+@pytest.mark.own_account
 def test_equal_rows_stay(only_26, engine, client, xid):
     """A table that drops an INSERT like an earlier one: a transaction's writes are none to it. Nor are they to a scratch table
     that remembers INSERTs, which it does not by itself."""
     remembers = "non_replicated_deduplication_window = 100"
     table = engine.make("t", "n UInt64", f"ENGINE = MergeTree ORDER BY n SETTINGS {remembers}")
     for number in range(2):
-        for scratch in engine.rows("SELECT name FROM system.tables WHERE database = 'chxa'"):
-            engine.query(f"ALTER TABLE chxa.{scratch[0]} MODIFY SETTING {remembers}")
+        for scratch in engine.scratch_tables():
+            engine.query(f"ALTER TABLE chxa.{scratch} MODIFY SETTING {remembers}")
         client.begin(f"{xid}.{number}").ok(201)
         for _ in range(2):
             client.write(f"{xid}.{number}", f"INSERT INTO {table} FORMAT TSV", b"1\n2\n").ok()
@@ -300,9 +303,10 @@ ODD_NAMES = ["back`tick", 'double"quote', "single'quote", "dot.dot", "two words"
 
 
 @pytest.mark.parametrize("name", ODD_NAMES)
+@pytest.mark.sample(5)
 def test_names_that_need_quoting(engine, client, xid, name):
     """The same odd name for the database, the table and a column."""
-    odd = Engine(engine.server, f"{name} {engine.database}")
+    odd = Engine(engine.server, f"{engine.database} {name}")
     odd.create()
     try:
         table = odd.make(
@@ -354,7 +358,7 @@ def test_added_column_is_altered_again(engine, client, xid):
     table = engine.make("t", "a UInt32, b UInt32", "ENGINE = MergeTree ORDER BY a PARTITION BY tuple()")
     client.written(xid, f"INSERT INTO {table} (a, b) FORMAT TabSeparated", b"1\t1\n")
     engine.query(f"ALTER TABLE {table} ADD COLUMN c UInt32")
-    for (scratch,) in engine.rows("SELECT name FROM system.tables WHERE database = 'chxa'"):
+    for scratch in engine.scratch_tables():
         engine.query(f"DROP TABLE chxa.{scratch}")
     until(lambda: client.write(xid, f"INSERT INTO {table} (a, c) FORMAT TabSeparated", b"2\t2\n").status == 200)
     engine.query(f"ALTER TABLE {table} MODIFY COLUMN c String")

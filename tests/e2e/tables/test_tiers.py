@@ -112,7 +112,7 @@ def placed(engine, name):
 def assert_as_direct(engine, node, name):
     """Also after the copies are gone, which must share no blob with the table."""
     engine.query(f"SYSTEM START MOVES {engine.table(name)}")  # ends the pause of an idle table's mover
-    until(lambda: placed(engine, name) == placed(engine, "direct"), "the old rows move", seconds=60, pause=0.2)
+    until(lambda: placed(engine, name) == placed(engine, "direct"), "the old rows move", pause=0.2)
     assert node.stop() == 0
     assert [row[-1] for row in placed(engine, name)] == ["1", "1", "0"]
     assert engine.value(f"CHECK TABLE {engine.table(name)} SETTINGS check_query_single_value_result = 1") == "1"

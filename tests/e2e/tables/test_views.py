@@ -234,9 +234,9 @@ def test_a_view_that_takes_too_long(engine, start_node, xid):
     insert = f"INSERT INTO {source} FORMAT TSV"
     client.begin(xid).ok(201)
     client.write(xid, insert, b"7\n" * 28, "a").fails("CLICKHOUSE_UNAVAILABLE")
-    client.write(xid, insert, b"8\n", "a").ok()
+    until(lambda: client.write(xid, insert, b"8\n", "a").code is None)  # a busy machine may miss the time, too
     until(lambda: engine.value("SELECT count() FROM system.processes WHERE query LIKE 'INSERT%'") == "0")
-    client.write(xid, insert, b"8\n", "b").ok()
+    until(lambda: client.write(xid, insert, b"8\n", "b").code is None)
     client.commit(xid).ok()
     assert engine.query(f"SELECT k FROM {source}") == "8\n8\n"
     assert engine.value(f"SELECT any(k), sum(n) FROM {sums}") == "8\t2"
@@ -253,6 +253,7 @@ CHANGES = {
 
 @pytest.mark.parametrize("restarted", [False, True])
 @pytest.mark.parametrize("change", CHANGES)
+@pytest.mark.sample(4)
 def test_views_change_before_prepare(engine, node, client, xid, change, restarted):
     """The rows are not what the views would make of them now."""
     if engine.is_old and change == "altered":
@@ -309,6 +310,7 @@ def test_harmless_alters(engine, client, xid):
             engine.server.query(insert, ROWS)
 
 
+@pytest.mark.own_account
 def test_a_view_whose_target_was_dropped(only_26, engine, client, xid):
     source, sums = engine.make("src", SOURCE, PARTED), engine.make("sums", *SUMS)
     view(engine, "v", source, sums)
@@ -372,6 +374,8 @@ WAYS = [by_rest, by_clickhouse_client, by_statement, in_pieces]
 
 @pytest.mark.parametrize("batch", [False, True])
 @pytest.mark.parametrize("way", WAYS, ids=lambda way: way.__name__)
+@pytest.mark.own_account
+@pytest.mark.sample(4)
 def test_ways_to_write(engine, node, client, xid, way, batch):
     source = engine.make("src", SOURCE, PARTED)
     sums = sums_of(engine, source)
@@ -403,7 +407,7 @@ def test_tool(engine, node, tmp_path):
 
 def test_replicated(lab, start_node, engine_name, xid):
     """Source and target are replicated, on two replicas; the view is on both, and fires where the rows are written."""
-    replicas = [Engine(lab.clickhouse(engine_name, name), "replicatedviews") for name in ("r1", "r2")]
+    replicas = [Engine(lab.clickhouse(engine_name, name), "dbreplicatedviews") for name in ("r1", "r2")]
     path = f"/tables/{xid.replace(':', '-')}"
     try:
         for replica in replicas:

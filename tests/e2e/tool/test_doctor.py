@@ -96,6 +96,7 @@ def test_operands_and_text(engine, node):
 
 
 @pytest.mark.versions
+@pytest.mark.own_account
 def test_self_test(engine, store_name, start_node, lab):
     node = start_node(engine, store_name, proxy="none")
     if not versions.replicates(engine.server.version):
@@ -177,7 +178,8 @@ def renamed(clickhouse, version):
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_POST(self):
             connection = http.client.HTTPConnection("127.0.0.1", clickhouse.http_port)
-            connection.request("POST", self.path, self.rfile.read(int(self.headers.get("Content-Length", 0))))
+            sent = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            connection.request("POST", self.path, sent, dict(self.headers))
             answer = connection.getresponse()
             body = answer.read().replace(version.encode(), b"99" + version[2:].encode())
             self.send_response(answer.status)

@@ -110,7 +110,8 @@ def parquet(engine, name, city):
     return engine.query(f"{rows} FORMAT Parquet", raw=True)
 
 
-@pytest.mark.parametrize("engine_name", ["26.7"])
+@pytest.mark.usefixtures("only_26")
+@pytest.mark.own_account
 def test_parquet(make, engine):
     people = make("people")
     upper = parquet(engine, "NAME", "CITY")
@@ -126,7 +127,7 @@ def test_parquet(make, engine):
     assert shown["results"][0]["preview"] == [["name", "city"], *PEOPLE]
 
 
-@pytest.mark.parametrize("engine_name", ["26.7"])
+@pytest.mark.usefixtures("only_26")
 def test_compression_is_known_by_content(make):
     sales = make("sales")
     data = GOOD.replace(",", ";").encode("utf-16")
@@ -176,6 +177,7 @@ def test_files_that_differ_from_each_other(make):
     assert people.take_rows() == []
 
 
+@pytest.mark.own_account
 def test_a_dry_run_shows_the_rows_as_they_would_be_stored(make):
     sales = make("sales", "name String, id UInt32, day Date, amount Float64, city String, next UInt32 DEFAULT id + 1")
     path = sales.file("a.csv", GOOD.replace("12.5", "1.25e1").replace(",", ";") + ROWS.replace(",", ";") * 3)
@@ -189,14 +191,14 @@ def test_a_dry_run_shows_the_rows_as_they_would_be_stored(make):
     assert sales.tool.json("list", "--all")["transactions"] == []
 
 
-@pytest.mark.parametrize("engine_name", ["26.7"])
+@pytest.mark.usefixtures("only_26")
 def test_files_are_checked_without_the_proxy(engine, start_node, tmp_path):
     sales = Loader(engine, start_node(engine, "sqlite", proxy="none"), tmp_path, "sales")
     sales.loads("a.csv", GOOD.replace(",", ";"), SALES, *NAMED)
     assert "as they would be sent" in sales.tool(*sales.words, "--dry-run", tmp_path / "a.csv").out
 
 
-@pytest.mark.parametrize("engine_name", ["26.7"])
+@pytest.mark.usefixtures("only_26")
 def test_types_of_newer_servers(make):
     nested = make("nested", "id UInt8, n Nested(x UInt8)")
     nested.loads("a.json", '{"id": 1, "n": {"x": [2]}}', [[1, [2]]])

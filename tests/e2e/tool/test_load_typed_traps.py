@@ -5,7 +5,7 @@ import pytest
 from fixtures import sqlite as store_name  # noqa: F401 (a fixture)
 from loading import PEOPLE, Loader
 
-pytestmark = pytest.mark.parametrize("engine_name", ["26.7"])
+pytestmark = pytest.mark.usefixtures("only_26")
 
 
 @pytest.fixture
@@ -53,6 +53,7 @@ def test_values_in_parquet(make, engine):
     table.refuses("a.parquet", early, 0, "out of range", "--setting", "date_time_overflow_behavior=throw")
 
 
+@pytest.mark.own_account
 def test_names_in_parquet(make, engine):
     orders = make("orders", "order_id UInt32, name String, unit_price UInt8")
     data = parquet(engine, "4294967295 AS `Order ID`, 'a' AS NAME, 2 AS `  UnitPrice `")

@@ -18,7 +18,7 @@ from rest import Client
 from tables import Engine
 
 pytestmark = pytest.mark.versions
-modern = pytest.mark.parametrize("engine_name", ["26.7"])
+modern = pytest.mark.usefixtures("only_26")
 
 USER = """<ann><password>pw</password><networks><ip>::/0</ip></networks>
 <profile>default</profile><quota>default</quota>{}</ann>"""
@@ -37,7 +37,7 @@ def guarded(folder):
     def get(name):
         if name not in started:
             is_old = name == "18.16"
-            server = (servers.ClickHouse18 if is_old else servers.ClickHouse26)(folder / f"values-{name}")
+            server = servers.KINDS[name](folder / f"values-{name}")
             rights = "<allow_databases><database>dbvalues</database></allow_databases>"
             server.users = USER.format(
                 rights if is_old else "<grants><query>GRANT INSERT ON dbvalues.*</query></grants>"
@@ -61,8 +61,7 @@ def engine(guarded, engine_name):
 
 @pytest.fixture
 def make(engine, start_node, tmp_path):
-    version = versions.VERSIONS.get(engine.server.version)
-    has_users = version is None or version.mode != "front"
+    has_users = versions.has_users(engine.server.version)
     (tmp_path / "password").write_text("secret")
     account = {"clickhouse_user": "chxa", "clickhouse_password_file": tmp_path / "password"}
     node = start_node(engine, "sqlite", **(account if has_users and not engine.is_old else {}))
@@ -228,7 +227,7 @@ def test_random_instants(make):
         cases[time.astimezone(offset).isoformat(chance.choice("T "))] = time.strftime("%Y-%m-%d %H:%M:%S.%f")
     times = make("times", "id UInt8, v DateTime64(6, 'UTC')")
     stores(times, cases, *BASIC)
-    if versions.numbers(versions.CHOSEN) >= (26, 3):
+    if versions.numbers(times.engine.server.version) >= (26, 3):
         stores(times, cases, *FREELY)
     else:
         times.refuses("a.csv", "1,1969-12-31 23:59:58.25\n", 1, "before 1970", *FREELY, advice="=basic")

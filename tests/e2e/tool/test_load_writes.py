@@ -11,7 +11,7 @@ from loading import GOOD, NAMED, PEOPLE, SALES, Loader
 from proxies import Relay
 from rest import Client, split_url
 
-once = pytest.mark.parametrize("engine_name", ["26.7"])
+once = pytest.mark.usefixtures("only_26")
 
 
 def test_more_files_than_a_transaction_may_have_parts(engine, start_node, tmp_path):

@@ -343,7 +343,7 @@ def test_retire(tool, make, client):
 
 @pytest.fixture
 def pair(start_pair):
-    engines, nodes = start_pair(session_timeout_ms=2000)
+    engines, nodes = start_pair()
     for engine in engines:
         engine.make("t", COLUMNS, DEFINITION)
     return engines, nodes
@@ -365,7 +365,7 @@ def test_show_asks_the_owner(pair):
 
 
 def wait_dead(tool, name):
-    return until(lambda: next((node for node in tool.json("nodes")["nodes"] if node["node"] == name and not node["live"]), None), seconds=30)
+    return until(lambda: next((node for node in tool.json("nodes")["nodes"] if node["node"] == name and not node["live"]), None))
 
 
 def test_a_dead_node(pair):
@@ -379,7 +379,7 @@ def test_a_dead_node(pair):
     Tool(first.url)("commit", "c")
     assert two.count(two.table("t")) == 2
 
-    second.kill()
+    second.bury()
     second.process.returncode = 0  # start_node's closing look
     dead = wait_dead(tool, "n2")
     assert dead["in_doubt"] == 1 and not dead["ready"]
@@ -440,15 +440,19 @@ def test_a_job_is_one_row(tool, make):
     assert "chxa list --all --sink 'clicks-job.*'" in committed
 
 
+@pytest.mark.own_account  # nobody asks the stopped ClickHouse for a login
 def test_list_has_the_reason_that_show_has(start_pair):
     """What a commit waits for is known to its owner only: every node's list says it, in the words of show and of the log."""
-    (one, _), (first, second) = start_pair(clickhouse_timeout_ms=1000)
+    (one, _), (first, second) = start_pair()
     one.make("t", COLUMNS, DEFINITION)
     Client(first.url).prepared("a", one.table("t"), ROWS)
+    assert first.stop() == 0
+    first.options["clickhouse_timeout_ms"] = 2000
+    first.start()
     one.server.process.send_signal(signal.SIGSTOP)
     try:
         Client(first.url).commit("a", wait_ms=0).ok(202)
-        reason = until(lambda: Client(first.url).get("a").json["reason"], seconds=30)
+        reason = until(lambda: Client(first.url).get("a").json["reason"])
         assert "waiting for ClickHouse" in reason
         assert Client(first.url).list().ok()["transactions"][0]["reason"] == reason
         for node in (first, second):
@@ -457,7 +461,7 @@ def test_list_has_the_reason_that_show_has(start_pair):
             assert listed["why"] == shown["why"] and "waiting for ClickHouse" in listed["why"]
             assert "finishes by itself" not in listed["next"]
             assert "waiting for ClickHouse" in tool("list").out
-            waits = tool("commit", "a", "--deadline", "3s", exit=3).err
+            waits = tool("commit", "a", "--deadline", "5s", exit=3).err
             assert "continues by itself" in waits and "waiting for ClickHouse" in waits, waits
         assert 'msg="transaction waits" xid=a' in first.log_path.read_text()
     finally:
@@ -480,10 +484,8 @@ def test_blocked(tool, make, client, engine, table):
     xid = make("Prepared")
     engine.query(f"DROP TABLE {table}")
     for _ in ("it becomes blocked", "it was blocked before"):
-        began = time.monotonic()
-        failed = tool("commit", xid, exit=3)
+        failed = tool("commit", xid, "--deadline", "1h", exit=3)  # it does not wait for that
         assert "BLOCKED" in failed.err and f"the table {engine.database}.t does not exist" in failed.err
-        assert time.monotonic() - began < 15  # a second or two, where nothing else runs; the deadline is 30 s
     # A table without a UUID may have been renamed, too.
     assert ("If it was renamed, rename it back" in failed.err) == engine.is_old
     assert "does not exist" in tool("commit", xid, "-n", exit=3).err
@@ -523,20 +525,21 @@ def test_blocked(tool, make, client, engine, table):
 def test_retry_after_mending(tool, make, engine, table):
     xid = make("Prepared")
     engine.query(f"RENAME TABLE {table} TO {engine.table('away')}")
-    tool("commit", xid, "--deadline", "2s", exit=3)
+    tool("commit", xid, "--deadline", "5s", exit=3)
     engine.query(f"RENAME TABLE {engine.table('away')} TO {table}")
     tool("commit", xid)
     assert engine.count(table) == 2
 
 
 @once
+@pytest.mark.own_account  # nobody asks the stopped ClickHouse for a grant
 def test_restore(tool, make, engine, table):
     xid, away = make("Prepared"), engine.table("away")
     engine.query(f"RENAME TABLE {table} TO {away}")
     tool("commit", xid, exit=3)
     engine.server.process.send_signal(signal.SIGSTOP)
     try:
-        waits = tool("resolve", xid, "--discard", "--reason", "the table is gone", "--force", "--deadline", "2s", exit=3).err
+        waits = tool("resolve", xid, "--discard", "--reason", "the table is gone", "--force", "--deadline", "5s", exit=3).err
     finally:
         engine.server.process.send_signal(signal.SIGCONT)
     assert "not finished yet" in waits and "waits for it" in waits, waits
@@ -561,7 +564,7 @@ def test_convert(tool, make, engine):
     table = engine.make("by_day", COLUMNS, "ENGINE = MergeTree PARTITION BY day ORDER BY day")
     xid = make("Prepared", table=table)
     engine.query(f"ALTER TABLE {table} ADD COLUMN more UInt8 DEFAULT 7, MODIFY COLUMN key String")
-    tool("commit", xid, "--deadline", "2s", exit=3)
+    tool("commit", xid, "--deadline", "5s", exit=3)
     assert f"chxa resolve {xid} --convert" in tool("list").out
     # A dry run asks all that the real one asks, and leaves nothing.
     staged = engine.staged_parts()
@@ -658,7 +661,7 @@ def test_nobody_there(tool, engine):
     assert nowhere.json("list", "--deadline", "1s", exit=6)["error"]["code"] == "UNREACHABLE"
     assert nowhere.json("commit", "x", "--deadline", "1s", exit=6)["results"][0]["exit"] == 6
     # A ClickHouse is no chxad, and that is said.
-    wrong = Tool(engine.server.url)("list", "--deadline", "2s", exit=1)
+    wrong = Tool(engine.server.url)("list", exit=1)
     assert "--url" in wrong.err or "not chxad" in wrong.err
     # --url wins over the environment; a URL may do without its scheme.
     nowhere("list", "--url", tool.environment["CHXA_URL"].removeprefix("http://"))

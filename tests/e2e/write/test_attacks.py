@@ -11,16 +11,13 @@ COLUMNS = "key UInt32"
 DEFINITION = "ENGINE = MergeTree ORDER BY key PARTITION BY tuple()"
 
 
-def scratch_tables(engine):
-    return [name for (name,) in engine.rows("SELECT name FROM system.tables WHERE database = 'chxa'")]
-
-
+@pytest.mark.own_account
 def test_write_into_a_scratch_table(engine, table, client, xid):
     """The rows would be taken for those of the write that has that table."""
     client.written(xid, table, b"1\n")
     other = f"{xid}.other"
     client.begin(other).ok((200, 201))
-    scratch = scratch_tables(engine)
+    scratch = engine.scratch_tables()
     assert scratch
     for name in scratch:
         answer = client.write(other, f"INSERT INTO chxa.{name} FORMAT TabSeparated", b"666\n")
@@ -42,7 +39,7 @@ def test_scratch_table_is_optimized(engine, table, client, xid):
         client.begin(name).ok((200, 201))
     for key in (100, 200):
         client.write(other, statement, b"%d\n" % key).ok()
-    for name in scratch_tables(engine):
+    for name in engine.scratch_tables():
         engine.query(f"OPTIMIZE TABLE chxa.{name} FINAL")
     client.rollback(other).ok()
     for key in range(3):

@@ -102,7 +102,7 @@ def test_windows_of_packed_bodies_count(engine, start_node, store_name, xid):
     for connection in connections:
         connection.sendall(head + body[:half])
     until(lambda: metric(node, "body_memory_short_total") != 0)
-    time.sleep(0.2)
+    until(lambda: metric(node, "body_memory_bytes") > 3 * 32 * MB)
     assert metric(node, "body_memory_short_total") > 0
     assert 3 * 32 * MB < metric(node, "body_memory_bytes") < 104 * MB
     taken = 0

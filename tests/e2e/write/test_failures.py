@@ -65,6 +65,7 @@ def test_bad_row_in_the_third_block(writes):
     answer.fails("CLICKHOUSE_REJECTED")
 
 
+@pytest.mark.own_account
 def test_exception_in_the_middle_of_a_select(writes):
     """throwIf over more than one block: the first blocks are in the scratch table already."""
     statement = (
@@ -77,7 +78,7 @@ def test_exception_in_the_middle_of_a_select(writes):
 
 def test_the_machine_has_restarted(engine, store_name, start_node):
     """What was written and not prepared may be damaged by a power cut: it is rolled back. What was prepared stays."""
-    node = start_node(engine, store_name, session_timeout_ms=1000)
+    node = start_node(engine, store_name)
     client = Client(node.url)
     table = engine.make("t", "key UInt64", "ENGINE = MergeTree ORDER BY key PARTITION BY tuple()")
     for xid in ("written", "prepared", "begun"):
@@ -160,6 +161,7 @@ CUTS = {
 
 @pytest.mark.parametrize("cut", CUTS)
 @pytest.mark.any_pair
+@pytest.mark.sample(4)
 def test_body_cut_short_then_half_closed(writes, cut):
     """The client shuts its side down and still listens: it is told that nothing was kept."""
     headers, body = CUTS[cut]
@@ -175,6 +177,7 @@ def test_body_cut_short_then_half_closed(writes, cut):
 @pytest.mark.parametrize("cut", ["content-length", "no last chunk", "inside a chunk"])
 @pytest.mark.parametrize("how", ["close", "reset"])
 @pytest.mark.any_pair
+@pytest.mark.sample(3)
 def test_client_vanishes(writes, cut, how):
     headers, body = CUTS[cut]
     connection = writes.client.raw()
@@ -228,6 +231,7 @@ BROKEN = {
 
 @pytest.mark.parametrize("fault", BROKEN)
 @pytest.mark.any_pair
+@pytest.mark.sample(3)
 def test_broken_framing(writes, fault):
     headers, body = BROKEN[fault]
     with writes.client.raw() as connection:
@@ -240,14 +244,14 @@ def test_broken_framing(writes, fault):
 
 
 def test_slow_and_idle_bodies(engine, store_name, start_node, xid):
-    client = Client(start_node(engine, store_name, http_body_idle_timeout_ms=500).url)
+    client = Client(start_node(engine, store_name, http_body_idle_timeout_ms=4000).url)
     writes = Writes(engine, client, xid)
     # Dribbled, but never idle: fine.
     with client.raw() as connection:
         connection.sendall(head(writes, "Content-Length: 12"))
         for byte in b"not a number":
             connection.sendall(bytes([byte]))
-            time.sleep(0.06)
+            time.sleep(0.5)
         read_response(connection).fails("CLICKHOUSE_REJECTED")
     # Idle: 408, and nothing kept.
     with client.raw() as connection:
@@ -335,7 +339,7 @@ def test_commit_goes_on_without_its_client(engine, table, client, xid):
         f"POST {Client.path(xid, 'commit')} HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n".encode()
     )
     connection.close()
-    until(lambda: client.get(xid).ok()["state"] == "Committed", seconds=10)
+    until(lambda: client.get(xid).ok()["state"] == "Committed")
     assert engine.count(table) == 1
 
 
@@ -356,13 +360,9 @@ def test_clickhouse_goes_away_and_comes_back(start_node, xid, folder, engine_nam
     import servers
     from tables import Engine
 
-    if engine_name == "18.16":
-        server = servers.ClickHouse18(folder / f"away-{xid.replace(':', '-')}-18")
-    else:
-        server = servers.ClickHouse26(folder / f"away-{xid.replace(':', '-')}-26")
-    server.start()
+    server = servers.clickhouse(engine_name, folder / f"away-{xid.replace(':', '-')}").start()
     try:
-        engine = Engine(server, "away")
+        engine = Engine(server, "dbaway")
         engine.create()
         client = Client(start_node(engine, store_name, commit_retry_ms=200).url)
         table = engine.make("t", COLUMNS, DEFINITION)
@@ -376,7 +376,7 @@ def test_clickhouse_goes_away_and_comes_back(start_node, xid, folder, engine_nam
         assert client.get(xid).ok()["state"] in ("Initialized", "Prepared", "Committing")
         server.spawn()
         server.wait_up()
-        until(lambda: client.commit(xid).status == 200, seconds=30)
+        until(lambda: client.commit(xid).status == 200)
         assert client.get(xid)["state"] == "Committed"
         assert engine.value(f"SELECT count(), sum(key) FROM {table}") == "2\t3"
         client.written(f"{xid}.2", f"INSERT INTO {kept} FORMAT TabSeparated", b"3\n4\n")

@@ -42,6 +42,7 @@ def load(engine, client, xid, table, statement, opener, rows):
 
 
 @pytest.mark.parametrize("form", ["CSV", "TabSeparated", "JSONEachRow", "RowBinary", "Native", "TSVWithNames"])
+@pytest.mark.sample(3)
 def test_flights(engine, client, xid, flights, form):
     for name in ("flights", "expected"):
         engine.make(name, FLIGHTS_COLUMNS, FLIGHTS_TABLE)
@@ -60,6 +61,7 @@ def test_three_million_flights(engine, client, xid, flights, form):
     load(engine, client, xid, "flights", statement, lambda: open(path, "rb"), 3_000_000)
 
 
+@pytest.mark.slow
 def test_parquet_file_as_it_comes(only_26, engine, client, xid, flights):
     for name in ("flights", "expected"):
         engine.make(name, FLIGHTS_COLUMNS, FLIGHTS_TABLE)

@@ -70,6 +70,7 @@ def test_the_memory_of_a_recover(engine, store_name, start_node):
     assert node.memory_peak_bytes() - before < most
 
 
+@pytest.mark.slow
 def test_the_page_finds_one_among_thousands(engine, start_node):
     """More open transactions come first than the store scans for one page."""
     client = Client(start_node(engine, "sqlite", fsync="false", transactions_max=6000).url)

@@ -18,8 +18,10 @@ def slow_query(engine):
 
     def run():
         settings = {"query_id": "slow", "max_block_size": 1}
+        if engine.server.is_ordinary:  # of chxad's account
+            settings.update(user="chxa", password="secret")
         with contextlib.suppress(servers.ClickHouseError):
-            engine.query("SELECT sum(sleep(0.1)) FROM numbers(600)", settings=settings)
+            engine.query("SELECT sum(sleep(0.1)) FROM numbers(6000)", settings=settings)
 
     thread = threading.Thread(target=run)
     thread.start()
@@ -83,6 +85,7 @@ def test_too_many_parts(engine, client, xid, kind):
     assert engine.rows(f"SELECT * FROM {table}") == [["1", "late"]]
 
 
+@pytest.mark.own_account
 def test_too_many_parts_behind_a_view(only_26, engine, client, table, xid):
     target = crowded(engine, "max_parts_in_total = 2")
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {target} AS SELECT * FROM {table}")
@@ -100,6 +103,7 @@ def test_large_parts_may_be_many(only_26, engine, client, xid):
 
 
 @pytest.mark.parametrize("wait_ms", [0, 500])
+@pytest.mark.own_account
 def test_many_parts_delay_a_prepare(engine, client, xid, wait_ms):
     """The rollback comes while the parts are counted, or in the delay."""
     table = crowded(engine, "parts_to_delay_insert = 1, parts_to_throw_insert = 2, max_delay_to_insert = 600")
@@ -134,6 +138,7 @@ def test_the_write_that_passes_a_limit_is_refused(engine, store_name, start_node
 
 
 @pytest.mark.any_pair
+@pytest.mark.own_account
 def test_why_an_insert_makes_too_many_parts(engine, store_name, start_node, xid):
     client = Client(start_node(engine, store_name, parts_per_transaction_max=1).url)
     table = engine.make("t", "k UInt64", "ENGINE = MergeTree PARTITION BY k >= 10000000 ORDER BY tuple()")

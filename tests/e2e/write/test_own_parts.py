@@ -60,7 +60,7 @@ class Spoiled:
             engine.query(statement.replace("@", f"{engine.database}."))
         self.engine, self.kept_in = engine, engine.table(kept_in)
         self.insert = f"INSERT INTO {engine.table('t')} FORMAT TabSeparated"
-        self.client = Client(start_node(engine, "sqlite").url)
+        self.client = Client(start_node(engine, "sqlite", scratch_rows_idle_ms=3_600_000).url)
         self.client.written("rolled-back", self.insert, rows(range(100, 110)))
         self.client.rollback("rolled-back").ok()
         self.client.written("committed", self.insert, rows(range(10)))

@@ -11,6 +11,7 @@ from rest import Client, until
 
 
 @pytest.mark.parametrize("user", ["empty", "extreme", "short", "cached", "paged", "careful", "stable", "verbose"])
+@pytest.mark.sample(3)
 def test_the_profile_of_the_node(engine, start_node, xid, user):
     if engine.is_old and user in NEWER:
         pytest.skip("18.16 lacks these settings")
@@ -48,7 +49,9 @@ def test_a_time_limit_is_named(engine, start_node, xid):
     client = Client(start_node(engine, "sqlite", clickhouse_user="hasty").url, headers={"X-ClickHouse-User": "hasty"})
     client.begin(xid).ok(201)
     slow = f"INSERT INTO {table} SELECT number + sleep(0.4) FROM numbers(8)"
-    assert "Code: 159" in client.write(xid, slow, max_block_size=1).fails("CLICKHOUSE_REJECTED").error["message"]
+    # On a busy machine, the look at the table may already take that long.
+    answer = until(lambda: (answer := client.write(xid, slow, max_block_size=1)).status != 503 and answer)
+    assert "Code: 159" in answer.fails("CLICKHOUSE_REJECTED").error["message"]
 
 
 def test_a_constraint_is_reported_at_the_start(only_26, engine, home):

@@ -27,6 +27,7 @@ SAMPLES = {
 
 
 @pytest.mark.parametrize("kind", SAMPLES)
+@pytest.mark.slow
 def test_a_sample(rig, kind):
     one_in, always = SAMPLES[kind]
 

@@ -7,7 +7,7 @@ from callers import PLAIN, engine, insert, new_name, node, refused  # noqa: F401
 from clickhouse_http import ask
 from rest import Client, at_once
 
-pytestmark = [pytest.mark.versions, pytest.mark.parametrize("engine_name", ["26.7"])]
+pytestmark = [pytest.mark.versions, pytest.mark.usefixtures("only_26")]
 
 WINDOW = "SETTINGS non_replicated_deduplication_window = 2"
 ASYNC = {"async_insert": 1}

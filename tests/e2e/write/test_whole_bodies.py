@@ -36,6 +36,7 @@ DOORS = {"v1": by_v1, "v1 in chunks": in_chunks, "clickhouse": by_clickhouse}
 
 @pytest.mark.parametrize("batch", [False, True], ids=["plain", "batched"])
 @pytest.mark.parametrize("door", DOORS)
+@pytest.mark.sample(2)
 def test_only_whole_bodies_are_taken(engine, node, client, table, xid, door, batch):
     client.begin(xid, batch=batch).ok(201)
     statement = f"INSERT INTO {table} FORMAT TSV"
