@@ -8,7 +8,7 @@ import pytest
 
 import servers
 from clickhouse_http import ask
-from fixtures import store_of_engine as store_name  # noqa: F401
+from fixtures import sqlite as store_name  # noqa: F401
 from rest import Client, until
 from sql_session import SESSION_IS_LOCKED, Session, insert, keys, markers
 
@@ -16,7 +16,7 @@ COLUMNS = "k UInt32, s String"
 DEFINITION = "ENGINE = MergeTree ORDER BY k"
 SYNTAX_ERROR, BAD_ARGUMENTS, UNKNOWN_STATUS, SETTING_REFUSED = 62, 36, 319, 452
 
-pytestmark = pytest.mark.usefixtures("only_26")
+pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 
 
 def assert_doomed(session, engine, table, ends="COMMIT"):
