@@ -911,6 +911,10 @@ components:
         next_try_ms:
           allOf: [{$ref: "#/components/schemas/UnixMs"}]
           description: When the owner tries the commit again by itself. 0 if it does not wait.
+        progress:
+          type: string
+          nullable: true
+          description: For people. How far its running INSERT … SELECT statements are. Only the owner knows.
         age_ms:
           allOf: [{$ref: "#/components/schemas/Count"}]
           description: Time since the begin, by the clock of the node that answers. In GET and in lists.

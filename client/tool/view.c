@@ -85,7 +85,7 @@ static json_t *ask_owner(struct view *view, const json_t *record, bool is_live)
 
 static void look_up(struct view *view, json_t *record, bool is_live)
 {
-    static const char *const names[] = {"reason", "blocked"};
+    static const char *const names[] = {"reason", "blocked", "progress"};
     if (view->looked >= LOOKED_MAX)
         return;
     view->looked++;

@@ -205,7 +205,9 @@ static void answer_error(struct api_call *call, const struct error *error)
     }
     while (exceptions[i].code && exceptions[i].code != error->code)
         i++;
-    int own = error->code == CHXA_E_CLICKHOUSE_REJECTED ? own_number(message) : 0;
+    bool may_quote =
+        error->code == CHXA_E_CLICKHOUSE_REJECTED || error->code == CHXA_E_ACCESS_DENIED;
+    int own = may_quote ? own_number(message) : 0;
     int number = own ? own : proxy->is_locked ? CH_SESSION_IS_LOCKED : exceptions[i].number;
     const char *name = proxy->is_locked ? "SESSION_IS_LOCKED" : exceptions[i].name;
     char *text = own ? mem_printf("%s\n", message)

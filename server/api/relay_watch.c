@@ -16,6 +16,7 @@
 
 struct relay_watch {
     struct peers *peers;
+    struct http_request *request;
     char *owner;
     struct ch_request *sent; /* NULL: it has ended */
     struct ch_request *probe;
@@ -56,6 +57,8 @@ static void tick(uv_timer_t *timer)
                                        .path = "/healthz",
                                        .anonymous = true,
                                        .timeout_ms = GRACE_MS};
+    if (watch->is_query)
+        http_request_probe(watch->request);
     if (!peers_is_live(watch->peers, watch->owner) || (is_overdue(watch) && !watch->is_query))
         ch_request_cancel(watch->sent);
     else if (is_overdue(watch) && watch->probe == NULL)
@@ -70,12 +73,13 @@ struct relay_watch *relay_watch_start(const struct api_call *call, const char *o
     struct relay_watch *watch = mem_alloc(sizeof *watch);
     *watch = (struct relay_watch){
         .peers = coord_peers(call->api->coord),
+        .request = call->request,
         .owner = mem_strdup(owner),
         .sent = sent,
         .limit_ms =
             GRACE_MS + (runs_statement ? call->api->config->clickhouse_timeout_ms : call->wait_ms),
         .moved_ms = clock_monotonic_ms(),
-        .is_query = call->route->access == PROXIED,
+        .is_query = runs_statement || call->route->access == PROXIED,
     };
     uv_timer_init(ch_client_loop(call->api->clickhouse), &watch->timer);
     watch->timer.data = watch;

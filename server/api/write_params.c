@@ -26,6 +26,7 @@ void write_params_clear(struct write_params *params)
     free(params->statement);
     insert_head_clear(&params->head);
     free(params->settings);
+    free(params->own);
     *params = (struct write_params){0};
 }
 
@@ -73,7 +74,7 @@ static char *make_statement(const char *text, const struct insert_head *head, bo
 /* ---- settings ---- */
 
 /* Decides about a setting of the URL or the session. Sets *ret_applies unless it is left out. */
-static int judge_setting(const struct write_params *params, struct access_caller *caller,
+static int judge_setting(struct write_params *params, struct access_caller *caller,
                          const struct ch_param *setting, bool *ret_applies, struct error *error)
 {
     const char *name = setting->name;
@@ -86,16 +87,22 @@ static int judge_setting(const struct write_params *params, struct access_caller
         return 0;
     /* The node's account would read for the caller. */
     if (strcmp(name, "format_schema_source") == 0 && strcmp(setting->value, "file") != 0)
-        return error_set(error, CHXA_E_ACCESS_DENIED,
-                         "user %s may not set format_schema_source in a transaction: chxad would "
-                         "read the schema with its own account. Put the schema into a file",
-                         caller->user);
+        params->reads = true;
     if (strcmp(name, "additional_table_filters") == 0 && strcmp(setting->value, "{}") != 0)
         caller->has_filters = true;
     /* Those of VALUES are safe behind op/write/write_values.h. */
     *ret_applies = chxa_has_prefix(name, "input_format_values_") && params->is_parsed &&
                    insert_head_has_values(&params->head);
     return 0;
+}
+
+/* For the caller's own statement. NULL is no value. */
+static void add_own(struct write_params *params, const char *name, const char *value)
+{
+    if (value == NULL)
+        return;
+    params->own = mem_grow(params->own, params->n_own, sizeof *params->own);
+    params->own[params->n_own++] = (struct ch_param){name, value};
 }
 
 /* Setting names are identifiers; anything else is a typo or an attack. */
@@ -139,7 +146,8 @@ static int read_settings(struct write_params *params, const struct api_call *cal
         bool applies;
         if (judge_setting(params, call->caller, &setting, &applies, error))
             return error->code;
-        if (!(applies || (insert_setting_selects(name) && *setting.value)) ||
+        bool selects = insert_setting_selects(name) && *setting.value;
+        if (!(applies || selects || insert_setting_reads(name)) ||
             chxa_has_word(parameters_applied, name, strncmp) || chxa_has_word(own, name, strncmp) ||
             chxa_has_word(CALLER_PARAMS, name, strncasecmp) ||
             no_effect(NO_EFFECT_PARAMETER, name) ||
@@ -148,8 +156,13 @@ static int read_settings(struct write_params *params, const struct api_call *cal
         if (!is_word(name) || params->n_settings == SETTINGS_MAX || is_misspelled(name))
             return error_set(error, CHXA_E_INVALID_REQUEST, "%.100s is not a setting for an INSERT",
                              name);
-        params->settings[params->n_settings++] = setting;
+        if (applies || selects)
+            params->settings[params->n_settings++] = setting;
+        add_own(params, name, setting.value);
     }
+    const char *quota_key = http_request_header(call->request, "X-ClickHouse-Quota");
+    add_own(params, "quota_key",
+            quota_key ? quota_key : http_request_param(call->request, "quota_key"));
     return 0;
 }
 
@@ -263,7 +276,7 @@ bool write_params_is_temporary(const struct write_params *params, const struct a
            is_temporary(&call->session, params->head.table);
 }
 
-/* The node's account would read a lasting table of the same name. A query parameter may name it. */
+/* Outside of the session, it would read a lasting table of the same name. A query parameter may name it. */
 static int check_query(const struct write_params *params, const struct api_call *call,
                        struct error *error)
 {
@@ -300,6 +313,31 @@ static bool changes_compatibility(const struct write_params *params, const struc
     return false;
 }
 
+/* True if a statement that runs with the caller's own login can run in her session. The look has
+ * closed one with close_session, and that of a relayed request is on another server. */
+static bool keeps_session(const struct api_call *call)
+{
+    return http_request_param(call->request, "session_id") &&
+           !is_on(http_request_param(call->request, "close_session")) &&
+           http_request_header(call->request, WRITE_RELAYED_SESSION) == NULL;
+}
+
+static void give_own_session(struct write_params *params, const struct api_call *call)
+{
+    const struct session *session = &call->session;
+    if (keeps_session(call)) {
+        add_own(params, "session_id", http_request_param(call->request, "session_id"));
+        add_own(params, "session_timeout", http_request_param(call->request, "session_timeout"));
+        return;
+    }
+    for (size_t i = 0; i < session->n_settings; i++) {
+        const char *name = session->settings[i].name;
+        if (!insert_setting_refused(name) && !chxa_has_word(parameters_applied, name, strncmp) &&
+            http_request_param(call->request, name) == NULL)
+            add_own(params, name, session->settings[i].value);
+    }
+}
+
 static int check_session(const struct write_params *params, const struct api_call *call,
                          struct error *error)
 {
@@ -325,7 +363,7 @@ static int check_session(const struct write_params *params, const struct api_cal
             "%.200s is a temporary table of the session, and a temporary table takes no "
             "transaction: send this INSERT without one, or name a database",
             params->head.table);
-    return session->n_tables && params->head.reads ? check_query(params, call, error) : 0;
+    return 0;
 }
 
 int write_params_take_session(struct write_params *params, struct api_call *call,
@@ -357,7 +395,10 @@ int write_params_take_session(struct write_params *params, struct api_call *call
     if (params->database == NULL && session->database &&
         strcmp(session->database, coord_caps(call->api->coord)->default_database) != 0)
         params->database = session->database;
-    caller->has_temporary_tables = session->n_tables > 0;
+    caller->has_temporary_tables = session->n_tables && (caller->is_node || !keeps_session(call));
+    if (caller->has_temporary_tables && params->head.reads && check_query(params, call, error))
+        return error->code;
+    give_own_session(params, call);
     struct ch_param *settings = mem_array(session->n_settings + 1, sizeof *settings);
     size_t n = 0;
     for (size_t i = 0; error->code == 0 && i < session->n_settings; i++) {

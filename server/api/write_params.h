@@ -23,6 +23,9 @@ struct write_params {
     const char *database;    /* the current one; NULL: that of the node's account */
     struct ch_param *settings;
     size_t n_settings;
+    struct ch_param *own; /* these three as in struct coord_own */
+    size_t n_own;
+    bool reads;
 };
 
 void write_params_clear(struct write_params *params);

@@ -205,7 +205,17 @@ static const struct http_body_handler whole_body = {whole_body_data, body_end, b
 
 static void client_gone(struct http_request *request, void *arg)
 {
-    body_abort(request, arg, CHXA_E_BODY_TRUNCATED);
+    struct write_request *in = arg;
+    if (in->body_over && in->write)
+        coord_write_fail(in->write, CHXA_E_BODY_TRUNCATED, "the client has closed its connection");
+    else
+        body_abort(request, arg, CHXA_E_BODY_TRUNCATED);
+}
+
+static void probe(void *arg)
+{
+    struct write_request *in = arg;
+    http_request_probe(in->call->request);
 }
 
 /* ---- names and settings ---- */
@@ -228,6 +238,7 @@ int write_request_name(struct write_request *in, const char *xid, const char *qu
         .caller = in->call->caller,
         .body_bytes = in->clear && body_bytes > 0 ? (uint64_t)body_bytes : 0,
         .flow = flow,
+        .probe = probe,
     };
     return write_params_read(&in->taken, in->call, query, own, in->is_implicit, error);
 }
@@ -244,6 +255,7 @@ int write_request_take_session(struct write_request *in, struct error *error)
     in->params.database = in->taken.database;
     in->params.settings = in->taken.settings;
     in->params.n_settings = in->taken.n_settings;
+    in->params.own = (struct coord_own){in->taken.own, in->taken.n_own, in->taken.reads};
     return code;
 }
 

@@ -58,12 +58,12 @@ struct access_caller {
     size_t n_roles;
     struct ch_param *settings; /* those that the session has set, as far as a write may have them */
     size_t n_settings;
-    bool has_temporary_tables;
-    bool has_filters;    /* additional_table_filters was left out, because it could read */
-    bool anonymous;      /* the request names no user */
-    bool is_node;        /* the node's own account, with its default roles */
-    bool is_operator;    /* false until checked */
-    bool wants_operator; /* refused, but an operator may do it; set by access_owns */
+    bool has_temporary_tables; /* in a session that its statement cannot run in */
+    bool has_filters;          /* additional_table_filters was left out, because it could read */
+    bool anonymous;            /* the request names no user */
+    bool is_node;              /* the node's own account, with its default roles */
+    bool is_operator;          /* false until checked */
+    bool wants_operator;       /* refused, but an operator may do it; set by access_owns */
 };
 
 /* UNAUTHENTICATED: the name or password is malformed, or the password is empty although other

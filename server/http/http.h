@@ -127,6 +127,9 @@ void http_reply_end(struct http_request *request, bool whole);
  * complete. The handler must still reply. A half-close does not count. NULL unregisters. */
 void http_request_on_gone(struct http_request *request,
                           void (*gone)(struct http_request *request, void *arg), void *arg);
+/* For an answer that takes long: finds out whether a client that has shut its side is gone, and if
+ * so calls `gone` later. Call it every second or so. It may send 100 Continue. */
+void http_request_probe(struct http_request *request);
 /* Calls `closed` once, as the last callback, when the answer is written or lost. That is on a later
  * turn than the reply; the request is freed right after. Use it for late cleanup. NULL
  * unregisters. */

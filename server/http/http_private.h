@@ -125,6 +125,7 @@ struct http_request {
     void *reader_arg;
     void (*gone)(struct http_request *request, void *arg);
     void *gone_arg;
+    unsigned n_probes; /* calls of http_request_probe since the client has shut its side */
     void (*closed)(struct http_request *request, void *arg);
     void *closed_arg;
     struct budget *budget; /* the server's, which a request may outlive */

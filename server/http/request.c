@@ -7,6 +7,7 @@
 #include "http/http_private.h"
 
 #include <assert.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -365,6 +366,26 @@ void http_reply_end(struct http_request *request, bool whole)
     if (whole && request->reply_chunked && !request->reply_bodiless && request->head.minor > 0)
         conn_write(conn, "0\r\n\r\n", 5, NULL, 0);
     conn_reply_over(conn, whole);
+}
+
+#define PROBE_EVERY 60U
+
+/* A closed socket answers any byte with a reset, and a half-closed one does not. HTTP/1.0 has no
+ * interim answers, so there we take the client for gone. */
+void http_request_probe(struct http_request *request)
+{
+    static const char text[] = "HTTP/1.1 100 Continue\r\n\r\n";
+    struct http_conn *conn = request->conn;
+    struct pollfd watched = {.events = POLLRDHUP};
+    if (conn == NULL || conn->state != CONN_WAIT || request->replied ||
+        uv_fileno((uv_handle_t *)&conn->tcp, &watched.fd) != 0 || poll(&watched, 1, 0) != 1)
+        return;
+    if (request->head.minor == 0 || (watched.revents & (POLLERR | POLLHUP))) {
+        conn->failed = true;
+        conn_kick(conn);
+    } else if (request->n_probes++ % PROBE_EVERY == 0) {
+        conn_write(conn, text, sizeof text - 1, NULL, 0);
+    }
 }
 
 void http_request_on_gone(struct http_request *request,

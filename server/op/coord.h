@@ -263,6 +263,13 @@ struct coord_share {
     bool batched;     /* the client has its answer already */
 };
 
+/* For a statement that runs with its caller's own login (op/write/write_inbox.h). */
+struct coord_own {
+    const struct ch_param *params; /* all its settings, its session and its quota key */
+    size_t n_params;
+    bool reads; /* one of those settings reads data */
+};
+
 struct coord_write_params {
     const char *xid;
     const char *query;    /* the INSERT */
@@ -276,12 +283,16 @@ struct coord_write_params {
     uint64_t body_bytes;             /* as declared by the client; 0: unknown */
     const struct ch_param *settings; /* the client's settings */
     size_t n_settings;
+    struct coord_own own;
     struct access_caller *caller; /* referenced until the write ends */
     bool batches;                 /* set by batch.c only: this is the INSERT of a batch */
     struct coord_share share;
     bool is_trial; /* the doctor's: a failure is not logged, and no scratch table stays */
     /* Flow control. true: send (more of) the body; false: pause. */
     void (*flow)(void *arg, bool want);
+    /* Or NULL. Called every second while a statement that reads is running. If the client turns out
+     * to be gone, call coord_write_fail. */
+    void (*probe)(void *arg);
 };
 /* Never returns NULL. If done comes before any flow(true), the body is not needed. */
 struct coord_write *coord_write_start(struct coord *coord, const struct coord_write_params *params,
@@ -293,7 +304,8 @@ void coord_write_data(struct coord_write *write, const void *data, size_t len);
 void coord_write_encoded(struct coord_write *write, const void *data, size_t len);
 /* The body is complete. */
 void coord_write_end(struct coord_write *write);
-/* The body cannot be completed (BODY_TRUNCATED, REQUEST_TIMEOUT, …): fails the write. */
+/* The body cannot be completed (BODY_TRUNCATED, REQUEST_TIMEOUT, …), or the client is gone: fails the
+ * write. After the body's end, it only stops a statement that reads. */
 void coord_write_fail(struct coord_write *write, int code, const char *message);
 
 struct coord_stats {

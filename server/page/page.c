@@ -266,6 +266,8 @@ static void put_buttons(struct buf *out, const struct page *page, json_t *record
 static void put_why(struct buf *out, const struct page *page, const json_t *record)
 {
     const char *why = member_text(record, "why"), *next = member_text(record, "next");
+    if (*member_text(record, "progress"))
+        html_put(out, "<p><b>Running:</b> %s</p>\n", member_text(record, "progress"));
     if (*why)
         html_put(out, "<p class=\"why\"><b>Why:</b> %s</p>\n", why);
     /* Only the owner knows what a commit is waiting for. */

@@ -175,6 +175,11 @@ static void add_table(struct making *making, size_t i)
     struct scratch *copy = &making->copies[i];
     copy->database = copy_of(making, table->database);
     copy->name = mem_strdup(graph->n_views ? table->table : making->params.name);
+    if (making->params.listed) {
+        inbox_put_create(table, making->params.caps, making->params.listed, copy, &sql);
+        add_statement(making, &sql, NULL)->database = table->database;
+        return;
+    }
     copy->old_syntax = table->old_syntax;
     copy->metadata_version = table->metadata_version;
     if (table->route)
@@ -309,17 +314,17 @@ static size_t disk_of(const struct ch_table *table, const char *path)
 }
 
 /* Reads the copy's directories from the row. They must be on the original's disks: on all of them,
- * or on one if it is tiered. */
-static int read_paths(const json_t *row, const struct ch_table *table, struct scratch *copy,
-                      struct error *error)
+ * or on one if it is tiered. is_read: its parts are never staged, so any disks will do. */
+static int read_paths(const json_t *row, const struct ch_table *table, bool is_read,
+                      struct scratch *copy, struct error *error)
 {
     const json_t *paths = json_array_get(row, COPY_PATHS);
-    size_t n = table->route || table->n_disks ? json_array_size(paths) : 0;
-    bool good = table->route || n == (table->tiered ? 1 : table->n_disks);
-    copy->n_paths = table->route ? n : table->n_disks; /* any disks will do for an outbox */
+    size_t n = is_read || table->n_disks ? json_array_size(paths) : 0;
+    bool good = is_read || n == (table->tiered ? 1 : table->n_disks);
+    copy->n_paths = is_read ? n : table->n_disks;
     copy->paths = mem_array(copy->n_paths, sizeof *copy->paths);
     for (size_t i = 0; good && i < n; i++) {
-        size_t disk = table->route ? i : disk_of(table, member_at(paths, i));
+        size_t disk = is_read ? i : disk_of(table, member_at(paths, i));
         good = disk < copy->n_paths && copy->paths[disk] == NULL;
         if (good)
             copy->paths[disk] = ch_path_clean(member_at(paths, i));
@@ -353,7 +358,8 @@ static int read_copies(struct making *making, const json_t *rows, struct error *
             return error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                              "the copy of %s.%s was dropped by somebody: try again",
                              table->database, table->table);
-        if (read_paths(row, table, &making->copies[i], error))
+        if (read_paths(row, table, table->route || making->params.listed, &making->copies[i],
+                       error))
             return error->code;
     }
     /* The first copy speaks for the whole mirror, with its views. */
@@ -553,9 +559,12 @@ static struct mirror_copies copies_of(const struct making *making)
 {
     const struct view_graph *graph = making->params.graph;
     /* The first database's name begins all others. */
-    return (struct mirror_copies){making->params.caps, graph, making->copies,
+    return (struct mirror_copies){making->params.caps,
+                                  graph,
+                                  making->copies,
                                   making->view_databases,
-                                  graph->n_views ? making->copies[0].database : NULL};
+                                  graph->n_views ? making->copies[0].database : NULL,
+                                  making->params.listed};
 }
 
 static void compare_answered(void *arg, const struct ch_answer *answer)

@@ -13,6 +13,7 @@
 #ifndef CHXA_CH_MIRROR_H
 #define CHXA_CH_MIRROR_H
 
+#include "scratch/inbox.h"
 #include "scratch/scratch_table.h"
 #include "scratch/view_graph.h"
 
@@ -36,6 +37,8 @@ struct mirror_params {
     struct view_graph *graph; /* held by the caller until the callback */
     const char *database;     /* the scratch database; must exist */
     const char *name;         /* never used before */
+    /* Or NULL. The graph has no views then, and the copy is a plain inbox for these columns. */
+    const struct inbox_columns *listed;
     uint64_t timeout_ms;
     bool fsync;
     struct ch_request **running; /* set while a statement runs, for ch_request_cancel */

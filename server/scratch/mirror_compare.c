@@ -116,6 +116,39 @@ static char *compare_columns(const json_t *rows, const struct pair *pair)
     return what;
 }
 
+/* Returns the column of that name, or NULL. */
+static json_t *find_column(const json_t *columns, const char *name)
+{
+    for (size_t i = 0; i < json_array_size(columns); i++)
+        if (strcmp(member_at(json_array_get(columns, i), COLUMN_NAME), name) == 0)
+            return json_array_get(columns, i);
+    return NULL;
+}
+
+static char *compare_inbox(const json_t *rows, const struct pair *pair,
+                           const struct inbox_columns *listed)
+{
+    json_t *originals = texts_of(rows, "column", pair->table->database, pair->table->table);
+    json_t *copies = texts_of(rows, "column", pair->copy->database, pair->copy->name);
+    char *what = NULL;
+    for (size_t i = 0; i < listed->n && what == NULL; i++)
+        if (find_column(copies, listed->names[i]) == NULL)
+            what = mem_printf("the column %s", listed->names[i]);
+    for (size_t i = 0; i < json_array_size(copies) && what == NULL; i++) {
+        const json_t *copy = json_array_get(copies, i);
+        const char *name = member_at(copy, COLUMN_NAME);
+        json_t *original = find_column(originals, name);
+        if (inbox_columns_have(listed, name) &&
+            strcmp(member_at(original, COLUMN_KIND), "EPHEMERAL") == 0)
+            json_array_set_new(original, COLUMN_KIND, json_string("DEFAULT"));
+        if (!is_same_column(original, copy, pair))
+            what = mem_printf("the column %s", name);
+    }
+    json_decref(originals);
+    json_decref(copies);
+    return what;
+}
+
 /* The settings add_minmax_index_for_… make these, and we compare the settings. Whether a CREATE
  * lists them depends on the table's ALTERs. */
 #define IMPLICIT_INDEX "INDEX auto_minmax_index_"
@@ -199,10 +232,12 @@ static char *compare_table(const struct mirror_copies *copies, const json_t *row
 {
     const struct ch_table *table = &copies->graph->tables[i];
     const struct pair pair = {table, &copies->tables[i], {.database = table->database}};
-    char *what = compare_columns(rows, &pair);
-    if (what == NULL && !is_same_list(rows, &pair))
+    bool is_full = copies->listed == NULL;
+    char *what =
+        is_full ? compare_columns(rows, &pair) : compare_inbox(rows, &pair, copies->listed);
+    if (what == NULL && is_full && !is_same_list(rows, &pair))
         what = mem_strdup("an index, a projection, a constraint or a column's TTL");
-    if (what == NULL && table->n_disks && !is_same_engine(rows, &pair, copies->caps))
+    if (what == NULL && is_full && table->n_disks && !is_same_engine(rows, &pair, copies->caps))
         what = mem_strdup("its engine, a key, its TTL or a setting");
     char *why = what ? mem_printf("the copy of %s.%s differs from it in %s", table->database,
                                   table->table, what)

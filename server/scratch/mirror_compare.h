@@ -7,12 +7,14 @@
  *   a table  its columns with their defaults and TTLs, indexes, projections and constraints, and its
  *            engine clause without replication and the settings that a scratch table overrides
  *   a view   its SELECT
+ *   a plain inbox  the columns that it has, with their defaults
  *
  * Pure; any thread.
  */
 #ifndef CHXA_SCRATCH_MIRROR_COMPARE_H
 #define CHXA_SCRATCH_MIRROR_COMPARE_H
 
+#include "scratch/inbox.h"
 #include "scratch/scratch_table.h"
 #include "scratch/view_graph.h"
 
@@ -22,8 +24,9 @@ struct mirror_copies {
     const struct ch_caps *caps;
     const struct view_graph *graph;
     const struct scratch *tables;
-    char *const *view_databases; /* of each view's copy */
-    const char *mirror;          /* how the names of the mirror's databases begin; or NULL */
+    char *const *view_databases;        /* of each view's copy */
+    const char *mirror;                 /* how the names of the mirror's databases begin; or NULL */
+    const struct inbox_columns *listed; /* the copy is a plain inbox for these; or NULL */
 };
 
 /* Appends the query. Its format is JSONCompact. */

@@ -75,10 +75,8 @@ void outbox_put_shard_column(const struct ch_table *table, struct buf *sql)
     buf_puts(sql, " AS " OUTBOX_SHARD_COLUMN);
 }
 
-/* A state's type names its version unless that is 0, but a CREATE without one takes the newest. */
-static void put_structure(const struct ch_table *table, const struct ch_caps *caps, struct buf *sql)
+void outbox_put_structure(const char *text, const struct ch_caps *caps, struct buf *sql)
 {
-    const char *text = table->structure;
     struct insert_lexer lexer = {.text = text, .len = strlen(text)};
     size_t copied = 0, depth = 0, inner_until = 0;
     for (struct token token = insert_lexer_next(&lexer);
@@ -105,7 +103,7 @@ void outbox_put_create(const struct ch_table *table, const struct ch_caps *caps,
 {
     bool splits = table->route->n_shards > 1;
     sql_put(sql, "CREATE TABLE %t (", outbox->database, outbox->name);
-    put_structure(table, caps, sql);
+    outbox_put_structure(table->structure, caps, sql);
     if (splits) {
         buf_puts(sql, ", " OUTBOX_SHARD_COLUMN " UInt32 MATERIALIZED ");
         put_shard(table, sql);

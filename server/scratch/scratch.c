@@ -6,7 +6,8 @@
  *      │           │         │
  *      └───────────┴─────────┴────> RETIRED <──> DROPPING ──> gone
  *
- * CREATING: mirror.c. RETIRED: until its query is gone from system.processes.
+ * CREATING: mirror.c. RETIRED: until its query is gone from system.processes. An inbox is never
+ * IDLE: it is made for one borrower.
  *
  * Each step starts the next step, or calls entry_retire or entry_free; then it calls step_ended. An
  * unknown outcome always leads to entry_retire, so a statement that still runs can only affect a
@@ -47,6 +48,8 @@ struct entry {
     struct view_graph *graph; /* the originals */
     struct scratch *tables;   /* the copies, lent to the borrower */
     char *name;               /* unique among tables, databases and queries */
+    char *home;               /* an inbox's database; else NULL */
+    struct borrower *owner;   /* who waits for this inbox */
     enum entry_state state;
     uint64_t since_ms;  /* when it entered the state */
     bool has_successor; /* its replacement has been started */
@@ -64,6 +67,7 @@ struct entry {
 struct borrower {
     TAILQ_ENTRY(borrower) link;
     struct view_graph *graph;
+    const struct inbox_columns *listed; /* of a plain inbox */
     scratch_cb *done;
     void *arg;
     uint64_t deadline_ms;
@@ -77,7 +81,8 @@ struct starting {
     scratch_done_cb *done; /* NULL: not starting */
     void *arg;
     struct ch_request *request;
-    char *names, *at; /* leftovers to drop, one per line */
+    char *names,
+        *at; /* leftovers to drop, one per line; each is a name, a tab, and an inbox in it or nothing */
 };
 
 struct scratch_pool {
@@ -126,14 +131,19 @@ static void answer_all(uv_timer_t *timer)
     try_close(pool);
 }
 
+static void schedule(struct scratch_pool *pool, struct borrower *borrower)
+{
+    TAILQ_INSERT_TAIL(&pool->answered, borrower, link);
+    if (!uv_is_active((uv_handle_t *)&pool->answer))
+        uv_timer_start(&pool->answer, answer_all, 0, 0);
+}
+
 /* Takes the borrower off the queue, and schedules its callback. */
 static void answer(struct scratch_pool *pool, struct borrower *borrower)
 {
     TAILQ_REMOVE(&pool->waiting, borrower, link);
     pool->n_waiting--;
-    TAILQ_INSERT_TAIL(&pool->answered, borrower, link);
-    if (!uv_is_active((uv_handle_t *)&pool->answer))
-        uv_timer_start(&pool->answer, answer_all, 0, 0);
+    schedule(pool, borrower);
 }
 
 static bool same_graph(const struct view_graph *a, const struct view_graph *b)
@@ -151,6 +161,14 @@ static struct borrower *find_borrower(struct scratch_pool *pool, const struct vi
     return borrower;
 }
 
+static void give_error(struct borrower *borrower, struct error *error)
+{
+    /* A table may have been created, but none of the borrower's rows were sent. */
+    if (error->code == CHXA_E_CLICKHOUSE_UNKNOWN)
+        error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s", error_message(error));
+    error_move(&borrower->error, error);
+}
+
 /* Fails the first borrower that waits for this graph, if any. Clears *error. */
 static void fail_borrower(struct scratch_pool *pool, const struct view_graph *graph,
                           struct error *error)
@@ -158,10 +176,7 @@ static void fail_borrower(struct scratch_pool *pool, const struct view_graph *gr
     struct borrower *borrower = find_borrower(pool, graph);
     assert(borrower == NULL || error->code);
     if (borrower) {
-        /* A table may have been created, but none of the borrower's rows were sent. */
-        if (error->code == CHXA_E_CLICKHOUSE_UNKNOWN)
-            error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s", error_message(error));
-        error_move(&borrower->error, error);
+        give_error(borrower, error);
         answer(pool, borrower);
     }
     error_clear(error);
@@ -215,7 +230,7 @@ static void entry_free(struct entry *entry)
     struct scratch_pool *pool = entry->pool;
     assert(entry->request == NULL);
     TAILQ_REMOVE(&pool->entries, entry, link);
-    pool->n_entries--;
+    pool->n_entries -= entry->home == NULL;
     for (size_t i = 0; i < entry->graph->n_tables; i++) {
         struct scratch *table = &entry->tables[i];
         free(table->database);
@@ -227,6 +242,7 @@ static void entry_free(struct entry *entry)
     free(entry->tables);
     view_graph_release(entry->graph);
     free(entry->name);
+    free(entry->home);
     free(entry->query_id);
     free(entry);
 }
@@ -267,7 +283,8 @@ static void dropped(void *arg, const struct ch_answer *answer)
 static void drop_statement(struct entry *entry)
 {
     struct scratch_pool *pool = entry->pool;
-    char *database = mirror_database(entry->graph, pool->database, entry->name, entry->n_dropped);
+    char *database = mirror_database(entry->graph, entry->home ? entry->home : pool->database,
+                                     entry->name, entry->n_dropped);
     entry->request =
         entry->graph->n_views
             ? pool_query(pool, dropped, entry, "DROP DATABASE IF EXISTS %i", database)
@@ -322,19 +339,25 @@ static void entry_retire(struct entry *entry, const char *query_id)
 
 /* ---- creating ---- */
 
+/* Removes what mirror_make has left, after it ended with this code. */
+static void entry_discard(struct entry *entry, int code)
+{
+    bool known = chxa_error_outcome_known(code) && code != CHXA_E_CANCELLED;
+    if (entry->query_id)
+        entry_retire(entry, known ? NULL : entry->query_id);
+    else /* nothing was made */
+        entry_free(entry);
+}
+
 static void entry_made(void *arg, int code, struct error *error, struct view_graph *now)
 {
     struct entry *entry = arg;
     struct scratch_pool *pool = entry->pool;
-    bool known = chxa_error_outcome_known(code) && code != CHXA_E_CANCELLED;
     if (now)
         move_borrowers(pool, entry->graph, now);
     if (code || now || pool->closing) {
         fail_borrower(pool, entry->graph, error);
-        if (entry->query_id)
-            entry_retire(entry, known ? NULL : entry->query_id);
-        else /* nothing was made */
-            entry_free(entry);
+        entry_discard(entry, code);
     } else {
         pool->created++;
         entry_set_state(entry, ENTRY_IDLE);
@@ -342,8 +365,7 @@ static void entry_made(void *arg, int code, struct error *error, struct view_gra
     step_ended(pool);
 }
 
-/* Starts creating a table, which then becomes ENTRY_IDLE. */
-static struct entry *entry_create(struct scratch_pool *pool, struct view_graph *graph)
+static struct entry *entry_new(struct scratch_pool *pool, struct view_graph *graph)
 {
     struct entry *entry = mem_alloc(sizeof *entry);
     entry->pool = pool;
@@ -353,21 +375,73 @@ static struct entry *entry_create(struct scratch_pool *pool, struct view_graph *
     entry->since_ms = clock_monotonic_ms();
     entry->retry_ms = RETRY_MS_MIN;
     TAILQ_INSERT_TAIL(&pool->entries, entry, link);
-    pool->n_entries++;
+    return entry;
+}
+
+static void entry_make(struct entry *entry, mirror_cb *done)
+{
+    struct scratch_pool *pool = entry->pool;
     const struct mirror_params params = {
         .client = pool->client,
         .tables = pool->config.tables,
         .caps = pool->caps,
-        .graph = graph,
-        .database = pool->database,
+        .graph = entry->graph,
+        .database = entry->home ? entry->home : pool->database,
+        .listed = entry->owner ? entry->owner->listed : NULL,
         .name = entry->name,
         .timeout_ms = pool->config.timeout_ms,
         .fsync = pool->config.fsync,
         .running = &entry->request,
         .query_id = &entry->query_id,
     };
-    mirror_make(&params, entry->tables, entry_made, entry);
+    mirror_make(&params, entry->tables, done, entry);
+}
+
+/* Starts creating a table, which then becomes ENTRY_IDLE. */
+static struct entry *entry_create(struct scratch_pool *pool, struct view_graph *graph)
+{
+    struct entry *entry = entry_new(pool, graph);
+    pool->n_entries++;
+    entry_make(entry, entry_made);
     return entry;
+}
+
+/* ---- inboxes ---- */
+
+static mirror_cb inbox_made;
+
+static void inbox_create(struct scratch_pool *pool, struct view_graph *graph, const char *home,
+                         struct borrower *owner)
+{
+    struct entry *entry = entry_new(pool, graph);
+    entry->home = mem_strdup(home);
+    entry->owner = owner;
+    entry_make(entry, inbox_made);
+}
+
+static void inbox_made(void *arg, int code, struct error *error, struct view_graph *now)
+{
+    struct entry *entry = arg;
+    struct scratch_pool *pool = entry->pool;
+    struct borrower *owner = entry->owner;
+    entry->owner = NULL;
+    if (code == 0 && pool->closing)
+        code = error_set(error, CHXA_E_CANCELLED, "the node is stopping");
+    if (code) {
+        give_error(owner, error);
+        schedule(pool, owner);
+        entry_discard(entry, code);
+    } else if (now) {
+        inbox_create(pool, now, entry->home, owner);
+        entry_discard(entry, 0);
+    } else {
+        pool->created++;
+        entry_set_state(entry, ENTRY_LENT);
+        entry->tables[0].schema = entry->graph->tables[0].schema;
+        owner->scratch = entry->tables;
+        schedule(pool, owner);
+    }
+    step_ended(pool);
 }
 
 /* ---- lending ---- */
@@ -419,8 +493,9 @@ static void grow(struct scratch_pool *pool, size_t n)
     struct entry *entry;
     size_t leaving = 0;
     TAILQ_FOREACH (entry, &pool->entries, link) {
-        entry->promised = entry->state != ENTRY_IDLE && entry->state != ENTRY_CREATING;
-        leaving += entry->state == ENTRY_DROPPING;
+        entry->promised =
+            entry->home || (entry->state != ENTRY_IDLE && entry->state != ENTRY_CREATING);
+        leaving += entry->state == ENTRY_DROPPING && entry->home == NULL;
     }
     TAILQ_FOREACH (borrower, &pool->waiting, link) {
         if (n-- == 0)
@@ -459,8 +534,9 @@ static void step_ended(struct scratch_pool *pool)
     try_close(pool);
 }
 
-void scratch_acquire(struct scratch_pool *pool, struct view_graph *graph, scratch_cb *done,
-                     void *arg)
+/* Its error is set if the pool cannot serve it. */
+static struct borrower *borrower_new(struct scratch_pool *pool, struct view_graph *graph,
+                                     scratch_cb *done, void *arg)
 {
     struct borrower *borrower = mem_alloc(sizeof *borrower);
     *borrower = (struct borrower){.graph = view_graph_hold(graph),
@@ -475,6 +551,26 @@ void scratch_acquire(struct scratch_pool *pool, struct view_graph *graph, scratc
     else if (pool->n_waiting >= BORROWERS_MAX)
         error_set(&borrower->error, CHXA_E_BUSY,
                   "too many writes wait for a scratch table (scratch_tables_max): try again");
+    return borrower;
+}
+
+void scratch_acquire_inbox(struct scratch_pool *pool, struct view_graph *graph,
+                           const char *database, const struct inbox_columns *listed,
+                           scratch_cb *done, void *arg)
+{
+    struct borrower *borrower = borrower_new(pool, graph, done, arg);
+    assert(graph->n_views == 0);
+    borrower->listed = listed;
+    if (borrower->error.code)
+        schedule(pool, borrower);
+    else
+        inbox_create(pool, graph, database, borrower);
+}
+
+void scratch_acquire(struct scratch_pool *pool, struct view_graph *graph, scratch_cb *done,
+                     void *arg)
+{
+    struct borrower *borrower = borrower_new(pool, graph, done, arg);
     TAILQ_INSERT_TAIL(&pool->waiting, borrower, link);
     pool->n_waiting++;
     if (borrower->error.code)
@@ -543,7 +639,7 @@ static struct entry *entry_lent(const struct scratch_pool *pool, const struct sc
 void scratch_release(struct scratch_pool *pool, struct scratch *scratch)
 {
     struct entry *entry = entry_lent(pool, scratch);
-    if (pool->closing || has_more_parts(entry, pool->config.parts_max)) {
+    if (pool->closing || entry->home || has_more_parts(entry, pool->config.parts_max)) {
         entry_retire(entry, NULL);
     } else {
         entry_set_state(entry, ENTRY_IDLE);
@@ -676,11 +772,40 @@ static bool start_failed(struct scratch_pool *pool, const struct ch_answer *answ
 
 static void leftover_dropped(void *arg, const struct ch_answer *answer);
 
+/* Its user's statement may still run, and we may not kill it. So this DROP must not wait. */
+static struct ch_request *drop_left_inbox(struct scratch_pool *pool, const char *database,
+                                          const char *name)
+{
+    const struct ch_caps *caps = pool->caps;
+    struct ch_param *params = mem_array(caps->n_drop_params + 1, sizeof *params);
+    for (size_t i = 0; i < caps->n_drop_params; i++) {
+        params[i] = caps->drop_params[i];
+        if (strstr(params[i].name, "synchronously"))
+            params[i].value = "0";
+    }
+    struct buf sql = {0};
+    sql_put(&sql, "DROP TABLE IF EXISTS %t", database, name);
+    const struct ch_statement statement = {.sql = buf_str(&sql),
+                                           .params = params,
+                                           .n_params = caps->n_drop_params,
+                                           .timeout_ms = pool->config.timeout_ms};
+    struct ch_request *request = ch_query(pool->client, &statement, leftover_dropped, pool);
+    buf_clear(&sql);
+    free(params);
+    return request;
+}
+
 static void drop_next_leftover(struct scratch_pool *pool)
 {
     struct error none = {0};
     char *name;
     while ((name = strsep(&pool->starting.at, "\n")) != NULL) {
+        char *inbox = name;
+        sql_tsv_unescape(strsep(&inbox, "\t"));
+        if (inbox && inbox_owns(pool->database, name) && scratch_owns(inbox)) {
+            pool->starting.request = drop_left_inbox(pool, name, inbox);
+            return;
+        }
         bool is_table = scratch_owns(name);
         if (!is_table && !mirror_owns(pool->database, name))
             continue;
@@ -705,25 +830,42 @@ static void leftover_dropped(void *arg, const struct ch_answer *answer)
     drop_next_leftover(pool);
 }
 
+/* ClickHouse refuses if it finds only statements of other users. */
+static void inserts_killed(void *arg, const struct ch_answer *answer)
+{
+    struct scratch_pool *pool = arg;
+    pool->starting.request = NULL;
+    if (answer->code == CHXA_E_CLICKHOUSE_REJECTED || !start_failed(pool, answer))
+        drop_next_leftover(pool);
+}
+
+/* An INSERT … SELECT of an earlier process could run for hours, and delay its table's DROP. */
 static void leftovers_listed(void *arg, const struct ch_answer *answer)
 {
     struct scratch_pool *pool = arg;
     if (start_failed(pool, answer))
         return;
     pool->starting.at = pool->starting.names = mem_strdup(answer->body);
-    drop_next_leftover(pool);
+    if (answer->body_bytes && pool->config.insert_ids)
+        pool->starting.request = pool_query(pool, inserts_killed, pool,
+                                            "KILL QUERY WHERE position(query_id, %q) = 1 ASYNC",
+                                            pool->config.insert_ids);
+    else
+        drop_next_leftover(pool);
 }
 
 static void database_created(void *arg, const struct ch_answer *answer)
 {
     struct scratch_pool *pool = arg;
     if (!start_failed(pool, answer))
-        pool->starting.request =
-            pool_query(pool, leftovers_listed, pool,
-                       "SELECT name FROM system.tables WHERE database = %q AND "
-                       "substring(name, 1, 2) = 's_' UNION ALL SELECT name FROM system.databases "
-                       "WHERE position(name, '%s_s_') = 1 FORMAT TSV",
-                       pool->database, pool->database);
+        pool->starting.request = pool_query(
+            pool, leftovers_listed, pool,
+            "SELECT name AS a, '' AS b FROM system.tables WHERE database = %q AND "
+            "substring(name, 1, 2) = 's_' UNION ALL SELECT name, '' FROM system.databases "
+            "WHERE position(name, '%s_s_') = 1 AND position(name, '%s" INBOX_INFIX "') != 1 "
+            "UNION ALL SELECT database, name FROM system.tables "
+            "WHERE position(database, '%s" INBOX_INFIX "') = 1 FORMAT TSV",
+            pool->database, pool->database, pool->database, pool->database);
 }
 
 void scratch_pool_start(struct scratch_pool *pool, const struct ch_caps *caps,

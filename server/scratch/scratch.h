@@ -36,6 +36,7 @@
 #ifndef CHXA_CH_SCRATCH_H
 #define CHXA_CH_SCRATCH_H
 
+#include "scratch/inbox.h"
 #include "scratch/scratch_table.h"
 #include "scratch/view_graph.h"
 #include "tables/table.h"
@@ -51,6 +52,8 @@ struct scratch_config {
     size_t parts_max;
     uint64_t timeout_ms; /* per statement */
     bool fsync;
+    /* How the query ids of clients' INSERTs begin, or NULL. The start kills those that it may. */
+    const char *insert_ids;
 };
 
 int scratch_pool_new(uv_loop_t *loop, struct ch_client *client, const struct scratch_config *config,
@@ -61,8 +64,8 @@ int scratch_pool_new(uv_loop_t *loop, struct ch_client *client, const struct scr
 void scratch_pool_close(struct scratch_pool *pool, uint64_t deadline_ms,
                         void (*on_closed)(void *arg), void *arg);
 
-/* Creates the database if missing and drops every left-over scratch table. Must succeed once before
- * the first acquire (NOT_READY). caps must outlive the pool. Tables that cannot be dropped are
+/* Creates the database if missing and drops every left-over scratch table and inbox. Must succeed
+ * once before the first acquire (NOT_READY). caps must outlive the pool. Tables that cannot be dropped are
  * left. Errors: CLICKHOUSE_*, CANCELLED. */
 typedef void scratch_done_cb(void *arg, int code, struct error *error);
 void scratch_pool_start(struct scratch_pool *pool, const struct ch_caps *caps,
@@ -76,6 +79,12 @@ void scratch_pool_start(struct scratch_pool *pool, const struct ch_caps *caps,
 typedef void scratch_cb(void *arg, int code, struct error *error, struct scratch *scratch);
 void scratch_acquire(struct scratch_pool *pool, struct view_graph *graph, scratch_cb *done,
                      void *arg);
+/* Creates an inbox (inbox.h) in that database, for a graph without views. listed: NULL for a full
+ * inbox; it must live until the callback. An inbox does not count against tables_max, because its
+ * write may wait for another table. Return it with scratch_retire. Errors as above. */
+void scratch_acquire_inbox(struct scratch_pool *pool, struct view_graph *graph,
+                           const char *database, const struct inbox_columns *listed,
+                           scratch_cb *done, void *arg);
 
 /* Call it on a worker thread before each INSERT, for each lent table. False: it has parts that no
  * write has listed, as after a RESTORE, or cannot be read. Retire the tables then. */

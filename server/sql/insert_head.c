@@ -429,6 +429,7 @@ static int parse_values(struct parse *parse)
 
 struct query_scan {
     size_t depth;          /* bracket depth */
+    size_t outer_depth;    /* brackets that enclose the query so far, and make no subquery */
     size_t settings_depth; /* depth of the current SETTINGS clause; SIZE_MAX: none */
     enum clause clause;    /* the kind of that clause */
     bool has_input;        /* input(…) was seen: the rows come in the body */
@@ -458,6 +459,8 @@ static int scan_query_token(struct parse *parse, struct query_scan *scan)
         if (scan->depth == 0)
             return syntax_error(parse, "a query with balanced brackets");
         scan->depth--;
+        if (scan->outer_depth > scan->depth)
+            scan->outer_depth = scan->depth;
         if (scan->settings_depth != SIZE_MAX && scan->depth < scan->settings_depth)
             scan->settings_depth = SIZE_MAX;
     } else if (at_char(parse, ',')) {
@@ -472,10 +475,15 @@ static int scan_query_token(struct parse *parse, struct query_scan *scan)
     } else if (ends_settings(parse)) {
         scan->settings_depth = SIZE_MAX;
     }
-    if (name_next)
-        return parse_setting(parse, scan->clause);
-    advance(parse);
-    return 0;
+    if (!name_next) {
+        advance(parse);
+        return 0;
+    }
+    int code = parse_setting(parse, scan->clause);
+    if (code == 0)
+        parse->head->settings[parse->head->n_settings - 1].is_local =
+            scan->depth > scan->outer_depth || scan->clause == CLAUSE_UNSURE;
+    return code;
 }
 
 /* True at PARALLEL WITH and a second statement, which newer servers run alongside the first. Does
@@ -515,6 +523,8 @@ static int parse_query(struct parse *parse)
 
     if (at_empty_query(parse))
         return syntax_error(parse, "a query with columns");
+    for (struct parse copy = *parse; at_char(&copy, '('); advance(&copy))
+        scan.outer_depth++;
     parse->head->source = INSERT_SELECT;
     parse->head->reads = true;
     parse->head->data_begin = parse->lexer.len;

@@ -35,6 +35,7 @@ enum insert_source {
 struct insert_setting {
     char *name, *value; /* unquoted, as in a URL */
     bool of_query;      /* in a clause of the SELECT, not of the INSERT */
+    bool is_local;      /* that clause may apply to a subquery only */
     bool is_first;      /* of its clause */
     /* Offsets of the word SETTINGS or the comma before it, of its name, and of its end. */
     size_t lead, begin, end;

@@ -60,6 +60,10 @@ struct ch_caps {
     size_t n_guest_params;
     struct ch_param *share_params; /* the same, for rows from an outbox */
     size_t n_share_params;
+    struct ch_param *copy_params; /* the same, for rows from an inbox */
+    size_t n_copy_params;
+    struct ch_param *fill_params; /* for a user's own INSERT into an inbox; has insert_params */
+    size_t n_fill_params;
     struct ch_param *unlimited_params; /* lift the limit on partitions, if the account may */
     size_t n_unlimited_params;
     /* How materialized views behave, as probed by view_probe.h. */

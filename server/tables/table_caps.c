@@ -115,6 +115,20 @@ static const struct setting share_settings[] = {
     {"input_format_native_decode_types_in_binary_format", "0"},
 };
 
+/* How the node reads the rows of an inbox, besides share_settings. */
+static const struct setting copy_settings[] = {
+    {"input_format_binary_read_json_as_string", "0"},
+    {"format_binary_max_string_size", "0"},
+    {"format_binary_max_array_size", "0"},
+};
+
+/* What a user's own INSERT gets besides insert_settings, and `throw` for each overflow mode. */
+static const struct setting fill_settings[] = {
+    {"parts_to_delay_insert", "0"},          {"parts_to_throw_insert", "0"},
+    {"implicit_transaction", "0"},           {"input_format_connection_handling", "0"},
+    {"input_format_max_block_wait_ms", "0"},
+};
+
 static const struct setting unlimited_settings[] = {{"max_partitions_per_insert_block", "0"}};
 
 /* Scratch tables never hold data worth protecting. */
@@ -142,6 +156,8 @@ void ch_caps_clear(struct ch_caps *caps)
     ch_params_free(caps->one_thread_params, caps->n_one_thread_params);
     ch_params_free(caps->guest_params, caps->n_guest_params);
     ch_params_free(caps->share_params, caps->n_share_params);
+    ch_params_free(caps->copy_params, caps->n_copy_params);
+    ch_params_free(caps->fill_params, caps->n_fill_params);
     ch_params_free(caps->unlimited_params, caps->n_unlimited_params);
     free(caps->views_trouble);
     *caps = (struct ch_caps){0};
@@ -177,6 +193,8 @@ static char *caps_sql(void)
                    " WHERE match(name, '^max_table_size_') AND value != '0'"
                    " UNION ALL SELECT 'create', name FROM system.settings"
                    " WHERE match(name, '" CREATE_PATTERN "')"
+                   " UNION ALL SELECT 'overflow', name FROM system.settings"
+                   " WHERE position(name, '_overflow_mode') > 0"
                    " UNION ALL SELECT 'setting', name FROM system.settings WHERE name IN (");
     put_names(&sql, create_settings, COUNT(create_settings));
     put_names(&sql, drop_settings, COUNT(drop_settings));
@@ -184,6 +202,8 @@ static char *caps_sql(void)
     put_names(&sql, one_thread_settings, COUNT(one_thread_settings));
     put_names(&sql, guest_settings, COUNT(guest_settings));
     put_names(&sql, share_settings, COUNT(share_settings));
+    put_names(&sql, copy_settings, COUNT(copy_settings));
+    put_names(&sql, fill_settings, COUNT(fill_settings));
     put_names(&sql, unlimited_settings, COUNT(unlimited_settings));
     for (size_t i = 0; i < COUNT(query_settings); i++)
         sql_put(&sql, "%q, ", query_settings[i]);
@@ -237,6 +257,18 @@ static void add_known(const char *body, const struct setting *settings, size_t n
             add_param(params, n, mem_strdup(settings[i].name), settings[i].value);
 }
 
+static void read_inbox_params(const char *body, struct ch_caps *caps)
+{
+    static const char overflow[] = "\noverflow\t";
+    struct ch_param **copy = &caps->copy_params, **fill = &caps->fill_params;
+    add_known(body, share_settings, COUNT(share_settings), copy, &caps->n_copy_params);
+    add_known(body, copy_settings, COUNT(copy_settings), copy, &caps->n_copy_params);
+    add_known(body, insert_settings, COUNT(insert_settings), fill, &caps->n_fill_params);
+    add_known(body, fill_settings, COUNT(fill_settings), fill, &caps->n_fill_params);
+    for (const char *at = body; (at = strstr(at, overflow)) != NULL; at++)
+        add_param(fill, &caps->n_fill_params, name_of(at, overflow), "throw");
+}
+
 static void caps_read(const char *body, struct ch_caps *caps)
 {
     caps->version = name_of(body, "\nversion\t");
@@ -285,6 +317,7 @@ static void caps_read(const char *body, struct ch_caps *caps)
               &caps->n_share_params);
     add_known(body, unlimited_settings, COUNT(unlimited_settings), &caps->unlimited_params,
               &caps->n_unlimited_params);
+    read_inbox_params(body, caps);
 }
 
 struct caps_probe {

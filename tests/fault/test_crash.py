@@ -41,6 +41,7 @@ WITHOUT_EFFECT = {
     "rollback.drain", "recover.sweep", "recover.upgrade", "recover.resume", "sink_recover.end", "convert.hold", "convert.clean", "convert.forget",
     "convert.begin", "convert.write", "convert.prepare", "convert.undo", "quorum_request.read", "quorum_request.commit",
     "write.profile", "write.shards", "write.turn", "write.forward", "share.choose", "share.grant", "share.turn", "look.branch", "look.obey",
+    "write.source", "write.kind",
     "prepare.branches", "commit.gather",
 }
 # Effects that are not announced (op_sent): a question, or work on a thread that can be killed at its end only.
@@ -50,6 +51,7 @@ WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
     "recover.judge", "recover.gap", "recover.clean", "sink_recover.list", "sink_recover.owners", "sink_recover.read",
     "commit.discard", "restore.judge", "abandon.read", "fsck.load", "fsck.tables", "fsck.look", "fsck.judge",
     "fsck.revisit", "fsck.recheck", "convert.target", "convert.look", "convert.path",
+    "write.grant", "write.inbox", "write.count",
     "write.quorum", "commit.quorum", "quorum_request.check", "quorum_request.wait",
     "look.root", "convert.branches", "restore.root", "quorum_request.branches", "share.branch", "write.root",
 }
@@ -59,6 +61,8 @@ ASK_ONCE = {"write.target", "write.profile", "prepare.check", "prepare.limits", 
 # The migrations have their faults in tests/upgrade.
 # Transactions in SQL have theirs in test_crash_sql.py.
 ELSEWHERE = ("retention.", "upgrade_node.", "upgrade_store.", "statement.", "bindings.")
+# Only an ordinary user has these: test_crash_inbox.py.
+OF_INBOX = ("write.grant", "write.kind", "write.inbox", "write.fill", "write.count")
 # Only a transaction over several shards has these.
 ON_SHARDS = (
     "write.shards", "write.root", "write.turn", "write.forward", "share.", "prepare.keep", "prepare.branches", "commit.ask", "commit.gather",
@@ -729,7 +733,7 @@ def test_every_step_of_the_tables_is_visited(world, engine_name, store_name):
     visits = collections.Counter()
     for story in STORIES:
         visits += visited_by(world, story, (engine_name, store_name))
-    assert_visited(visits, (step for step in steps_in_code() if not step.startswith(ELSEWHERE + ON_SHARDS)))
+    assert_visited(visits, (step for step in steps_in_code() if not step.startswith(ELSEWHERE + ON_SHARDS + OF_INBOX)))
     world.life.stop()
 
 

@@ -104,7 +104,8 @@ static void grant_of_clickhouse(json_t *finding, const struct coord *coord, cons
     const char *version = coord->caps.version ? coord->caps.version : "";
     if (strcmp(database, coord->config->database) == 0)
         finding_grant_need(finding, coord, NEED_SCRATCH, version);
-    else if (mirror_owns(coord->config->database, database))
+    else if (mirror_owns(coord->config->database, database) ||
+             inbox_owns(coord->config->database, database))
         finding_grant_need(finding, coord, NEED_MIRRORS, version);
     else if (strcmp(what, "TABLE ENGINE") == 0)
         finding_grant_need(finding, coord, NEED_ENGINES, version);

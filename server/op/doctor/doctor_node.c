@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "callers/caller_profile.h"
+#include "callers/inbox_grant.h"
 #include "ch/ch_profile.h"
 #include "ch/ch_version.h"
 #include "proto/human.h"
@@ -32,14 +33,15 @@ struct visit {
 
 typedef void visit_step(struct visit *visit);
 static visit_step check_node, check_clickhouse, check_grants, check_profile, check_caller,
-    check_store, check_disks, list_tables;
+    check_inbox, check_store, check_disks, list_tables;
 
 static const struct {
     visit_step *run;
     bool asks_clickhouse;
 } steps[] = {
-    {check_node, false},  {check_clickhouse, false}, {check_grants, true}, {check_profile, true},
-    {check_caller, true}, {check_store, false},      {check_disks, false}, {list_tables, true},
+    {check_node, false},   {check_clickhouse, false}, {check_grants, true},
+    {check_profile, true}, {check_caller, true},      {check_inbox, true},
+    {check_store, false},  {check_disks, false},      {list_tables, true},
 };
 #define N_STEPS (sizeof steps / sizeof steps[0])
 
@@ -267,6 +269,43 @@ static void check_caller(struct visit *visit)
         caller_profile_get(coord->profiles, &key, caller_known, visit);
     if (known)
         caller_known(visit, 0, NULL, known);
+}
+
+/* ---- the caller's inbox ---- */
+
+static void inbox_told(void *arg, bool is_granted)
+{
+    struct visit *visit = arg;
+    const char *user = doctor_user(&visit->request), *database = visit->coord->config->database;
+    char *own = inbox_database(database, user);
+    struct buf grant = {0};
+    inbox_put_grant(database, user, &grant);
+    if (is_granted) {
+        finding_set(visit->finding, DOCTOR_OK, "%s may stage INSERT … SELECT", user);
+    } else if (visit->coord->caps.has_parallel_quorum) {
+        finding_set(visit->finding, DOCTOR_WARNING,
+                    "%s may send rows, but no INSERT … SELECT, and no expressions in VALUES", user);
+        finding_grant(visit->finding, "%s", buf_str(&grant));
+    } else {
+        finding_set(visit->finding, DOCTOR_WARNING,
+                    "for INSERT … SELECT, add %s to the allow_databases of %s", own, user);
+    }
+    buf_clear(&grant);
+    free(own);
+    visit_next(visit);
+}
+
+static void check_inbox(struct visit *visit)
+{
+    struct coord *coord = visit->coord;
+    if (doctor_is_node(&visit->request) || coord->caps.version == NULL) {
+        visit_next(visit);
+        return;
+    }
+    add_finding(visit, "inbox");
+    char *own = inbox_database(coord->config->database, doctor_user(&visit->request));
+    inbox_grant_check(coord->client, visit->request.caller, own, inbox_told, visit);
+    free(own);
 }
 
 /* ---- store and disks ---- */

@@ -62,7 +62,8 @@ static void list_page(struct listing *listing, const char *database, const char 
 static bool is_ours(const struct coord *coord, const char *database)
 {
     return strcmp(database, coord->config->database) == 0 ||
-           mirror_owns(coord->config->database, database);
+           mirror_owns(coord->config->database, database) ||
+           inbox_owns(coord->config->database, database);
 }
 
 static void page_listed(void *arg, const struct ch_answer *answer)

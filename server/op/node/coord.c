@@ -240,6 +240,7 @@ struct coord *coord_new(uv_loop_t *loop, const struct config *config, const char
         .rows_idle_ms = config->scratch_rows_idle_ms,
         .parts_max = config->scratch_parts_max,
         .fsync = config->fsync,
+        .insert_ids = COORD_WRITE_IDS,
         .timeout_ms = config->clickhouse_timeout_ms,
     };
     if (scratch_pool_new(loop, client, &scratch, &coord->pool) != 0)

@@ -86,6 +86,7 @@ void txn_free(struct txn *txn)
     free(txn->request);
     free(txn->encoded);
     free(txn->note);
+    free(txn->progress);
     free(txn->new_meta);
     json_decref(txn->named);
     free(txn->given_reason);
@@ -255,6 +256,7 @@ void coord_tell_reason(struct coord *coord, struct chxa_record *record)
         return;
     free(record->reason);
     record->reason = txn_reason(txn);
+    mem_replace(&record->progress, txn->progress);
     record->tries = txn->record.tries;
     record->next_try_ms = txn->record.next_try_ms;
 }

@@ -81,6 +81,7 @@ struct txn {
     size_t n_known;
     size_t n_batch_inserts; /* those of them that are the INSERT of a batch */
     char *note;         /* what the running operation waits for; shown as the reason, not stored */
+    char *progress;     /* of its long writes; shown, not stored */
     char *given_reason; /* from the request that started the operation; goes into the record */
     struct access_caller *ender; /* that request's caller; a counted reference */
     uint64_t read_epoch;         /* the node's epoch when the record was last read; 0: never */

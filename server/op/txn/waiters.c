@@ -71,6 +71,7 @@ void waiter_answer_record(struct waiter *waiter, bool replay, bool pending)
     struct coord_reply reply = {.record = &shown, .replay = replay, .pending = pending};
     bool in_line = pending && !waiter->started && !waiter->joined;
     shown.reason = txn_reason(txn);
+    shown.progress = txn->progress;
     txn->promised = txn->promised || (pending && !in_line && txn->op);
     if (in_line && !is_repeated(waiter)) {
         /* It is queued behind another operation. A 202 is a promise, so it stays queued. */

@@ -18,6 +18,10 @@
  * forwarded to their shards (write_forward.h). Each of those shares is a write again, and the
  * journal's line names them all. A crash before that line leaves shares that the prepare drops.
  *
+ * A statement that reads must not run with the node's account. So its caller runs it into an inbox
+ * (write_inbox.h), which is then staged, or copied like a client's body. A crash leaves only the
+ * inbox, which is dropped at startup.
+ *
  * With `batch`, a small body is buffered and joined with others (batch.h). A body that is too large
  * or cannot be joined waits for the batches that it meets, then runs as its own INSERT.
  */
@@ -44,6 +48,9 @@ static const struct op_step write_steps[] = {
     {"access", write_access},     /* check that the caller may insert into the table */
     {"target", write_target},     /* load the table's definition, unless it is as last seen */
     {"views", write_views},       /* (load its materialized views and their targets) */
+    {"source", write_source},     /* decide whether the statement needs an inbox */
+    {"grant", write_grant},       /* (inbox: check that the caller may fill one) */
+    {"kind", write_inbox_kind},   /* (inbox: decide whether it is a full copy of the table) */
     {"profile", write_profile},   /* (add the settings of the caller's profile) */
     {"quorum", write_quorum},     /* (replicated: find the quorum, check that it can be reached) */
     {"shards", write_shards},     /* (outbox: check the settings; for a batch, the members) */
@@ -51,6 +58,9 @@ static const struct op_step write_steps[] = {
     {"journal", write_journal},   /* (first write: create the transaction's journal) */
     {"announce", write_announce}, /* (first write: set has_writes in the store) */
     {"root", root_announce},      /* (outbox: store the token that names shares and branches) */
+    {"inbox", write_inbox},       /* (create the inbox) */
+    {"fill", write_fill}, /* (run the caller's statement into it; if it is full, link next) */
+    {"count", write_count_inbox}, /* (list its parts: their rows are the body from now on) */
     {"turn", write_turn},         /* (outbox: wait until scratch tables are left for its shares) */
     {"scratch", write_scratch},   /* borrow empty copies of the table and its views' targets */
     {"insert", write_insert},     /* stream the body into the copy */
@@ -67,7 +77,9 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     struct coord_write *write = mem_alloc(sizeof *write);
     write->done = done;
     write->arg = arg;
+    write->probe = params->probe;
     write->flow = params->flow;
+    write->flow_arg = arg;
     write->query = mem_strdup(params->query);
     write->write_id = params->write_id ? mem_strdup(params->write_id) : coord_op_id(coord);
     write->client_database = mem_strdup(params->database);
@@ -85,6 +97,10 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->is_trial = params->is_trial;
     write->settings = ch_params_copy(params->settings, params->n_settings);
     write->n_settings = params->n_settings;
+    write->own.params = ch_params_copy(params->own.params, params->own.n_params);
+    write->own.n_params = params->own.n_params;
+    write->own.reads = params->own.reads;
+    write->rows_sent = WRITE_COUNT_UNKNOWN;
     write->hash = hash_new_fingerprint(NULL);
     write->op.xid = mem_strdup(params->xid);
     op_start(&write->op, &write_kind, coord, NULL, write->names_epoch ? NULL : write_admit);
@@ -146,6 +162,8 @@ bool write_gave_up(struct coord_write *write)
 static void give_scratch_back(struct coord_write *write)
 {
     turn_leave(&write->turn);
+    write_watch_end(write->watch);
+    write_inbox_drop(write->op.coord, write->inbox);
     if (write->scratch == NULL)
         return;
     if (write->retire || write->is_trial)
@@ -246,7 +264,9 @@ static void write_release(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     ch_params_free(write->settings, write->n_settings);
+    ch_params_free(write->own.params, write->own.n_params);
     forward_free(write->forward);
+    write_inbox_free(write->inbox);
     write_values_free(write->values);
     mem_free_text(write->share.view);
     write_drop_kept(write);

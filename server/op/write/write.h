@@ -7,6 +7,9 @@
 
 #include "op/txn/txn.h"
 
+/* How the query id of each write begins: see coord_query_id. */
+#define COORD_WRITE_IDS "chxa:write:"
+
 /* Cancels every write of the transaction (a rollback does not wait for bodies). */
 void write_cancel_all(struct txn *txn);
 /* The same for a prepare that lists its writes: those were answered, so they do not run. */

@@ -254,8 +254,9 @@ static void name_target(struct coord_write *write)
     write->write.target.table = mem_strdup(write->head.table);
 }
 
-/* The default database is part of a statement's meaning. */
-static void hash_statement(struct coord_write *write)
+/* The default database is part of a statement's meaning, and so are a query's parameters. */
+static void hash_statement(const struct coord_write *write, bool with_parameters,
+                           char ret_hash[HASH_HEX_BYTES + 1])
 {
     struct hash *hash = hash_new();
     hash_update(hash, write->query, strlen(write->query));
@@ -263,14 +264,22 @@ static void hash_statement(struct coord_write *write)
         hash_update(hash, "\n", 1);
         hash_update(hash, write->client_database, strlen(write->client_database));
     }
-    hash_final(hash, write->write.query_hash);
+    for (size_t i = 0; with_parameters && i < write->n_settings; i++) {
+        if (chxa_has_prefix(write->settings[i].name, "param_")) {
+            hash_text(hash, write->settings[i].name);
+            hash_text(hash, write->settings[i].value);
+        }
+    }
+    hash_final(hash, ret_hash);
 }
 
-/* The first release hashed a statement without the default database. */
+/* Earlier releases hashed a statement without its parameters, and the first without the default
+ * database. */
 static bool is_same_statement(const struct coord_write *write, const char *query_hash)
 {
     char bare[HASH_HEX_BYTES + 1];
-    if (strcmp(query_hash, write->write.query_hash) == 0)
+    hash_statement(write, false, bare);
+    if (strcmp(query_hash, write->write.query_hash) == 0 || strcmp(query_hash, bare) == 0)
         return true;
     const struct chxa_write *earlier = write_find(write->op.txn, write->write_id);
     hash_of(write->query, strlen(write->query), bare);
@@ -286,7 +295,7 @@ void write_compare(struct op *op)
         compare_body(write);
         return;
     }
-    hash_statement(write);
+    hash_statement(write, true, write->write.query_hash);
     struct known known = find_known(op->txn, write->write_id);
     if (known.body_hash == NULL && op->txn->record.state != CHXA_INITIALIZED) {
         refuse_for_state(op, op->txn, CHXA_E_WRONG_STATE);
@@ -303,7 +312,7 @@ void write_compare(struct op *op)
         const struct chxa_write *earlier = write_find(op->txn, write->write_id);
         if (earlier && earlier->bare_hash)
             write->as_sent = hash_new_fingerprint(known.body_hash);
-        write->flow(write->arg, true);
+        write->flow(write->flow_arg, true);
     }
 }
 
@@ -322,16 +331,6 @@ void write_access(struct op *op)
     const struct insert_head *head = &write->head;
     if (write_gave_up(write))
         return;
-    /* The INSERT runs as the node, which may read more than the caller. */
-    if (write->caller && !write->caller->is_node && head->reads) {
-        op_fail(
-            op, CHXA_E_ACCESS_DENIED,
-            "user %s%s may not read in a transaction: chxad runs its INSERTs with its own account, "
-            "which may see more. Leave out SELECT, WITH and format_schema_source, and send the "
-            "rows",
-            write->caller->user, write->caller->n_roles ? ", with chosen roles," : "");
-        return;
-    }
     char *clauses =
         mem_strndup(write->query + head->target_end, head->source_begin - head->target_end);
     const struct access_insert insert = {

@@ -26,7 +26,7 @@ static void hold_back(struct coord_write *write, bool hold)
     if (write->held_back == hold)
         return;
     write->held_back = hold;
-    write->flow(write->arg, !hold);
+    write->flow(write->flow_arg, !hold);
 }
 
 /* Resumes the step that waits for the body, on a later turn. */
@@ -78,6 +78,22 @@ static bool upload(struct coord_write *write, const void *data, size_t len, bool
     return has_room;
 }
 
+void write_send(struct coord_write *write, const void *data, size_t len)
+{
+    if (write->upload && !upload(write, data, len, false))
+        hold_back(write, true);
+}
+
+bool write_collect(struct coord_write *write)
+{
+    bool is_done = write->body_ended || write->kept_is_full;
+    bool begins = !is_done && !write->collects;
+    write->collects = !is_done;
+    if (begins)
+        write->flow(write->flow_arg, true);
+    return is_done;
+}
+
 void coord_write_data(struct coord_write *write, const void *data, size_t len)
 {
     if (write->abort.code || write->op.over)
@@ -87,6 +103,7 @@ void coord_write_data(struct coord_write *write, const void *data, size_t len)
     if (write->collects || (write->kept.len && write->upload == NULL)) {
         if (!keep(write, data, len) && write->collects) {
             write->collects = false;
+            write->kept_is_full = true;
             hold_back(write, true);
             go_on(write);
         }
@@ -98,8 +115,7 @@ void coord_write_data(struct coord_write *write, const void *data, size_t len)
         coord_write_fail(write, CHXA_E_INVALID_REQUEST, "an INSERT … SELECT takes no body");
         return;
     }
-    if (!upload(write, data, len, false))
-        hold_back(write, true);
+    write_send(write, data, len);
 }
 
 void coord_write_encoded(struct coord_write *write, const void *data, size_t len)
@@ -123,13 +139,17 @@ void coord_write_end(struct coord_write *write)
 
 void coord_write_fail(struct coord_write *write, int code, const char *message)
 {
-    if (write->abort.code || write->body_ended || write->op.over)
+    if (write->abort.code || (write->body_ended && !write->is_long) || write->op.over)
         return;
     error_set(&write->abort, code, "%s", message);
-    if (write->upload)
+    if (write->upload && write->watch)
+        write_watch_stop(write->watch);
+    else if (write->upload)
         ch_request_cancel(write->upload);
     else if (write->replaying || write->collects)
         go_on(write);
+    else if (write->forward)
+        forward_cancel(write->forward);
 }
 
 void write_note_batch(struct coord_write *write, size_t n_writes, uint64_t partitions_max)
@@ -177,15 +197,11 @@ void write_batch(struct op *op)
     struct coord_write *write = (struct coord_write *)op;
     if (write_gave_up(write))
         return;
-    if (op->tries == 1) {
-        write->collects = write->may_batch && !write->unready;
-        if (write->collects) {
-            write->flow(write->arg, true);
-            return;
-        }
-    }
-    bool whole = write->collects && write->body_ended;
-    write->collects = false;
+    bool may_join = write->may_batch && !write->unready;
+    if (may_join && !write_collect(write))
+        return;
+    bool whole = may_join && write->body_ended && !write->kept_is_full;
+    write->may_batch = false; /* it has this one chance */
     const struct write_insert insert = insert_of(write);
     if (whole && !write_limits_are_near(op->txn, write->target, batch_count(op->txn)) &&
         batch_rules_join(&insert, &op->coord->caps, &write->kept, &write->item.header)) {
@@ -213,6 +229,35 @@ static void upload_drained(void *arg)
     hold_back(arg, false);
 }
 
+void write_upload(struct coord_write *write, struct ch_statement *statement, ch_answer_cb *done)
+{
+    struct op *op = &write->op;
+    free(write->query_id);
+    statement->query_id = write->query_id = coord_query_id(op->coord, op->xid, "write");
+    statement->timeout_ms = write->is_long ? 0 : op->coord->config->clickhouse_timeout_ms;
+    if (write->is_long)
+        write_watch_statement(write, statement->n_account ? write->caller : NULL);
+    write->upload = ch_upload(op->coord->client, statement, upload_drained, done, write);
+    op_sent(op);
+    write->held_back = !ch_upload_takes(write->upload);
+    if (write->kept.len) {
+        upload(write, write->kept.data, write->kept.len, false);
+        write_drop_kept(write);
+    }
+    if (write->body_ended)
+        upload(write, "", 0, true);
+    else if (!write->held_back)
+        write->flow(write->flow_arg, true);
+}
+
+void write_upload_ended(struct coord_write *write, const struct ch_answer *answer)
+{
+    write->upload = NULL;
+    write_watch_answered(write->watch, answer);
+    if (!ch_answer_count(answer, "written_rows", &write->rows_written))
+        write->rows_written = WRITE_COUNT_UNKNOWN;
+}
+
 /* Skips the parts that a rejected INSERT left, so that the next write does not stage them. */
 static void look_work(struct op *op)
 {
@@ -234,9 +279,7 @@ static void inserted(void *arg, const struct ch_answer *answer)
 {
     struct coord_write *write = arg;
     struct op *op = &write->op;
-    write->upload = NULL;
-    if (!ch_answer_count(answer, "written_rows", &write->rows_written))
-        write->rows_written = WRITE_COUNT_UNKNOWN;
+    write_upload_ended(write, answer);
     bool missing = scratch_is_missing(write->scratch, answer);
     /* Retire the scratch table unless we learn what the INSERT left, or may still leave, in it. */
     write->retire = answer->code != CHXA_E_CLICKHOUSE_UNAVAILABLE;
@@ -276,7 +319,7 @@ static bool needs_one_thread(const struct coord_write *write)
 {
     uint64_t bytes = write->body_ended ? write->write.body_bytes : write->body_bytes_told;
     return bytes > 0 && bytes <= SMALL_BODY_BYTES && write->graph->n_views == 0 &&
-           write->head.source != INSERT_SELECT;
+           write->head.source != INSERT_SELECT && !write->inbox;
 }
 
 void write_insert(struct op *op)
@@ -287,14 +330,14 @@ void write_insert(struct op *op)
     const struct write_insert insert = insert_of(write);
     struct buf sql = {0};
     write->values = write_values_new(&insert, write->caller);
-    insert_head_rewrite(write->query, write->values ? write->head.data_begin : strlen(write->query),
-                        &write->head, write->scratch->database, write->scratch->name, &sql);
+    insert_head_rewrite(insert.query,
+                        write->values ? insert.head->data_begin : strlen(insert.query), insert.head,
+                        write->scratch->database, write->scratch->name, &sql);
     if (write->values && write_values_begin(write->values, &sql, &op->error)) {
         buf_clear(&sql);
         op_end(op, op->error.code);
         return;
     }
-    write->query_id = coord_query_id(op->coord, op->xid, "write");
     const struct ch_caps *caps = &op->coord->caps;
     bool guest = write->caller && !write->caller->is_node;
     struct ch_param *params =
@@ -322,23 +365,11 @@ void write_insert(struct op *op)
         params[n++] = (struct ch_param){"database", write->client_database};
     struct ch_statement statement = {
         .sql = buf_str(&sql),
-        .query_id = write->query_id,
         .params = params,
         .n_params = n,
         .is_own = write->caller == NULL && write->head.source == INSERT_SELECT, /* a conversion */
-        .timeout_ms = op->coord->config->clickhouse_timeout_ms,
     };
-    write->upload = ch_upload(op->coord->client, &statement, upload_drained, inserted, write);
-    op_sent(op);
+    write_upload(write, &statement, inserted);
     free(params);
     buf_clear(&sql);
-    write->held_back = !ch_upload_takes(write->upload);
-    if (write->kept.len) {
-        upload(write, write->kept.data, write->kept.len, false);
-        write_drop_kept(write);
-    }
-    if (write->body_ended)
-        upload(write, "", 0, true);
-    else if (!write->held_back)
-        write->flow(write->arg, true);
 }

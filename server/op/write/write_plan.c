@@ -70,7 +70,7 @@ static void use_target(struct coord_write *write)
         op_next(op);
     } else {
         write->graph = view_graph_hold(write->seen);
-        op_goto(op, write_profile);
+        op_goto(op, write_source);
     }
 }
 
@@ -128,7 +128,8 @@ void write_target(struct op *op)
         return;
     const char *database = write->write.target.database;
     if (strcmp(database, op->coord->config->database) == 0 ||
-        mirror_owns(op->coord->config->database, database)) {
+        mirror_owns(op->coord->config->database, database) ||
+        inbox_owns(op->coord->config->database, database)) {
         /* Parts in a scratch table would be credited to the write that has borrowed it. */
         op_fail(op, CHXA_E_TARGET_UNSUPPORTED,
                 "%s is a database that chxad stages rows in: choose another table", database);
@@ -220,11 +221,13 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
     if (profile)
         write_settings_merge(profile, &write->settings, &write->n_settings);
     const struct write_insert insert = insert_of(write);
-    write->may_batch = profile && follows_batches(write) &&
+    write->may_batch = profile && follows_batches(write) && !write->inbox &&
                        write->body_bytes_told <= config->batch_body_bytes_max &&
                        batch_rules_allow(&insert, profile, config, &write->item.partitions_max);
     if (user && strcmp(user, config->clickhouse_user) == 0 &&
         !(write->caller && write->caller->n_roles))
+        user = NULL;
+    if (write->inbox && write->inbox->is_full) /* her own statement computes all of the rows */
         user = NULL;
     if (write_settings_check(&insert, profile, user, &op->error) ||
         write_settings_check_request(&insert, profile, write->caller, &op->error) ||
@@ -363,7 +366,7 @@ void write_shards(struct op *op)
     };
     bool ready = true;
     origin.as_share.batched |= write->batches;
-    write->forward = forward_new(&origin, &write->head, write->graph, write->target);
+    write->forward = forward_new(&origin, insert_of(write).head, write->graph, write->target);
     if (forward_check(write->forward, &op->error))
         op_end(op, op->error.code);
     else if (!write->may_batch || forward_is_ready(write->forward, &ready, shards_asked, write))

@@ -11,8 +11,10 @@
 #include "op/shards/write_forward.h"
 #include "op/txn/write_count.h"
 #include "op/write/batch.h"
+#include "op/write/write_inbox.h"
 #include "op/write/write_settings.h"
 #include "op/write/write_values.h"
+#include "op/write/write_watch.h"
 #include "sql/insert_head.h"
 
 struct coord_write {
@@ -20,7 +22,9 @@ struct coord_write {
     TAILQ_ENTRY(coord_write) link; /* in txn->write->writes while it counts as in flight */
     coord_cb *done;
     void *arg;
-    void (*flow)(void *arg, bool want);
+    void (*probe)(void *arg);
+    void (*flow)(void *arg, bool want); /* of whoever sends the body now */
+    void *flow_arg;
     /* what the client asked for */
     char *query, *write_id, *client_database;
     bool names_epoch; /* the client gave an epoch: the next two fields apply */
@@ -30,17 +34,23 @@ struct coord_write {
     bool skip_views, is_trial;
     struct ch_param *settings; /* after "profile", also those of the caller's profile */
     size_t n_settings;
+    struct {
+        struct ch_param *params;
+        size_t n_params;
+        bool reads;
+    } own; /* as struct coord_own */
     struct insert_head head;
     struct access_caller *caller; /* a counted reference; NULL: the node itself */
     struct coord_share share;     /* its view is owned */
     /* progress */
-    bool batches;     /* it is the INSERT of a batch */
-    bool may_batch;   /* its statement, settings and tables allow batching */
-    bool collects;    /* its body is kept in `kept`, to be batched */
-    bool batched;     /* a batch has taken the body */
-    struct buf kept;  /* body bytes buffered until their destination is known */
-    size_t kept_held; /* bytes charged to the memory budget */
-    uint64_t behind;  /* it waits for earlier batches up to this one; 0: not yet known */
+    bool batches;      /* it is the INSERT of a batch */
+    bool may_batch;    /* its statement, settings and tables allow batching */
+    bool collects;     /* its body is kept in `kept` */
+    bool kept_is_full; /* the body goes on beyond it */
+    bool batched;      /* a batch has taken the body */
+    struct buf kept;   /* body bytes buffered until their destination is known */
+    size_t kept_held;  /* bytes charged to the memory budget */
+    uint64_t behind;   /* it waits for earlier batches up to this one; 0: not yet known */
     struct batch_item item;
     struct error abort; /* code: the body will not come, or the transaction is being rolled back */
     struct txn_target *target;
@@ -52,6 +62,9 @@ struct coord_write {
     bool retire;              /* the scratch tables' contents are unknown: do not reuse them */
     char *query_id;           /* of the INSERT */
     struct ch_request *upload;
+    bool is_long;                /* its statement reads, so only the transaction limits its time */
+    struct write_watch *watch;   /* once such a statement is sent; else NULL */
+    struct write_inbox *inbox;   /* or NULL */
     struct write_values *values; /* guards the uploaded rows; or NULL */
     bool body_ended, held_back;
     bool is_over; /* already failed; now checking whether the writer is fenced */
@@ -63,6 +76,7 @@ struct coord_write {
     bool replaying;           /* the write_id is known: only compare */
     bool recording;           /* it has passed the limits, and counts against them */
     uint64_t rows_written;    /* as ClickHouse says; or WRITE_COUNT_UNKNOWN */
+    uint64_t rows_sent;       /* from an inbox; or WRITE_COUNT_UNKNOWN */
     struct write_count rows_read;
     struct forward *forward; /* NULL: the graph has no outbox */
     struct turn turn;        /* for the outboxes */
@@ -75,10 +89,17 @@ static inline size_t n_filled(const struct coord_write *write)
     return write->graph ? write->graph->n_tables : 1;
 }
 
+/* The INSERT that fills the scratch tables: the client's, or the one that copies a plain inbox. */
 static inline struct write_insert insert_of(const struct coord_write *write)
 {
-    return (struct write_insert){write->query,    &write->head,      write->graph,
-                                 write->settings, write->n_settings, write->share.hop > 0};
+    const struct write_inbox *inbox = write->inbox;
+    bool copies = inbox && inbox->query;
+    return (struct write_insert){copies ? inbox->query : write->query,
+                                 copies ? &inbox->head : &write->head,
+                                 write->graph,
+                                 write->settings,
+                                 write->n_settings,
+                                 write->share.hop || inbox};
 }
 
 /* True for a client's write in a transaction with `batch`. */
@@ -115,9 +136,22 @@ const struct chxa_write *write_find(const struct txn *txn, const char *write_id)
 
 op_step_run write_target, write_views, write_profile, write_quorum, write_shards;
 
+/* ---- write_source.c, write_inbox.c ---- */
+
+op_step_run write_source, write_grant, write_inbox_kind;
+op_step_run write_inbox, write_fill, write_count_inbox;
+
 /* ---- write_body.c ---- */
 
 op_step_run write_batch, write_insert;
+/* Gathers the body in `kept`, as far as it fits. False: the step runs again when that is done. */
+bool write_collect(struct coord_write *write);
+/* Sends the statement, and then the body. This sets its id and its time limit. done must first call
+ * write_upload_ended. */
+void write_upload(struct coord_write *write, struct ch_statement *statement, ch_answer_cb *done);
+void write_upload_ended(struct coord_write *write, const struct ch_answer *answer);
+/* Passes on bytes that are not the client's. */
+void write_send(struct coord_write *write, const void *data, size_t len);
 /* Frees the buffered bytes of the body. */
 void write_drop_kept(struct coord_write *write);
 /* Call before the body of a batch's INSERT ends: see forward_note_batch. */

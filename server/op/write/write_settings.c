@@ -266,8 +266,9 @@ int write_settings_check_request(const struct write_insert *insert,
         return 0;
     if (caller->has_filters && graph->n_views)
         return error_set(error, CHXA_E_SETTING_REFUSED,
-                         "user %s may not set additional_table_filters for views in a transaction: "
-                         "chxad would run them with its own account. Leave the setting out, or "
+                         "user %s may not set additional_table_filters or additional_result_filter "
+                         "for views in a transaction: chxad would run them with its own account. "
+                         "Leave the setting out, or "
                          "write with views=skip",
                          caller->user);
     for (size_t i = 0; i < graph->n_views; i++)

@@ -34,7 +34,7 @@ static void journal_made(struct op *op)
 
 static op_step_run *after_announce(const struct coord_write *write)
 {
-    return write->forward ? root_announce : write_scratch;
+    return write->forward ? root_announce : write_inbox;
 }
 
 void write_journal(struct op *op)
@@ -214,7 +214,18 @@ static int check_rows(struct coord_write *write, struct error *error)
         rows[i] = filled_at(write, i).entry->rows;
     bool fit = write_count_rows(write->graph, rows, write->rows_written, &write->rows_read);
     free(rows);
-    return fit ? 0 : scratch_tampered(write->scratch, "changed", error);
+    if (!fit)
+        return scratch_tampered(write->scratch, "changed", error);
+    uint64_t sent = write->rows_sent;
+    const struct write_count *read = &write->rows_read;
+    if (sent == WRITE_COUNT_UNKNOWN || (sent >= read->least && sent <= read->most))
+        return 0;
+    return error_set(
+        error, CHXA_E_CLICKHOUSE_REJECTED,
+        "the statement gave %llu rows, but %llu were staged: look for a full disk, and "
+        "for limits in the profile of chxad's account",
+        (unsigned long long)sent,
+        (unsigned long long)(sent < read->least ? read->least : read->most));
 }
 
 /* On a worker thread: touches only this write and its own scratch tables' directories. */

@@ -13,10 +13,11 @@
 /* How much of the rows is kept, to find the value that ClickHouse complains about. */
 #define BEGINNING_BYTES ((size_t)16 * 1024)
 #define QUOTE_BYTES_MAX 40
+#define FIND_BYTES      ((size_t)64 * 1024)
 
 struct write_values {
     struct write_insert insert;
-    const char *user;
+    const struct access_caller *caller;
     struct values_guard guard;
     struct buf out;
     struct buf beginning;
@@ -34,7 +35,7 @@ struct write_values *write_values_new(const struct write_insert *insert,
     const struct ch_table *table = &insert->graph->tables[0];
     struct write_values *values = mem_alloc(sizeof *values);
     values->insert = *insert;
-    values->user = caller->user;
+    values->caller = caller;
     values->guard.refuses_only_queries = caller->is_node;
     if (insert_head_columns(insert->query, strlen(insert->query), insert->head, &values->listed,
                             &values->n_listed)) {
@@ -66,24 +67,34 @@ static void put_place(const struct write_values *values, const struct values_gua
         buf_printf(text, "in row %llu, value %zu", (unsigned long long)at->row, at->column + 1);
 }
 
+static void put_refused(const struct write_values *values, struct buf *text)
+{
+    const struct values_guard *guard = &values->guard;
+    if (*guard->word > ' ' && *guard->word <= '~')
+        buf_printf(text, "VALUES has %.*s ", QUOTE_BYTES_MAX, guard->word);
+    else
+        buf_printf(text, "VALUES has the byte 0x%02X ", (unsigned char)*guard->word);
+    put_place(values, guard, text);
+}
+
 static int refuse(const struct write_values *values, struct error *error)
 {
     const struct values_guard *guard = &values->guard;
     struct buf text = {0};
-    if (*guard->word > ' ' && *guard->word <= '~')
-        buf_printf(&text, "VALUES has %.*s ", QUOTE_BYTES_MAX, guard->word);
-    else
-        buf_printf(&text, "VALUES has the byte 0x%02X ", (unsigned char)*guard->word);
-    put_place(values, guard, &text);
+    put_refused(values, &text);
     if (guard->refuses_only_queries)
         buf_puts(&text, ". A transaction cannot see the temporary tables of this session, so its "
                         "VALUES may have no subquery. Send the value itself");
+    else if (values->caller->has_temporary_tables)
+        buf_puts(&text, ". That is a typo, or more than a constant. Such a statement must run in "
+                        "its session: leave out close_session, and send it to the node that owns "
+                        "the transaction");
     else
         buf_printf(&text,
-                   ". That is a typo, or more than a constant. chxad runs INSERTs with its own "
-                   "account, so user %s may send only literals, query parameters and conversions "
-                   "such as toDate(…). Compute the value first, or make it the column's DEFAULT",
-                   values->user);
+                   ". That is a typo, or more than a constant, and chxad looks for those only at "
+                   "the start of a long body. Set input_format_values_interpret_expressions=1, so "
+                   "that the statement runs as user %s. That needs the user's grant on its inbox",
+                   values->caller->user);
     error_set(error, CHXA_E_CLICKHOUSE_REJECTED,
               "Code: 344. DB::Exception: %s. (SUPPORT_IS_DISABLED)", buf_str(&text));
     buf_clear(&text);
@@ -120,6 +131,27 @@ int write_values_begin(struct write_values *values, struct buf *sql, struct erro
         buf_append(sql, data, len - (((const char *)data)[len - 1] == '\n'));
     free(rows);
     return code;
+}
+
+char *write_values_find(const struct write_insert *insert, const struct access_caller *caller,
+                        const struct buf *body, bool is_whole)
+{
+    struct write_values *values = write_values_new(insert, caller);
+    struct buf text = {0};
+    struct error error = {0};
+    int code = write_values_begin(values, &text, &error);
+    for (size_t at = 0; code == 0 && at <= body->len; at += FIND_BYTES) {
+        const void *data = buf_str(body) + at;
+        bool is_last = body->len - at < FIND_BYTES;
+        size_t len = is_last ? body->len - at : FIND_BYTES;
+        code = write_values_put(values, &data, &len, is_last && is_whole, &error);
+    }
+    buf_clear(&text);
+    if (code)
+        put_refused(values, &text);
+    error_clear(&error);
+    write_values_free(values);
+    return code ? buf_take(&text) : NULL;
 }
 
 /* ---- ClickHouse's refusals ---- */

@@ -17,6 +17,11 @@ struct write_values *write_values_new(const struct write_insert *insert,
 /* NULL is fine. */
 void write_values_free(struct write_values *values);
 
+/* Looks ahead at the body, or its beginning. Returns which value the guard would refuse, as a
+ * malloc'd sentence; NULL: none. The insert needs a guard. */
+char *write_values_find(const struct write_insert *insert, const struct access_caller *caller,
+                        const struct buf *body, bool is_whole);
+
 /* Refusals are CLICKHOUSE_REJECTED, with the number that ClickHouse has for refused expressions. */
 
 /* Appends the rows that stand in the statement. Call it first. */

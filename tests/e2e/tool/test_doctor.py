@@ -246,7 +246,8 @@ def test_grants_on_the_shards(start_shards, home):
     (home / "password").write_text("secret\n")
     report = examine(cluster.nodes[0], "db_guest.t", "--user", "etl", "--password-file", home / "password", exit=7)
     cluster.query_all("DROP DATABASE db_guest")
-    assert report["grants"] == [f"GRANT INSERT ON `db_guest`.`rows` TO `etl`; -- on shard {n}" for n in (1, 2)]
+    on_shards = [f"GRANT INSERT ON `db_guest`.`rows` TO `etl`; -- on shard {n}" for n in (1, 2)]
+    assert report["grants"] == ["GRANT INSERT ON chxa_s_by_etl.* TO etl;", *on_shards]
 
 
 # ---- grants ----

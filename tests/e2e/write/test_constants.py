@@ -6,6 +6,7 @@ import random
 import pytest
 
 from callers import PLAIN, engine, insert, node, refused, taken  # noqa: F401
+from tables import Engine
 
 pytestmark = pytest.mark.versions
 
@@ -108,8 +109,17 @@ def test_strings_keep_their_bytes(engine, node):
     assert stored[0] == stored[1] and len(stored[0]) == len(texts)
 
 
-def test_refusals_name_the_column(engine, node):
-    table = engine.make("t", COLUMNS + ", m Int32", PLAIN)
+@pytest.fixture
+def beas(engine):
+    """The database of a user without an inbox."""
+    own = Engine(engine.server, "dbbea")
+    own.create()
+    yield own
+    own.drop()
+
+
+def test_refusals_name_the_column(engine, beas, node):
+    table = beas.make("t", COLUMNS + ", m Int32", PLAIN)
     statement = f"INSERT INTO {table} (k, {', '.join(USUAL)}) VALUES"
     for column, value in (
         ("n", "4x2"),
@@ -120,8 +130,8 @@ def test_refusals_name_the_column(engine, node):
         ("n", "{p:Identifier}"),
     ):
         for way in ("clickhouse", "writes"):
-            reply = insert(way, engine, node, f"{statement} {row(1)}, {row(2, **{column: value})}", user="ann")
-            refused(reply, "Code: 344", f"in row 2, column {column}.", "Compute the value first")
+            reply = insert(way, engine, node, f"{statement} {row(1)}, {row(2, **{column: value})}", user="bea")
+            refused(reply, "Code: 344", f"in row 2, column {column}.", "chxa_s_by_bea")
     refused(insert("writes", engine, node, statement, row(1, n="'4x2'").encode(), user="ann"), "column n")
     if not engine.is_old:
         refused(insert("writes", engine, node, statement, row(1, d="'soon'").encode(), user="ann"), "column d")
@@ -130,7 +140,7 @@ def test_refusals_name_the_column(engine, node):
     assert engine.count(table) == 0
 
 
-def test_nothing_reads(engine, node):
+def test_nothing_reads(engine, beas, node):
     """ClickHouse reads a time or a UUID by its length, and may take a quote for a part of it."""
     secret = engine.make("secret", "k UInt8", PLAIN)
     engine.query(f"INSERT INTO {secret} VALUES (77)")
@@ -143,10 +153,10 @@ def test_nothing_reads(engine, node):
     reads = [f"(SELECT k FROM {secret})", f"77 IN {secret}", f"77 iN/**/{secret}", f"77 in`{engine.database}`.secret"]
     worked = 0
     for kind, firsts in tables.items():
-        table = engine.make(kind.lower(), f"k {kind}, n UInt8, s String", PLAIN)
+        table = beas.make(kind.lower(), f"k {kind}, n UInt8, s String", PLAIN)
         for first in firsts:
             for read in reads:
                 body = f"({first}, {read}, '')".encode()
                 worked += insert("direct", engine, node, f"INSERT INTO {table} VALUES", body).status == 200
-                refused(insert("writes", engine, node, f"INSERT INTO {table} VALUES", body, user="ann"))
+                refused(insert("writes", engine, node, f"INSERT INTO {table} VALUES", body, user="bea"))
     assert worked or engine.is_old, "none of these rows gets its query past a quote any more"

@@ -1,0 +1,297 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Creates a write's inbox, and lets the caller fill it. See write_inbox.h.
+ */
+#include "op/write/write_private.h"
+
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "ch/ch_denial.h"
+#include "sql/sql.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    CH_READONLY = 164,
+    CH_SESSION_IS_LOCKED = 373,
+    CH_CONSTRAINT = 452,
+    CH_ACCESS_DENIED = 497,
+};
+
+void write_inbox_drop(struct coord *coord, struct write_inbox *inbox)
+{
+    if (inbox && inbox->copy)
+        write_copy_end(inbox->copy);
+    if (inbox && inbox->table)
+        scratch_retire(coord->pool, inbox->table, inbox->running);
+}
+
+void write_inbox_free(struct write_inbox *inbox)
+{
+    if (inbox == NULL)
+        return;
+    inbox_columns_clear(&inbox->listed);
+    insert_head_clear(&inbox->head);
+    part_list_clear(&inbox->parts);
+    free(inbox->database);
+    free(inbox->occasion);
+    free(inbox->query);
+    free(inbox->running);
+    free(inbox);
+}
+
+static void go_to_scratch(struct coord_write *write)
+{
+    op_goto(&write->op, write->forward ? write_turn : write_scratch);
+}
+
+/* ---- inbox ---- */
+
+/* This starts to watch the folder, so that a part from elsewhere is noticed. */
+static void check_work(struct op *op)
+{
+    struct scratch *table = ((struct coord_write *)op)->inbox->table;
+    if (!scratch_is_untouched(op->coord->pool, table))
+        op->work_code = scratch_tampered(table, "changed", &op->work_error);
+}
+
+static void inbox_lent(void *arg, int code, struct error *error, struct scratch *table)
+{
+    struct coord_write *write = arg;
+    write->inbox->table = table;
+    if (code)
+        op_next_or_end(&write->op, code, error);
+    else
+        op_blocking(&write->op, check_work, op_worked);
+}
+
+void write_inbox(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    struct write_inbox *inbox = write->inbox;
+    if (inbox == NULL) {
+        go_to_scratch(write);
+        return;
+    }
+    if (write_gave_up(write))
+        return;
+    struct ch_table table;
+    ch_table_copy(&write->graph->tables[0], &table);
+    struct view_graph *alone = view_graph_alone(&table);
+    scratch_acquire_inbox(op->coord->pool, alone, inbox->database,
+                          inbox->is_full ? NULL : &inbox->listed, inbox_lent, write);
+    view_graph_release(alone);
+}
+
+/* ---- fill ---- */
+
+static bool is_about_inbox(const struct write_inbox *inbox, const struct ch_answer *answer)
+{
+    char *rights = NULL, *object = NULL;
+    bool is_about = answer->ch_code == CH_ACCESS_DENIED &&
+                    ch_denial_read(error_message(answer->error), NULL, &rights, &object) &&
+                    strcmp(rights, "INSERT") == 0 && strstr(object, inbox->table->name);
+    free(rights);
+    free(object);
+    return is_about;
+}
+
+/* Returns the setting of ours that her profile forbids, or NULL. */
+static const struct ch_param *forbidden_setting(const struct ch_caps *caps,
+                                                const struct ch_answer *answer)
+{
+    const struct ch_param *found = NULL;
+    bool forbids = answer->ch_code == CH_CONSTRAINT || answer->ch_code == CH_READONLY;
+    for (size_t i = 0; forbids && i < caps->n_fill_params; i++)
+        if (strstr(error_message(answer->error), caps->fill_params[i].name))
+            found = &caps->fill_params[i];
+    return found;
+}
+
+/* She has never heard of the inbox. */
+static void name_target(const struct coord_write *write, struct error *error)
+{
+    const struct scratch *inbox = write->inbox->table;
+    char *name = mem_printf("%s.%s", inbox->database, inbox->name);
+    struct buf text = {0};
+    const char *at = error_message(error), *found;
+    for (; (found = strstr(at, name)) != NULL; at = found + strlen(name))
+        buf_printf(&text, "%.*s%s.%s", (int)(found - at), at, write->write.target.database,
+                   write->write.target.table);
+    buf_puts(&text, at);
+    error_set(error, error->code, "%s", buf_str(&text));
+    buf_clear(&text);
+    free(name);
+}
+
+static int read_refusal(const struct coord_write *write, const struct ch_answer *answer,
+                        struct error *error)
+{
+    const char *text = error_message(answer->error), *user = write->caller->user;
+    const struct ch_param *forbidden = forbidden_setting(&write->op.coord->caps, answer);
+    if (ch_refuses_login(answer->ch_code) && strstr(text, user) && !strstr(text, "Received from"))
+        return error_set(error, CHXA_E_UNAUTHENTICATED, "ClickHouse does not let user %s in: %s",
+                         user, text);
+    if (is_about_inbox(write->inbox, answer))
+        return write_inbox_refuse(write, error);
+    if (forbidden)
+        return error_set(error, CHXA_E_SETTING_REFUSED,
+                         "this statement must run with %s = %s, or rows could be lost. The profile "
+                         "of user %s forbids that: remove the constraint. %s",
+                         forbidden->name, forbidden->value, user, text);
+    if (answer->ch_code == CH_SESSION_IS_LOCKED)
+        return error_set(error, CHXA_E_BUSY,
+                         "another statement is running in the session: try again when it has "
+                         "ended. %s",
+                         text);
+    if (ch_is_overloaded(answer->ch_code, text))
+        return error_set(error, CHXA_E_BUSY, "ClickHouse is overloaded: try again. %s", text);
+    error_move(error, answer->error);
+    name_target(write, error);
+    return error->code;
+}
+
+/* Her statement has ended, or we have lost it. */
+static void filled(void *arg, const struct ch_answer *answer)
+{
+    struct coord_write *write = arg;
+    struct op *op = &write->op;
+    struct write_inbox *inbox = write->inbox;
+    write_upload_ended(write, answer);
+    if (answer->code == 0 || answer->code == CHXA_E_CLICKHOUSE_REJECTED)
+        mem_replace(&inbox->running, NULL);
+    if (write_gave_up(write))
+        return;
+    if (answer->code == CHXA_E_CLICKHOUSE_REJECTED) {
+        op_end(op, read_refusal(write, answer, &op->error));
+    } else if (answer->code) { /* the inbox is dropped, so for the client nothing has happened */
+        op_fail(op, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s", error_message(answer->error));
+    } else if (!write->body_ended) {
+        op_fail(op, CHXA_E_CLICKHOUSE_REJECTED, "ClickHouse answered before all rows were sent");
+    } else if (inbox->is_full) {
+        write->scratch = inbox->table;
+        inbox->table = NULL;
+        op_goto(op, write_link);
+    } else {
+        op_next(op);
+    }
+}
+
+/* Returns the profile or the compatibility that her request names, or NULL. */
+static const char *selected(const struct coord_write *write, const char *name)
+{
+    const struct write_insert sent = {
+        .head = &write->head, .settings = write->own.params, .n_settings = write->own.n_params};
+    return write_setting(&sent, NULL, name);
+}
+
+/* ClickHouse drops a parameter that her account has anyway, before it applies a named profile. So
+ * behind one, our settings go into the statement. */
+static void put_statement(const struct coord_write *write, struct buf *sql)
+{
+    const struct ch_caps *caps = &write->op.coord->caps;
+    const struct insert_head *head = &write->head;
+    const struct scratch *inbox = write->inbox->table;
+    struct buf whole = {0};
+    insert_head_rewrite(write->query, strlen(write->query), head, inbox->database, inbox->name,
+                        &whole);
+    insert_head_rewrite(write->query, head->source_begin, head, inbox->database, inbox->name, sql);
+    size_t source = sql->len;
+    bool has_clause = false, repeats = selected(write, "profile") && caps->has_parallel_quorum;
+    for (size_t i = 0; i < head->n_settings; i++)
+        has_clause |=
+            !head->settings[i].of_query && !insert_setting_refused(head->settings[i].name);
+    for (size_t i = 0; repeats && i < caps->n_fill_params; i++)
+        sql_put(sql, "%s %s = %q ", i || has_clause ? "," : " SETTINGS", caps->fill_params[i].name,
+                caps->fill_params[i].value);
+    buf_puts(sql, buf_str(&whole) + source);
+    buf_clear(&whole);
+}
+
+/* Returns an array for the caller to free. Its texts are borrowed. */
+static struct ch_param *fill_params(const struct coord_write *write, size_t *ret_n)
+{
+    static const char *const selecting[] = {"profile", "compatibility"};
+    const struct ch_caps *caps = &write->op.coord->caps;
+    const struct access_caller *caller = write->caller;
+    struct ch_param *params =
+        mem_array(caller->n_roles + write->own.n_params + caps->n_fill_params + 3, sizeof *params);
+    size_t n = 0;
+    for (size_t i = 0; i < caller->n_roles; i++)
+        params[n++] = caller->roles[i];
+    for (size_t i = 0; i < sizeof selecting / sizeof selecting[0]; i++) {
+        const char *value = selected(write, selecting[i]);
+        if (value && *value)
+            params[n++] = (struct ch_param){selecting[i], value};
+    }
+    for (size_t i = 0; i < write->own.n_params; i++)
+        if (!insert_setting_selects(write->own.params[i].name))
+            params[n++] = write->own.params[i];
+    for (size_t i = 0; i < caps->n_fill_params; i++)
+        params[n++] = caps->fill_params[i];
+    if (write->client_database)
+        params[n++] = (struct ch_param){"database", write->client_database};
+    *ret_n = n;
+    return params;
+}
+
+/* The only place where her statement runs. It ends in `filled`; write_watch_stop stops it. */
+void write_fill(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    if (write_gave_up(write))
+        return;
+    struct ch_param account[ACCESS_ACCOUNT_HEADERS];
+    struct buf sql = {0};
+    size_t n_params;
+    struct ch_param *params = fill_params(write, &n_params);
+    put_statement(write, &sql);
+    struct ch_statement statement = {
+        .sql = buf_str(&sql),
+        .params = params,
+        .n_params = n_params,
+        .account = account,
+        .n_account = access_account(write->caller, account),
+    };
+    write_upload(write, &statement, filled);
+    write->inbox->running = mem_strdup(write->query_id);
+    free(params);
+    buf_clear(&sql);
+}
+
+/* ---- count ---- */
+
+static void count_work(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    struct write_inbox *inbox = write->inbox;
+    uint64_t total = 0, n = 0;
+    op->work_code = scratch_list(inbox->table, &inbox->parts, &op->work_error);
+    for (size_t i = 0; op->work_code == 0 && i < inbox->parts.n_entries; i++) {
+        const struct part_entry *part = &inbox->parts.entries[i];
+        op->work_code =
+            part_count_rows(inbox->table->paths[part->disk], part->name, &n, &op->work_error);
+        total += n;
+    }
+    if (op->work_code == 0 && write->rows_written != WRITE_COUNT_UNKNOWN &&
+        write->rows_written != total)
+        op->work_code = scratch_tampered(inbox->table, "changed", &op->work_error);
+    write->rows_sent = total;
+}
+
+static void counted(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    if (op->work_code) {
+        op_worked(op);
+        return;
+    }
+    write->inbox->copy = write_copy_start(write);
+    go_to_scratch(write);
+}
+
+void write_count_inbox(struct op *op)
+{
+    op_blocking(op, count_work, counted);
+}

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A write through an inbox (scratch/inbox.h). Private to the files with its steps:
+ *
+ *   write_source.c  decides whether the write needs an inbox, and of which kind
+ *   write_inbox.c   creates it, and runs the caller's statement into it with her login
+ *   write_copy.c    reads a plain inbox, as the body of an ordinary write
+ *
+ * A full inbox becomes the write's scratch table. For a plain one, the other steps see the INSERT in
+ * `query` (insert_of) and get their body from write_copy.c. That INSERT runs with the node's account.
+ * So it has none of her text but the parsed names of columns, and her settings only as parameters.
+ */
+#ifndef CHXA_OP_WRITE_WRITE_INBOX_H
+#define CHXA_OP_WRITE_WRITE_INBOX_H
+
+#include "op/coord.h"
+#include "scratch/inbox.h"
+
+struct write_inbox {
+    char *database;
+    bool is_wish;   /* without the grant, the write goes on without an inbox */
+    char *occasion; /* which value needs it, for a refusal; or NULL */
+    bool is_full;
+    struct inbox_columns listed;
+    const char *format; /* of the copy */
+    char *query;        /* the copy's INSERT */
+    struct insert_head head;
+    struct scratch *table;  /* NULL: not made yet, or it is write->scratch now */
+    char *running;          /* her statement's id, while ClickHouse may be running it */
+    struct part_list parts; /* of a plain inbox, in the order of their rows */
+    struct write_copy *copy;
+};
+
+/* Drops the inbox, and stops its copy. NULL is fine, here and below. */
+void write_inbox_drop(struct coord *coord, struct write_inbox *inbox);
+void write_inbox_free(struct write_inbox *inbox);
+
+/* Sets ACCESS_DENIED, with the GRANT that the caller lacks. */
+int write_inbox_refuse(const struct coord_write *write, struct error *error);
+
+/* From now on, the write's body is the rows of its inbox. */
+struct write_copy *write_copy_start(struct coord_write *write);
+/* Frees it. It makes no more calls. */
+void write_copy_end(struct write_copy *copy);
+
+#endif

@@ -1,0 +1,251 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Decides who runs a write's statement. The node's account does if it only takes rows, or if the
+ * caller is that account. Whatever may read goes through an inbox (write_inbox.h).
+ */
+#include "op/write/write_private.h"
+
+#include "base/mem.h"
+#include "callers/inbox_grant.h"
+#include "proto/text.h"
+#include "sql/no_effect.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#define ASKS_FOR_INBOX "input_format_values_interpret_expressions"
+
+/* ---- source ---- */
+
+/* occasion and is_wish: as in struct write_inbox. */
+static void use_inbox(struct coord_write *write, char *occasion, bool is_wish)
+{
+    write->inbox = mem_alloc(sizeof *write->inbox);
+    write->inbox->occasion = occasion;
+    write->inbox->is_wish = is_wish;
+    write->inbox->database = inbox_database(write->op.coord->config->database, write->caller->user);
+    op_next(&write->op);
+}
+
+static void use_none(struct coord_write *write)
+{
+    write->is_long = write->caller && write->head.reads;
+    op_goto(&write->op, write_profile);
+}
+
+static bool asks_for_inbox(const struct coord_write *write)
+{
+    const struct write_insert insert = insert_of(write);
+    const char *value = write_setting(&insert, NULL, ASKS_FOR_INBOX);
+    return value && (strcmp(value, "1") == 0 || strcasecmp(value, "true") == 0);
+}
+
+/* The body is in `kept`, as far as it fits. Literals need no inbox, and cost far less without. */
+static void judge_values(struct coord_write *write)
+{
+    const struct write_insert insert = insert_of(write);
+    char *occasion = write_values_find(&insert, write->caller, &write->kept, write->body_ended);
+    if (occasion == NULL && (write->body_ended || !asks_for_inbox(write)))
+        use_none(write);
+    else
+        use_inbox(write, occasion, occasion == NULL);
+}
+
+void write_source(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    const struct access_caller *caller = write->caller;
+    if (write_gave_up(write))
+        return;
+    bool is_guest = caller && !caller->is_node;
+    write->is_long = is_guest;
+    if (is_guest && (write->head.reads || write->own.reads))
+        use_inbox(write, NULL, false);
+    else if (!is_guest || !insert_head_has_values(&write->head) || caller->has_temporary_tables)
+        use_none(write);
+    else if (write_collect(write))
+        judge_values(write);
+}
+
+/* ---- grant ---- */
+
+int write_inbox_refuse(const struct coord_write *write, struct error *error)
+{
+    const struct access_caller *caller = write->caller;
+    const struct coord *coord = write->op.coord;
+    struct buf text = {0};
+    if (write->inbox
+            ->occasion) /* the JDBC driver knows this number, and computes the values itself */
+        buf_printf(&text, "Code: 344. DB::Exception: %s. That is a typo, or more than a constant. ",
+                   write->inbox->occasion);
+    buf_printf(&text,
+               "%s statement that reads or computes runs with your own login, into a table of "
+               "chxad's, and user %s%s may not insert there. ",
+               text.len ? "A" : "a", caller->user,
+               caller->n_roles ? ", with the chosen roles," : "");
+    if (coord->caps.has_parallel_quorum) {
+        buf_puts(&text, "To allow it: ");
+        inbox_put_grant(coord->config->database, caller->user, &text);
+    } else {
+        buf_printf(&text, "To allow it, add %s to the user's allow_databases in users.xml",
+                   write->inbox->database);
+    }
+    error_set(error, CHXA_E_ACCESS_DENIED, "%s", buf_str(&text));
+    buf_clear(&text);
+    return error->code;
+}
+
+static void grant_told(void *arg, bool is_granted)
+{
+    struct coord_write *write = arg;
+    struct op *op = &write->op;
+    if (write_gave_up(write))
+        return;
+    if (is_granted) {
+        op_next(op);
+    } else if (write->inbox->is_wish) {
+        write_inbox_free(write->inbox);
+        write->inbox = NULL;
+        use_none(write);
+    } else {
+        op_end(op, write_inbox_refuse(write, &op->error));
+    }
+}
+
+void write_grant(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    inbox_grant_check(op->coord->client, write->caller, write->inbox->database, grant_told, write);
+}
+
+/* ---- kind ---- */
+
+/* ClickHouse would not take these for settings in a URL, so they must never get into ours. */
+static bool is_parameter(const char *name)
+{
+    static const char names[] = "query user password database role decompress session_id "
+                                "session_timeout session_check close_session readonly";
+    return chxa_has_word(names, name, strncasecmp) || no_effect(NO_EFFECT_PARAMETER, name) ||
+           name[strspn(name, "abcdefghijklmnopqrstuvwxyz_0123456789")] != '\0';
+}
+
+static bool is_listed(const struct ch_param *params, size_t n, const char *name)
+{
+    while (n-- > 0)
+        if (strcmp(params[n].name, name) == 0)
+            return true;
+    return false;
+}
+
+/* The INSERT's own clause wins, and then the query's first one. */
+static const struct insert_setting *setting_for_all(const struct insert_head *head,
+                                                    const char *name)
+{
+    const struct insert_setting *found = NULL;
+    for (size_t i = 0; i < head->n_settings; i++) {
+        const struct insert_setting *setting = &head->settings[i];
+        if (!setting->is_local && strcmp(setting->name, name) == 0 && !(setting->of_query && found))
+            found = setting;
+    }
+    return found;
+}
+
+static bool is_for_copy(const struct ch_caps *caps, const char *name)
+{
+    return !insert_setting_reads(name) && !chxa_has_prefix(name, "param_") &&
+           !is_listed(caps->copy_params, caps->n_copy_params, name);
+}
+
+/* In a direct INSERT, views would get it too. */
+static bool is_filter(const char *name, const char *value)
+{
+    return chxa_has_word("additional_table_filters additional_result_filter", name, strncmp) &&
+           *value && strcmp(value, "{}") != 0;
+}
+
+/* The statement's settings also govern views, defaults and limits. So the copy gets them, too. */
+static void settle_settings(struct coord_write *write)
+{
+    const struct ch_caps *caps = &write->op.coord->caps;
+    const struct insert_head *head = &write->head;
+    struct ch_param *all =
+        mem_array(write->n_settings + head->n_settings + caps->n_copy_params + 1, sizeof *all);
+    size_t n = 0;
+    for (size_t i = 0; i < write->n_settings; i++)
+        if (is_for_copy(caps, write->settings[i].name) &&
+            setting_for_all(head, write->settings[i].name) == NULL)
+            all[n++] = write->settings[i];
+    for (size_t i = 0; i < head->n_settings; i++) {
+        const struct insert_setting *setting = &head->settings[i];
+        const char *name = setting->name;
+        if (setting_for_all(head, name) != setting || strcasecmp(setting->value, "DEFAULT") == 0)
+            continue;
+        write->caller->has_filters |= is_filter(name, setting->value);
+        if (is_for_copy(caps, name) && !is_parameter(name) &&
+            (!insert_setting_refused(name) || insert_setting_selects(name)))
+            all[n++] = (struct ch_param){name, setting->value};
+    }
+    for (size_t i = 0; i < write->own.n_params; i++)
+        write->caller->has_filters |=
+            is_filter(write->own.params[i].name, write->own.params[i].value);
+    for (size_t i = 0; i < caps->n_copy_params; i++)
+        all[n++] = caps->copy_params[i];
+    struct ch_param *settled = ch_params_copy(all, n);
+    ch_params_free(write->settings, write->n_settings);
+    free(all);
+    write->settings = settled;
+    write->n_settings = n;
+}
+
+static void use_kind(struct coord_write *write, bool is_full)
+{
+    struct op *op = &write->op;
+    struct write_inbox *inbox = write->inbox;
+    const struct ch_table *table = &write->graph->tables[0];
+    inbox->is_full = is_full;
+    settle_settings(write);
+    int code =
+        is_full ? 0
+                : inbox_columns_of(table, write->query, &write->head, &inbox->listed, &op->error);
+    if (code == 0 && !is_full) {
+        struct buf sql = {0};
+        inbox->format = inbox_format(table, &op->coord->caps, &inbox->listed);
+        inbox_put_insert(table, &inbox->listed, inbox->format, &sql);
+        inbox->query = buf_take(&sql);
+        code = insert_head_parse(inbox->query, strlen(inbox->query), &inbox->head, &op->error);
+    }
+    if (code)
+        op_end(op, code);
+    else
+        op_next(op);
+}
+
+static void columns_told(void *arg, int code, struct error *error)
+{
+    (void)error;
+    if (!write_gave_up(arg))
+        use_kind(arg, code == 0);
+}
+
+/* She may insert into all columns of a full inbox, and its parts reach the target as they are. Views
+ * in her database would run with her rights, or lend her those of their definer. */
+void write_inbox_kind(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    const struct access_insert all_columns = {
+        .database = write->write.target.database,
+        .table = write->write.target.table,
+        .current_database = write->client_database,
+        .clauses = "",
+        .settings = write->settings,
+        .n_settings = write->n_settings,
+    };
+    const struct insert_head *head = &write->head;
+    const char *clauses = write->query + head->target_end;
+    bool has_list = memchr(clauses, '(', head->source_begin - head->target_end) != NULL;
+    if (write->graph->n_views || write->graph->tables[0].route)
+        use_kind(write, false);
+    else if (!has_list || access_insert(write->caller, &all_columns, columns_told, write))
+        use_kind(write, true);
+}

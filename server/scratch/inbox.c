@@ -1,0 +1,285 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See inbox.h.
+ */
+#include "scratch/inbox.h"
+
+#include "base/hash.h"
+#include "base/mem.h"
+#include "proto/member.h"
+#include "proto/text.h"
+#include "scratch/outbox.h"
+#include "sql/insert_lexer.h"
+#include "sql/sql.h"
+#include "sql/table_engine.h"
+#include "tables/table_file.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+/* A dropped table's file is named <database>.<table>.<UUID>.sql, which must fit into 255 bytes. */
+#define DATABASE_BYTES_MAX 170U
+#define HASH_DIGITS        32
+
+#define EPHEMERAL "EPHEMERAL"
+
+/* ---- names ---- */
+
+char *inbox_database(const char *database, const char *user)
+{
+    char *name = mem_printf("%s" INBOX_INFIX "_%s", database, user);
+    struct buf file = {0};
+    sql_file_name(&file, name, strlen(name));
+    if (file.len > DATABASE_BYTES_MAX) {
+        char hash[HASH_HEX_BYTES + 1];
+        hash_of(user, strlen(user), hash);
+        free(name);
+        name = mem_printf("%s" INBOX_INFIX "hash_%.*s", database, HASH_DIGITS, hash);
+    }
+    buf_clear(&file);
+    return name;
+}
+
+bool inbox_owns(const char *database, const char *name)
+{
+    return chxa_has_prefix(name, database) &&
+           (chxa_has_prefix(name + strlen(database), INBOX_INFIX "_") ||
+            chxa_has_prefix(name + strlen(database), INBOX_INFIX "hash_"));
+}
+
+/* Quotes a name only if a GRANT would misread it. */
+static void put_name(const char *name, struct buf *sql)
+{
+    static const char word[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_0123456789";
+    static const char keywords[] = "all any none except current_user currentUser id null on to";
+    if (name[strspn(name, word)] == '\0' && *name > '9' &&
+        !chxa_has_word(keywords, name, strncasecmp))
+        buf_puts(sql, name);
+    else
+        sql_identifier(sql, name);
+}
+
+void inbox_put_grant(const char *database, const char *user, struct buf *sql)
+{
+    char *own = inbox_database(database, user);
+    buf_puts(sql, "GRANT INSERT ON ");
+    put_name(own, sql);
+    buf_puts(sql, ".* TO ");
+    put_name(user, sql);
+    free(own);
+}
+
+/* ---- columns ---- */
+
+/* In a table's schema, a column is [type, stored, rule]. */
+static const char *type_of(const json_t *column)
+{
+    return member_at(column, 0);
+}
+
+static const char *rule_of(const json_t *column)
+{
+    return member_at(column, 2);
+}
+
+void inbox_columns_clear(struct inbox_columns *columns)
+{
+    mem_free_texts(columns->names, columns->n);
+    *columns = (struct inbox_columns){0};
+}
+
+bool inbox_columns_have(const struct inbox_columns *columns, const char *name)
+{
+    for (size_t i = 0; i < columns->n; i++)
+        if (strcmp(columns->names[i], name) == 0)
+            return true;
+    return false;
+}
+
+static void columns_add(struct inbox_columns *columns, const char *name)
+{
+    columns->names = mem_grow(columns->names, columns->n, sizeof *columns->names);
+    columns->names[columns->n++] = mem_strdup(name);
+}
+
+/* True if one name is the other, or a part of it, as in n.a. */
+static bool is_related(const char *a, const char *b)
+{
+    size_t len = strlen(a) < strlen(b) ? strlen(a) : strlen(b);
+    return strncmp(a, b, len) == 0 && strchr(".", a[len]) && strchr(".", b[len]);
+}
+
+/* True if the text may name the column. */
+static bool names_column(const char *text, size_t len, const char *column)
+{
+    struct insert_lexer lexer = {.text = text, .len = len};
+    for (;;) {
+        struct token token = insert_lexer_next(&lexer);
+        if (token.kind == TOKEN_END || token.kind == TOKEN_ERROR)
+            return token.kind == TOKEN_ERROR;
+        char *name = token_name(&lexer, &token);
+        bool names = name ? is_related(name, column) : token.kind == TOKEN_QUOTED;
+        lexer.problem = NULL;
+        free(name);
+        if (names)
+            return true;
+    }
+}
+
+/* For a list with expressions, all ordinary columns travel: the inbox computes the defaults of those
+ * that it leaves out. The value of any other column would be lost. */
+static int check_expressions(const struct ch_table *table, const struct inbox_columns *ordinary,
+                             const char *list, size_t len, struct error *error)
+{
+    json_t *schema = json_loads(table->schema, 0, NULL);
+    bool matches = names_column(list, len, "COLUMNS") || names_column(list, len, "columns");
+    const char *name;
+    json_t *column;
+    json_object_foreach (json_object_get(schema, "columns"), name, column)
+        if (error->code == 0 && !inbox_columns_have(ordinary, name) &&
+            (matches || names_column(list, len, name) ||
+             chxa_has_prefix(rule_of(column), EPHEMERAL)))
+            error_set(error, CHXA_E_INVALID_QUERY,
+                      "chxad cannot tell whether the list of columns includes %s: list the columns "
+                      "by their names, and put a name with a dot into backticks",
+                      name);
+    json_decref(schema);
+    return error->code;
+}
+
+int inbox_columns_of(const struct ch_table *table, const char *insert,
+                     const struct insert_head *head, struct inbox_columns *ret_columns,
+                     struct error *error)
+{
+    struct inbox_columns columns = {0};
+    bool has_names = insert_head_columns(insert, strlen(insert), head, &columns.names, &columns.n);
+    if (columns.n == 0)
+        for (size_t i = 0; i < table->n_columns; i++)
+            columns_add(&columns, table->columns[i]);
+    if (!has_names && check_expressions(table, &columns, insert + head->target_end,
+                                        head->source_begin - head->target_end, error)) {
+        inbox_columns_clear(&columns);
+        return error->code;
+    }
+    *ret_columns = columns;
+    return 0;
+}
+
+/* ---- the definition ---- */
+
+/* Returns the length of the text before its TTL. */
+static size_t before_ttl(const char *text, const char *end)
+{
+    const char *ttl = table_text_behind(text, end, "TTL");
+    return (size_t)((ttl ? ttl - strlen("TTL") : end) - text);
+}
+
+/* Returns "DEFAULT expression" or the like, malloc'd; "" if the column has none. A secret is only in
+ * the text from ClickHouse's file. */
+static char *default_of(const struct ch_table *table, const char *name, const json_t *column)
+{
+    const char *rule = rule_of(column);
+    const char *list = table->structure ? table->structure : table->column_list;
+    char *found = mem_strndup(rule, before_ttl(rule, rule + strlen(rule)));
+    if (list == NULL || !table_file_is_needed(found))
+        return found;
+    char *kind = mem_strndup(rule, strcspn(rule, " "));
+    struct buf quoted = {0};
+    sql_identifier(&quoted, name);
+    const char *end = list + strlen(list), *next;
+    for (const char *at = list; at < end && (next = table_text_element(at, end)); at = next + 1) {
+        at += strspn(at, " \n");
+        const char *behind =
+            chxa_has_prefix(at, buf_str(&quoted)) ? table_text_behind(at, next, kind) : NULL;
+        if (behind) {
+            free(found);
+            found = mem_printf("%s %.*s", kind, (int)before_ttl(behind, next), behind);
+        }
+    }
+    buf_clear(&quoted);
+    free(kind);
+    return found;
+}
+
+/* She sees the inbox's definition. So it has no column that her statement does not need. */
+static void put_columns(const struct ch_table *table, const struct inbox_columns *listed,
+                        struct buf *sql)
+{
+    json_t *schema = json_loads(table->schema, 0, NULL);
+    json_t *all = json_object_get(schema, "columns"), *other;
+    struct inbox_columns needed = {0};
+    const char *name;
+    for (size_t i = 0; i < listed->n; i++)
+        columns_add(&needed, listed->names[i]);
+    for (size_t i = 0; i < needed.n; i++) {
+        const json_t *column = json_object_get(all, needed.names[i]);
+        char *rule = default_of(table, needed.names[i], column);
+        const char *expression = rule + strcspn(rule, " ");
+        bool must_store = i < listed->n && chxa_has_prefix(rule, EPHEMERAL);
+        sql_put(sql, "%s%i %s %s%s", i ? ", " : "", needed.names[i], type_of(column),
+                must_store ? "DEFAULT" : "", must_store ? expression : rule);
+        json_object_foreach (all, name, other)
+            if (*expression && !inbox_columns_have(&needed, name) &&
+                names_column(expression, strlen(expression), name))
+                columns_add(&needed, name);
+        free(rule);
+    }
+    inbox_columns_clear(&needed);
+    json_decref(schema);
+}
+
+void inbox_put_create(const struct ch_table *table, const struct ch_caps *caps,
+                      const struct inbox_columns *listed, const struct scratch *inbox,
+                      struct buf *sql)
+{
+    struct buf columns = {0};
+    put_columns(table, listed, &columns);
+    sql_put(sql, "CREATE TABLE %t (", inbox->database, inbox->name);
+    outbox_put_structure(buf_str(&columns), caps, sql);
+    sql_put(sql, ") ENGINE = MergeTree ORDER BY tuple() SETTINGS %s", caps->scratch_settings);
+    if (caps->has_disks) /* the server's default for new tables may be object storage */
+        buf_puts(sql, ", storage_policy = 'default'");
+    buf_clear(&columns);
+}
+
+/* ---- taking rows out ---- */
+
+/* Over HTTP, Native has each aggregate state in its oldest version. Old servers have no others. */
+const char *inbox_format(const struct ch_table *table, const struct ch_caps *caps,
+                         const struct inbox_columns *listed)
+{
+    json_t *schema = json_loads(table->schema, 0, NULL);
+    const json_t *all = json_object_get(schema, "columns");
+    bool has_states = false;
+    for (size_t i = 0; i < listed->n; i++) {
+        const char *type = type_of(json_object_get(all, listed->names[i]));
+        for (const char *at = type; (at = strstr(at, "AggregateFunction(")) != NULL; at++)
+            has_states = has_states || at == type || at[-1] != 'e'; /* no SimpleAggregateFunction */
+    }
+    json_decref(schema);
+    return has_states && caps->converts_native ? "RowBinary" : "Native";
+}
+
+static void put_names(const struct inbox_columns *listed, struct buf *sql)
+{
+    for (size_t i = 0; i < listed->n; i++)
+        sql_put(sql, i ? ", %i" : "%i", listed->names[i]);
+}
+
+void inbox_put_select(const struct scratch *inbox, const struct inbox_columns *listed,
+                      const char *part, const char *format, struct buf *sql)
+{
+    buf_puts(sql, "SELECT ");
+    put_names(listed, sql);
+    sql_put(sql, " FROM %t WHERE _part = %q SETTINGS max_threads = 1 FORMAT %s", inbox->database,
+            inbox->name, part, format);
+}
+
+void inbox_put_insert(const struct ch_table *table, const struct inbox_columns *listed,
+                      const char *format, struct buf *sql)
+{
+    sql_put(sql, "INSERT INTO %t (", table->database, table->table);
+    put_names(listed, sql);
+    sql_put(sql, ") FORMAT %s", format);
+}

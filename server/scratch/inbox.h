@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * An inbox: a scratch table that a user fills with her own login. So her statement reads with her
+ * rights, row policies and quotas, and never with the node's. Each user has a database for her
+ * inboxes, and needs INSERT on it. An inbox serves one statement, and is then dropped.
+ *
+ * There are two kinds:
+ *
+ *   full   a copy of the target like any scratch table. Its parts are staged as they are.
+ *   plain  only the columns that her statement lists, with what their defaults need. It neither
+ *          sorts nor merges. The node reads it part by part, and inserts those rows itself.
+ *
+ * Pure; any thread.
+ */
+#ifndef CHXA_SCRATCH_INBOX_H
+#define CHXA_SCRATCH_INBOX_H
+
+#include "scratch/scratch_table.h"
+#include "sql/insert_head.h"
+#include "tables/table.h"
+
+/* What the names of the users' databases have after the node's `database`. */
+#define INBOX_INFIX "_s_by"
+
+/* Returns <database>_s_by_<user>, malloc'd. If that is too long for ClickHouse's file names, it is
+ * <database>_s_byhash_<hash of the user>. */
+char *inbox_database(const char *database, const char *user);
+/* True if `name` is some user's database. */
+bool inbox_owns(const char *database, const char *name);
+/* Appends the GRANT that the user needs. */
+void inbox_put_grant(const char *database, const char *user, struct buf *sql);
+
+/* The columns that a statement fills, in its order. */
+struct inbox_columns {
+    char **names;
+    size_t n;
+};
+/* INVALID_QUERY: its list has expressions, which may stand for a column that is not ordinary. */
+int inbox_columns_of(const struct ch_table *table, const char *insert,
+                     const struct insert_head *head, struct inbox_columns *ret_columns,
+                     struct error *error);
+void inbox_columns_clear(struct inbox_columns *columns);
+bool inbox_columns_have(const struct inbox_columns *columns, const char *name);
+
+/* ---- a plain inbox ---- */
+
+/* Appends its CREATE TABLE. */
+void inbox_put_create(const struct ch_table *table, const struct ch_caps *caps,
+                      const struct inbox_columns *listed, const struct scratch *inbox,
+                      struct buf *sql);
+/* Returns the format in which its rows travel. */
+const char *inbox_format(const struct ch_table *table, const struct ch_caps *caps,
+                         const struct inbox_columns *listed);
+/* Appends the SELECT that gives one part's rows, in their order. */
+void inbox_put_select(const struct scratch *inbox, const struct inbox_columns *listed,
+                      const char *part, const char *format, struct buf *sql);
+/* Appends the INSERT that takes those rows. Run it with caps->copy_params. */
+void inbox_put_insert(const struct ch_table *table, const struct inbox_columns *listed,
+                      const char *format, struct buf *sql);
+
+#endif
