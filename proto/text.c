@@ -6,6 +6,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #define LETTERS_AND_DIGITS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 
@@ -85,6 +86,61 @@ int chxa_choice(const char *text, const char *choices)
             return -1;
         choices += word + 1;
     }
+}
+
+static bool is_name_char(char c)
+{
+    return c == '_' || (c >= '0' && c <= '9') || ((c | ' ') >= 'a' && (c | ' ') <= 'z');
+}
+
+/* Skips blanks and comments. */
+static const char *skip_blanks(const char *at)
+{
+    for (;;) {
+        at += strspn(at, " \t\r\n");
+        const char *end = chxa_has_prefix(at, "/*") ? strstr(at + 2, "*/") : NULL;
+        if (end)
+            at = end + 2;
+        else if (*at == '#' || chxa_has_prefix(at, "--"))
+            at += strcspn(at, "\n");
+        else
+            return at;
+    }
+}
+
+/* Of a word, a quoted text, or another character. */
+static size_t token_bytes(const char *at)
+{
+    size_t len = 1;
+    if (*at == '\'' || *at == '"' || *at == '`') {
+        for (; at[len] && at[len] != *at; len++)
+            len += at[len] == '\\' && at[len + 1];
+        return len + (at[len] != '\0');
+    }
+    while (is_name_char(*at) && is_name_char(at[len]))
+        len++;
+    return len;
+}
+
+static bool is_token(const char *at, const char *word)
+{
+    return token_bytes(at) == strlen(word) && strncasecmp(at, word, strlen(word)) == 0;
+}
+
+bool chxa_insert_selects(const char *insert)
+{
+    bool selects = false, is_name = false;
+    for (const char *at = skip_blanks(insert), *next; *at; at = next) {
+        next = skip_blanks(at + token_bytes(at));
+        is_name = is_name || *next == ',' || *next == ')';
+        if (is_token(at, "input") && *next == '(' && !is_name)
+            return false;
+        if ((is_token(at, "values") || is_token(at, "format")) && !selects && !is_name)
+            return false;
+        selects = selects || (is_token(at, "select") && !is_name);
+        is_name = *at == '.' || is_token(at, "into") || is_token(at, "table");
+    }
+    return selects;
 }
 
 bool chxa_has_prefix(const char *text, const char *prefix)

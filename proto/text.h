@@ -40,6 +40,9 @@ int chxa_hex_value(char c);
 bool chxa_number(const char *text, uint64_t min, uint64_t max, uint64_t *ret_number);
 /* The index of text in "a|b|c", or -1. */
 int chxa_choice(const char *text, const char *choices);
+/* True if the INSERT seems to get its rows from a SELECT, and none from a body. It only looks for
+ * words, so a client may choose its time-outs by it, but must leave the verdict to the node. */
+bool chxa_insert_selects(const char *insert);
 bool chxa_has_prefix(const char *text, const char *prefix);
 /* True if word is in a list separated by spaces or commas. compare: strncmp or strncasecmp. */
 bool chxa_has_word(const char *words, const char *word,

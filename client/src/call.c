@@ -246,7 +246,7 @@ static bool attempt(struct round *round)
         answer = (struct cx_answer){.end = CX_NO_MEMORY};
     }
     judge_end(round, &answer);
-    if (call->body.read && call->body.touched && !round->uploaded) {
+    if (((call->body.read && call->body.touched) || call->is_long) && !round->uploaded) {
         uint64_t later = cx_client_deadline(call->client, 0);
         call->deadline = later > call->deadline ? later : call->deadline;
         round->uploaded = true;

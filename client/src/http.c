@@ -79,6 +79,7 @@ void cx_http_free_idle(struct chxa_client *client)
 /* ---- curl's callbacks ---- */
 
 struct transfer {
+    CURL *curl;
     struct cx_call *call;
     struct cx_answer *answer;
     uint64_t moved; /* when a byte was last sent or received */
@@ -181,7 +182,10 @@ static int on_progress(void *arg, curl_off_t down_all, curl_off_t down, curl_off
         transfer->bytes = down + up;
         transfer->moved = now;
     }
-    transfer->late = is_late(transfer, now);
+    long head_bytes = 0;
+    if (call->is_long)
+        curl_easy_getinfo(transfer->curl, CURLINFO_REQUEST_SIZE, &head_bytes);
+    transfer->late = head_bytes == 0 && is_late(transfer, now);
     return transfer->late;
 }
 
@@ -384,6 +388,7 @@ static void run(CURL *curl, struct transfer *transfer, const char *url, struct c
 {
     char words[CURL_ERROR_SIZE] = "";
     struct cx_answer *answer = transfer->answer;
+    transfer->curl = curl;
     CURLcode rc = set_options(curl, transfer, url, headers, words);
     if (rc == CURLE_OK)
         rc = perform(curl);

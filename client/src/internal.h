@@ -165,6 +165,7 @@ struct cx_call {
     bool only_here;            /* try only origin, or the owner that a 421 names */
     bool begins;               /* stay at a node once the request may have taken effect there */
     bool checkpointed;         /* a begin of a sink that can do without the finished record */
+    bool is_long;              /* an INSERT … SELECT: its answer may take hours */
     bool raw;                  /* a 2xx need not be a JSON object */
 
     /* results */

@@ -334,6 +334,7 @@ int cx_write_run(struct cx_write *write, struct chxa_written *ret_written, struc
                            .deadline = write->deadline,
                            .cancel = write->cancel,
                            .only_here = true};
+    call.is_long = !write->body.read && write->body.len == 0 && chxa_insert_selects(write->query);
     int code = cx_call_run(&call, error);
     write->deadline = call.deadline;
     write->body.len = call.body.len;

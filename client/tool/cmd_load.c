@@ -116,11 +116,17 @@ static void roll_back(struct load *load)
                       load->xid);
 }
 
+static int send_writes(struct load *load)
+{
+    if (load->plan.is_select)
+        return load_select(load);
+    int rc = load_target_ask(load);
+    return rc == TOOL_OK ? load_write_files(load) : rc;
+}
+
 static int stage(struct load *load)
 {
-    int rc = load_target_ask(load);
-    if (rc == TOOL_OK)
-        rc = load_write_files(load);
+    int rc = send_writes(load);
     if (rc == TOOL_OK && load_interrupted)
         rc = TOOL_INTERRUPTED;
     if (rc != TOOL_OK)
@@ -168,9 +174,7 @@ static int compare(struct load *load)
     int code = chxa_replay(load->tool->client, load->xid, &load->txn, &error);
     waiting_end();
     int rc = code == CHXA_OK ? TOOL_OK : ask_failed(load->tool, load->xid, &error);
-    if (rc == TOOL_OK)
-        rc = load_target_ask(load);
-    return rc == TOOL_OK ? load_write_files(load) : rc;
+    return rc == TOOL_OK ? send_writes(load) : rc;
 }
 
 /* ---- the command ---- */
@@ -193,8 +197,8 @@ static int report(struct load *load, int rc, const char *state)
         return rc;
     const char *rows = text_count(load->rows), *end = load->rows == 1 ? "" : "s";
     if (strncmp(load->past, "was committed", 13) == 0) {
-        printf("%s: %s, %s row%s, from the same data; nothing was loaded again\n", load->xid,
-               load->past, rows, end);
+        printf("%s: %s, %s row%s, from the same %s; nothing was loaded again\n", load->xid,
+               load->past, rows, end, load->plan.is_select ? "statement" : "data");
         return rc;
     }
     printf("%s: %s%s%s, %s row%s, %s, in %.1f s (%s rows/s)\n", load->xid,

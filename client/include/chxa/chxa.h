@@ -357,6 +357,7 @@ struct chxa_written {
  * views_skip they never see them. ret_written may be NULL.
  * With chxa_start_options.batch, CHXA_OK means that the node has the body. The rows may still be
  * refused: a later call then fails with ROLLBACK_ONLY.
+ * An INSERT … SELECT has no data. The call then waits as long as the transaction lasts.
  * Errors:
  * - statement: INVALID_QUERY, SETTING_REFUSED, URI_TOO_LONG;
  * - table: TARGET_NOT_FOUND, TARGET_UNSUPPORTED, TARGET_HAS_VIEWS;

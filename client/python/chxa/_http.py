@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import http.client
+import socket
 import ssl
 import urllib.parse
 from collections.abc import Iterable, Mapping
@@ -41,9 +42,14 @@ def _origin(url: str) -> str:
     return "{}://{}".format(*urllib.parse.urlsplit(url)[:2])
 
 
-def through_client(client: HttpClient, method: str, url: str, headers: Mapping[str, str], body: Body) -> Answer:
-    """With the client's user, certificates, proxy and time-outs. The client is not changed."""
-    from urllib3 import exceptions
+def through_client(
+    client: HttpClient, method: str, url: str, headers: Mapping[str, str], body: Body, *, is_long: bool = False
+) -> Answer:
+    """With the client's user, certificates, proxy and time-outs. The client is not changed.
+
+    The answer to a long request may take any time.
+    """
+    from urllib3 import Timeout, exceptions
 
     headers = {**client.headers, **headers}
     if client.server_host_name:
@@ -54,7 +60,7 @@ def through_client(client: HttpClient, method: str, url: str, headers: Mapping[s
             url,
             body=body,
             headers=headers,
-            timeout=client.timeout,
+            timeout=Timeout(connect=client.timeout.connect_timeout, read=None) if is_long else client.timeout,
             retries=False,
             redirect=False,
             assert_same_host=False,
@@ -67,7 +73,7 @@ def through_client(client: HttpClient, method: str, url: str, headers: Mapping[s
     return _answer(answer.status, answer.headers.items(), answer.data)
 
 
-def directly(method: str, url: str, headers: Mapping[str, str], body: Body) -> Answer:
+def directly(method: str, url: str, headers: Mapping[str, str], body: Body, *, is_long: bool = False) -> Answer:
     parts = urllib.parse.urlsplit(url)
     kind = http.client.HTTPSConnection if parts.scheme == "https" else http.client.HTTPConnection
     with contextlib.closing(kind(parts.netloc, timeout=TIMEOUT_SECONDS)) as connection:
@@ -81,6 +87,9 @@ def directly(method: str, url: str, headers: Mapping[str, str], body: Body) -> A
             # The node may refuse a request before it has read the body. Its answer says why.
             with contextlib.suppress(ConnectionError, ssl.SSLEOFError):
                 connection.request(method, f"{parts.path}?{parts.query}", body, dict(headers))
+            if is_long and connection.sock:
+                connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+                connection.sock.settimeout(None)
             answer = connection.getresponse()
             return _answer(answer.status, answer.getheaders(), answer.read())
         except (OSError, http.client.HTTPException) as error:

@@ -66,7 +66,7 @@ class Node:
 
     `target` is a clickhouse-connect client, whose address, user and TLS settings are used. It may
     also be an AsyncClient, or a URL with `user` and `password`; with a URL only `raw_insert`
-    can write. A pickled Node contains the password.
+    and `insert_select` can write. A pickled Node contains the password.
 
     A request that fails is retried for `retry_seconds`. A commit, and the rollback of a prepared
     transaction, are retried for `wait_seconds`; None is no limit. `get` reads any resource of the
@@ -178,7 +178,7 @@ class Node:
 
         def send() -> _http.Answer:
             try:
-                return self._send("POST", f"{self.url}/", parameters, headers, rows.body())
+                return self._send("POST", f"{self.url}/", parameters, headers, rows.body(), is_long=rows.is_long)
             except Error as error:
                 if rows.failure:
                     raise rows.failure from None
@@ -239,7 +239,14 @@ class Node:
             raise errors.BadAnswer(f"{url} is not chxad; it answered {answer.data[:200]!r}") from None
 
     def _send(
-        self, method: str, url: str, parameters: Mapping[str, object], headers: Mapping[str, str], body: _http.Body
+        self,
+        method: str,
+        url: str,
+        parameters: Mapping[str, object],
+        headers: Mapping[str, str],
+        body: _http.Body,
+        *,
+        is_long: bool = False,
     ) -> _http.Answer:
         """One attempt, with its redirects. Raises unless the answer is 2xx."""
         given = {
@@ -251,9 +258,9 @@ class Node:
         client = self._connect_once()
         for _ in range(_REDIRECTS_MAX):
             if client is None:
-                answer = _http.directly(method, target, {**self._login, **headers}, body)
+                answer = _http.directly(method, target, {**self._login, **headers}, body, is_long=is_long)
             else:
-                answer = _http.through_client(client, method, target, headers, body)
+                answer = _http.through_client(client, method, target, headers, body, is_long=is_long)
             if 200 <= answer.status < 300:
                 return answer
             if answer.status != 307 or "location" not in answer.headers or not isinstance(body, bytes):

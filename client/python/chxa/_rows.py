@@ -5,10 +5,13 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import datetime
+import decimal
 import hashlib
 import io
 import secrets
 import tempfile
+import uuid
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import IO, TYPE_CHECKING, Any
 
@@ -34,6 +37,7 @@ class Rows:
     sha256: str = ""  # of the context, the statement and the chunks, once all were read
     failure: Exception | None = None  # why they could not be read
     maybe_staged: bool = False  # the answer to an attempt was lost
+    is_long: bool = False  # ClickHouse computes the rows, which may take hours
 
     def without_rows(self) -> Rows:
         """An INSERT that needs the same grants as this one."""
@@ -69,9 +73,29 @@ def _quoted(name: str) -> str:
     return "`" + name.replace("\\", "\\\\").replace("`", "\\`") + "`"
 
 
-def _statement(table: str, column_names: Sequence[str] | None, fmt: str) -> str:
+def _into(table: str, column_names: Sequence[str] | None) -> str:
     columns = f" ({', '.join(map(_quoted, column_names))})" if column_names else ""
-    return f"INSERT INTO {table}{columns} FORMAT {fmt}"
+    return f"INSERT INTO {table}{columns}"
+
+
+def _statement(table: str, column_names: Sequence[str] | None, fmt: str) -> str:
+    return f"{_into(table, column_names)} FORMAT {fmt}"
+
+
+def selected(table: str, column_names: Sequence[str] | None, select: str) -> Rows:
+    text = f"{_into(table, column_names)} {select}".encode()
+    return Rows(table, column_names, None, lambda: iter((text,)), is_long=True)
+
+
+def parameter(name: str, value: object) -> str:
+    """The value of {name:Type}, as ClickHouse reads it from a URL."""
+    if isinstance(value, str):
+        return value.translate({ord("\\"): "\\\\", ord("\t"): "\\t", ord("\n"): "\\n"})
+    if isinstance(value, bool):
+        return str(int(value))
+    if isinstance(value, int | float | decimal.Decimal | uuid.UUID) or type(value) is datetime.date:
+        return str(value)
+    raise errors.Misuse(f"the parameter {name} is a {type(value).__name__}: give a text, a number, a date or a UUID")
 
 
 def native(client: HttpClient, table: str, data: Any, **options: Any) -> Rows | None:

@@ -142,6 +142,26 @@ class Writer:
             self._write(rows, settings, write_id)
         return None if rows.count is None else RowCount(rows.count)
 
+    def insert_select(
+        self,
+        table: str,
+        select: str,
+        column_names: Sequence[str] | None = None,
+        parameters: Mapping[str, object] | None = None,
+        settings: Settings = None,
+        *,
+        write_id: str | None = None,
+    ) -> RowCount | None:
+        """Stages the rows of a SELECT, which runs with the user's own rights. `parameters` fill its {name:Type}.
+
+        It waits as long as the transaction lasts, whatever the client's time-outs are. A replay compares the
+        statement, does not run it, and returns None.
+        """
+        rows = _rows.selected(table, column_names, select)
+        values = {f"param_{name}": _rows.parameter(name, value) for name, value in (parameters or {}).items()}
+        self._write(rows, {**(settings or {}), **values}, write_id)
+        return None if rows.count is None else RowCount(rows.count)
+
     def _client(self) -> HttpClient:
         client = self._node.connect()
         if client is None:

@@ -94,6 +94,7 @@ class _Writer:
     insert_arrow = _awaitable(Writer.insert_arrow)
     insert_df_arrow = _awaitable(Writer.insert_df_arrow)
     raw_insert = _awaitable(Writer.raw_insert)
+    insert_select = _awaitable(Writer.insert_select)
 
 
 class Worker(_Writer):

@@ -7,6 +7,7 @@
  *   load_target.c   asks the node about the table
  *   load_resume.c   decides whether an existing transaction is this load's
  *   load_write.c    sends the files, each through load_input.h
+ *   load_select.c   sends an INSERT … SELECT, which needs none
  *   load_report.c   errors and notes
  *   load_preview.c  --dry-run
  */
@@ -55,6 +56,9 @@ int load_resume_refuse(struct load *load, const char *why);
 
 /* Stages all files, or has the node compare them with what it has. */
 int load_write_files(struct load *load);
+
+/* The same for plan.is_select. */
+int load_select(struct load *load);
 
 int load_preview(struct load *load);
 

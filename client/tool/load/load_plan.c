@@ -5,6 +5,7 @@
 #include "load_plan.h"
 
 #include "client/tool/tool.h"
+#include "proto/text.h"
 
 #include <ctype.h>
 #include <inttypes.h>
@@ -146,6 +147,10 @@ const char *load_plan_make(const struct tool_options *options, const char *const
         return "load: leave out --format: it is part of --query";
     if (options->table && *options->table == '\0')
         return "load: --table is empty";
+    bool is_select = n_operands == 0 && options->query && chxa_insert_selects(options->query);
+    if (is_select && options->dry_run)
+        return "load: --dry-run is for files. To see the rows of an INSERT … SELECT, run its "
+               "SELECT";
     if (n_operands == 0) {
         operands = &standard_input;
         n_operands = 1;
@@ -155,6 +160,7 @@ const char *load_plan_make(const struct tool_options *options, const char *const
     *ret_plan = (struct load_plan){
         .files = tool_alloc(n_operands * sizeof *ret_plan->files),
         .n_files = n_operands,
+        .is_select = is_select,
         .needs_reading = options->delimiter || options->encoding || options->skip_lines.value ||
                          options->no_header || options->decimal_comma || options->date_order ||
                          options->backslash_quotes};

@@ -23,6 +23,7 @@ struct load_plan {
     size_t n_files;
     struct load_query query; /* unset if no file needs it: all are sent as they are */
     bool has_text;           /* a file is CSV, TSV or JSON, and the tool reads its rows */
+    bool is_select;          /* an INSERT … SELECT: its one file is never read */
     bool needs_reading;      /* an option says how to read text */
 };
 

@@ -4,6 +4,7 @@
  */
 #include "client/src/internal.h"
 #include "lib/suite.h"
+#include "proto/text.h"
 
 #include <string.h>
 
@@ -141,7 +142,22 @@ START_TEST(errors)
     ck_assert_str_eq(error.message, "a???");
 }
 
+START_TEST(selects)
+{
+    ck_assert(chxa_insert_selects("INSERT INTO t SELECT 1"));
+    ck_assert(
+        chxa_insert_selects("insert into db.values (format, input) (select * from values(1))"));
+    ck_assert(chxa_insert_selects("WITH 'input(' AS a INSERT INTO input(a) /* format */ SELECT a"));
+    ck_assert(
+        !chxa_insert_selects("INSERT INTO t SELECT * FROM input /**/ ('a UInt8') FORMAT CSV"));
+    ck_assert(!chxa_insert_selects("INSERT INTO db.select (select, `a select`) FORMAT CSV"));
+    ck_assert(!chxa_insert_selects("INSERT INTO select /* select */ # select\n -- select\nVALUES"));
+    ck_assert(!chxa_insert_selects("INSERT INTO t VALUES ((SELECT 1)), ('"));
+    ck_assert(!chxa_insert_selects(""));
+}
+
 int main(void)
 {
-    return suite_main(0, NULL, NULL, {urls, 1}, {ids, 1}, {escapes, 1}, {json, 1}, {errors, 1});
+    return suite_main(0, NULL, NULL, {urls, 1}, {ids, 1}, {escapes, 1}, {json, 1}, {errors, 1},
+                      {selects, 1});
 }
