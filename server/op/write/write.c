@@ -280,6 +280,7 @@ static void write_release(struct op *op)
     hash_free(write->hash);
     hash_free(write->as_sent);
     error_clear(&write->abort);
+    error_clear(&write->unwritable);
     free(write->query);
     free(write->query_id);
     free(write->write_id);

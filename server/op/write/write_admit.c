@@ -318,11 +318,24 @@ void write_compare(struct op *op)
 
 /* ---- access ---- */
 
+/* ClickHouse has accepted the caller's grants, but the table takes no INSERT from anybody. */
+static bool is_unwritable(const struct error *error)
+{
+    const char *text = error_message(error);
+    return strstr(text, "DB::Exception: Method write is not supported by storage ") ||
+           strstr(text, "DB::Exception: Target table '");
+}
+
 static void access_told(void *arg, int code, struct error *error)
 {
     struct coord_write *write = arg;
-    if (!write_gave_up(write))
-        op_next_or_end(&write->op, code, error);
+    if (write_gave_up(write))
+        return;
+    if (code && is_unwritable(error)) { /* the next two steps may know what to do about it */
+        error_move(&write->unwritable, error);
+        code = 0;
+    }
+    op_next_or_end(&write->op, code, error);
 }
 
 void write_access(struct op *op)

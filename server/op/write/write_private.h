@@ -53,6 +53,7 @@ struct coord_write {
     uint64_t behind;   /* it waits for earlier batches up to this one; 0: not yet known */
     struct batch_item item;
     struct error abort; /* code: the body will not come, or the transaction is being rolled back */
+    struct error unwritable; /* code: ClickHouse refused the caller's INSERT for the table's sake */
     struct txn_target *target;
     struct view_graph *seen;  /* a counted reference: the definitions that it goes by */
     bool is_outdated;         /* one of them may have changed since it was loaded */

@@ -366,7 +366,6 @@ def test_replicas_that_get_the_rows_each(shards, twins):
 # ---- refusals ----
 
 
-@pytest.mark.own_account
 @pytest.mark.both_pairs
 def test_tables_that_are_refused(shards, twins):
     twins(key="").both_refuse("TARGET_UNSUPPORTED", "2 shards and no sharding key")

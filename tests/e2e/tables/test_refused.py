@@ -54,7 +54,6 @@ def test_missing_table(engine, refused):
         ),
     ],
 )
-@pytest.mark.own_account
 def test_not_a_merge_tree(engine, refused, made, words):
     base = engine.make("base", COLUMNS, DEFINITION)
     engine.query("CREATE " + made.format(engine.table("other"), columns=COLUMNS, database=engine.database))

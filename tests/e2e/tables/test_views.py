@@ -310,7 +310,7 @@ def test_harmless_alters(engine, client, xid):
             engine.server.query(insert, ROWS)
 
 
-@pytest.mark.own_account
+@pytest.mark.both_pairs
 def test_a_view_whose_target_was_dropped(only_26, engine, client, xid):
     source, sums = engine.make("src", SOURCE, PARTED), engine.make("sums", *SUMS)
     view(engine, "v", source, sums)

@@ -15,7 +15,8 @@ pytestmark = pytest.mark.versions
 
 def listed(place):
     """The names that the manual lists as having no effect, without patterns."""
-    rows = re.findall(rf"^\| {place} \| (.*) \| .* \|$", (servers.ROOT / "deploy" / "docs" / "requests.md").read_text(), re.M)
+    page = (servers.ROOT / "deploy" / "docs" / "requests.md").read_text()
+    rows = re.findall(rf"^\| {place} \| (.*) \| .* \|$", page, re.M)
     return [name for name in re.findall(r"`([^`]*)`", " ".join(rows)) if "…" not in name]
 
 
