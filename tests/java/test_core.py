@@ -28,7 +28,6 @@ def test_transactions(engine, node, table, classpath):
     assert engine.staged() == []
 
 
-@pytest.mark.any_pair
 def test_lost_writes(engine, node, table, classpath):
     run([*JVM, "-cp", classpath, "Core", "lostWrites", node.url, table])
     assert engine.count(table) == 1

@@ -475,7 +475,6 @@ PAGES = [
 
 
 @pytest.mark.parametrize("headers", PAGES)
-@pytest.mark.any_pair
 def test_a_page_of_another_origin_changes_nothing(clients, node, xid, headers):
     alice = clients["alice"]
     alice.begin(xid).ok(201)

@@ -88,7 +88,6 @@ def send_packed(node, xid, name, statement, data, in_url):
 
 @pytest.mark.parametrize("in_url", [True, False], ids=["url", "body"])
 @pytest.mark.parametrize("name", PACKINGS)
-@pytest.mark.any_pair
 @pytest.mark.sample(7)
 def test_packed(engine, node, client, table, xid, name, in_url):
     client.begin(xid).ok(201)
@@ -117,7 +116,6 @@ def test_native_blocks(engine, lab, node, client, table, xid, method, in_url):
 
 
 @pytest.mark.parametrize("name", [name for name in PACKINGS if name != "clear"])
-@pytest.mark.any_pair
 @pytest.mark.sample(4)
 def test_packed_and_cut_short(engine, node, client, table, xid, name):
     """HTTP says it is whole; its compression says it is not."""
@@ -141,7 +139,6 @@ def test_an_unknown_packing_is_refused(node, client, table, xid):
         assert reply.status == 415 and reply.exception == 89
 
 
-@pytest.mark.any_pair
 def test_a_bomb_costs_no_memory(engine, node, client, table, xid):
     """200 MB of a few hundred kB: staged, in bounded memory."""
     client.begin(xid).ok(201)
@@ -396,7 +393,6 @@ def test_statements_are_proxied(engine, node):
 
 
 @pytest.mark.memory
-@pytest.mark.any_pair
 def test_a_big_answer_streams(engine, node):
     n = 30_000_000
     before = node.memory_peak_bytes()
@@ -405,7 +401,6 @@ def test_a_big_answer_streams(engine, node):
     assert node.memory_peak_bytes() - before < 8 << 20
 
 
-@pytest.mark.any_pair
 def test_a_big_body_streams(engine, node, table):
     before = node.memory_peak_bytes()
     chunk = rows(0, 20_000)
@@ -455,7 +450,6 @@ def test_clickhouse_is_away(engine, node):
 
 
 @pytest.mark.parametrize("settings", [{"proxy": "reads"}, {"proxy": "none"}, {"implicit_transactions": "true"}], ids=str)
-@pytest.mark.any_pair
 def test_a_balancer_asks_whether_somebody_is_there(engine, start_node, settings):
     node = start_node(engine, "sqlite", **settings)
     for path in ("/", "/ping"):
@@ -600,7 +594,6 @@ def test_the_default_database_is_a_part_of_the_statement(engine, node, client, t
     assert ask(node.url, database="system", **insert).status == 409
 
 
-@pytest.mark.any_pair
 def test_many_clients_at_once(engine, implicit, table):
     def one(i):
         ask(implicit.url, query=f"INSERT INTO {table} FORMAT TSV", query_id=f"q{i}", body=rows(i * 10, 10)).ok()

@@ -11,8 +11,6 @@ from clickhouse_http import ask, native
 from fixtures import sqlite as store_name
 from rest import split_url, until
 
-pytestmark = pytest.mark.any_pair  # the subject is chxad's own side of a connection
-
 COLUMNS, DEFINITION = "n UInt64, s String", "ENGINE = MergeTree ORDER BY n"
 
 

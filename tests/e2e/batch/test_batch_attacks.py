@@ -12,8 +12,6 @@ from fixtures import sqlite as store_name
 from rest import Client, at_once, until
 from skipping import Skipping
 
-pytestmark = pytest.mark.any_pair  # the subject is chxad's own side of a connection
-
 COLUMNS = "day Date, key UInt32, text String"
 DEFINITION = "ENGINE = MergeTree PARTITION BY day ORDER BY key"
 

@@ -10,8 +10,6 @@ from proxies import CuttingProxy, TlsProxy
 from rest import split_url, until
 from servers import BUILD, memcheck
 
-pytestmark = pytest.mark.any_pair  # the subject is the client
-
 COLUMNS = "key UInt64, text String"
 DEFINITION = "ENGINE = MergeTree PARTITION BY key % 2 ORDER BY key"
 RANDOM, ROUND_ROBIN, FIRST = 0, 1, 2

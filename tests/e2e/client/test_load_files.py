@@ -21,8 +21,6 @@ from proxies import Relay
 from rest import Client, split_url
 from servers import ROOT
 
-pytestmark = pytest.mark.any_pair  # the subject is the client
-
 EXAMPLES = ROOT / "client" / "examples"
 KILLS = int(os.environ.get("CHXA_SINK_KILLS", "40"))
 MANY = KILLS > 100

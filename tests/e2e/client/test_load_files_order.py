@@ -7,8 +7,6 @@ import pytest
 from rest import Client
 from test_load_files import job  # noqa: F401
 
-pytestmark = pytest.mark.any_pair
-
 
 def arrive(job, *numbers, name="part-{}"):
     time.sleep(0.02)  # the clock of the file system is coarse

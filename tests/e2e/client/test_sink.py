@@ -19,8 +19,6 @@ import pytest
 from rest import Client
 from servers import BUILD, ServerFailed
 
-pytestmark = pytest.mark.any_pair  # the subject is the client
-
 COLUMNS = "n UInt64, text String"
 DEFINITION = "ENGINE = MergeTree PARTITION BY n % 2 ORDER BY n"
 # The first is traced in the example and the sink interface, the second in the whole library.

@@ -14,8 +14,6 @@ from rest import Client
 from tables import Engine
 from test_client import FIRST, Driver
 
-pytestmark = pytest.mark.any_pair  # the subject is the client
-
 DEFINITION = "ENGINE = MergeTree ORDER BY n"
 
 _numbers = itertools.count(1)

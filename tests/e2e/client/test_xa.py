@@ -10,8 +10,6 @@ from rest import Client, until
 from servers import BUILD, memcheck
 from skipping import Skipping
 
-pytestmark = pytest.mark.any_pair  # the subject is the client
-
 COLUMNS = "key UInt64"
 DEFINITION = "ENGINE = MergeTree ORDER BY key"
 # As main() of xa_tm makes ids: format id 4711, gtrid and bqual in hex.

@@ -7,8 +7,6 @@ from test_client import FIRST, driver  # noqa: F401
 from test_xa import Tm, no_tm_left, work  # noqa: F401
 from tool import Tool
 
-pytestmark = pytest.mark.any_pair
-
 
 @pytest.fixture
 def pair(engine):

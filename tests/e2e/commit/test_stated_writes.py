@@ -96,7 +96,6 @@ def test_a_count_is_a_lower_bound_on_different_writes(engine, table, client, xid
     assert stored([engine], table) == keys_of(1, 2, 3)
 
 
-@pytest.mark.any_pair
 def test_what_is_no_count_and_no_list_is_refused(client, xid):
     client.begin(xid, batch=True).ok(201)
     for writes in (-1, 1.5, "a", None, [1], ["a b"], {"a": 1}):

@@ -1,12 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """A client can keep its transaction from the idle time-out, and learns why one was rolled back."""
-import pytest
-
 from rest import Client, until
 from skipping import Skipping
 
 
-@pytest.mark.any_pair
 def test_a_repeated_begin_keeps_alive_and_a_refusal_has_the_reason(engine, store_name, start_node):
     node = start_node(engine, store_name, kind=Skipping, idle_timeout_ms=1_500_000)
     client = Client(node.url)

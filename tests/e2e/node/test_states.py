@@ -133,7 +133,6 @@ def _held_folders(root):
 
 
 @pytest.mark.parametrize("state", CELLS)
-@pytest.mark.any_pair
 def test_every_cell(engine, client, xid, state):
     """One transaction per cell; the request is sent twice and must have one effect."""
     for number, event in enumerate(EVENTS):
@@ -300,7 +299,6 @@ def test_begin_with_fields(engine, client, xid):
 @pytest.mark.parametrize(
     "name", ["a", "A.b_c:d-9", "x" * 280, "0", "-", "_", "...", "job/1".replace("/", ":")]
 )
-@pytest.mark.any_pair
 def test_good_xids(engine, table, client, name):
     client.written(name, table, ROWS)
     assert client.get(name).ok()["xid"] == name
@@ -309,7 +307,6 @@ def test_good_xids(engine, table, client, name):
 
 
 @pytest.mark.parametrize("name", ["x" * 281, "a b", "a%b", "ü", "a'b", "a`b", "a\\b", "a\nb", "a;b", "a*"])
-@pytest.mark.any_pair
 def test_bad_xids(engine_name, store_name, client, name):
     for answer in (client.begin(name), client.commit(name), client.get(name)):
         answer.fails("INVALID_XID")

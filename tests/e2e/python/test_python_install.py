@@ -26,7 +26,6 @@ def run(*command, **options):
     return done.stdout
 
 
-@pytest.mark.any_pair
 @pytest.mark.parametrize("source", ["wheel", "git"])
 @pytest.mark.sample(1)
 def test_installs_and_loads(engine, node, home, source):

@@ -9,8 +9,6 @@ from clickhouse_http import ask
 from rest import Client
 from tool import Tool
 
-pytestmark = pytest.mark.any_pair
-
 COLUMNS = "n UInt64"
 DEFINITION = "ENGINE = MergeTree ORDER BY n"
 SETTINGS = {

@@ -8,8 +8,6 @@ import pytest
 
 from servers import BUILD
 
-pytestmark = pytest.mark.any_pair
-
 COLUMNS = "n UInt64"
 DEFINITION = "ENGINE = MergeTree ORDER BY n"
 

@@ -29,7 +29,6 @@ def prepared(client, engine, xid, table="t"):
 
 @pytest.mark.parametrize("verb", ["commit", "rollback"])
 @pytest.mark.parametrize("where", ["body", "parameter"])
-@pytest.mark.any_pair
 def test_reason_is_kept(engine, table, client, node, xid, verb, where):
     prepared(client, engine, xid)
     why = 'ticket 4711: "gone" €'
@@ -60,7 +59,6 @@ def test_no_reason(engine, table, client, xid):
     [b"x", b"[]", b'{"reason": 1}', b'{"reason": ""}', b'{"reason": null}', b'{"reasons": "x"}', b'{"action": "retry"}',
      b'{"reason": "a\\u0000b"}', b'{"reason": "a\\nb"}', json.dumps({"reason": "x" * 1025}).encode(), b'{"reason": "\xff"}'],
 )
-@pytest.mark.any_pair
 @pytest.mark.sample(4)
 def test_bad_reason(engine, table, client, xid, body):
     """It is refused before anything is done."""

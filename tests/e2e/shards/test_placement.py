@@ -145,7 +145,6 @@ def test_a_setting_moves_no_row(only_26, twins):
         assert sum(map(len, twins(key=key, columns=columns).load(**odd).read("SELECT k FROM @t"))) == 50
 
 
-@pytest.mark.any_pair
 def test_a_random_key(twins):
     rows = "".join(f"{i}\tv\n" for i in range(7000)).encode()
     first, second = twins(key="rand()").load(body=rows).read("SELECT k FROM @t")
@@ -439,7 +438,6 @@ def changed_before_the_prepare(twins, change, words):
     twins.same()
 
 
-@pytest.mark.any_pair
 def test_a_changed_key(twins):
     loaded = twins(*FEED)
     again = ("DROP TABLE @d", tables(key="k + 1")[1])
@@ -470,7 +468,6 @@ def test_a_changed_cluster(shards, twins, change):
 # ---- descriptions ----
 
 
-@pytest.mark.any_pair
 def test_the_target_shows_its_route(shards, twins):
     loaded = twins(key="cityHash64(s)", engine="ReplacingMergeTree ORDER BY (s, k)")
 

@@ -46,7 +46,6 @@ def start_guarded(start_shards, engine_name):
     return start
 
 
-@pytest.mark.any_pair
 def test_each_member_checks_the_callers_grant(start_guarded, xid):
     shards = start_guarded()
     shards.query_all("CREATE MATERIALIZED VIEW dbback.feed TO dbback.by_v AS SELECT k, v FROM dbback.t")
@@ -73,7 +72,6 @@ def test_each_member_checks_the_callers_grant(start_guarded, xid):
 
 
 @pytest.mark.slow
-@pytest.mark.any_pair
 @pytest.mark.parametrize("shard_access", ["caller", "node"])
 def test_a_user_who_exists_on_one_server(start_guarded, xid, shard_access):
     shards = start_guarded(shard_access=shard_access)
@@ -100,7 +98,6 @@ def test_a_user_who_exists_on_one_server(start_guarded, xid, shard_access):
 
 
 @pytest.mark.slow
-@pytest.mark.any_pair
 @pytest.mark.parametrize("batch", [False, True])
 def test_a_second_distributed_table_hides_no_table_from_the_check(start_guarded, xid, batch):
     shards = start_guarded()

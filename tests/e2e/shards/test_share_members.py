@@ -44,7 +44,6 @@ def test_plain_replicas_get_the_rows_unless_the_cluster_replicates_them(shards, 
     assert (shards.counts("every_local"), shards.counts("one_local")) == ([3, 3], [0, 3])
 
 
-@pytest.mark.any_pair
 def test_a_replicated_table_gets_the_rows_at_one_member_and_with_its_quorum(shards, xid):
     table = make_replicated(shards, "copies")
     client = shards.client

@@ -45,7 +45,6 @@ def refuse_sevens(shards, place):
     )
 
 
-@pytest.mark.any_pair
 def test_the_own_shard_needs_no_other_node_and_no_zookeeper(shards, start_node, xid):
     own, far = shards.make("t", COLUMNS, cluster="first"), shards.make("far", COLUMNS)
     shards.nodes[0].stop()
@@ -69,7 +68,6 @@ def test_the_own_shard_needs_no_other_node_and_no_zookeeper(shards, start_node, 
     node.stop()
 
 
-@pytest.mark.any_pair
 def test_a_write_that_fails_on_one_shard_leaves_nothing_on_any(shards, xid):
     table = shards.make("t", COLUMNS)
     refuse_sevens(shards, 1)
@@ -83,7 +81,6 @@ def test_a_write_that_fails_on_one_shard_leaves_nothing_on_any(shards, xid):
     assert_settled(shards)
 
 
-@pytest.mark.any_pair
 def test_a_repeated_write_counts_once_with_a_random_key(shards, xid):
     table = shards.make("t", COLUMNS, key="rand()")
     client = shards.client
@@ -99,7 +96,6 @@ def test_a_repeated_write_counts_once_with_a_random_key(shards, xid):
     assert client.metrics("write_rows_total") == [200] and shards.clients[1].metrics("write_rows_total") == [0]
 
 
-@pytest.mark.any_pair
 def test_a_missing_shard_is_named_and_fails_only_the_writes_that_need_it(shards, xid):
     table = shards.make("t", COLUMNS)
     client = shards.client
@@ -119,7 +115,6 @@ def test_a_missing_shard_is_named_and_fails_only_the_writes_that_need_it(shards,
     assert_settled(shards)
 
 
-@pytest.mark.any_pair
 def test_members_forward_what_their_views_make_under_the_same_root(start_shards, xid):
     """With the lowest limits, so that each hop has one turn."""
     shards = start_shards(clickhouse_connections_max=2, scratch_tables_max=8, clickhouse_timeout_ms=30000)
@@ -139,7 +134,6 @@ def test_members_forward_what_their_views_make_under_the_same_root(start_shards,
     assert_settled(shards)
 
 
-@pytest.mark.any_pair
 @pytest.mark.slow
 def test_a_loop_of_views_ends_at_the_hop_limit(shards, xid):
     table = shards.make("t", COLUMNS)
@@ -153,7 +147,6 @@ def test_a_loop_of_views_ends_at_the_hop_limit(shards, xid):
 
 
 @pytest.mark.parametrize("batch", [False, True])
-@pytest.mark.any_pair
 def test_the_last_write_of_a_key_wins(shards, xid, batch):
     table = shards.make("t", COLUMNS, engine="ReplacingMergeTree")
     shards.client.begin(xid, batch=batch).ok(201)
@@ -169,7 +162,6 @@ def test_the_last_write_of_a_key_wins(shards, xid, batch):
     ]
 
 
-@pytest.mark.any_pair
 @pytest.mark.parametrize("batch", [False, True])
 def test_a_column_is_added_between_two_writes(shards, xid, batch):
     table = shards.make("t", COLUMNS)
@@ -182,7 +174,6 @@ def test_a_column_is_added_between_two_writes(shards, xid, batch):
     assert shards.query_all("SELECT groupArray(c) FROM (SELECT c FROM {db}.t_local ORDER BY k)") == ["[0,5]", "[0,6]"]
 
 
-@pytest.mark.any_pair
 def test_a_batch_that_a_shard_refuses_ends_the_transaction(shards, xid):
     table = shards.make("t", COLUMNS)
     shards.engines[1].query(f"ALTER TABLE {shards.table('t_local')} ADD COLUMN c UInt8 DEFAULT throwIf(v = 7)")
@@ -194,7 +185,6 @@ def test_a_batch_that_a_shard_refuses_ends_the_transaction(shards, xid):
     assert shards.counts("t_local") == [0, 0]
 
 
-@pytest.mark.any_pair
 def test_a_view_on_a_shard_that_sees_the_whole_block_stops_batches(shards, xid):
     table, client = shards.make("t", COLUMNS), shards.client
     client.written(f"{xid}.before", table, rows([0, 1]))
@@ -240,7 +230,6 @@ def test_the_documented_grants_are_enough_for_the_nodes_account(start_shards, on
 
 
 @pytest.mark.parametrize("batch", [False, True])
-@pytest.mark.any_pair
 @pytest.mark.slow
 def test_a_members_limit_refuses_the_write_and_keeps_the_earlier_ones(start_shards, xid, batch):
     shards = start_shards(each={1: {"parts_per_partition_max": 3}}, batch_age_ms=10)
@@ -255,7 +244,6 @@ def test_a_members_limit_refuses_the_write_and_keeps_the_earlier_ones(start_shar
     assert shards.counts("t_local") == [accepted, accepted] == [3, 3]
 
 
-@pytest.mark.any_pair
 def test_clickhouses_interface_and_implicit_transactions(start_shards):
     shards = start_shards(implicit_transactions="true")
     table = shards.make("t", COLUMNS)
@@ -293,7 +281,6 @@ def test_the_callers_settings_reach_the_members(shards, only_26, xid):
 @pytest.mark.parametrize(
     "end, code", [("rollback", "WRONG_STATE"), pytest.param("fence", "FENCED", marks=pytest.mark.slow)]
 )
-@pytest.mark.any_pair
 def test_a_write_that_waits_for_a_member_is_cancelled(start_shards, xid, end, code):
     shards = start_shards(session_timeout_ms=30000)
     table = shards.make("t", COLUMNS)
@@ -310,7 +297,6 @@ def test_a_write_that_waits_for_a_member_is_cancelled(start_shards, xid, end, co
     assert_settled(shards)
 
 
-@pytest.mark.any_pair
 @pytest.mark.slow
 def test_a_prepare_waits_for_a_stream_and_its_shares(shards, xid):
     table = shards.make("t", COLUMNS)
@@ -334,7 +320,6 @@ def test_a_prepare_waits_for_a_stream_and_its_shares(shards, xid):
     assert shards.counts("t_local") == shards.counts("by_v_local") == [2, 2]
 
 
-@pytest.mark.any_pair
 def test_no_client_writes_where_the_prepare_would_drop_its_rows(shards, xid):
     table, local = shards.make("t", COLUMNS), shards.table("t_local")
     client = shards.client
@@ -351,7 +336,6 @@ def test_no_client_writes_where_the_prepare_would_drop_its_rows(shards, xid):
     assert shards.counts("t_local") == [1, 1]
 
 
-@pytest.mark.any_pair
 @pytest.mark.slow
 def test_a_share_is_no_write_of_the_client_for_its_limits(start_shards, xid):
     shards = start_shards(writes_per_transaction_max=3, body_bytes_max=10)
@@ -363,7 +347,6 @@ def test_a_share_is_no_write_of_the_client_for_its_limits(start_shards, xid):
 
 
 @pytest.mark.slow
-@pytest.mark.any_pair
 def test_a_frozen_member_holds_a_write_until_its_session_ends(shards, xid):
     table = shards.make("t", COLUMNS)
     shards.client.written(xid, table, rows([0, 1]))

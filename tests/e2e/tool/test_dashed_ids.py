@@ -1,10 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """An id may look like an option. The commands that chxa suggests for it must run as they stand."""
-import pytest
-
 from tool import Tool
-
-pytestmark = pytest.mark.any_pair
 
 COLUMNS = "n UInt64"
 DEFINITION = "ENGINE = MergeTree ORDER BY n"

@@ -80,7 +80,6 @@ def test_a_view_that_has_lost_a_column(engine, node):
     assert f"materialized view {engine.database}.v" in check["message"]
 
 
-@pytest.mark.any_pair
 def test_operands_and_text(engine, node):
     engine.make("t", COLUMNS, PLAIN)
     tool, database = Tool(node.url), engine.database
@@ -117,7 +116,6 @@ def test_self_test(engine, store_name, start_node, lab):
 
 
 @pytest.mark.slow
-@pytest.mark.any_pair
 def test_a_self_test_removes_what_a_killed_one_left(engine, node, client):
     table, xid = engine.make("chxa_self_test_n1", "n UInt8", "ENGINE = MergeTree ORDER BY n"), "chxa-self-test:n1"
     client.begin(xid).ok(201)
@@ -130,7 +128,6 @@ def test_a_self_test_removes_what_a_killed_one_left(engine, node, client):
     assert_nothing_left(engine, node)
 
 
-@pytest.mark.any_pair
 def test_what_would_stop_a_prepare(engine, node):
     table = engine.make("full", COLUMNS, f"{PLAIN} SETTINGS parts_to_throw_insert = 2, parts_to_delay_insert = 2")
     engine.query(f"SYSTEM STOP MERGES {table}")
@@ -193,7 +190,6 @@ def renamed(clickhouse, version):
         server.shutdown()
 
 
-@pytest.mark.any_pair
 def test_a_newer_clickhouse(engine, start_node):
     node = start_node(engine, "sqlite")
     assert "newer than the tested" not in node.log_tail()

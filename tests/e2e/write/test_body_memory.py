@@ -12,8 +12,6 @@ from clickhouse_http import ask
 from fixtures import sqlite as store_name
 from rest import Client, read_response, until
 
-pytestmark = pytest.mark.any_pair  # the subject is chxad's own side of a connection
-
 MB = 1 << 20
 # What one streaming write may hold (ch_upload_memory in server/ch/ch_http.h).
 UPLOAD = 512 * 1024 + 128 * 1024 + 128 * 1024

@@ -160,7 +160,6 @@ CUTS = {
 
 
 @pytest.mark.parametrize("cut", CUTS)
-@pytest.mark.any_pair
 @pytest.mark.sample(4)
 def test_body_cut_short_then_half_closed(writes, cut):
     """The client shuts its side down and still listens: it is told that nothing was kept."""
@@ -176,7 +175,6 @@ def test_body_cut_short_then_half_closed(writes, cut):
 
 @pytest.mark.parametrize("cut", ["content-length", "no last chunk", "inside a chunk"])
 @pytest.mark.parametrize("how", ["close", "reset"])
-@pytest.mark.any_pair
 @pytest.mark.sample(3)
 def test_client_vanishes(writes, cut, how):
     headers, body = CUTS[cut]
@@ -230,7 +228,6 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("fault", BROKEN)
-@pytest.mark.any_pair
 @pytest.mark.sample(3)
 def test_broken_framing(writes, fault):
     headers, body = BROKEN[fault]

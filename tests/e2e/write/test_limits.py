@@ -7,8 +7,6 @@ import pytest
 
 from rest import Client, at_once
 
-pytestmark = pytest.mark.any_pair
-
 COLUMNS = "k UInt32"
 DEFINITION = "ENGINE = MergeTree ORDER BY k"
 

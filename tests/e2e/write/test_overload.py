@@ -117,7 +117,6 @@ def test_many_parts_delay_a_prepare(engine, client, xid, wait_ms):
 # ---- the node's limits of parts ----
 
 
-@pytest.mark.any_pair
 @pytest.mark.parametrize("batch", [False, True])
 def test_the_write_that_passes_a_limit_is_refused(engine, store_name, start_node, table, xid, batch):
     client = Client(start_node(engine, store_name, parts_per_partition_max=3).url)
@@ -137,7 +136,6 @@ def test_the_write_that_passes_a_limit_is_refused(engine, store_name, start_node
     assert engine.rows(f"SELECT k FROM {table} ORDER BY k") == [[str(k)] for k in kept]
 
 
-@pytest.mark.any_pair
 @pytest.mark.own_account
 def test_why_an_insert_makes_too_many_parts(engine, store_name, start_node, xid):
     client = Client(start_node(engine, store_name, parts_per_transaction_max=1).url)
