@@ -768,8 +768,11 @@ def sample_of(visits, heads):
     return [faults[step][len(faults[step]) * (number % 4) // 4] for number, step in enumerate(steps)]
 
 
+COSTLY = ("convert", "undecided", "quorum")
+
+
 @pytest.mark.parametrize("second", ["MergeTree"])
-@pytest.mark.parametrize("story", STORIES)
+@pytest.mark.parametrize("story", [pytest.param(story, marks=[pytest.mark.slow] * (story in COSTLY)) for story in STORIES])
 def test_sample(world, engine_name, store_name, second, story):
     """With plain tables only, which take a tenth of the time."""
     tell_all(world, story, sample_of(visited_by(world, story, (engine_name, store_name, second)), SAMPLE[story]))
