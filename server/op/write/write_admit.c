@@ -321,9 +321,15 @@ void write_compare(struct op *op)
 /* ClickHouse has accepted the caller's grants, but the table takes no INSERT from anybody. */
 static bool is_unwritable(const struct error *error)
 {
-    const char *text = error_message(error);
-    return strstr(text, "DB::Exception: Method write is not supported by storage ") ||
-           strstr(text, "DB::Exception: Target table '");
+    static const char *const heads[] = {
+        "Code: 48. DB::Exception: Method write is not supported by storage ",
+        "Code: 55. DB::Exception: Method write is not supported by storage Distributed ",
+        "Code: 60. DB::Exception: Target table '",
+    };
+    for (size_t i = 0; i < sizeof heads / sizeof *heads; i++)
+        if (strncmp(error_message(error), heads[i], strlen(heads[i])) == 0)
+            return true;
+    return false;
 }
 
 static void access_told(void *arg, int code, struct error *error)

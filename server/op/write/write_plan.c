@@ -256,9 +256,7 @@ void write_profile(struct op *op)
     const struct write_insert insert = insert_of(write);
     const struct caller_profile *profile;
     struct caller_profile_key key;
-    if (write->unwritable.code)
-        op_next_or_end(op, write->unwritable.code, &write->unwritable);
-    else if (write->batches) /* its writes have brought their settings along */
+    if (write->batches) /* its writes have brought their settings along */
         op_next(op);
     else if (!write_settings_key(&insert, write->caller, &key) && !follows_batches(write))
         use_profile(write, NULL);

@@ -60,7 +60,9 @@ void write_source(struct op *op)
         return;
     bool is_guest = caller && !caller->is_node;
     write->is_long = is_guest;
-    if (is_guest && (write->head.reads || write->own.reads))
+    if (write->unwritable.code)
+        op_next_or_end(op, write->unwritable.code, &write->unwritable);
+    else if (is_guest && (write->head.reads || write->own.reads))
         use_inbox(write, NULL, false);
     else if (!is_guest || !insert_head_has_values(&write->head) || caller->has_temporary_tables)
         use_none(write);
