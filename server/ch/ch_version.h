@@ -5,7 +5,7 @@
 #ifndef CHXA_CH_CH_VERSION_H
 #define CHXA_CH_CH_VERSION_H
 
-/* Oldest first. tests/e2e/test_doctor.py compares this with the versions that the tests run. */
+/* Oldest first. test_doctor.py compares this with the versions that the tests run. */
 #define CH_VERSIONS_TESTED "18.16, 24.8, 25.8, 26.3, 26.7, 26.11"
 
 enum ch_version_rank { CH_VERSION_OLDER, CH_VERSION_TESTED, CH_VERSION_BETWEEN, CH_VERSION_NEWER };

@@ -3,7 +3,7 @@
  * Decides whether staged parts still fit their table: table_schema_compatible of table.h.
  *
  * ClickHouse attaches a part of another structure without a word. So every difference blocks, except
- * those that tests/e2e/test_alter_matrix.py shows harmless: a new column, a sorting key that got new
+ * those that the test test_alter_matrix.py shows harmless: a new column, a sorting key that got new
  * columns, and the rows of table_harmless.def. Without the check, we saw these effects:
  *   column renamed, type changed    reads give the default; 18.16 can no longer read the table
  *   DEFAULT, MATERIALIZED changed   the value differs from that of an INSERT at commit time
