@@ -443,6 +443,7 @@ static void read_schema(struct loading *loading, const json_t *rows, const json_
         schema.alters[schema.n_alters++] = member_at(cells, 0);
     loading->table.schema = table_schema_encode(&schema);
     assert(loading->table.schema); /* read_engine has parsed the same text */
+    loading->table.chains_defaults = table_schema_chains_defaults(&schema);
     if (is_distributed(&loading->table))
         loading->table.structure = table_schema_structure(&schema);
     free(schema.columns);

@@ -120,6 +120,7 @@ struct ch_table {
     char *server_path; /* ClickHouse's own folder; NULL: unknown */
     char **columns;    /* the default column list of an INSERT, in order */
     size_t n_columns;
+    bool chains_defaults;        /* see table_schema_chains_defaults */
     struct cluster_route *route; /* of a Distributed table; else NULL */
     char *structure;  /* of a Distributed table: its columns and constraints, for a CREATE */
     size_t n_views;   /* materialized views that read from it */

@@ -7,6 +7,7 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "proto/text.h"
+#include "sql/insert_lexer.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 #include "tables/table.h"
@@ -93,6 +94,46 @@ char *table_schema_encode(const struct table_schema *schema)
     char *text = json_dumps(root, JSON_COMPACT | JSON_SORT_KEYS);
     json_decref(root);
     return text;
+}
+
+/* `name` may be that of a subcolumn. */
+static bool has_default(const struct table_schema *schema, const char *name)
+{
+    for (size_t i = 0; i < schema->n_columns; i++) {
+        const struct table_schema_column *column = &schema->columns[i];
+        size_t len = strlen(column->name);
+        if (*column->default_kind && strncmp(name, column->name, len) == 0 &&
+            (name[len] == '\0' || name[len] == '.'))
+            return true;
+    }
+    return false;
+}
+
+static bool reads_default(const struct table_schema *schema, const char *expression)
+{
+    struct insert_lexer lexer = {.text = expression, .len = strlen(expression)};
+    for (;;) {
+        struct token token = insert_lexer_next(&lexer);
+        if (token.kind == TOKEN_END || token.kind == TOKEN_ERROR)
+            return token.kind == TOKEN_ERROR;
+        if ((token.kind != TOKEN_WORD && token.kind != TOKEN_QUOTED) ||
+            expression[token.end] == '(')
+            continue;
+        char *name = token_name(&lexer, &token);
+        bool reads = name == NULL || has_default(schema, name);
+        free(name);
+        if (reads)
+            return true;
+    }
+}
+
+bool table_schema_chains_defaults(const struct table_schema *schema)
+{
+    for (size_t i = 0; i < schema->n_columns; i++)
+        if (strcmp(schema->columns[i].default_kind, "DEFAULT") == 0 &&
+            reads_default(schema, schema->columns[i].expression))
+            return true;
+    return false;
 }
 
 char *table_schema_structure(const struct table_schema *schema)

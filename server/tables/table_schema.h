@@ -32,6 +32,8 @@ struct table_schema {
 
 /* Canonical JSON text, malloc'd; NULL when the engine cannot be parsed. */
 char *table_schema_encode(const struct table_schema *schema);
+/* True if a DEFAULT may read a column that has a default itself. */
+bool table_schema_chains_defaults(const struct table_schema *schema);
 /* The table's UUID, malloc'd; "": it has none. */
 char *table_schema_uuid(const char *schema);
 /* Returns a malloc'd copy of schema with the inode of the table's folder added. Without UUIDs, the

@@ -5,6 +5,7 @@
 #include "op/write/batch_rules.h"
 
 #include "base/mem.h"
+#include "ch/ch_version.h"
 #include "format/batch_values.h"
 #include "proto/text.h"
 #include "sql/view_groups.h"
@@ -195,6 +196,16 @@ static bool rows_join(const struct batch_body *body)
     return joins;
 }
 
+/* If one row of a block leaves out a column, servers before 26.7 may take that column's default for
+ * all rows of the block when they compute another default from it. */
+static bool defaults_join(const struct write_insert *insert, const struct ch_caps *caps)
+{
+    const char *format = is_values(insert->head) ? "Values" : insert->head->format;
+    bool leaves_out = !chxa_has_prefix(format, "RowBinary") || strstr(format, "Defaults");
+    return !insert->graph->tables[0].chains_defaults || !leaves_out ||
+           ch_version_compare(caps->version, "26.7") >= 0;
+}
+
 bool batch_rules_join(const struct write_insert *insert, const struct ch_caps *caps,
                       const struct buf *body, struct batch_header *ret_header)
 {
@@ -215,7 +226,8 @@ bool batch_rules_join(const struct write_insert *insert, const struct ch_caps *c
     const struct batch_body whole = {head->format, columns,   n,
                                      body->data,   body->len, !caps->reads_names};
     *ret_header = (struct batch_header){0};
-    bool joins = is_values(head) ? rows_join(&whole) : batch_body_joins(&whole, ret_header);
+    bool joins = defaults_join(insert, caps) &&
+                 (is_values(head) ? rows_join(&whole) : batch_body_joins(&whole, ret_header));
     free(columns);
     mem_free_texts(named, n_named);
     return joins;

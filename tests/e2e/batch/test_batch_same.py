@@ -268,13 +268,25 @@ NEIGHBOURS = [
     ("a UInt8, n UInt64 DEFAULT blockSerializedSize(a)", "TSKV", b"a=1\n", b"a=2\n"),
     ("a UInt8, n UInt64 DEFAULT lowCardinalityIndices(toLowCardinality(a))", "TSKV", b"a=1\n", b"a=2\n"),
     ("s String", "TSV", b"x\n", b"s\\N\nz\n"),
+    # 25.8 computes d from a's default for all rows of a block, if one of them lacks a.
+    ("a UInt8 DEFAULT 5, d UInt8 DEFAULT a * 2", "JSONEachRow", b'{"a":1}', b"{}"),
+    ("a UInt8 DEFAULT 5, d UInt8 DEFAULT a * 2", "CSV", b"1,\n", b",\n"),
+    ("k UInt8, a UInt8 DEFAULT k, `d d` UInt8 DEFAULT (`a` + 1)", "TSV", b"1\t7\t\\N\n", b"2\t\\N\t\\N\n"),
 ]
 
 
+@pytest.mark.both_pairs
 def test_a_value_does_not_depend_on_the_body_before(only_26, engine, client, xid):
     for number, (columns, kind, *bodies) in enumerate(NEIGHBOURS):
         table = engine.make(f"t{number}", columns, "ENGINE = MergeTree ORDER BY tuple()")
         assert_apart(engine, client, f"{xid}.{number}", table, kind, bodies)
+
+
+@pytest.mark.both_pairs
+def test_defaults_that_read_no_default_are_batched(only_26, engine, client, xid):
+    columns = "a UInt8, plus UInt8 DEFAULT 1, d UInt8 DEFAULT plus(a, length('plus')), m UInt8 MATERIALIZED d"
+    table = engine.make("t", columns, "ENGINE = MergeTree ORDER BY a")
+    assert "batched" in client.written(xid, f"INSERT INTO {table} FORMAT JSONEachRow", b'{"a":1}', batch=True).json
 
 
 def test_a_function_for_json_is_no_json_column(only_26, engine, client, xid):
