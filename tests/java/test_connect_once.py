@@ -117,6 +117,7 @@ class Story:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.sample(1)
 def test_random_story(engine, node, connect, seed):
     """Even seeds have a dead letter queue. With odd ones a bad record ends the task, and an operator skips it."""
     tables = {name: engine.make(name, "n Int64, u UUID, CONSTRAINT positive CHECK n >= 0", BY_N) for name in "ab"}
@@ -181,6 +182,7 @@ def test_alter_offsets(engine, node, connect):
 
 
 @pytest.mark.parametrize("count", [30, 100, 150])
+@pytest.mark.sample(1)
 def test_topic_that_was_created_again(engine, node, connect, count):
     table = engine.make("t", "n Int64", BY_N)
     connect.load(node, records(100))

@@ -110,7 +110,8 @@ def test_overload(engine, node, connect):
     def occupy():
         with contextlib.suppress(servers.ClickHouseError, http.client.IncompleteRead):
             engine.query(
-                "SELECT sleepEachRow(0.1) FROM numbers(1000)", settings={"query_id": "busy", "max_block_size": 1}
+                "SELECT sleepEachRow(0.1) FROM numbers(6000)",
+                settings={"query_id": "busy", "max_block_size": 1, "user": "chxa", "password": "secret"},
             )
 
     thread = threading.Thread(target=occupy)

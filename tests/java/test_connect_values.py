@@ -100,6 +100,7 @@ def nested(rng, depth):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.versions(since="26.7")  # 25.8 reads no Time beside a DateTime
 def test_same_as_direct_insert(engine, node, connect, seed):
     rng = random.Random(seed)
     types = [*SCALARS.items(), *OTHERS.items(), *(nested(rng, rng.randrange(3)) for _ in range(15))]
@@ -303,6 +304,7 @@ def test_values_with_a_schema(engine, node, connect):
     )
 
 
+@pytest.mark.versions(since="26.7")  # 25.8 ignores e in all rows of a block if one lacks it
 def test_nested_ephemeral_and_materialized(engine, node, connect):
     columns = (
         "n Int64, x Nested(a Int32, b String), e String EPHEMERAL, d String DEFAULT upper(e), m Int8 MATERIALIZED 1"

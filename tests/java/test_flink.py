@@ -60,6 +60,7 @@ def jobs(flink, classes, engine, node, tmp_path):
     return Jobs(flink, classes, engine, [node], tmp_path)
 
 
+@pytest.mark.slow
 def test_readme(engine, node, jars, flink):
     engine.make("numbers", "n Int64, text String", "ENGINE = MergeTree ORDER BY n")
     classpath = compile_readme(

@@ -81,6 +81,7 @@ def test_readme(engine, node, sql):
 
 
 @pytest.mark.parametrize("version", [pytest.param(OLDEST, marks=pytest.mark.slow), NEWEST])
+@pytest.mark.versions(since="26.7")  # 25.8 reads no Time beside a DateTime
 def test_types(engine, node, sql, version):
     columns = ", ".join(f"c{i} {row[0]}" for i, row in enumerate(TYPES))
     settings = {"enable_time_time64_type": 1, "allow_suspicious_low_cardinality_types": 1}

@@ -116,7 +116,7 @@ def test_changed_type(engine, node, sql):
         alter = f"ALTER TABLE {table} MODIFY COLUMN d {changed}"
         return [f"CREATE TABLE t (n BIGINT NOT NULL, d DECIMAL(10, 2) NOT NULL) {options(engine, node, 't')}",
                 "CREATE TEMPORARY SYSTEM FUNCTION change AS 'Alter'",
-                f"INSERT INTO t SELECT change(n, 2, '{engine.server.url}', '{alter}'), 12.34 "
+                f"INSERT INTO t SELECT change(n, 2, '{engine.server.url}/?user=admin', '{alter}'), 12.34 "
                 "FROM (VALUES (1), (2), (3)) AS s (n)"]
 
     succeed(sql, *job("Decimal(18, 4)"), mode="batch", restart="fixed-delay")

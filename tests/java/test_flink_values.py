@@ -169,6 +169,7 @@ def in_array(kind):
 
 
 @pytest.mark.parametrize("version", [pytest.param(OLDEST, marks=pytest.mark.slow), NEWEST])
+@pytest.mark.versions(since="26.7")  # 25.8 reads no Time beside a DateTime
 def test_same_as_direct(engine, node, sql, tmp_path, version):
     rng = random.Random(SEED)
     kinds = scalars() + whole_columns()

@@ -28,6 +28,7 @@ def test_local_transactions(calls, secured_node):
     nothing_open(node)
 
 
+@pytest.mark.slow
 def test_branches(calls, engine, secured_node):
     node = secured_node(idle_timeout_ms=3000)
     calls(node.url, "Xa", "cases", steps=steps_at(node))

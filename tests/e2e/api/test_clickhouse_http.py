@@ -30,7 +30,6 @@ def numbers(engine, table):
 # ---- a person with curl ----
 
 
-@pytest.mark.own_account
 def test_the_whole_job_by_hand(engine, node, client, table, xid):
     client.begin(xid).ok(201)
     ask(node.url, query=f"INSERT INTO {table} FORMAT TSV", chxa_txn=xid, body=rows(0, 3)).ok()
@@ -297,7 +296,6 @@ def test_a_target_named_by_parameters(engine, node, client, table, xid):
     assert engine.count(table) == 1
 
 
-@pytest.mark.own_account
 def test_parameters_of_a_select(engine, node, client, table, xid, only_26):
     client.begin(xid).ok(201)
     ask(node.url, body=f"INSERT INTO {table} SELECT {{x:UInt64}}, 'p'", param_x=5, chxa_txn=xid).ok()
@@ -306,7 +304,6 @@ def test_parameters_of_a_select(engine, node, client, table, xid, only_26):
 
 
 @pytest.mark.parametrize("size", [20_000, 200_000])
-@pytest.mark.own_account
 def test_a_long_statement_in_the_body(engine, node, client, table, xid, size):
     client.begin(xid).ok(201)
     values = ", ".join(f"({i}, 'value')" for i in range(size // 16))

@@ -131,7 +131,6 @@ def test_two_transactions_at_once(engine, client, xid):
     assert engine.value(f"SELECT count(), min(key), max(key) FROM {table}") == "400\t0\t399"
 
 
-@pytest.mark.own_account
 def test_insert_select_and_values(engine, client, xid):
     source = engine.make("source", COLUMNS, BY_DAY)
     table = engine.make("t", COLUMNS, BY_DAY)
@@ -146,7 +145,6 @@ def test_insert_select_and_values(engine, client, xid):
     assert engine.value(f"SELECT value FROM {table} WHERE key = 9 AND day = '2024-06-06'") == "x;y"
 
 
-@pytest.mark.own_account
 def test_write_without_rows(engine, client, xid):
     table = engine.make("t", COLUMNS, BY_DAY)
     client.begin(xid).ok((200, 201))

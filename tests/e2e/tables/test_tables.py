@@ -76,7 +76,6 @@ def test_engines(engine, client, xid, kind):
     )  # fmt: skip
 
 
-@pytest.mark.own_account
 def test_aggregating(engine, client, xid):
     """Aggregate states come from an INSERT SELECT."""
     columns = "day Date, key UInt64, total AggregateFunction(sum, UInt64), seen AggregateFunction(uniq, String)"
@@ -198,7 +197,6 @@ def test_two_disks(only_26, engine, client, xid):
     assert engine.count(table) == 1000
 
 
-@pytest.mark.own_account
 def test_equal_rows_stay(only_26, engine, client, xid):
     """A table that drops an INSERT like an earlier one: a transaction's writes are none to it. Nor are they to a scratch table
     that remembers INSERTs, which it does not by itself."""

@@ -359,7 +359,7 @@ def by_clickhouse_client(node, client, xid, insert, rows):
 def by_statement(node, client, xid, insert, rows):
     """INSERT … SELECT."""
     select = "SELECT toDate('2024-01-01') AS d, toUInt32(number % 17) AS k, toInt64(1) AS v, 's' AS s, [toInt32(1)] AS a"
-    client.write(xid, f"{insert.removesuffix(' FORMAT TSV')} {select} FROM (SELECT number FROM system.numbers LIMIT 300)").ok()
+    client.write(xid, f"{insert.removesuffix(' FORMAT TSV')} {select} FROM numbers(300)").ok()
 
 
 def in_pieces(node, client, xid, insert, rows):
@@ -374,7 +374,6 @@ WAYS = [by_rest, by_clickhouse_client, by_statement, in_pieces]
 
 @pytest.mark.parametrize("batch", [False, True])
 @pytest.mark.parametrize("way", WAYS, ids=lambda way: way.__name__)
-@pytest.mark.own_account
 @pytest.mark.sample(4)
 def test_ways_to_write(engine, node, client, xid, way, batch):
     source = engine.make("src", SOURCE, PARTED)

@@ -65,7 +65,6 @@ def test_bad_row_in_the_third_block(writes):
     answer.fails("CLICKHOUSE_REJECTED")
 
 
-@pytest.mark.own_account
 def test_exception_in_the_middle_of_a_select(writes):
     """throwIf over more than one block: the first blocks are in the scratch table already."""
     statement = (

@@ -136,7 +136,6 @@ def test_the_write_that_passes_a_limit_is_refused(engine, store_name, start_node
     assert engine.rows(f"SELECT k FROM {table} ORDER BY k") == [[str(k)] for k in kept]
 
 
-@pytest.mark.own_account
 def test_why_an_insert_makes_too_many_parts(engine, store_name, start_node, xid):
     client = Client(start_node(engine, store_name, parts_per_transaction_max=1).url)
     table = engine.make("t", "k UInt64", "ENGINE = MergeTree PARTITION BY k >= 10000000 ORDER BY tuple()")
