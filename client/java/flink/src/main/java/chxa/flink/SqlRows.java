@@ -2,14 +2,13 @@
 package chxa.flink;
 
 import chxa.client.Batch;
-import chxa.client.ChxaClient;
 import chxa.client.ClickHouseType;
 import chxa.client.Insert;
 import chxa.client.JsonRow;
+import chxa.client.SqlType;
 import chxa.client.TableSchema;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Map;
 import java.util.function.UnaryOperator;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
@@ -60,14 +59,7 @@ final class SqlRows implements TableEncoder<RowData> {
             .collect(Collectors.toList());
         List<Field> written = match(table, own);
         List<String> columns = new ArrayList<>();
-        for (Field field : written) {
-            Map<String, ClickHouseType> nested = table.nested(field.name);
-            if (nested == null) {
-                columns.add(field.name);
-            } else {
-                nested.keySet().forEach(name -> columns.add(field.name + "." + name));
-            }
-        }
+        written.forEach(field -> columns.addAll(SqlType.columnNames(table, field.name)));
         columns.addAll(own);
         Insert insert = Insert.json(table, columns, options.parameters);
         JsonRow json = new JsonRow(table);
@@ -96,19 +88,18 @@ final class SqlRows implements TableEncoder<RowData> {
 
     /** Compares the two tables. The sink fills its own columns, so no field may have their names. */
     private List<Field> match(TableSchema table, List<String> own) {
-        SqlValues values = new SqlValues(nullIsDefault);
         List<Field> written = new ArrayList<>();
         List<String> problems = new ArrayList<>();
         for (int i : fields) {
             String name = type.getFieldNames().get(i);
             LogicalType field = type.getTypeAt(i);
-            ClickHouseType column = own.contains(name) ? null : column(table, name);
-            UnaryOperator<Object> convert = column == null ? null : values.of(column, field);
+            ClickHouseType column = own.contains(name) ? null : SqlType.column(table, name);
+            UnaryOperator<Object> convert = column == null ? null : SqlValues.of(field).into(column, nullIsDefault);
             if (column == null) {
                 problems.add(name + ": ClickHouse's table has no such column");
             } else if (convert == null) {
                 problems.add(name + ": " + field.copy(true) + " does not fit into " + column);
-            } else if (field.isNullable() && !values.takesNull(column)) {
+            } else if (field.isNullable() && !nullIsDefault && !SqlType.isNullable(column)) {
                 problems.add(name + ": is nullable here, and " + column + " in ClickHouse");
             }
             written.add(new Field(name, RowData.createFieldGetter(field, i), convert));
@@ -127,16 +118,5 @@ final class SqlRows implements TableEncoder<RowData> {
                       .collect(Collectors.joining(",\n    ")));
         }
         return written;
-    }
-
-    /** A Nested that ClickHouse has flattened counts as the array of tuples that it stands for. Null: there is none. */
-    private static ClickHouseType column(TableSchema table, String name) {
-        Map<String, ClickHouseType> nested = table.nested(name);
-        return nested == null
-            ? table.columns().get(name)
-            : ClickHouseType.parse(nested.entrySet()
-                                       .stream()
-                                       .map(field -> ChxaClient.quote(field.getKey()) + " " + field.getValue())
-                                       .collect(Collectors.joining(", ", "Nested(", ")")));
     }
 }
