@@ -152,11 +152,7 @@ public final class BatchWriter implements Closeable {
      * passes after a write, the rows fit: chxad itself notices a change that comes later.
      */
     public void checkTable(Insert insert) throws ChxaException {
-        String change = insert.table() == null ? null
-            : insert.changeIn(insert.table().readAgain(client, transaction == null ? null : transaction.ownerUrl()));
-        if (change != null) {
-            throw new ChxaException(ErrorCode.SCHEMA_CHANGED, "SCHEMA_CHANGED: " + change, null, null);
-        }
+        insert.requireUnchanged(client, transaction == null ? null : transaction.ownerUrl());
     }
 
     /** Rows that are too much for one INSERT go in halves. */

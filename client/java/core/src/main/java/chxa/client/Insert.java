@@ -124,6 +124,14 @@ public final class Insert {
         return columns.isEmpty() ? "the columns of " + table.name() + " have changed" : null;
     }
 
+    /** Asks this node; null: any. */
+    void requireUnchanged(ChxaClient client, String node) throws ChxaException {
+        String change = table == null ? null : changeIn(table.readAgain(client, node));
+        if (change != null) {
+            throw new ChxaException(ErrorCode.SCHEMA_CHANGED, "SCHEMA_CHANGED: " + change, null, null);
+        }
+    }
+
     /** Null: not known. */
     TableSchema table() {
         return table;

@@ -180,6 +180,14 @@ public final class TableSchema {
         return isServerAtLeast(26, 7) && "1".equals(about.text("precise"));
     }
 
+    /**
+     * Whether {@link JsonRow}'s text of a time before 1970 gives that time again. Older servers subtract its fraction
+     * of a second.
+     */
+    public boolean parsesEarlyTimesExactly() {
+        return isServerAtLeast(26, 7);
+    }
+
     @Override
     public boolean equals(Object other) {
         return other instanceof TableSchema && toString().equals(other.toString())

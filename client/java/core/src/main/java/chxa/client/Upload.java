@@ -22,6 +22,7 @@ final class Upload {
     private final int from;
     private final int to;
     private final boolean gzip;
+    private String writeId = Long.toHexString(ThreadLocalRandom.current().nextLong());
     private Insert insert;
     private List<ByteBuffer> body;
     private int replays;
@@ -33,6 +34,12 @@ final class Upload {
         this.to = to;
         this.gzip = gzip;
         encodeFor(batch.insert());
+    }
+
+    /** Instead of a random id. */
+    Upload named(String id) {
+        writeId = id;
+        return this;
     }
 
     private void encodeFor(Insert chosen) {
@@ -77,8 +84,7 @@ final class Upload {
     private Json sendOnce(ChxaClient client, Transaction transaction, Map<String, String> more) throws ChxaException {
         Map<String, String> parameters = new LinkedHashMap<>(insert.parameters());
         parameters.putAll(more);
-        String target = transaction.writePath(Long.toHexString(ThreadLocalRandom.current().nextLong()),
-            insert.toString(), parameters);
+        String target = transaction.writePath(writeId, insert.toString(), parameters);
         Request request = new Request(client, "POST", target, body).withRows(gzip);
         try {
             HttpExchange.Answer answer = request.sendTo(URI.create(transaction.ownerUrl()));
