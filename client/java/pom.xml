@@ -16,6 +16,7 @@
   <modules>
     <module>core</module>
     <module>flink</module>
+    <module>spark</module>
     <module>jdbc</module>
     <module>connect</module>
     <module>examples/pipeline</module>

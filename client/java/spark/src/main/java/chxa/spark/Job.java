@@ -1,0 +1,284 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.spark;
+
+import chxa.client.Batch;
+import chxa.client.ChxaClient;
+import chxa.client.ChxaException;
+import chxa.client.ErrorCode;
+import chxa.client.Json;
+import chxa.client.NamedWrites;
+import chxa.client.Transaction;
+import java.io.UncheckedIOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import org.apache.spark.SparkContext;
+import org.apache.spark.sql.connector.write.BatchWrite;
+import org.apache.spark.sql.connector.write.DataWriterFactory;
+import org.apache.spark.sql.connector.write.PhysicalWriteInfo;
+import org.apache.spark.sql.connector.write.WriterCommitMessage;
+import org.apache.spark.sql.connector.write.streaming.StreamingDataWriterFactory;
+import org.apache.spark.sql.connector.write.streaming.StreamingWrite;
+import org.apache.spark.sql.types.StructType;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * The driver's side of one batch job, or of one micro-batch. It is one transaction.
+ *
+ * <p>All attempts of all tasks write into it. Spark accepts one attempt of each task, and the prepare lists the writes
+ * of those. Once the commit was sent, the driver never rolls back.
+ */
+final class Job implements BatchWrite, StreamingWrite {
+    private static final Logger LOG = LoggerFactory.getLogger(Job.class);
+    private static final Duration ROLLBACK_DEADLINE = Duration.ofSeconds(30);
+    private static final Duration IDLE_TIMEOUT_ASSUMED = Duration.ofMinutes(3);
+
+    private final Options options;
+    private final StructType schema;
+    private final String overwrite; // null: it appends
+    private final Sink sink; // null: each run commits
+    private final ChxaClient client;
+    private final List<String> writes = new ArrayList<>();
+
+    private Transaction transaction; // null: none that may be rolled back
+    private Thread keeper;
+    private long lastBatch = -1; // that the sink has committed
+
+    private interface Request {
+        Json send() throws ChxaException;
+    }
+
+    Job(Options options, StructType schema, String overwrite, Sink sink) {
+        this.options = options;
+        this.schema = schema;
+        this.overwrite = overwrite;
+        this.sink = sink;
+        ChxaClient.Builder builder = options.client();
+        if (sink != null && sink.isStream) {
+            builder.header("X-Chxa-Retention", "checkpoint"); // a record for each micro-batch would fill the store
+        }
+        client = builder.build();
+    }
+
+    /**
+     * Lets the node refuse an overwrite or {@code compact} now, in a transaction that is rolled back. Spark runs the
+     * stages before a shuffle first, and would not tell us if they failed. So the job's own begin must wait for them.
+     */
+    void rehearse() {
+        if (overwrite == null && !options.compact) {
+            return;
+        }
+        try {
+            open("spark." + UUID.randomUUID(), "", Map.of());
+            transaction.rollback();
+            transaction.forget();
+            transaction = null;
+            writes.clear();
+        } catch (ChxaException e) {
+            throw failure(e);
+        } finally {
+            rollBack();
+        }
+    }
+
+    // ---- begin ----
+
+    @Override
+    public DataWriterFactory createBatchWriterFactory(PhysicalWriteInfo info) {
+        return begin();
+    }
+
+    @Override
+    public StreamingDataWriterFactory createStreamingWriterFactory(PhysicalWriteInfo info) {
+        Options.require(!"true".equals(SparkContext.getOrCreate().getLocalProperty("__is_continuous_processing")),
+            "chxa needs micro-batches: a continuous trigger cannot be exactly once");
+        return begin();
+    }
+
+    /** Spark does not call abort if this fails. */
+    private Tasks begin() {
+        Map<String, String> parameters = new HashMap<>();
+        boolean isBegun = false;
+        try {
+            if (sink == null) {
+                open("spark." + UUID.randomUUID(), "", parameters);
+            } else {
+                long epoch = sink.takeOver(client);
+                lastBatch = sink.lastBatch(client);
+                parameters.putAll(Map.of("sink", sink.name, "epoch", Long.toString(epoch)));
+                open(sink.name + ":" + Long.toHexString(UUID.randomUUID().getLeastSignificantBits()),
+                    ", \"sink\": " + Json.quote(sink.name) + ", \"epoch\": " + epoch, parameters);
+            }
+            if ("skip".equals(options.get("views"))) {
+                parameters.put("views", "skip");
+            }
+            Tasks tasks = new Tasks(options, schema, transaction.id(), transaction.ownerUrl(), parameters, lastBatch);
+            keepAlive(transaction);
+            isBegun = true;
+            return tasks;
+        } catch (ChxaException e) {
+            throw failure(e);
+        } finally {
+            if (!isBegun) {
+                rollBack();
+            }
+        }
+    }
+
+    /** Checks the columns, begins, and states the overwrite in a write without rows. */
+    private void open(String id, String moreFields, Map<String, String> parameters) throws ChxaException {
+        Rows rows = new Rows(schema, options.readTable());
+        transaction = client.begin(id, "{\"meta\": " + meta() + moreFields
+            + (options.quorum == 0 ? "" : ", \"quorum\": " + options.quorum)
+            + (options.compact ? ", \"compact\": true" : "") + "}");
+        if (overwrite != null) {
+            Map<String, String> all = new HashMap<>(parameters);
+            all.put("overwrite", overwrite);
+            if (options.has("views")) {
+                all.put("views", options.get("views"));
+            }
+            NamedWrites first = new NamedWrites(client, id, transaction.ownerUrl(), "overwrite");
+            first.write(new Batch<>(rows.emptyInsert(all)));
+            writes.addAll(first.ids());
+        }
+    }
+
+    /** Tells an operator what the transaction is for. */
+    private String meta() {
+        return "{\"table\": " + Json.quote(options.tableName()) + "}";
+    }
+
+    /** Tasks may compute for longer than the node's idle time-out. */
+    private void keepAlive(Transaction open) {
+        long pauseMs = open.idleTimeout().orElse(IDLE_TIMEOUT_ASSUMED).toMillis() / 4;
+        keeper = new Thread(() -> {
+            for (boolean mayGoOn = true; mayGoOn;) {
+                try {
+                    Thread.sleep(pauseMs);
+                    open.keepAlive();
+                } catch (InterruptedException e) {
+                    return;
+                } catch (ChxaException e) {
+                    mayGoOn = e.isRetryable(); // the next write or the prepare reports it
+                    LOG.debug("cannot keep {} alive: {}", open.id(), e.getMessage());
+                }
+            }
+        }, "chxa keep-alive " + open.id());
+        keeper.setDaemon(true);
+        keeper.start();
+    }
+
+    // ---- end ----
+
+    /** Two attempts of a task may both finish: only the listed one counts. */
+    @Override
+    public boolean useCommitCoordinator() {
+        return false;
+    }
+
+    @Override
+    public void commit(WriterCommitMessage[] messages) {
+        commit(Tasks.batchOf(options), messages);
+    }
+
+    @Override
+    public void commit(long batch, WriterCommitMessage[] messages) {
+        if (batch <= lastBatch) {
+            LOG.warn("an earlier run has committed {}{}, so this run is a replay and loads nothing into {}", sink.name,
+                sink.isStream || options.has("batch-id") ? " up to batch " + lastBatch : "", options.tableName());
+            rollBack();
+            return;
+        }
+        for (WriterCommitMessage message : messages) {
+            writes.addAll(((Tasks.Written) message).ids);
+        }
+        Transaction ending = transaction;
+        LOG.info("preparing {} with {} writes into {}", ending.id(), writes.size(), options.tableName());
+        try {
+            untilDone(() -> NamedWrites.prepare(client, ending, writes, sink == null ? meta() : sink.meta(batch)));
+        } catch (ChxaException e) {
+            throw failure(e); // Spark calls abort
+        }
+        keeper.interrupt();
+        transaction = null; // Spark also calls abort after a commit that threw
+        try {
+            finishCommit(ending);
+        } catch (ChxaException e) {
+            if (String.valueOf(e.answer().text("state")).startsWith("Abort")) { // by a newer run, or an operator
+                throw failure(e);
+            }
+            throw new UncheckedIOException("the commit of " + ending.id() + " was sent, and may still succeed. "
+                + (sink == null ? "Do not run the job again before you have looked: `chxa show " + ending.id() + "`"
+                                : "The next run finds out, and doubles nothing") + ". " + e.getMessage(), e);
+        }
+        LOG.info("committed {}", ending.id());
+    }
+
+    /** @throws IllegalStateException if an operator has given up rows of it */
+    static void finishCommit(Transaction prepared) throws ChxaException {
+        String heuristic = untilDone(prepared::commit).text("heuristic");
+        if (heuristic != null) {
+            throw new IllegalStateException("an operator has discarded rows of " + prepared.id() + " (" + heuristic
+                + "). See `chxa show " + prepared.id() + "`");
+        }
+    }
+
+    /** A large job, or a wait for replicas, may take longer than the client's deadline. */
+    private static Json untilDone(Request request) throws ChxaException {
+        while (true) {
+            try {
+                return request.send();
+            } catch (ChxaException e) {
+                if (e.code() != ErrorCode.PENDING || Thread.currentThread().isInterrupted()) {
+                    throw e;
+                }
+            }
+        }
+    }
+
+    @Override
+    public void abort(WriterCommitMessage[] messages) {
+        rollBack();
+    }
+
+    @Override
+    public void abort(long batch, WriterCommitMessage[] messages) {
+        rollBack();
+    }
+
+    private void rollBack() {
+        if (keeper != null) {
+            keeper.interrupt();
+        }
+        if (transaction == null) {
+            return;
+        }
+        String id = transaction.id();
+        boolean wasInterrupted = Thread.interrupted(); // that is how Spark stops a stream
+        try {
+            client.withDeadline(ROLLBACK_DEADLINE).transaction(id, transaction.ownerUrl()).rollback();
+        } catch (ChxaException e) {
+            LOG.warn("cannot roll back {} now. A time-out will, unless it is prepared: then run `chxa rollback {}`. {}",
+                id, id, e.getMessage());
+        } finally {
+            transaction = null;
+            if (wasInterrupted) {
+                Thread.currentThread().interrupt();
+            }
+        }
+    }
+
+    private UncheckedIOException failure(ChxaException error) {
+        String what = overwrite == null ? "write to " : "overwrite ";
+        return new UncheckedIOException("cannot " + what + options.tableName() + ": " + error.getMessage(), error);
+    }
+
+    @Override
+    public String toString() {
+        return "chxa " + options.tableName();
+    }
+}

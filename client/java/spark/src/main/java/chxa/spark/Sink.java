@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.spark;
+
+import chxa.client.ChxaClient;
+import chxa.client.ChxaException;
+import chxa.client.Json;
+import chxa.client.Transaction;
+import java.math.BigInteger;
+import java.nio.charset.StandardCharsets;
+import java.security.MessageDigest;
+import java.security.NoSuchAlgorithmException;
+import java.time.Duration;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * The sink of a named job or of a stream. The store remembers its last commit, with the table and the batch's number
+ * as the meta, so the driver keeps no state. The names and the meta are stored, and must not change.
+ */
+final class Sink {
+    private static final Logger LOG = LoggerFactory.getLogger(Sink.class);
+    private static final int NAME_LENGTH_MAX = 1000;
+    private static final int ID_LENGTH_MAX = 250;
+    private static final int READABLE_LENGTH_MAX = 160;
+
+    final String name;
+    final boolean isStream;
+    private final Options options;
+
+    private Sink(String name, boolean isStream, Options options) {
+        this.name = name;
+        this.isStream = isStream;
+        this.options = options;
+    }
+
+    static Sink ofStream(Options options, String queryId) {
+        return new Sink("spark." + queryId, true, options);
+    }
+
+    /** The same sink as the Python package has for this name. */
+    static Sink ofName(Options options) {
+        String name = options.get("name");
+        Options.require(!name.strip().matches("[.]{0,2}") && name.chars().noneMatch(Character::isISOControl)
+            && name.codePointCount(0, name.length()) <= NAME_LENGTH_MAX,
+            "the option name must have 1 to " + NAME_LENGTH_MAX + " printable characters, and not be . or ..");
+        String id = name.replaceAll("[^A-Za-z0-9._:-]", "_");
+        if (!id.equals(name) || id.length() > ID_LENGTH_MAX) {
+            id = id.substring(0, Math.min(id.length(), READABLE_LENGTH_MAX)) + "." + sha256(name).substring(0, 16);
+        }
+        return new Sink("once:" + id, false, options);
+    }
+
+    private static String sha256(String text) {
+        try {
+            byte[] digest = MessageDigest.getInstance("SHA-256").digest(text.getBytes(StandardCharsets.UTF_8));
+            return String.format("%064x", new BigInteger(1, digest));
+        } catch (NoSuchAlgorithmException e) {
+            throw new IllegalStateException(e);
+        }
+    }
+
+    /** Fences all earlier runs, ends what they left open, and returns the new epoch. */
+    long takeOver(ChxaClient client) throws ChxaException {
+        client.requireOneCluster();
+        long epoch = client.fence(name);
+        for (Json open : client.sink(name).objects("open")) {
+            if (open.number("epoch") < epoch) { // a newer run will make our begin fail
+                settle(client, open);
+            }
+        }
+        return epoch;
+    }
+
+    private static void settle(ChxaClient client, Json open) throws ChxaException {
+        String id = open.text("xid");
+        String state = open.text("state");
+        // The fence does not stop the commit of these.
+        boolean mayCommit = state.equals("Prepared") || state.equals("Committing");
+        Transaction left = (mayCommit ? client : client.impatient(Duration.ofSeconds(10)))
+            .transaction(id, open.text("owner_url"));
+        try {
+            left.rollback();
+            LOG.info("rolled back {}, which an earlier run left {}", id, state);
+        } catch (ChxaException e) {
+            if (String.valueOf(e.answer().text("state")).startsWith("Commit")) {
+                Job.finishCommit(left);
+            } else if (mayCommit || !e.isRetryable()) {
+                throw e;
+            } else {
+                LOG.warn("{} is fenced, and a time-out will roll it back: {}", id, e.getMessage());
+            }
+        }
+    }
+
+    /**
+     * After {@link #takeOver}: the number of the last committed batch; -1 if there is none. A job without
+     * {@code batch-id} is batch 0.
+     *
+     * @throws IllegalArgumentException if the name belongs to another job, whose commit says nothing about this one
+     */
+    long lastBatch(ChxaClient client) throws ChxaException {
+        Json checkpoint = client.sink(name).object("checkpoint");
+        if (checkpoint.isEmpty()) {
+            return -1;
+        }
+        Json meta = checkpoint.object("meta");
+        String wayOut = ". Use another name, or free this one with `chxa retire " + name + "`";
+        if (!isStream) {
+            Options.require(meta.text("table") == null || meta.text("table").equals(options.tableName()),
+                name + " has loaded the table " + meta.text("table") + wayOut);
+            Options.require(options.has("batch-id") == (meta.get("batch") != null),
+                name + " was used " + (options.has("batch-id") ? "without" : "with") + " batch-id" + wayOut);
+        }
+        return meta.number("batch");
+    }
+
+    String meta(long batch) {
+        String number = isStream || options.has("batch-id") ? ", \"batch\": " + batch : "";
+        return "{\"table\": " + Json.quote(options.tableName()) + number + "}";
+    }
+}

@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.spark;
+
+import chxa.client.SqlType;
+import chxa.client.SqlType.Kind;
+import java.time.Instant;
+import java.time.LocalDate;
+import java.time.LocalDateTime;
+import java.time.LocalTime;
+import java.time.ZoneOffset;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.function.Function;
+import java.util.function.UnaryOperator;
+import java.util.stream.Stream;
+import org.apache.spark.sql.catalyst.expressions.SpecializedGetters;
+import org.apache.spark.sql.catalyst.util.ArrayData;
+import org.apache.spark.sql.catalyst.util.MapData;
+import org.apache.spark.sql.types.ArrayType;
+import org.apache.spark.sql.types.DataType;
+import org.apache.spark.sql.types.DataTypes;
+import org.apache.spark.sql.types.Decimal;
+import org.apache.spark.sql.types.DecimalType;
+import org.apache.spark.sql.types.MapType;
+import org.apache.spark.sql.types.StringType;
+import org.apache.spark.sql.types.StructType;
+import org.apache.spark.unsafe.types.UTF8String;
+
+/** Tells {@link SqlType} how to read values of Spark's internal form. */
+final class SparkValues {
+    private static final long MICROS = 1_000_000;
+    /** ClickHouse would show another time for one outside of these. */
+    private static final Instant TIME_FIRST = Instant.parse("1900-01-01T00:00:00Z");
+    private static final Instant TIME_END = Instant.parse("2300-01-01T00:00:00Z");
+    /** Spark has these as the Java values that they are. */
+    private static final Map<DataType, Kind> PLAIN = Map.of(DataTypes.BooleanType, Kind.BOOLEAN,
+        DataTypes.ByteType, Kind.TINYINT, DataTypes.ShortType, Kind.SMALLINT, DataTypes.IntegerType, Kind.INT,
+        DataTypes.LongType, Kind.BIGINT, DataTypes.FloatType, Kind.FLOAT, DataTypes.DoubleType, Kind.DOUBLE,
+        DataTypes.BinaryType, Kind.BYTES);
+
+    /** A field of a row or an element of an array; null for NULL. */
+    interface Getter {
+        Object get(SpecializedGetters from, int i);
+    }
+
+    private SparkValues() {
+    }
+
+    static SqlType of(DataType type) {
+        if (type instanceof StringType) {
+            return SqlType.scalar(Kind.TEXT, value -> ((UTF8String) value).getBytes());
+        } else if (type instanceof DecimalType) {
+            return SqlType.decimal(((DecimalType) type).precision(), ((DecimalType) type).scale(),
+                value -> ((Decimal) value).toJavaBigDecimal());
+        } else if (type instanceof ArrayType) {
+            DataType element = ((ArrayType) type).elementType();
+            return SqlType.array(of(element), elements(element, value -> (ArrayData) value));
+        } else if (type instanceof MapType) {
+            MapType map = (MapType) type;
+            return SqlType.map(of(map.keyType()), elements(map.keyType(), value -> ((MapData) value).keyArray()),
+                of(map.valueType()), elements(map.valueType(), value -> ((MapData) value).valueArray()));
+        } else if (type instanceof StructType) {
+            return row((StructType) type);
+        }
+        // By their names, for Spark 3.5 lacks the last two.
+        switch (type.getClass().getSimpleName().replace("$", "")) {
+        case "DateType":
+            return SqlType.scalar(Kind.DATE, value -> LocalDate.ofEpochDay((Integer) value));
+        case "TimestampType":
+            return SqlType.scalar(Kind.TIMESTAMP, SparkValues::instant);
+        case "TimestampNTZType":
+            return SqlType.scalar(Kind.TIMESTAMP, value -> LocalDateTime.ofInstant(instant(value), ZoneOffset.UTC));
+        case "TimeType":
+            return SqlType.scalar(Kind.TIME, value -> LocalTime.ofNanoOfDay((Long) value));
+        case "VariantType":
+            return SqlType.scalar(Kind.VARIANT, Object::toString);
+        default:
+            return SqlType.scalar(PLAIN.getOrDefault(type, Kind.OTHER), value -> value);
+        }
+    }
+
+    private static Instant instant(Object value) {
+        long micros = (Long) value;
+        Instant time = Instant.ofEpochSecond(Math.floorDiv(micros, MICROS), Math.floorMod(micros, MICROS) * 1000);
+        if (time.isBefore(TIME_FIRST) || !time.isBefore(TIME_END)) {
+            throw new IllegalArgumentException(time + " is outside of ClickHouse's years, 1900 to 2299");
+        }
+        return time;
+    }
+
+    /** Whether it has a TIMESTAMP_NTZ anywhere in it. */
+    static boolean hasWallClock(DataType type) {
+        if (type instanceof ArrayType) {
+            return hasWallClock(((ArrayType) type).elementType());
+        } else if (type instanceof MapType) {
+            return hasWallClock(((MapType) type).keyType()) || hasWallClock(((MapType) type).valueType());
+        } else if (type instanceof StructType) {
+            return Stream.of(((StructType) type).fields()).anyMatch(field -> hasWallClock(field.dataType()));
+        }
+        return type.equals(DataTypes.TimestampNTZType);
+    }
+
+    /** Spark's own {@code get} looks up the type for each value, so the common types have a shorter way. */
+    static Getter getter(DataType type) {
+        Getter present;
+        if (type.equals(DataTypes.LongType) || type.equals(DataTypes.TimestampType)) {
+            present = SpecializedGetters::getLong;
+        } else if (type.equals(DataTypes.IntegerType) || type.equals(DataTypes.DateType)) {
+            present = SpecializedGetters::getInt;
+        } else if (type.equals(DataTypes.DoubleType)) {
+            present = SpecializedGetters::getDouble;
+        } else if (type instanceof StringType) {
+            present = SpecializedGetters::getUTF8String;
+        } else {
+            present = (from, i) -> from.get(i, type);
+        }
+        return (from, i) -> from.isNullAt(i) ? null : present.get(from, i);
+    }
+
+    private static Function<Object, List<?>> elements(DataType type, Function<Object, ArrayData> arrayOf) {
+        Getter getter = getter(type);
+        return value -> {
+            ArrayData array = arrayOf.apply(value);
+            List<Object> list = new ArrayList<>(array.numElements());
+            for (int i = 0; i < array.numElements(); i++) {
+                list.add(getter.get(array, i));
+            }
+            return list;
+        };
+    }
+
+    private static SqlType row(StructType type) {
+        List<SqlType> fields = new ArrayList<>();
+        List<UnaryOperator<Object>> getters = new ArrayList<>();
+        for (int i = 0; i < type.fields().length; i++) {
+            int place = i;
+            Getter getter = getter(type.fields()[i].dataType());
+            fields.add(of(type.fields()[i].dataType()));
+            getters.add(value -> getter.get((SpecializedGetters) value, place));
+        }
+        return SqlType.row(List.of(type.fieldNames()), fields, getters);
+    }
+}

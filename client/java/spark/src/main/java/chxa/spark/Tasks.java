@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.spark;
+
+import chxa.client.Batch;
+import chxa.client.ChxaException;
+import chxa.client.ErrorCode;
+import chxa.client.NamedWrites;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import org.apache.spark.sql.catalyst.InternalRow;
+import org.apache.spark.sql.connector.write.DataWriter;
+import org.apache.spark.sql.connector.write.DataWriterFactory;
+import org.apache.spark.sql.connector.write.WriterCommitMessage;
+import org.apache.spark.sql.connector.write.streaming.StreamingDataWriterFactory;
+import org.apache.spark.sql.types.StructType;
+
+/** The executors' side of a {@link Job}. An attempt keeps the rows of one write in memory, and no more. */
+final class Tasks implements DataWriterFactory, StreamingDataWriterFactory {
+    private static final long serialVersionUID = 1;
+    /** A batch needs four bytes for each row besides the row's own. */
+    private static final int WRITE_ROWS_MAX = 1 << 22;
+    private static final int TOO_MANY_PARTS = 252; // ClickHouse's code, also for too many partitions in one INSERT
+
+    private final Options options;
+    private final StructType schema;
+    private final String transactionId;
+    private final String ownerUrl;
+    private final HashMap<String, String> parameters;
+    private final long lastBatch;
+
+    /** What an attempt reports to the driver. */
+    static final class Written implements WriterCommitMessage {
+        private static final long serialVersionUID = 1;
+
+        final ArrayList<String> ids;
+
+        Written(List<String> ids) {
+            this.ids = new ArrayList<>(ids);
+        }
+    }
+
+    Tasks(Options options, StructType schema, String transactionId, String ownerUrl, Map<String, String> parameters,
+        long lastBatch) {
+        this.options = options;
+        this.schema = schema;
+        this.transactionId = transactionId;
+        this.ownerUrl = ownerUrl;
+        this.parameters = new HashMap<>(parameters);
+        this.lastBatch = lastBatch;
+    }
+
+    /** The number of a job that is no stream. */
+    static long batchOf(Options options) {
+        return Math.max(0, options.batchId);
+    }
+
+    @Override
+    public DataWriter<InternalRow> createWriter(int partition, long attemptId) {
+        return new Attempt(attemptId, batchOf(options) <= lastBatch);
+    }
+
+    @Override
+    public DataWriter<InternalRow> createWriter(int partition, long attemptId, long batch) {
+        return new Attempt(attemptId, batch <= lastBatch);
+    }
+
+    private final class Attempt implements DataWriter<InternalRow> {
+        private final NamedWrites writes;
+        /** It sends nothing, but takes all rows: a stream's operators must see them to keep their state. */
+        private final boolean isReplay;
+        private Rows rows; // null before the first row: many tasks have none
+        private Batch<Void> batch;
+
+        Attempt(long id, boolean isReplay) {
+            writes = new NamedWrites(options.client().build(), transactionId, ownerUrl, "t" + id);
+            this.isReplay = isReplay;
+        }
+
+        @Override
+        public void write(InternalRow row) throws IOException {
+            if (isReplay) {
+                return;
+            }
+            if (rows == null) {
+                rows = new Rows(schema, options.readTable());
+                batch = new Batch<>(rows.insert(parameters));
+            }
+            rows.add(row, batch);
+            if (batch.bytes() >= options.writeBytes || batch.rows() >= WRITE_ROWS_MAX) {
+                send();
+            }
+        }
+
+        private void send() throws IOException {
+            try {
+                writes.write(batch);
+            } catch (ChxaException e) {
+                boolean isAboutParts = e.code() == ErrorCode.TOO_MANY_PARTS || e.clickHouseCode() == TOO_MANY_PARTS;
+                throw new IOException("cannot write to " + options.tableName() + ": " + e.getMessage() + (isAboutParts
+                    ? ". Each write makes a part in each of its partitions. Use fewer tasks (coalesce) or a larger "
+                        + "write-bytes, or sort the rows by the table's partition key (repartitionByRange, "
+                        + "sortWithinPartitions)"
+                    : ""), e);
+            }
+            batch.clear();
+        }
+
+        @Override
+        public WriterCommitMessage commit() throws IOException {
+            if (batch != null && batch.rows() > 0) {
+                send();
+            }
+            return new Written(writes.ids());
+        }
+
+        /** The prepare drops what this attempt has staged. */
+        @Override
+        public void abort() {
+        }
+
+        @Override
+        public void close() {
+            batch = null;
+        }
+    }
+}

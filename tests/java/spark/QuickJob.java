@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+import org.apache.spark.TaskContext;
+import org.apache.spark.api.java.function.FilterFunction;
+import org.apache.spark.sql.Dataset;
+import org.apache.spark.sql.Row;
+import org.apache.spark.sql.SparkSession;
+
+/** A named job of 4000 rows whose tasks each fail once near their end. It runs twice. */
+public final class QuickJob {
+    private QuickJob() {
+    }
+
+    /** Arguments: a folder, chxad's address, the table. */
+    public static void main(String[] args) {
+        SparkSession spark = Local.start(args[0]);
+        FilterFunction<Long> failOnce = n -> {
+            if (n % 2000 == 1900 && TaskContext.get().attemptNumber() == 0) {
+                throw new IllegalStateException("planned");
+            }
+            return true;
+        };
+        Dataset<Row> rows = spark.range(0, 4000, 1, 2).filter(failOnce).selectExpr("concat('row ', id) s", "id n");
+        for (int run = 0; run < 2; run++) {
+            rows.write().format("chxa").mode("append").option("url", args[1]).option("table", args[2])
+                .option("name", "quick").option("write-bytes", 16_000).save();
+        }
+        spark.stop();
+    }
+}

@@ -1,0 +1,254 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The tier spark: appends, names, SQL, streams and options, in a Spark that runs in one JVM."""
+
+import base64
+import os
+import re
+import subprocess
+import sys
+import time
+
+import servers
+import spark_session
+from conftest import JAVA
+from spark_fixtures import LOGIN, PASSWORD, Target, add_file, engine, fails, spark, target  # noqa: F401
+from spark_session import numbers, run_stream, stream_of, troubled
+
+
+def test_readme(spark, engine, node):
+    """Its first example, and its first SQL."""
+    text = (JAVA / "spark" / "README.md").read_text()
+    columns = re.search(r"`CREATE TABLE shop.orders \((.*)\)\s+ENGINE", text, re.S)[1]
+    orders = Target(engine, node, "orders", columns, "PARTITION BY day ORDER BY id")
+    code, sql = (text.split(f"```{language}\n")[1].split("```")[0] for language in ("python", "sql"))
+    for example in code, sql:
+        assert "http://127.0.0.1:8124" in example
+    code, sql = (example.replace("http://127.0.0.1:8124", node.url).replace("shop.", f"{engine.database}.")
+                 for example in (code, sql))
+    for _ in range(2):
+        exec(code, {"spark": spark})
+    for statement in filter(str.strip, sql.split(";")):
+        spark.sql(statement)
+    assert engine.rows(f"SELECT count(), uniqExact(id) FROM {orders.table}") == [["1001", "1001"]]
+
+
+def test_failed_attempts(spark, target):
+    def fail_twice(task, attempt):
+        assert attempt >= task % 3, "planned"
+
+    view = Target(target.engine, target.node, "copy")
+    target.engine.query(f"CREATE MATERIALIZED VIEW {target.table}_view TO {view.table} AS SELECT * FROM {target.table}")
+    target.save(troubled(spark, 80_000, 4, fail_twice), write_bytes=100_000)
+    target.has_exactly(80_000)
+    view.has_exactly(80_000)
+    assert target.staged_rows() > 80_000
+    target.save(numbers(spark, 10, first=80_000), views="skip")
+    target.has_exactly(80_010)
+    view.has_exactly(80_000)
+
+
+def test_failed_job(spark, target):
+    def fail_last(task, _):
+        assert task < 3, "planned"
+
+    with fails("planned"):
+        target.save(troubled(spark, 80_000, 4, fail_last), name="day", write_bytes=100_000)
+    assert target.staged_rows() > 40_000 and target.open() == []
+    target.has_exactly(0)
+    target.save(numbers(spark, 100), name="day")
+    target.has_exactly(100)
+
+
+def test_no_rows(spark, target):
+    target.save(numbers(spark, 0))
+    target.save(numbers(spark, 10).where("n < 0").repartition(3))
+    assert [record["state"] for record in target.client.list()["transactions"]] == ["Committed"] * 2
+
+
+def test_slow_tasks(spark, engine, store_name, start_node):
+    """No task writes for longer than the node's idle time-out."""
+    target = Target(engine, start_node(engine, store_name, idle_timeout_ms=6000))
+    target.save(troubled(spark, 10, 1, lambda *_: time.sleep(8)))
+    target.has_exactly(10)
+
+
+def test_many_partitions(spark, engine, store_name, start_node):
+    """ClickHouse takes 100 in one INSERT."""
+    node = start_node(engine, store_name, parts_per_partition_max=2)
+    target = Target(engine, node, clauses="PARTITION BY n % 150 ORDER BY n")
+    with fails("Too many partitions", "sortWithinPartitions"):
+        target.save(numbers(spark, 10_000, 1))
+    with fails("TOO_MANY_PARTS", "coalesce"):
+        target.save(numbers(spark, 450, 3).where("n % 150 = 0"))
+    target.has_exactly(0)
+    target.save(numbers(spark, 150, 1))
+    target.has_exactly(150)
+
+
+def test_names(spark, target):
+    name = "run 2026-12-25T04:40+00:00 😀"
+    for _ in range(2):
+        target.save(numbers(spark, 100), name=name)
+    target.has_exactly(100)
+    assert target.staged_rows() == 100
+
+    in_python = "import sys; from chxa._names import as_id; print(as_id('', sys.argv[1], 250))"
+    for other in name, "x" * 250, "x" * 251:
+        target.save(numbers(spark, 0), name=other)
+        its_id = subprocess.run([sys.executable, "-B", "-c", in_python, other], check=True, stdout=subprocess.PIPE,
+                                cwd=servers.ROOT / "client" / "python", text=True).stdout.strip()
+        assert target.client.sink(f"once:{its_id}")["checkpoint"]["meta"] == {"table": target.table}
+
+    second = Target(target.engine, target.node, "second")
+    with fails(f"has loaded the table {target.table}", "chxa retire"):
+        second.save(numbers(spark, 1), name=name)
+    with fails("was used without batch-id"):
+        target.save(numbers(spark, 1), name=name, batch_id=0)
+
+    for batch, first in (0, 100), (0, 100), (5, 110), (5, 110), (0, 100), (6, 120):
+        target.save(numbers(spark, 10, first=first), name="each", batch_id=batch)
+    target.has_exactly(130)
+
+
+def test_columns_by_name(spark, engine, node):
+    columns = ("n UInt32, s String DEFAULT 'none', note Nullable(String) DEFAULT 'new', plain Nullable(Int8), "
+               "twice Int64 MATERIALIZED 2 * n, items Nested(k String, v Int32)")
+    target = Target(engine, node, columns=columns)
+    target.save(spark.sql("SELECT 'a' S, 1L N"))
+    target.save(spark.sql("SELECT 2 n, NULL note, array(named_struct('v', 7L, 'k', 'x')) items"))
+    for select, phrase in ("1 n, 2 other", "no such column"), ("1 n, 2 twice", "computes"), ("1 n, 2 N", "too"):
+        with fails(phrase):
+            target.save(spark.sql(f"SELECT {select}"))
+
+    # The catalog cannot ask for a default, and must not store a NULL in its place.
+    table = target.in_catalog(spark)
+    for left_out in "s", "note":
+        given = {"n": "3", "s": "'b'", "note": "'c'", "plain": "1", "`items.k`": "array()", "`items.v`": "array()"}
+        del given[left_out]
+        with fails(left_out if left_out == "s" or spark_session.VERSION < "4" else "ClickHouse has a default"):
+            spark.sql(f"INSERT INTO {table} ({', '.join(given)}) VALUES ({', '.join(given.values())})")
+    spark.sql(f"INSERT INTO {table} VALUES (3, 'b', NULL, 1, array('y'), array(8))")
+    assert target.rows("*, twice") == [["1", "a", "new", "\\N", "[]", "[]", "2"],
+                                       ["2", "none", "\\N", "\\N", "['x']", "[7]", "4"],
+                                       ["3", "b", "\\N", "1", "['y']", "[8]", "6"]]
+
+
+def test_catalog(spark, target):
+    table = target.in_catalog(spark)
+    catalog, database, _ = table.split(".")
+    assert [row.tableName for row in spark.sql(f"SHOW TABLES IN {catalog}.{database}").collect()] == ["t"]
+    assert [tuple(row[:2]) for row in spark.sql(f"DESCRIBE {table}").collect()] == [("n", "bigint"), ("s", "string")]
+    spark.sql(f"INSERT INTO {table} SELECT 0 s, 'row 0' n")  # by position
+    numbers(spark, 1, first=1).select("s", "n").writeTo(table).append()
+    numbers(spark, 1, first=2).write.mode("append").saveAsTable(table)
+    for n in 3, 3, 4:
+        spark.sql(f"SET spark.sql.catalog.{catalog}.name = load-{n}")
+        spark.sql(f"INSERT INTO {table} VALUES ({n}, 'row {n}')")
+    spark.sql(f"RESET spark.sql.catalog.{catalog}.name")
+    spark.sql(f"INSERT INTO {table} VALUES (5, 'row 5')")
+
+    rows = numbers(spark, 1)
+    for refused in (
+        lambda: spark.sql(f"DROP TABLE {table}"),
+        lambda: spark.sql(f"CREATE TABLE {table}2 (n LONG)"),
+        lambda: spark.sql(f"ALTER TABLE {table} ADD COLUMN x INT"),
+        lambda: rows.write.mode("overwrite").saveAsTable(table),
+        lambda: rows.writeTo(table).createOrReplace(),
+    ):
+        with fails("do that in ClickHouse"):
+            refused()
+    with fails("TABLE_OR_VIEW_NOT_FOUND"):
+        spark.sql(f"INSERT INTO {table}2 VALUES (1, '')")
+    with fails("leave out the option table"):
+        rows.writeTo(table).option("table", "other.t").append()
+    target.has_exactly(6)
+
+
+def test_wrong_options(spark, target):
+    for options, phrase in (
+        ({"overwite": "all"}, "no option overwite"), ({"overwrite": "all"}, 'needs mode("overwrite")'),
+        ({"views": "overwrite"}, 'needs mode("overwrite")'), ({"views": "no"}, "apply, skip"),
+        ({"compact": "yes"}, "true, false"), ({"quorum": -1}, "whole number"), ({"write_bytes": "1m"}, "whole number"),
+        ({"batch_id": 1}, "needs the option name"), ({"name": " "}, "printable"), ({"quorum": 2}, "quorum"),
+        ({"table": "a.b.c"}, "backticks"), ({"table": f"{target.table}2"}, "does not exist"),
+        ({"url": f"http://loader:{PASSWORD}@127.0.0.1:1"}, "plain address"),
+        ({"user": "nobody"}, "Authentication failed"),
+    ):
+        with fails(phrase):
+            target.save(numbers(spark, 1), **options)
+    target.has_exactly(0)
+
+
+def test_compact(spark, target):
+    """A node that does not know it refuses it."""
+    is_known = target.client.begin("probe", compact=True).status == 201
+    target.client.rollback("probe")
+    if is_known:
+        target.save(numbers(spark, 100, 4), compact=True)
+        assert target.engine.value(f"SELECT uniqExact(_part) FROM {target.table}") == "1"
+    else:
+        with fails("INVALID_REQUEST", "compact"):
+            target.save(numbers(spark, 100, 4), compact=True)
+    target.has_exactly(100 if is_known else 0)
+
+
+def test_stream(spark, target, tmp_path):
+    source, checkpoint = tmp_path / "source", tmp_path / "checkpoint"
+    add_file(source, 0)
+    add_file(source, 100)
+    rows = stream_of(spark, source).dropDuplicates(["n"])
+    query = run_stream(rows, checkpoint, **target.options)
+    target.has_exactly(200)
+    assert target.client.sink(f"spark.{query.id}")["checkpoint"]["meta"] == {"table": target.table, "batch": 1}
+
+    # Spark repeats batch 1, whose state must then keep its rows out of batch 2.
+    for name in "1", ".1.crc":
+        os.remove(checkpoint / "commits" / name)
+    add_file(source, 150, 150)
+    run_stream(rows, checkpoint, **target.options)
+    target.has_exactly(300)
+
+    second = Target(target.engine, target.node, "second")
+    stream = rows.writeStream.option("checkpointLocation", str(tmp_path / "second")).trigger(availableNow=True)
+    table = second.in_catalog(spark)
+    spark.sql(f"DESCRIBE {table}")  # toTable would look for the catalog in the JVM's first session
+    stream.toTable(table).awaitTermination()
+    second.has_exactly(300)
+
+
+def test_refused_streams(spark, target, tmp_path):
+    add_file(tmp_path / "source", 0)
+    rows = stream_of(spark, tmp_path / "source")
+    with fails("n: DOUBLE does not fit into Int64; cast it to BIGINT"):
+        run_stream(rows.selectExpr("n / 2 n"), tmp_path / "1", **target.options)
+    with fails("Update mode"):
+        run_stream(rows, tmp_path / "2", "update", **target.options)
+    with fails("leave out the option name"):
+        run_stream(rows, tmp_path / "3", name="x", **target.options)
+    with fails("needs micro-batches"):
+        rate = spark.readStream.format("rate").option("numPartitions", 1).load().selectExpr("value n")
+        stream = rate.writeStream.format("chxa").options(checkpointLocation=str(tmp_path / "4"), **target.options)
+        stream.trigger(continuous="1 second").start().awaitTermination()
+    target.has_exactly(0)
+
+
+def test_no_password(spark, target, folder, tmp_path, capsys):
+    """Spark's listeners, and so its UI and event log, get the plans as texts."""
+    table = target.in_catalog(spark)
+    target.save(numbers(spark, 1))
+    numbers(spark, 1).writeTo(table).options(**LOGIN).append()
+    add_file(tmp_path / "source", 0)
+    query = run_stream(stream_of(spark, tmp_path / "source"), tmp_path / "checkpoint", **target.options)
+    query.explain(True)
+    shown = [capsys.readouterr().out, str(query.lastProgress), (folder / "spark" / "spark.log").read_text()]
+    for statement in f"EXPLAIN EXTENDED INSERT INTO {table} VALUES (1, '')", f"DESCRIBE EXTENDED {table}":
+        shown.append(str(spark.sql(statement).collect()))
+    spark._jsc.sc().listenerBus().waitUntilEmpty()
+    executions = spark._jsparkSession.sharedState().statusStore().executionsList()
+    for back in range(1, min(12, executions.size()) + 1):
+        execution = executions.apply(executions.size() - back)
+        shown += [execution.physicalPlanDescription(), execution.modifiedConfigs().toString()]
+    text = "\n".join(shown)
+    assert f"chxa {target.table}" in text and "committed spark." in text
+    for secret in PASSWORD, base64.b64encode(f"loader:{PASSWORD}".encode()).decode():
+        assert [line[:300] for line in text.splitlines() if secret in line] == []
