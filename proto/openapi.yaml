@@ -167,7 +167,16 @@ paths:
           in: query
           description: >-
             `apply`: the table's materialized views get the rows in the same transaction. `skip`: they never see them.
-          schema: {type: string, enum: [apply, skip], default: apply}
+            `overwrite`, only with the parameter of that name: as `apply`, and their tables lose the same partitions.
+            With that parameter, a table that has views has no default.
+          schema: {type: string, enum: [apply, skip, overwrite], default: apply}
+        - name: overwrite
+          in: query
+          description: >-
+            The commit replaces partitions of the table by all the transaction's rows for it. `all`: every partition.
+            `written`: those that the transaction has rows for. Or partition ids, with commas between them: rows for
+            others are OUTSIDE_OVERWRITE. The write may have no rows. The caller needs ALTER DELETE.
+          schema: {type: string, minLength: 1, example: "20261225,20261226"}
         - {$ref: "#/components/parameters/OfSink"}
         - name: epoch
           in: query
@@ -403,7 +412,8 @@ paths:
                 keep:
                   type: string
                   description: >-
-                    Write ids, with spaces between them. All other writes are dropped. If one of these is missing, the
+                    Write ids, with spaces between them. That of a share with `overwrite=written` is followed by `=` and
+                    the partition ids of all shards. All other writes are dropped. If one of these is missing, the
                     answer is PARTS_LOST.
       responses:
         "200":
@@ -544,6 +554,10 @@ paths:
           schema: {type: string, example: INSERT INTO db.t FORMAT CSV}
         - {name: database, in: query, description: As for a write., schema: {type: string}}
         - {name: role, in: query, description: As for a write., schema: {type: array, items: {type: string}}}
+        - name: right
+          in: query
+          description: "Between nodes: check the caller's ALTER DELETE on the table, and not its INSERT."
+          schema: {type: string, enum: [delete]}
       responses:
         "200":
           description: What this node and its ClickHouse would use.
@@ -1026,6 +1040,9 @@ components:
           type: array
           description: The tables written to, as `database.table`; the first 100. In lists from the prepare on, like the counts.
           items: {type: string}
+        overwrites:
+          type: boolean
+          description: Its commit replaces partitions, so it is not empty even without parts. Missing if false.
         discarded_parts: {$ref: "#/components/schemas/Count"}
         discarded_rows: {$ref: "#/components/schemas/Count"}
         writes:
@@ -1067,6 +1084,9 @@ components:
           allOf: [{$ref: "#/components/schemas/Count"}]
           description: Length of the request's body.
         time_ms: {$ref: "#/components/schemas/UnixMs"}
+        overwrite:
+          type: string
+          description: The partitions that this table loses. Missing if it loses none, and once the transaction has ended.
         part_count: {$ref: "#/components/schemas/Count"}
         parts:
           type: array
@@ -1102,6 +1122,13 @@ components:
         rows_most:
           allOf: [{$ref: "#/components/schemas/Count"}]
           description: And at most so many.
+        partitions:
+          type: string
+          description: The ids of those that the table itself has got rows for, with commas between them.
+        overwritten:
+          type: array
+          description: For each table that loses rows, its database, its name, and whether it is replicated.
+          items: {type: array, items: {}}
         read_only:
           type: boolean
           description: Its replica is read-only, so the sender looks for another one.
@@ -1116,6 +1143,8 @@ components:
               id: {$ref: "#/components/schemas/Id"}
               cluster: {type: string}
               shard: {type: integer, minimum: 1}
+              table: {type: string}
+              partitions: {type: string}
               rows: {$ref: "#/components/schemas/Count"}
               bytes: {$ref: "#/components/schemas/Count"}
               parts: {$ref: "#/components/schemas/Count"}
@@ -1132,6 +1161,7 @@ components:
       required: [xid, write_id, seq, database, table, rows, bytes, body_bytes, time_ms, parts, replay]
       properties:
         xid: {$ref: "#/components/schemas/Id"}
+        overwrite: {$ref: "#/components/schemas/Write/properties/overwrite"}
         write_id: {$ref: "#/components/schemas/Id"}
         seq: {type: integer, format: int64, minimum: 1}
         view: {$ref: "#/components/schemas/View"}

@@ -21,6 +21,7 @@
  */
 #include "api/caller.h"
 #include "api/implicit_token.h"
+#include "api/overwrite_params.h"
 #include "api/relay.h"
 #include "api/write_request.h"
 #include "base/clock.h"
@@ -59,6 +60,7 @@ struct proxy {
     struct write_request in; /* the body; used in every state */
 
     /* from the request */
+    struct overwrite_settings said;
     char xid[CHXA_XID_BYTES_MAX + 1]; /* "": none was named */
     bool implicit;                    /* none was named, so an INSERT gets its own */
     bool begun_anew;                  /* begun again, because the earlier one was rolled back */
@@ -118,6 +120,7 @@ static void forget_beginning(struct proxy *proxy)
 
 static void proxy_free(struct proxy *proxy)
 {
+    overwrite_settings_clear(&proxy->said);
     buf_clear(&proxy->raw);
     buf_clear(&proxy->text);
     error_clear(&proxy->failure);
@@ -656,7 +659,11 @@ static void name_implicit(struct proxy *proxy)
     int bytes =
         snprintf(proxy->xid, sizeof proxy->xid, IMPLICIT_XID, made ? made : proxy->write_id);
     free(made);
-    if (bytes >= (int)sizeof proxy->xid)
+    const char *token = write_params_setting(&proxy->in.taken, proxy->call, INSERT_TOKEN);
+    if (proxy->in.params.overwrite.value && token && *token)
+        api_answer_error(proxy->call, CHXA_E_SETTING_REFUSED,
+                         "an overwrite takes no " INSERT_TOKEN ": give it a query_id instead");
+    else if (bytes >= (int)sizeof proxy->xid)
         api_answer_error(proxy->call, CHXA_E_INVALID_REQUEST, "the query id is too long");
     else if (implicit_token_find(proxy->call, &proxy->in.taken,
                                  *proxy->write_id ? proxy->xid : NULL, &proxy->token, token_found,
@@ -687,7 +694,7 @@ static const struct names param_names = {
     "parameter",
     strncmp,
     "chxa_",
-    "chxa_txn chxa_txn_required chxa_write_id chxa_views chxa_epoch",
+    "chxa_txn chxa_txn_required chxa_write_id chxa_views chxa_epoch chxa_overwrite",
     "query query_id database decompress session_id",
 };
 static const struct names header_names = {
@@ -695,7 +702,7 @@ static const struct names header_names = {
     strncasecmp,
     "X-Chxa-",
     "X-Chxa-Transaction X-Chxa-Transaction-Required X-Chxa-Write-Id X-Chxa-Views X-Chxa-Epoch"
-    " " PEERS_ADDRESSEE " " RELAY_MARK " " WRITE_RELAYED_SESSION,
+    " " OVERWRITE_HEADER " " PEERS_ADDRESSEE " " RELAY_MARK " " WRITE_RELAYED_SESSION,
     "Content-Encoding Content-Type X-ClickHouse-Database X-ClickHouse-Query-Id",
 };
 
@@ -729,6 +736,7 @@ static int read_names(struct proxy *proxy, struct error *error)
     const char *write_id = named(request, "chxa_write_id", "X-Chxa-Write-Id");
     const char *views = named(request, "chxa_views", "X-Chxa-Views");
     const char *epoch = named(request, "chxa_epoch", "X-Chxa-Epoch");
+    const char *overwrite = named(request, "chxa_overwrite", OVERWRITE_HEADER);
     const char *query_id = named(request, "query_id", "X-ClickHouse-Query-Id");
     const char *in_header = http_request_header(request, "X-Chxa-Transaction");
     if (in_header && *in_header && strcmp(xid, in_header) != 0)
@@ -746,7 +754,8 @@ static int read_names(struct proxy *proxy, struct error *error)
     bool has_none = xid == NULL && !proxy->sql.is_bound;
     proxy->implicit = has_none && !required && proxy->api->config->implicit_transactions;
     /* Any staging option implies that the client wants a transaction. */
-    proxy->needs_txn = has_none && !proxy->implicit && (required || write_id || views || epoch);
+    proxy->needs_txn =
+        has_none && !proxy->implicit && (required || write_id || views || epoch || overwrite);
     if (write_id == NULL && query_id && !chxa_xid_valid(query_id)) {
         /* ClickHouse accepts any text as a query id; write ids are stricter. */
         char hash[HASH_HEX_BYTES + 1];
@@ -770,9 +779,18 @@ static int check_insert(struct proxy *proxy, const char *statement, struct error
     if (why)
         return error_set(error, CHXA_E_NOT_READY, "%s", why);
     proxy->in.is_implicit = proxy->implicit;
-    int code = write_request_name(
-        &proxy->in, proxy->xid, statement, *proxy->write_id ? proxy->write_id : NULL,
-        named(proxy->request, "chxa_views", "X-Chxa-Views"), param_names.own, error);
+    const char *views = named(proxy->request, "chxa_views", "X-Chxa-Views");
+    struct coord_overwrite overwrite = {0};
+    overwrite_settings_take(proxy->request, statement, &proxy->said);
+    int code = overwrite_params_read(proxy->request, "chxa_overwrite", &proxy->said, &views,
+                                     &overwrite, error);
+    if (proxy->said.statement)
+        statement = proxy->said.statement;
+    if (code == 0)
+        code = write_request_name(&proxy->in, proxy->xid, statement,
+                                  *proxy->write_id ? proxy->write_id : NULL, views, param_names.own,
+                                  error);
+    proxy->in.params.overwrite = overwrite;
     const char *epoch = named(proxy->request, "chxa_epoch", "X-Chxa-Epoch");
     return code || epoch == NULL ? code : write_request_writer(&proxy->in, NULL, epoch, error);
 }
@@ -867,7 +885,8 @@ static void session_known(void *arg, int code, struct error *error)
 {
     struct proxy *proxy = arg;
     /* A temporary table takes no transaction, and the client has asked for none. */
-    if (code == 0 && proxy->implicit && write_params_is_temporary(&proxy->in.taken, proxy->call) &&
+    if (code == 0 && proxy->implicit && proxy->in.params.overwrite.value == NULL &&
+        write_params_is_temporary(&proxy->in.taken, proxy->call) &&
         http_request_param(proxy->request, "close_session") == NULL &&
         http_request_header(proxy->request, WRITE_RELAYED_SESSION) == NULL) {
         forward(proxy);

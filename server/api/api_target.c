@@ -157,7 +157,10 @@ static void settings_came(void *arg, const struct ch_answer *answer)
         mem_strndup(inquiry->query + head->target_end, head->source_begin - head->target_end);
     const struct access_insert insert = {
         .database = inquiry->database, .table = head->table, .clauses = clauses};
-    if (access_insert(inquiry->call->caller, &insert, access_told, inquiry))
+    struct access_caller *caller = inquiry->call->caller;
+    if (http_request_param(inquiry->call->request, "right")
+            ? access_delete(caller, insert.database, insert.table, access_told, inquiry)
+            : access_insert(caller, &insert, access_told, inquiry))
         access_told(inquiry, 0, NULL);
     free(clauses);
 }
@@ -179,11 +182,14 @@ void api_target(struct api_call *call)
 {
     const struct config *config = call->api->config;
     const char *query = http_request_param(call->request, "query");
+    const char *right = http_request_param(call->request, "right");
     struct inquiry *inquiry = mem_alloc(sizeof *inquiry);
     struct error error = {0};
     *inquiry = (struct inquiry){.call = call, .query = query};
     if (query == NULL)
         error_set(&error, CHXA_E_INVALID_REQUEST, "the parameter query is missing");
+    else if (right && strcmp(right, "delete") != 0)
+        error_set(&error, CHXA_E_INVALID_REQUEST, "right may only be delete");
     else if (insert_head_parse(query, strlen(query), &inquiry->head, &error) == 0 &&
              (inquiry->head.reads || inquiry->head.source == INSERT_SELECT))
         error_set(&error, CHXA_E_INVALID_QUERY, "the INSERT must take its rows from a body");

@@ -3,6 +3,7 @@
  * POST /v1/transactions/{xid}/writes: one INSERT, its statement in the URL and its rows in the
  * body.
  */
+#include "api/overwrite_params.h"
 #include "api/write_request.h"
 #include "base/mem.h"
 
@@ -101,14 +102,18 @@ void api_write(struct api_call *call)
         return;
     }
     struct write_request *in = mem_alloc(sizeof *in);
+    const char *views = named(request, "views", "X-Chxa-Views");
+    struct coord_overwrite overwrite = {0};
     int code = write_request_open(in, call, &error);
     if (code == 0)
+        code = overwrite_params_read(request, "overwrite", NULL, &views, &overwrite, &error);
+    if (code == 0)
         code = write_request_name(
-            in, call->xid, query, named(request, "write_id", "X-Chxa-Write-Id"),
-            named(request, "views", "X-Chxa-Views"),
-            "write_id views sink epoch share_hop share_copies share_types share_view "
+            in, call->xid, query, named(request, "write_id", "X-Chxa-Write-Id"), views,
+            "write_id views overwrite sink epoch share_hop share_copies share_types share_view "
             "share_batched",
             &error);
+    in->params.overwrite = overwrite;
     if (code == 0)
         code = read_share(request, &in->params.share, &error);
     if (code == 0 && epoch)

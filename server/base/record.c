@@ -11,6 +11,7 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/record_branch.h"
+#include "base/record_overwrite.h"
 #include "base/record_summary.h"
 #include "proto/errors.h"
 #include "proto/json_exact.h"
@@ -21,8 +22,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define WRITE_FORMAT  1  /* never changes: the record's number covers its writes */
-#define FORMAT_GATHER 2u /* how 8f42924 said `batch` */
+#define WRITE_FORMAT           1U /* the record's number covers its writes */
+#define WRITE_FORMAT_OVERWRITE 2U /* … but not a journal's, which an older node must not append */
+#define FORMAT_GATHER          2u /* how 8f42924 said `batch` */
 
 #define RECORD_TEXT_MAX     (960u << 10) /* leaves room for paths in a 1 MiB ZooKeeper request */
 #define NAME_BYTES_MAX      1024u
@@ -230,6 +232,9 @@ void chxa_record_sum(struct chxa_record *record, const struct chxa_record *whole
     json_decref(tables);
     struct chxa_totals sum = chxa_record_totals(whole);
     record->stopped_entries = 0;
+    record->overwrites = false;
+    for (size_t i = 0; i < whole->n_writes; i++)
+        record->overwrites |= whole->writes[i].overwrite && !whole->writes[i].dropped;
     record->total_rows = sum.rows;
     record->total_bytes = sum.bytes;
     record->total_parts = sum.parts;
@@ -423,11 +428,24 @@ static bool is_part(const struct chxa_part *part, size_t n_roots)
            strcmp(part->name + strlen(part->name) - tail_bytes, tail) == 0;
 }
 
+static bool overwrite_is_good(const struct chxa_write *write)
+{
+    char *parsed = write->overwrite ? overwrite_parse(write->overwrite) : NULL;
+    bool good = write->overwrite == NULL || (parsed && write->overwrite_number > 0);
+    free(parsed);
+    return good;
+}
+
+static unsigned write_format(const struct chxa_write *write)
+{
+    return write->overwrite ? WRITE_FORMAT_OVERWRITE : WRITE_FORMAT;
+}
+
 static bool write_is_good(const struct chxa_write *write)
 {
     const struct chxa_target *target = &write->target;
     bool good = are_good(write_fields, write) && write->seq > 0 && target->n_roots <= ROOTS_MAX &&
-                write->n_parts <= PARTS_MAX;
+                write->n_parts <= PARTS_MAX && overwrite_is_good(write);
     for (size_t i = 0; good && i < target->n_roots; i++)
         good = is_root(target->roots[i]);
     for (size_t i = 0; good && i < write->n_parts; i++)
@@ -519,8 +537,9 @@ static char *dump(json_t *json)
 
 int chxa_record_encode(const struct chxa_record *record, char **ret_text)
 {
-    return chxa_record_encode_as(
-        record, record->stopped_entries ? CHXA_RECORD_FORMAT : CHXA_RECORD_FORMAT_PLAIN, ret_text);
+    bool is_newest = record->stopped_entries || record->overwrites;
+    return chxa_record_encode_as(record, is_newest ? CHXA_RECORD_FORMAT : CHXA_RECORD_FORMAT_PLAIN,
+                                 ret_text);
 }
 
 int chxa_record_encode_as(const struct chxa_record *record, unsigned format, char **ret_text)
@@ -547,7 +566,7 @@ int chxa_record_encode_as(const struct chxa_record *record, unsigned format, cha
 
 static json_t *write_to_json(const struct chxa_write *write)
 {
-    json_t *json = json_pack("{s:i}", "format", WRITE_FORMAT), *roots = json_array(),
+    json_t *json = json_pack("{s:i}", "format", (int)write_format(write)), *roots = json_array(),
            *parts = json_array();
     put_stored(json, write_fields, write);
     for (size_t i = 0; i < write->target.n_roots; i++)
@@ -715,7 +734,7 @@ static bool read_write(json_t *json, struct chxa_write *write)
 {
     if (json_is_array(json))
         return chxa_summary_read(json, write) && write_is_good(write);
-    return read_format(json) == WRITE_FORMAT && read_fields(write_fields, json, write) &&
+    return read_fields(write_fields, json, write) && read_format(json) == write_format(write) &&
            read_roots(json, &write->target) && read_parts(json, write) && write_is_good(write);
 }
 
@@ -764,6 +783,12 @@ static json_t *parts_to_json(const struct chxa_record *record, const struct chxa
     return parts;
 }
 
+static void put_overwrite(json_t *json, const struct chxa_write *write)
+{
+    if (write->overwrite && !write->dropped)
+        json_object_set_new(json, "overwrite", json_string(write->overwrite));
+}
+
 static json_t *writes_to_json(const struct chxa_record *record)
 {
     json_t *writes = json_array();
@@ -772,6 +797,7 @@ static json_t *writes_to_json(const struct chxa_record *record)
             continue;
         json_t *write = json_object();
         put_shown(write, write_fields, &record->writes[i]);
+        put_overwrite(write, &record->writes[i]);
         /* Clients take every entry without a view for a write of their own. */
         if (record->parent == NULL && record->writes[i].view == NULL &&
             chxa_is_share(record, record->writes[i].write_id))
@@ -833,6 +859,8 @@ json_t *chxa_record_to_json(const struct chxa_record *record, enum chxa_shown sh
                        ? chxa_json_load(record->meta, strlen(record->meta), JSON_DECODE_ANY, NULL)
                        : NULL;
     put_shown(json, record_fields, &copy);
+    if (overwrite_in(record))
+        json_object_set_new(json, "overwrites", json_true());
     json_object_set_new(json, "meta", meta ? meta : json_null());
     json_object_set_new(json, "branches",
                         chxa_record_is_root(record) ? chxa_branches_of(record) : json_null());
@@ -851,6 +879,7 @@ json_t *chxa_write_to_json(const struct chxa_write *write)
         return NULL;
     json_t *json = json_object();
     put_shown(json, write_fields, write);
+    put_overwrite(json, write);
     put_total(json, "parts", chxa_write_part_count(write));
     return json;
 }

@@ -21,7 +21,7 @@
 #define CHXA_HASH_HEX_BYTES 64u
 
 /* The number in a stored record. deploy/docs/upgrade.md has the table of formats. */
-#define CHXA_RECORD_FORMAT       4u /* only if it has stopped_entries, or a summary with parts */
+#define CHXA_RECORD_FORMAT       4u /* only with stopped_entries, overwrites, or a summary of parts */
 #define CHXA_RECORD_FORMAT_PLAIN 3u /* all others, so that 0.2.0 can read them */
 #define CHXA_RECORD_FORMAT_OLD   1u /* what older nodes read; they ignore the fields they lack */
 

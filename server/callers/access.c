@@ -40,6 +40,7 @@
 /* ClickHouse error codes. */
 enum {
     CH_UNKNOWN_TABLE = 60,
+    CH_SYNTAX_ERROR = 62,
     CH_UNKNOWN_DATABASE = 81,
     CH_READONLY = 164,
     CH_QUOTA_EXCEEDED = 201,
@@ -70,6 +71,7 @@ struct question {
     struct ch_param *settings;
     size_t n_settings;
     bool operates; /* the table is ACCESS_OPERATORS */
+    bool deletes;  /* it is a CHECK GRANT, and not an INSERT */
     bool made;     /* this check has tried to create that table */
     bool guesses;  /* the login succeeded; now trying a wrong password */
     TAILQ_HEAD(, asker) askers;
@@ -289,6 +291,22 @@ static int refuse_insert(const struct question *question, const struct access_ca
     return error->code;
 }
 
+static int refuse_delete(const struct question *question, const struct access_caller *caller,
+                         const struct ch_answer *answer, struct error *error)
+{
+    struct buf text = {0};
+    buf_printf(&text, "user %s may not overwrite %s.%s. ", caller->user, question->database,
+               question->table);
+    if (answer->ch_code == CH_SYNTAX_ERROR)
+        buf_puts(&text, "This ClickHouse has no CHECK GRANT, so only chxad's own account may");
+    else
+        sql_put(&text, "To allow it: GRANT ALTER DELETE ON %t TO %i", question->database,
+                question->table, caller->user);
+    error_set(error, CHXA_E_ACCESS_DENIED, "%s", buf_str(&text));
+    buf_clear(&text);
+    return error->code;
+}
+
 /* Translates ClickHouse's refusal into our error. */
 static int read_refusal(const struct question *question, const struct access_caller *caller,
                         const struct ch_answer *answer, struct error *error)
@@ -297,6 +315,8 @@ static int read_refusal(const struct question *question, const struct access_cal
     if (ch_refuses_login(answer->ch_code))
         return error_set(error, CHXA_E_UNAUTHENTICATED, "ClickHouse does not let user %s in: %s",
                          user, text);
+    if (question->deletes && (answer->code == 0 || answer->ch_code == CH_SYNTAX_ERROR))
+        return refuse_delete(question, caller, answer, error);
     switch (answer->ch_code) {
     case CH_READONLY:
     case CH_DATABASE_ACCESS_DENIED:
@@ -393,6 +413,13 @@ static void forget(struct access *access, const struct question *question)
         yes->told_ms = 0;
 }
 
+static bool is_yes(const struct question *question, const struct ch_answer *answer)
+{
+    if (question->guesses)
+        return ch_refuses_login(answer->ch_code);
+    return answer->code == 0 && (!question->deletes || strcmp(answer->body, "1\n") == 0);
+}
+
 /* Returns 0 if access is allowed. */
 static int read_answer(const struct question *question, const struct access_caller *caller,
                        const struct ch_answer *answer, struct error *error)
@@ -404,7 +431,7 @@ static int read_answer(const struct question *question, const struct access_call
                          "connect",
                          caller->user);
     }
-    if (answer->code == 0 || (question->guesses && ch_refuses_login(answer->ch_code)))
+    if (is_yes(question, answer))
         return 0;
     if (answer->code == CHXA_E_CANCELLED) /* do not allow it: the store is already closed */
         return error_set(error, CHXA_E_NOT_READY, "the node is stopping");
@@ -441,7 +468,7 @@ static void answered(void *arg, const struct ch_answer *answer)
     }
     TAILQ_REMOVE(&access->running, question, link);
     access->n_running--;
-    if (question->guesses ? ch_refuses_login(answer->ch_code) : answer->code == 0) {
+    if (is_yes(question, answer)) {
         struct yes *yes = place_of(access, question);
         if (strcmp(yes->key, question->key) != 0)
             yes->guessed_ms = 0;
@@ -573,6 +600,21 @@ bool access_insert(struct access_caller *caller, const struct access_insert *ins
                    access_cb *done, void *arg)
 {
     return is_known(caller) || ask(caller, question_insert(insert), done, arg);
+}
+
+bool access_delete(struct access_caller *caller, const char *database, const char *table,
+                   access_cb *done, void *arg)
+{
+    if (is_known(caller) || caller->is_node)
+        return true;
+    struct question *question = mem_alloc(sizeof *question);
+    struct buf sql = {0};
+    sql_put(&sql, "CHECK GRANT ALTER DELETE ON %t", database, table);
+    question->sql = buf_take(&sql);
+    question->database = mem_strdup(database);
+    question->table = mem_strdup(table);
+    question->deletes = true;
+    return ask(caller, question, done, arg);
 }
 
 bool access_operate(struct access_caller *caller, access_cb *done, void *arg)

@@ -112,6 +112,11 @@ struct access_insert {
 bool access_insert(struct access_caller *caller, const struct access_insert *insert,
                    access_cb *done, void *arg);
 
+/* Checks that the caller has ALTER DELETE on the table. A server without CHECK GRANT cannot tell, so
+ * it allows only the node's own account. */
+bool access_delete(struct access_caller *caller, const char *database, const char *table,
+                   access_cb *done, void *arg);
+
 /* True if the caller owns a transaction or sink with this signature. Always true for operators, for
  * the node itself (caller NULL), and for a NULL signature. */
 bool access_owns(struct access_caller *caller, const char *signature);

@@ -270,6 +270,18 @@ struct coord_own {
     bool reads; /* one of those settings reads data */
 };
 
+/* What a write says about its table's views. */
+enum coord_views {
+    COORD_VIEWS_UNSAID,
+    COORD_VIEWS_KEEP,      /* apply or skip: their tables lose no rows */
+    COORD_VIEWS_OVERWRITE, /* their tables are overwritten too */
+};
+
+struct coord_overwrite {
+    const char *value; /* one that overwrite_parse accepts (base/record_overwrite.h); NULL: none */
+    enum coord_views views;
+};
+
 struct coord_write_params {
     const char *xid;
     const char *query;    /* the INSERT */
@@ -279,7 +291,8 @@ struct coord_write_params {
      * other error: the sink has a newer epoch. WRONG_STATE: another writer began the
      * transaction. */
     const struct coord_writer *writer;
-    bool skip_views;                 /* views=skip */
+    bool skip_views; /* views=skip */
+    struct coord_overwrite overwrite;
     uint64_t body_bytes;             /* as declared by the client; 0: unknown */
     const struct ch_param *settings; /* the client's settings */
     size_t n_settings;

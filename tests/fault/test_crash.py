@@ -42,7 +42,7 @@ WITHOUT_EFFECT = {
     "convert.begin", "convert.write", "convert.prepare", "convert.undo", "quorum_request.read", "quorum_request.commit",
     "write.profile", "write.shards", "write.turn", "write.forward", "share.choose", "share.grant", "share.turn", "look.branch", "look.obey",
     "write.source", "write.kind",
-    "prepare.branches", "commit.gather",
+    "prepare.branches", "commit.gather", "convert.create", "commit.carry", "write.overwrite",
 }
 # Effects that are not announced (op_sent): a question, or work on a thread that can be killed at its end only.
 WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
@@ -50,7 +50,8 @@ WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
     "recover.probe", "recover.lock", "recover.sessions", "recover.views", "recover.pool", "recover.history", "recover.list", "recover.load", "recover.journals", "recover.folders",
     "recover.judge", "recover.gap", "recover.clean", "sink_recover.list", "sink_recover.owners", "sink_recover.read",
     "commit.discard", "restore.judge", "abandon.read", "fsck.load", "fsck.tables", "fsck.look", "fsck.judge",
-    "fsck.revisit", "fsck.recheck", "convert.target", "convert.look", "convert.path",
+    "fsck.revisit", "fsck.recheck", "convert.target", "convert.look", "carrier.path",
+    "write.database", "write.account", "commit.survey", "commit.list", "commit.count", "commit.outlive",
     "write.grant", "write.inbox", "write.count",
     "write.quorum", "commit.quorum", "quorum_request.check", "quorum_request.wait",
     "look.root", "convert.branches", "restore.root", "quorum_request.branches", "share.branch", "write.root",
@@ -67,6 +68,11 @@ OF_INBOX = ("write.grant", "write.kind", "write.inbox", "write.fill", "write.cou
 ON_SHARDS = (
     "write.shards", "write.root", "write.turn", "write.forward", "share.", "prepare.keep", "prepare.branches", "commit.ask", "commit.gather",
     "look.", "convert.branches", "restore.root", "quorum_request.branches",
+)
+# Only an overwrite has these: see test_crash_overwrite.py.
+OF_OVERWRITE = (
+    "write.overwrite", "write.database", "write.account", "commit.survey", "commit.list", "commit.unload", "commit.carry", "commit.count",
+    "commit.mark", "commit.replace", "commit.outlive", "commit.flush", "commit.seal",
 )
 
 _numbers = itertools.count(1)
@@ -593,7 +599,7 @@ STORIES = {
 }
 DIES = ("recover", "half", "blocked", "discard")  # once without any fault
 # Heads of the names of the steps for which a story is told: these differ from the others in them.
-ONLY = {"quorum": ("write.quorum", "commit.quorum", "quorum_request."), "promise": "promise.", "chunks": "commit.", "views": ("write.", "prepare.", "commit."), "batch": ("begin.", "write.", "prepare.", "rollback."), "half": ("commit.", "rollback."), "blocked": "commit.", "undecided": "commit.", "discard": "commit.", "convert": ("convert.", "commit.follow"), "restore": "restore.", "abandon": ("abandon.", "sink_recover."), "fsck": "fsck."}
+ONLY = {"quorum": ("write.quorum", "commit.quorum", "quorum_request."), "promise": "promise.", "chunks": "commit.", "views": ("write.", "prepare.", "commit."), "batch": ("begin.", "write.", "prepare.", "rollback."), "half": ("commit.", "rollback."), "blocked": "commit.", "undecided": "commit.", "discard": "commit.", "convert": ("convert.", "carrier.", "commit.follow"), "restore": "restore.", "abandon": ("abandon.", "sink_recover."), "fsck": "fsck."}
 
 
 # ---- the matrix ----
@@ -733,7 +739,7 @@ def test_every_step_of_the_tables_is_visited(world, engine_name, store_name):
     visits = collections.Counter()
     for story in STORIES:
         visits += visited_by(world, story, (engine_name, store_name))
-    assert_visited(visits, (step for step in steps_in_code() if not step.startswith(ELSEWHERE + ON_SHARDS + OF_INBOX)))
+    assert_visited(visits, (step for step in steps_in_code() if not step.startswith(ELSEWHERE + ON_SHARDS + OF_INBOX + OF_OVERWRITE)))
     world.life.stop()
 
 

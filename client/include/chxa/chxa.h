@@ -134,6 +134,8 @@ enum chxa_error_code {
     CHXA_ERR_MEMBER_UNAVAILABLE = -44,
     /* a node relayed the request, and the owner did not answer: send it again */
     CHXA_ERR_OWNER_UNAVAILABLE = -45,
+    /* rows are outside the partitions that the transaction overwrites */
+    CHXA_ERR_OUTSIDE_OVERWRITE = -46,
 
     /* no connection to any node that could serve this; nothing was sent */
     CHXA_ERR_UNREACHABLE = -100,
@@ -394,6 +396,21 @@ CHXA_API CHXA_MUST_CHECK int chxa_write_from(struct chxa_txn *txn, const char *q
                                              const char *write_id, bool views_skip,
                                              struct chxa_written *ret_written,
                                              struct chxa_error *error);
+
+/*
+ * Makes the commit replace partitions of a table by all the transaction's rows for it, written before
+ * or after this call (overwrite.md). The user needs ALTER DELETE.
+ * table: as in a statement, such as "shop.orders".
+ * partitions: ids with commas between them, such as "20261225,20261226"; "written" for those that the
+ * transaction has rows for; or "all".
+ * views: what happens to the tables of its materialized views: "overwrite", "apply" or "skip". NULL
+ * only for a table without views. With "skip", give views_skip to the writes too.
+ * It is a write without rows, with the write_id and the errors of chxa_write. From now on a write, a
+ * prepare or a commit may also fail with OUTSIDE_OVERWRITE.
+ */
+CHXA_API CHXA_MUST_CHECK int chxa_overwrite(struct chxa_txn *txn, const char *table,
+                                            const char *partitions, const char *views,
+                                            const char *write_id, struct chxa_error *error);
 
 /* Ends writing through this handle. Sends nothing. Close its streams first, else MISUSE. Afterwards
  * the handle only serves chxa_txn_xid, chxa_txn_owner_url and chxa_txn_free; other calls return

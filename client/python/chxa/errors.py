@@ -273,6 +273,12 @@ class OwnerUnavailable(Error):
     code, retryable, outcome_known = "OWNER_UNAVAILABLE", True, False
 
 
+class OutsideOverwrite(Error):
+    """Rows are outside the partitions that the transaction overwrites."""
+
+    code, retryable, outcome_known = "OUTSIDE_OVERWRITE", False, True
+
+
 class Unreachable(Error):
     """No node that could serve this can be reached."""
 

@@ -17,6 +17,8 @@
  *   - Committed is recorded only when every part is accounted for: durably in its table and done in
  *     the journal, or given up by an operator. A missing part or journal proves nothing.
  *
+ * A table that is overwritten has other steps, and its own invariants: see commit_overwrite.c.
+ *
  * A root (branch.h) also asks its branches before the decision, and waits for them after it. A branch
  * runs the first pass when it is asked. It commits only after its root's decision, so it then skips
  * that pass.
@@ -36,6 +38,7 @@
  *   clear           Committed, with a staging folder. recover.c removes it or sets it aside.
  */
 #include "op/commit/commit_moved.h"
+#include "op/commit/commit_overwrite.h"
 #include "op/commit/commit_private.h"
 
 #include "base/clock.h"
@@ -79,6 +82,16 @@ static const struct op_step commit_steps[] = {
     {"sync", commit_sync},       /* fsync the attached parts and the table's folders */
     {"settle", commit_settle},   /* journal them as done; then the next chunk or table */
     {"retreat", commit_retreat}, /* - move unattached parts back to the staging area */
+    {"survey", commit_survey},   /* (overwrite, from "look": check the parts and the journal) */
+    {"list", commit_list},       /* (… find the partitions to replace) */
+    {"unload", commit_unload},   /* (… drop carriers that are not needed any more) */
+    {"carry", commit_carry},     /* (… fill a carrier with the parts) */
+    {"count", commit_count},     /* (… compare its rows with the record; pass one ends here) */
+    {"mark", commit_mark},       /* (… record the coming ALTER in the journal) */
+    {"replace", commit_replace}, /* (… ALTER TABLE … REPLACE PARTITION …; then the next table) */
+    {"outlive", commit_outlive}, /* (… after "unload": wait until no old row can come back) */
+    {"flush", commit_flush},     /* (… fsync the new parts and the table's folders) */
+    {"seal", commit_seal},       /* (… journal the table as done) */
     {"block", commit_block},     /* - record the reason, answer the waiters, retry later */
     {"resolve", commit_resolve}, /* - record the operator's request to discard */
     {"discard", commit_discard}, /* - give up the unattachable parts; continue with the rest */
@@ -139,6 +152,7 @@ void commit_forget_tables(struct commit *commit)
         replica_free(table->replica);
         part_list_clear(&table->listed);
         free(table->hashes);
+        commit_overwrite_free(table->overwrite);
         error_clear(&table->trouble);
     }
     free(commit->tables);
@@ -161,7 +175,8 @@ static void read_tables(struct commit *commit)
     for (size_t i = 0; i < n_targets; i++) {
         struct commit_table *table = &commit->tables[commit->n_tables];
         struct chxa_part *parts = record_parts(&txn->record, targets[i], &table->n_parts);
-        if (table->n_parts == 0) { /* nothing to attach: the table need not even exist */
+        table->overwrite = commit_overwrite_new(&txn->record, targets[i]);
+        if (table->n_parts == 0 && table->overwrite == NULL) { /* the table need not even exist */
             free(parts);
             continue;
         }
@@ -176,7 +191,8 @@ static void read_tables(struct commit *commit)
         /* A store that was set back may have forgotten the decision. */
         table->unsent = !table->unsure && !txn->coord->set_back &&
                         txn->record.created_ms >= txn->coord->history_ms && !txn->doubt;
-        commit_take_converted(commit, table);
+        if (table->overwrite == NULL)
+            commit_take_converted(commit, table);
     }
     free(targets);
 }
@@ -189,6 +205,17 @@ static bool any_trouble(const struct commit *commit)
     return commit->trouble.code != 0;
 }
 
+/* Makes a table current that is replaced, and not finished yet. False: there is none. */
+static bool find_replaced(struct commit *commit)
+{
+    for (size_t i = 0; i < commit->n_tables; i++)
+        if (commit_is_replaced(&commit->tables[i]) && commit->tables[i].trouble.code == 0) {
+            commit->at = i;
+            return true;
+        }
+    return false;
+}
+
 void commit_take_turn(struct commit *commit)
 {
     struct op *op = &commit->op;
@@ -196,6 +223,8 @@ void commit_take_turn(struct commit *commit)
         commit->at++;
     if (commit->at < commit->n_tables)
         op_goto(op, commit_table(commit)->unsure ? commit_quiet : commit_check);
+    else if (find_replaced(commit))
+        op_goto(op, commit_unload);
     else if (!commit->explained && !commit->trouble.code && !commit->obey)
         op_goto(op, commit_explain);
     else if (commit_must_ask(commit))
@@ -236,6 +265,10 @@ static void table_lost(struct commit *commit, struct error *error)
 {
     struct commit_table *table = commit_table(commit);
     bool any_open = false;
+    if (table->overwrite && !commit->obey) {
+        commit_cannot_overwrite(commit, error);
+        return;
+    }
     for (size_t i = 0; i < table->n_parts; i++) {
         struct commit_part *part = &table->parts[i];
         part_place_clear(&part->place);
@@ -463,7 +496,9 @@ void commit_look(struct op *op)
     struct commit *commit = (struct commit *)op;
     struct commit_table *table = commit_table(commit);
     table->unsure = false;
-    if (table->looked && !table->refused && !commit->obey)
+    if (table->overwrite)
+        op_goto(op, commit_survey);
+    else if (table->looked && !table->refused && !commit->obey)
         commit_plan(commit);
     else
         op_blocking(op, commit_look_work, commit_looked);
@@ -578,7 +613,7 @@ static void commit_decided(struct op *op, int code)
 
 static void commit_decide(struct op *op)
 {
-    if (promise_delays(op))
+    if (promise_delays(op) || (!op->txn->give_way && commit_is_held((struct commit *)op)))
         return;
     if (op->txn->give_way)
         txn_give_way(op);
@@ -593,7 +628,7 @@ static void commit_decide(struct op *op)
 
 /* Detects an ALTER since "check". Parts with a metadata version (replicas) say which ALTERs they
  * have seen. All other parts must fit the table up to the last moment. */
-static void look_at_definition(struct commit_table *table)
+void commit_look_at_definition(struct commit_table *table)
 {
     const struct ch_table *now = &table->now;
     struct table_stamp stamp;
@@ -656,7 +691,7 @@ static void send_work(struct op *op)
                                              op->coord->config->fsync, &op->work_error);
         free(parts);
     }
-    look_at_definition(table);
+    commit_look_at_definition(table);
 }
 
 static void handed_out(struct op *op)
@@ -699,7 +734,7 @@ void commit_send(struct op *op)
 /* True for transient errors, where ClickHouse lost its own ZooKeeper: NO_ZOOKEEPER,
  * TABLE_IS_READ_ONLY, UNEXPECTED_ZOOKEEPER_ERROR, UNKNOWN_STATUS_OF_INSERT, KEEPER_EXCEPTION. Or
  * it is overloaded. They say nothing about the parts. */
-static bool is_passing(int ch_code, const char *message)
+bool commit_refusal_passes(int ch_code, const char *message)
 {
     return ch_code == 225 || ch_code == 242 || ch_code == 244 || ch_code == 319 || ch_code == 999 ||
            ch_is_overloaded(ch_code, message);
@@ -716,7 +751,7 @@ static void commit_attached(void *arg, const struct ch_answer *answer)
     if (answer->code)
         error_set(&commit->rejection, CHXA_E_BLOCKED, "%s", error_message(answer->error));
     commit->passing =
-        answer->code && is_passing(answer->ch_code, error_message(&commit->rejection));
+        answer->code && commit_refusal_passes(answer->ch_code, error_message(&commit->rejection));
     op_next(&commit->op);
 }
 
@@ -845,7 +880,7 @@ static void verify_work(struct op *op)
 {
     const struct commit *commit = (const struct commit *)op;
     read_places(op, commit->chunk, commit->n_chunk);
-    look_at_definition(commit_table(commit));
+    commit_look_at_definition(commit_table(commit));
 }
 
 /* Locates all parts again after a refusal, and for a replica, which may have moved others too. */
@@ -986,6 +1021,7 @@ static void commit_finished(struct op *op, int code)
 {
     struct commit *commit = (struct commit *)op;
     branch_round_free(commit->round);
+    commit_drop_carriers(commit);
     txn_op_finished(op->txn, op, commit->checks ? TXN_PREPARE : TXN_COMMIT, code);
 }
 
@@ -996,6 +1032,7 @@ static void commit_release(struct op *op)
     mem_free_texts(commit->roots, commit->n_roots);
     error_clear(&commit->rejection);
     error_clear(&commit->doubt);
+    json_decref(commit->carriers);
     free(commit->unexplained);
     free(commit->remark);
     free(commit->lost);

@@ -269,7 +269,7 @@ void commit_trouble(struct commit *commit, struct error *error)
     error_move(&table->trouble, error);
     look_again(commit);
     bool refused = commit->rejection.code && !commit->passing;
-    if (op->txn->record.discarding && (any_hopeless(table) || refused))
+    if (op->txn->record.discarding && table->overwrite == NULL && (any_hopeless(table) || refused))
         op_goto(op, commit_discard);
     else
         commit_next_table(commit);
@@ -577,6 +577,22 @@ void commit_follow(struct op *op)
 
 /* ---- discard ---- */
 
+/* Each of its partitions may be old or new, so the outcome is `hazard`. */
+void commit_cannot_overwrite(struct commit *commit, struct error *error)
+{
+    struct commit_table *table = commit_table(commit);
+    if (!commit->op.txn->record.discarding) {
+        commit_trouble(commit, error);
+        return;
+    }
+    log_warn("overwrite given up", "xid=%s table=\"%s.%s\" because=\"%s\"", commit->op.xid,
+             table->target->database, table->target->table, error_message(error));
+    for (size_t i = 0; i < table->n_parts; i++)
+        lose(commit, &table->parts[i]);
+    table->done = table->given_up = commit->hazard = true;
+    commit_next_table(commit);
+}
+
 static bool is_to_discard(const struct commit_part *part)
 {
     return part->hopeless && part->fate != FATE_SURE && part->place.active == NULL;
@@ -661,7 +677,7 @@ void commit_outcome(struct op *op, struct chxa_record *record)
     const struct commit *commit = (const struct commit *)op;
     const struct chxa_record *now = &op->txn->record;
     record->discarding = false;
-    if (commit->unexplained)
+    if (commit->unexplained || commit->hazard)
         record->heuristic = CHXA_HEURISTIC_HAZARD;
     if (commit->n_lost == 0)
         return;

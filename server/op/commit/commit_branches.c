@@ -47,7 +47,8 @@ static void new_round(struct commit *commit)
 
 bool commit_needs_clickhouse(const struct commit *commit, const struct txn *txn)
 {
-    return txn->record.state == CHXA_PREPARED && txn->record.total_parts > 0 &&
+    return txn->record.state == CHXA_PREPARED &&
+           (txn->record.total_parts > 0 || txn->record.overwrites) &&
            (commit->checks || (txn->record.branches && !txn->commit->decide_anyway));
 }
 

@@ -35,7 +35,8 @@ struct commit_part {
 
 struct commit_table {
     const struct chxa_target *target;
-    struct commit_part *parts; /* in write order */
+    struct commit_overwrite *overwrite; /* NULL: its parts are attached to what it has */
+    struct commit_part *parts;          /* in write order */
     size_t n_parts;
     char **paths; /* the table's folder on each root */
     size_t n_paths;
@@ -51,6 +52,7 @@ struct commit_table {
     bool looked;                  /* the parts' locations are up to date */
     bool refused;                 /* the table's schema does not fit the parts */
     bool done;                    /* every part is attached or given up */
+    bool given_up;                /* an operator has given up its overwrite */
     struct error trouble;         /* why the table is blocked; code 0: it is not */
 };
 
@@ -86,6 +88,8 @@ struct commit {
     bool hazard;  /* a given-up part may be in its table */
     char **roots; /* disks with staged parts */
     size_t n_roots;
+    json_t *carriers; /* the names of those that may exist, as keys; or NULL */
+    bool was_held;    /* it has waited for another commit since its tables were checked */
     /* A root's branches (commit_branches.c) */
     struct branch_round *round;                        /* the last requests to them; or NULL */
     enum { SENT_NOTHING, SENT_CHECK, SENT_LOOK } sent; /* … if their answers are not judged yet */
@@ -128,6 +132,10 @@ void commit_look_work(struct op *op);
 /* Frees the tables, which point into the record. Call it whenever the record is reread. */
 void commit_forget_tables(struct commit *commit);
 bool commit_chunk_has(const struct commit *commit, enum part_todo todo);
+/* Sets table->altered after an ALTER since "check". Worker thread. */
+void commit_look_at_definition(struct commit_table *table);
+/* True if ClickHouse's refusal of an ALTER is transient, and says nothing about the parts. */
+bool commit_refusal_passes(int ch_code, const char *message);
 /* Sets commit->roots, as txn_roots finds them. */
 void commit_find_roots(struct commit *commit, bool with_node);
 
@@ -210,6 +218,9 @@ void commit_wait_for_clickhouse(struct commit *commit, const struct error *error
 /* Blocks the current table until the next attempt and moves on, or goes to "discard" if an operator
  * asked for that. Takes ownership of the error's text. */
 void commit_trouble(struct commit *commit, struct error *error);
+/* The same for an overwrite that no retry may mend. If an operator has asked to discard, it gives up
+ * the whole table. */
+void commit_cannot_overwrite(struct commit *commit, struct error *error);
 /* Sets op->error: n parts of the table are missing. `first` is the index of the first one. */
 void commit_tell_vanished(struct commit *commit, size_t n, size_t first);
 /* Adds op->error to the outcome as a warning: the table was altered during the ATTACH, which cannot

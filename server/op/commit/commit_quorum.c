@@ -24,6 +24,13 @@ static struct quorum_wait *tables_to_await(const struct commit *commit)
         const struct commit_table *table = &commit->tables[i];
         uint64_t quorum = quorum_of(&commit->op.txn->record, table->target);
         struct replica_watch *watch = NULL;
+        if (table->overwrite) {
+            if (quorum > 1 && !table->given_up) {
+                wait = wait ? wait : quorum_wait_new();
+                quorum_wait_add_log(wait, &table->now, quorum);
+            }
+            continue;
+        }
         /* A table that was never found has only parts that were given up. */
         for (size_t j = 0; quorum > 1 && table->now.table && j < table->n_parts; j++) {
             const struct commit_part *part = &table->parts[j];

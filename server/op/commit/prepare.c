@@ -30,6 +30,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/record_overwrite.h"
 #include "tables/table_room.h"
 #include "tables/table_size.h"
 #include "tables/table_types.h"
@@ -111,6 +112,10 @@ void prepare_start(struct txn *txn, bool one_phase)
 static void start_targets(struct prepare *prepare)
 {
     struct op *op = &prepare->op;
+    if (overwrite_check(&op->txn->record, &op->error)) {
+        op_end(op, op->error.code);
+        return;
+    }
     prepare->targets = txn_targets(op->txn, &prepare->n_targets);
     op_goto(op, prepare->n_targets ? prepare_check : prepare_record);
 }

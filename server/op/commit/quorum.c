@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "op/commit/commit_state.h"
 #include "op/txn/txn_writes.h"
+#include "tables/replica_log.h"
 
 #include <stdlib.h>
 
@@ -17,7 +18,8 @@
 struct awaited {
     char *name; /* db.table */
     uint64_t quorum;
-    struct replica_watch *watch;
+    struct replica_watch *watch; /* or */
+    struct replica_log *log;
 };
 
 struct quorum_wait {
@@ -55,19 +57,31 @@ void quorum_wait_free(struct quorum_wait *wait)
     for (size_t i = 0; i < wait->n_tables; i++) {
         free(wait->tables[i].name);
         replica_watch_free(wait->tables[i].watch);
+        replica_log_free(wait->tables[i].log);
     }
     free(wait->tables);
     free(wait);
+}
+
+static struct awaited *add(struct quorum_wait *wait, const struct ch_table *table, uint64_t quorum)
+{
+    wait->tables = mem_grow(wait->tables, wait->n_tables, sizeof *wait->tables);
+    wait->tables[wait->n_tables] = (struct awaited){
+        .name = mem_printf("%s.%s", table->database, table->table), .quorum = quorum};
+    return &wait->tables[wait->n_tables++];
 }
 
 struct replica_watch *quorum_wait_add(struct quorum_wait *wait, const struct ch_table *table,
                                       uint64_t quorum)
 {
     struct replica_watch *watch = replica_watch_new(table);
-    wait->tables = mem_grow(wait->tables, wait->n_tables, sizeof *wait->tables);
-    wait->tables[wait->n_tables++] =
-        (struct awaited){mem_printf("%s.%s", table->database, table->table), quorum, watch};
+    add(wait, table, quorum)->watch = watch;
     return watch;
+}
+
+void quorum_wait_add_log(struct quorum_wait *wait, const struct ch_table *table, uint64_t quorum)
+{
+    add(wait, table, quorum)->log = replica_log_new(table);
 }
 
 static void looked(void *arg, int code, struct error *error, uint64_t copies)
@@ -96,6 +110,9 @@ void quorum_wait_look(struct quorum_wait *wait, struct coord *coord, quorum_wait
     wait->arg = arg;
     if (wait->n_reached == wait->n_tables)
         done(arg, NULL);
+    else if (wait->tables[wait->n_reached].log)
+        replica_log_look(wait->tables[wait->n_reached].log, coord->client, &coord->caps,
+                         coord->config->clickhouse_timeout_ms, looked, wait);
     else
         replica_watch_look(wait->tables[wait->n_reached].watch, &coord->commits->listings,
                            coord->client, &coord->caps, coord->config->clickhouse_timeout_ms,

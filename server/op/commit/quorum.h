@@ -28,6 +28,8 @@ void quorum_wait_free(struct quorum_wait *wait);
 /* Adds a table. The wait owns the watch, to which the caller may add parts. */
 struct replica_watch *quorum_wait_add(struct quorum_wait *wait, const struct ch_table *table,
                                       uint64_t quorum);
+/* Adds a table whose partitions were replaced (tables/replica_log.h). */
+void quorum_wait_add_log(struct quorum_wait *wait, const struct ch_table *table, uint64_t quorum);
 /* Looks at the tables that have not reached their quorum. why: what is missing, or NULL if all
  * have; valid during the call. If none is left, done is called at once. */
 typedef void quorum_wait_cb(void *arg, const char *why);

@@ -140,9 +140,14 @@ static void take_record(struct quorum_request *request, const struct chxa_record
     chxa_record_clear(&request->seen);
     chxa_record_copy(record, &request->seen);
     request->at = 0;
-    for (size_t i = 0; i < record->n_writes; i++)
-        if (chxa_write_part_count(&record->writes[i])) /* a Distributed table has none */
-            add_target(request, &record->writes[i].target);
+    /* A finished record does not say which of its tables were overwritten. */
+    bool takes_all = record->overwrites && record->state == CHXA_COMMITTED;
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *write = &record->writes[i];
+        if (chxa_write_part_count(write) || /* a Distributed table has none */
+            (write->overwrite && !write->dropped) || takes_all)
+            add_target(request, &write->target);
+    }
     if (txn && txn->writes_in_flight)
         TAILQ_FOREACH (target, &txn->targets, link)
             add_graph(request, target->graph ? target->graph : target->alone);
@@ -178,12 +183,14 @@ static void quorum_request_read(struct op *op)
 static void table_counted(void *arg, int code, struct error *error, struct replica_count count)
 {
     struct quorum_request *request = arg;
-    if (code == 0)
+    if (code == 0 && request->table.n_disks)
         code = insert_quorum_check(&request->table, request->quorum, count.total, error);
     if (code) {
         op_next_or_end(&request->op, code, error);
         return;
     }
+    if (request->wait && request->table.replicated && request->seen.overwrites)
+        quorum_wait_add_log(request->wait, &request->table, request->quorum);
     if (request->wait && request->table.replicated)
         quorum_wait_add(request->wait, &request->table, request->quorum);
     request->at++;

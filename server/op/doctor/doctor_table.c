@@ -127,6 +127,8 @@ static void grant_database(struct exam *exam, const char *database)
                   exam->coord->config->clickhouse_user);
     finding_grant(exam->finding, "GRANT OPTIMIZE, SYSTEM MERGES ON %i.* TO %i", database,
                   exam->coord->config->clickhouse_user);
+    finding_grant(exam->finding, "GRANT ALTER DELETE ON %i.* TO %i", database,
+                  exam->coord->config->clickhouse_user);
 }
 
 /* ---- the table and its views ---- */

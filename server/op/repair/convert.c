@@ -22,6 +22,7 @@
  * the same as one before "record". A prepared branch makes one for its root (branch_convert.h). No
  * commit runs on it then, so the dry run is its exclusive operation.
  */
+#include "op/commit/carrier.h"
 #include "op/commit/commit_private.h"
 #include "op/commit/quorum.h"
 #include "op/repair/branch_convert.h"
@@ -50,10 +51,10 @@ struct convert {
     size_t n_targets, at;
     struct ch_table now;     /* current definition of the target at `at` */
     struct chxa_part *parts; /* its parts, shallow; after "look", only the unattached ones */
-    size_t n_parts, next_part;
+    size_t n_parts;
     size_t first, end;  /* the parts of this round */
     uint64_t rows;      /* their rows */
-    char **table_paths; /* by root: the target's, then the old table's */
+    char **table_paths; /* the target's, by root */
     size_t n_paths;
     char *name; /* the temporary table with the old schema, or NULL */
     char *columns;
@@ -66,8 +67,8 @@ struct convert {
 };
 
 static op_step_run convert_hold, convert_branches, convert_clean, convert_forget, convert_begin,
-    convert_target, convert_look, convert_create, convert_path, convert_fill, convert_attach,
-    convert_count, convert_write, convert_drop, convert_prepare, convert_record, convert_undo;
+    convert_target, convert_look, convert_create, convert_count, convert_write, convert_drop,
+    convert_prepare, convert_record, convert_undo;
 
 static const struct op_step convert_steps[] = {
     {"hold", convert_hold},         /* wait until the commit sleeps, with its parts staged */
@@ -77,10 +78,7 @@ static const struct op_step convert_steps[] = {
     {"begin", convert_begin},       /* begin <xid>:converted */
     {"target", convert_target},   /* find the next table that its parts do not fit, or "prepare" */
     {"look", convert_look},       /* find its staged parts */
-    {"create", convert_create},   /* create a temporary table with the old schema */
-    {"path", convert_path},       /* look up that table's folders */
-    {"fill", convert_fill},       /* link the parts into its detached/ */
-    {"attach", convert_attach},   /* ALTER TABLE … ATTACH PART … */
+    {"create", convert_create},   /* fill a carrier that has the old schema */
     {"count", convert_count},     /* check that it has all rows */
     {"write", convert_write},     /* INSERT INTO the target SELECT … FROM it */
     {"drop", convert_drop},       /* drop it; back to "create", or to "target" */
@@ -161,6 +159,8 @@ static void convert_hold(struct op *op)
         op_end(op, 0); /* the commit ended meanwhile */
     else if (txn->record.converted_to)
         op_end(op, 0); /* already converted */
+    else if (txn->record.overwrites)
+        convert_failed(convert, "the converted rows would be appended, and these overwrite");
     else if (strlen(convert->other) > CHXA_XID_BYTES_MAX)
         convert_failed(convert, "the transaction id is too long: the converted rows need one that "
                                 "is longer by \"" CHXA_TAIL_CONVERTED "\"");
@@ -396,7 +396,7 @@ static void convert_look(struct op *op)
     op_blocking(op, look_work, looked);
 }
 
-/* ---- create, path ---- */
+/* ---- create, count ---- */
 
 /* Returns a schema that fits all of the target's staged rows, malloc'd; NULL if there is none. */
 static char *staged_schema(const struct txn *txn, const struct chxa_target *target)
@@ -438,18 +438,18 @@ static bool fits_round(const struct convert *convert)
 
 static void next_round(struct convert *convert)
 {
-    convert->first = convert->next_part = convert->end;
+    convert->first = convert->end;
     convert->rows = 0;
     while (convert->end < convert->n_parts && fits_round(convert))
         convert->rows += convert->parts[convert->end++].rows;
     mem_replace(&convert->columns, NULL);
 }
 
-static void ran(void *arg, const struct ch_answer *answer)
+static void carried(void *arg, int code, struct error *error)
 {
     struct convert *convert = arg;
-    if (answer->code)
-        convert_failed(convert, "%s", error_message(answer->error));
+    if (code)
+        convert_failed(convert, "%s", error_message(error));
     else
         op_next(&convert->op);
 }
@@ -490,87 +490,17 @@ static void convert_create(struct op *op)
         convert_failed(convert, "%s.%s: %s", target->database, target->table, why);
         free(why);
     } else {
-        run(convert, &sql, ran);
+        const struct carrier_plan plan = {
+            .name = name,
+            .create = buf_str(&sql),
+            .target = target,
+            .parts = convert->parts + convert->first,
+            .n_parts = convert->end - convert->first,
+        };
+        carrier_make(op, &plan, carried, convert);
     }
     buf_clear(&sql);
     free(staged);
-}
-
-static void path_loaded(void *arg, int code, struct error *error, struct ch_table *table)
-{
-    struct convert *convert = arg;
-    const struct chxa_target *target = convert->targets[convert->at];
-    if (code) {
-        convert_failed(convert, "%s", error_message(error));
-        return;
-    }
-    paths_clear(convert);
-    convert->table_paths = table_paths_by_root(table, target);
-    for (size_t i = 0; i < convert->n_parts; i++)
-        if (convert->table_paths[convert->parts[i].disk] == NULL) {
-            convert_failed(
-                convert,
-                "ClickHouse created the temporary table for the conversion on another disk than %s",
-                target->roots[convert->parts[i].disk]);
-            return;
-        }
-    op_next(&convert->op);
-}
-
-static void convert_path(struct op *op)
-{
-    struct convert *convert = (struct convert *)op;
-    table_cache_load(op->coord->tables, &op->coord->caps, TABLE_ANEW, op->coord->config->database,
-                     convert->name, NULL, op->coord->config->clickhouse_timeout_ms, path_loaded,
-                     convert);
-}
-
-/* ---- fill, attach, count ---- */
-
-static void fill_work(struct op *op)
-{
-    struct convert *convert = (struct convert *)op;
-    const struct chxa_target *target = convert->targets[convert->at];
-    for (size_t i = convert->first; op->work_code == 0 && i < convert->end; i++) {
-        const struct chxa_part *part = &convert->parts[i];
-        op->work_code = staged_link_out(target->roots[part->disk], op->xid, part,
-                                        convert->table_paths[part->disk], &op->work_error);
-    }
-}
-
-static void filled(struct op *op)
-{
-    if (op->work_code)
-        convert_failed((struct convert *)op, "%s", error_message(&op->work_error));
-    else
-        op_next(op);
-}
-
-static void convert_fill(struct op *op)
-{
-    op_blocking(op, fill_work, filled);
-    op_sent(op);
-}
-
-static void attached(void *arg, const struct ch_answer *answer)
-{
-    struct convert *convert = arg;
-    if (answer->code == 0 && convert->next_part < convert->end)
-        op_goto(&convert->op, convert_attach);
-    else
-        ran(arg, answer);
-}
-
-static void convert_attach(struct op *op)
-{
-    struct convert *convert = (struct convert *)op;
-    struct buf sql = {0};
-    sql_put(&sql, "ALTER TABLE %t", op->coord->config->database, convert->name);
-    for (size_t n = 0; n < op->coord->config->attach_parts_max && convert->next_part < convert->end;
-         n++)
-        sql_put(&sql, n ? ", ATTACH PART %q" : " ATTACH PART %q",
-                convert->parts[convert->next_part++].name);
-    run(convert, &sql, attached);
 }
 
 static void counted(void *arg, const struct ch_answer *answer)
@@ -580,7 +510,7 @@ static void counted(void *arg, const struct ch_answer *answer)
         convert_failed(convert, "with the old table structure, ClickHouse reads %llu rows of %llu",
                        strtoull(answer->body, NULL, 10), (unsigned long long)convert->rows);
     else
-        ran(arg, answer);
+        carried(arg, answer->code, answer->error);
 }
 
 static void convert_count(struct op *op)
@@ -675,9 +605,8 @@ static void convert_drop(struct op *op)
         op_goto(op, convert_undo); /* failed before the table was created */
         return;
     }
-    struct buf sql = {0};
-    sql_put(&sql, "DROP TABLE IF EXISTS %t", op->coord->config->database, convert->name);
-    run(convert, &sql, dropped);
+    carrier_drop(op->coord, convert->name, dropped, convert);
+    op_sent(op);
 }
 
 /* ---- prepare, record ---- */

@@ -12,6 +12,8 @@
  * and that is not rolled back. Rows that return under another xid, or without their root, form an
  * ordinary transaction.
  *
+ * An overwrite returns only as it was prepared: whole, undecided, and on one node.
+ *
  * State after a crash, by step. Repeating the request completes the restore.
  *   read … judge Unchanged.
  *   create       Possibly an Initialized record with has_writes but no writes, so nobody can commit
@@ -29,6 +31,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/record_branch.h"
+#include "base/record_overwrite.h"
 #include "proto/text.h"
 #include "staging/part_files.h"
 #include "store/store_settle.h"
@@ -50,10 +53,11 @@ struct restore {
     struct chxa_record record; /* with its writes */
     bool *staged;              /* per part: it is in lost/ */
     size_t n_staged;
-    bool left;     /* ClickHouse received some parts, so the commit was decided */
-    bool given_up; /* an operator gave the parts up, and now decides about them again */
-    bool has_root; /* it is a branch, and its root can still commit it */
-    bool gone;     /* there is no such folder: it may be back already */
+    bool left;       /* ClickHouse received some parts, so the commit was decided */
+    bool given_up;   /* an operator gave the parts up, and now decides about them again */
+    bool has_root;   /* it is a branch, and its root can still commit it */
+    bool unprepared; /* no prepare has saved its record: see restore_note_unprepared */
+    bool gone;       /* there is no such folder: it may be back already */
 };
 
 static op_step_run restore_clear, restore_read, restore_root, restore_judge, restore_create,
@@ -166,6 +170,7 @@ static void look_at_parts(struct restore *restore)
     struct op *op = &restore->op;
     const struct chxa_record *record = &restore->record;
     restore->given_up = saved_was_given_up(record);
+    restore->unprepared = strcmp(record->op_id, "-") == 0;
     size_t n_parts = chxa_record_totals(record).parts;
     restore->staged = mem_array(n_parts, sizeof *restore->staged);
     for (size_t i = 0; op->work_code == 0 && i < op->coord->n_roots; i++) {
@@ -175,6 +180,8 @@ static void look_at_parts(struct restore *restore)
         if (is_here)
             op->work_code = staged_look(root, true, restore->name, record, restore->staged,
                                         &restore->left, &op->work_error);
+        if (is_here && overwrite_in(record) && staged_was_decided(root, true, restore->name))
+            restore->left = true;
     }
     for (size_t i = 0; i < n_parts; i++)
         restore->n_staged += restore->staged[i];
@@ -444,10 +451,27 @@ static void created(void *arg, const struct store_result *result)
     op_next(&restore->op);
 }
 
+/* A part of its rows would replace whole partitions. A commit that had begun would go on by itself,
+ * and remove whatever they have got since. */
+static bool is_broken_overwrite(const struct restore *restore)
+{
+    const struct chxa_record *record = &restore->record;
+    return overwrite_in(record) &&
+           (restore->given_up || restore->left || record->token || restore->n_staged == 0 ||
+            restore->n_staged != chxa_record_totals(record).parts || restore->unprepared);
+}
+
 static void restore_create(struct op *op)
 {
     struct restore *restore = (struct restore *)op;
     struct chxa_record *record = &restore->record;
+    if (is_broken_overwrite(restore)) {
+        op_fail(op, CHXA_E_WRONG_STATE,
+                "the rows in lost/%s belong to an overwrite that was begun, given up or spread "
+                "over shards, or that is not whole: run the job again, and clear the folder",
+                restore->name);
+        return;
+    }
     begin_anew(restore);
     free(record->op_id);
     record->op_id = coord_op_id(op->coord);

@@ -7,6 +7,7 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "op/shards/shards_state.h"
+#include "op/shards/share_overwrite.h"
 #include "op/txn/stated.h"
 #include "proto/member.h"
 #include "staging/part_files.h"
@@ -29,7 +30,10 @@ json_t *shares_parse(const char *keep)
     json_t *set = json_object();
     for (const char *at = keep + strspn(keep, " "); *at; at += strspn(at, " ")) {
         size_t len = strcspn(at, " ");
-        json_object_setn_new(set, at, len, json_true());
+        size_t id_len = strcspn(at, " =");
+        json_object_setn_new(set, at, id_len,
+                             id_len < len ? json_stringn(at + id_len + 1, len - id_len - 1)
+                                          : json_true());
         at += len;
     }
     return set;
@@ -39,8 +43,13 @@ static char *shares_text(const struct chxa_record *root, const char *node)
 {
     json_t *ids = chxa_shares_at(root, node);
     struct buf text = {0};
-    for (size_t i = 0; i < json_array_size(ids); i++)
-        buf_printf(&text, "%s ", member_at(ids, i));
+    json_t *written = shares_written(root);
+    for (size_t i = 0; i < json_array_size(ids); i++) {
+        const char *partitions = json_string_value(json_object_get(written, member_at(ids, i)));
+        buf_printf(&text, "%s%s%s ", member_at(ids, i), partitions ? "=" : "",
+                   partitions ? partitions : "");
+    }
+    json_decref(written);
     json_decref(ids);
     char *joined = mem_strdup(buf_str(&text));
     buf_clear(&text);
@@ -53,6 +62,18 @@ static bool is_to_drop(const struct chxa_record *record, const json_t *keep,
 {
     return !write->dropped && (record->parent || chxa_is_share(record, write->write_id)) &&
            json_object_get(keep, write->write_id) == NULL;
+}
+
+/* The partitions that the root has named for this entry of a share, or NULL. */
+static const char *written_for(const json_t *keep, const struct chxa_write *write)
+{
+    return write->view ? NULL : json_string_value(json_object_get(keep, write->write_id));
+}
+
+static bool has_other_partitions(const json_t *keep, const struct chxa_write *write)
+{
+    const char *written = written_for(keep, write);
+    return written && (write->written == NULL || strcmp(written, write->written) != 0);
 }
 
 static int check_missing(const struct chxa_record *record, const json_t *keep, struct error *error)
@@ -82,6 +103,8 @@ int shares_choose(struct txn *txn, struct error *error)
                          "the store has lost the branches of transaction %s: roll back and write "
                          "the rows again",
                          record->xid);
+    if (record->parent == NULL && shares_check_overwrites(record, error))
+        return error->code;
     if (record->parent == NULL) {
         char *text = shares_text(record, record->owner);
         json_decref(txn->shards->keep);
@@ -90,16 +113,20 @@ int shares_choose(struct txn *txn, struct error *error)
     }
     if (check_missing(record, txn->shards->keep, error))
         return error->code;
-    for (size_t i = 0; i < record->n_writes; i++)
-        if (is_to_drop(record, txn->shards->keep, &record->writes[i]))
-            record->writes[i].dropped = true;
+    for (size_t i = 0; i < record->n_writes; i++) {
+        struct chxa_write *write = &record->writes[i];
+        if (is_to_drop(record, txn->shards->keep, write))
+            write->dropped = true;
+        mem_replace(&write->written, written_for(txn->shards->keep, write));
+    }
     return 0;
 }
 
 int shares_compare(const struct chxa_record *record, const json_t *keep, struct error *error)
 {
     for (size_t i = 0; i < record->n_writes; i++)
-        if (is_to_drop(record, keep, &record->writes[i]))
+        if (is_to_drop(record, keep, &record->writes[i]) ||
+            has_other_partitions(keep, &record->writes[i]))
             return error_set(error, CHXA_E_PARTS_LOST,
                              "transaction %s was prepared with other shares: roll back and write "
                              "the rows again",

@@ -31,6 +31,8 @@ struct attempt {
     uint64_t part_bytes; /* of that part, so far */
     uint64_t rows_read;  /* of the parts before, as ClickHouse says */
     bool wanted;         /* the member takes rows now */
+    bool ended;          /* it has got them all */
+    size_t n_allowed;    /* of the tables that it overwrites: the caller may */
     json_t *answer;
     struct error failure; /* the first */
 };
@@ -248,6 +250,49 @@ static void share_staged(struct share *share)
     }
 }
 
+static void check_overwritten(struct share *share);
+
+static void right_known(void *arg, int code, struct error *error)
+{
+    struct share *share = arg;
+    if (code) {
+        attempt_failed(share, error);
+        return;
+    }
+    share->attempt.n_allowed++;
+    check_overwritten(share);
+}
+
+/* Only the member knows which tables lose rows. Until the write names it, the share does not count. */
+static void check_overwritten(struct share *share)
+{
+    struct op *op = &share->op;
+    struct attempt *attempt = &share->attempt;
+    const struct cluster_shard *shard = share->rows->shard;
+    const json_t *tables = json_object_get(attempt->answer, "overwritten");
+    bool gets_all = shard->n_replicas == 1 || (shard->replication == CLUSTER_NOT_INTERNAL &&
+                                               !member_true(attempt->answer, "replicated"));
+    if (json_array_size(tables) == 0) {
+        op_fail(op, CHXA_E_TARGET_UNSUPPORTED, "node %s did not confirm the overwrite",
+                attempt->node);
+        return;
+    }
+    for (; attempt->n_allowed < json_array_size(tables); attempt->n_allowed++) {
+        const json_t *table = json_array_get(tables, attempt->n_allowed);
+        if (!gets_all && !json_is_true(json_array_get(table, 2))) {
+            op_fail(op, CHXA_E_TARGET_UNSUPPORTED,
+                    "%s.%s is not replicated, and only one of the shard's %zu servers gets the "
+                    "rows, so the others would keep their old ones",
+                    member_at(table, 0), member_at(table, 1), shard->n_replicas);
+            return;
+        }
+        if (!share_access_delete(op->coord, share->origin->caller, member_at(table, 0),
+                                 member_at(table, 1), attempt->node, right_known, share))
+            return;
+    }
+    share_staged(share);
+}
+
 /* Ends the step once both ends of the transfer have ended. */
 static void send_settle(struct share *share)
 {
@@ -256,6 +301,8 @@ static void send_settle(struct share *share)
         return;
     if (attempt->failure.code)
         attempt_failed(share, &attempt->failure);
+    else if (share_overwrite(share->origin, share->rows))
+        check_overwritten(share);
     else
         share_staged(share);
 }
@@ -314,6 +361,15 @@ static int check_part(struct share *share, const struct ch_answer *answer, struc
                      outbox->name, text);
 }
 
+static void end_rows(struct attempt *attempt)
+{
+    attempt->ended = true;
+    if (attempt->write)
+        coord_write_end(attempt->write);
+    else
+        ch_upload_end(attempt->upload);
+}
+
 static void part_read(void *arg, const struct ch_answer *answer)
 {
     struct share *share = arg;
@@ -328,10 +384,8 @@ static void part_read(void *arg, const struct ch_answer *answer)
         send_settle(share);
     else if (++attempt->at < share->rows->n_parts)
         read_on(share);
-    else if (attempt->write)
-        coord_write_end(attempt->write);
     else
-        ch_upload_end(attempt->upload);
+        end_rows(attempt);
 }
 
 static void read_on(struct share *share)
@@ -339,8 +393,12 @@ static void read_on(struct share *share)
     struct attempt *attempt = &share->attempt;
     const struct share_rows *rows = share->rows;
     struct coord *coord = share->op.coord;
-    if (!attempt->wanted || attempt->failure.code || attempt->at == rows->n_parts)
+    if (!attempt->wanted || attempt->failure.code || attempt->ended)
         return;
+    if (rows->n_parts == 0) {
+        end_rows(attempt);
+        return;
+    }
     if (attempt->download) {
         ch_download_resume(attempt->download);
         return;
@@ -435,6 +493,15 @@ static void written_there(void *arg, const struct peer_answer *answer)
     member_answered(arg, &error, answer->body);
 }
 
+static const char *views_of(const struct coord_write_params *write)
+{
+    if (write->skip_views)
+        return "skip";
+    if (write->overwrite.value == NULL || write->overwrite.views == COORD_VIEWS_UNSAID)
+        return NULL;
+    return write->overwrite.views == COORD_VIEWS_OVERWRITE ? "overwrite" : "apply";
+}
+
 static void write_there(struct share *share, const struct coord_write_params *write)
 {
     char hop[16], types[24], copies[24];
@@ -444,7 +511,8 @@ static void write_there(struct share *share, const struct coord_write_params *wr
     const struct ch_param own[] = {
         {"query", write->query},
         {"write_id", write->write_id},
-        {"views", write->skip_views ? "skip" : NULL},
+        {"views", views_of(write)},
+        {"overwrite", write->overwrite.value},
         {"share_hop", hop},
         {"share_copies", copies},
         {"share_types", types},
@@ -501,6 +569,7 @@ static void share_send(struct op *op)
         .query = buf_str(&insert),
         .write_id = share->attempt.write_id,
         .skip_views = origin->skip_views,
+        .overwrite = {share_overwrite(origin, share->rows), origin->overwrite.views},
         .settings = origin->settings,
         .n_settings = origin->n_settings,
         .share = {.hop = origin->as_share.hop + 1,

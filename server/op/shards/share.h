@@ -17,6 +17,8 @@
  *   shares        the shares that these rows have caused in turn
  *   room          the parts that still fit into the fullest partition (write_limits.h)
  *   joins         its views, and those of later hops, allow batches (batch_rules.h)
+ *   partitions    the ids of those that the table itself has got rows for, with commas between them
+ *   overwritten   with `overwrite`: [database, table, replicated] of each table that loses rows
  *   replicated    the table is a Replicated one
  *   distributed   the table is a Distributed one
  *
@@ -34,7 +36,8 @@ struct share_origin {
     struct access_caller *caller; /* whose grants are checked; or NULL */
     const struct ch_param *settings;
     size_t n_settings;
-    struct coord_share as_share; /* hop 0: it is no share itself */
+    struct coord_share as_share;      /* hop 0: it is no share itself */
+    struct coord_overwrite overwrite; /* for the INSERT's own table: every shard gets a share */
     bool skip_views;
     bool has_settings; /* its INSERT had some, also if members do not get them */
 };
@@ -48,6 +51,13 @@ struct share_rows {
     size_t n_parts;
     uint64_t rows;
 };
+
+/* Returns what the share of these rows overwrites, or NULL. */
+static inline const char *share_overwrite(const struct share_origin *origin,
+                                          const struct share_rows *rows)
+{
+    return rows->view ? NULL : origin->overwrite.value;
+}
 
 struct share;
 

@@ -11,6 +11,7 @@
 #include "op/shards/shards_state.h"
 #include "scratch/outbox.h"
 #include "sql/insert_head.h"
+#include "sql/sql.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -42,7 +43,7 @@ bool share_access_applies(const struct access_caller *caller)
 }
 
 static void make_key(struct coord *coord, const struct access_caller *caller, const char *node,
-                     const char *insert, char ret_key[HASH_HEX_BYTES + 1])
+                     const char *right, const char *insert, char ret_key[HASH_HEX_BYTES + 1])
 {
     if (coord->shards->grants == NULL) {
         coord->shards->grants = mem_alloc(sizeof *coord->shards->grants);
@@ -56,6 +57,7 @@ static void make_key(struct coord *coord, const struct access_caller *caller, co
     hash_text(hash, caller->password);
     hash_text(hash, caller->address);
     hash_text(hash, node);
+    hash_text(hash, right);
     hash_text(hash, insert);
     for (size_t i = 0; i < caller->n_roles; i++)
         hash_text(hash, caller->roles[i].value);
@@ -87,24 +89,26 @@ static void member_answered(void *arg, const struct peer_answer *answer)
     free(inquiry);
 }
 
+/* right: "delete", or "" for the INSERT itself. */
 static bool ask_member(struct coord *coord, struct access_caller *caller, const char *node,
-                       const char *insert, access_cb *done, void *arg)
+                       const char *right, const char *insert, access_cb *done, void *arg)
 {
     struct inquiry inquiry = {.coord = coord, .done = done, .arg = arg};
-    make_key(coord, caller, node, insert, inquiry.key);
+    make_key(coord, caller, node, right, insert, inquiry.key);
     const struct grant *grant = place_of(coord, inquiry.key);
     if (strcmp(grant->key, inquiry.key) == 0 && clock_monotonic_ms() < grant->until_ms)
         return true;
-    struct ch_param *params = mem_array(caller->n_roles + 1, sizeof *params);
+    struct ch_param *params = mem_array(caller->n_roles + 2, sizeof *params);
     params[0] = (struct ch_param){"query", insert};
     for (size_t i = 0; i < caller->n_roles; i++)
         params[i + 1] = caller->roles[i];
+    params[caller->n_roles + 1] = (struct ch_param){"right", right};
     const struct peer_request request = {
         .node = node,
         .method = "GET",
         .path = "/v1/target",
         .params = params,
-        .n_params = caller->n_roles + 1,
+        .n_params = caller->n_roles + (*right ? 2 : 1),
         .caller = caller,
         .timeout_ms = TIMEOUT_MS,
     };
@@ -141,7 +145,21 @@ bool share_access(struct coord *coord, struct access_caller *caller, const struc
     struct buf insert = {0};
     outbox_put_insert(table, &insert);
     bool known = is_own ? ask_clickhouse(caller, table->route, buf_str(&insert), done, arg)
-                        : ask_member(coord, caller, node, buf_str(&insert), done, arg);
+                        : ask_member(coord, caller, node, "", buf_str(&insert), done, arg);
+    buf_clear(&insert);
+    return known;
+}
+
+bool share_access_delete(struct coord *coord, struct access_caller *caller, const char *database,
+                         const char *table, const char *node, access_cb *done, void *arg)
+{
+    if (strcmp(node, coord->config->node) == 0)
+        return access_delete(caller, database, table, done, arg);
+    if (!share_access_applies(caller) || coord->config->shard_access == CONFIG_SHARD_ACCESS_NODE)
+        return true;
+    struct buf insert = {0};
+    sql_put(&insert, "INSERT INTO %t FORMAT Native", database, table);
+    bool known = ask_member(coord, caller, node, "delete", buf_str(&insert), done, arg);
     buf_clear(&insert);
     return known;
 }

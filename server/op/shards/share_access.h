@@ -25,5 +25,8 @@ bool share_access_applies(const struct access_caller *caller);
  * allowed. Errors as in access.h and peers.h. */
 bool share_access(struct coord *coord, struct access_caller *caller, const struct ch_table *table,
                   const char *node, access_cb *done, void *arg);
+/* The same for the right to delete rows of one of that node's tables (access_delete). */
+bool share_access_delete(struct coord *coord, struct access_caller *caller, const char *database,
+                         const char *table, const char *node, access_cb *done, void *arg);
 
 #endif

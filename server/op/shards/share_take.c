@@ -6,10 +6,12 @@
 
 #include "base/mem.h"
 #include "base/record_branch.h"
+#include "base/record_overwrite.h"
 #include "op/txn/known.h"
 #include "op/txn/write_limits.h"
 #include "scratch/outbox.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 int share_admit(const struct txn *txn, struct access_caller *caller, const char *write_id,
@@ -35,6 +37,30 @@ int share_admit(const struct txn *txn, struct access_caller *caller, const char 
     return 0;
 }
 
+static json_t *partitions_of(const struct chxa_write *entry)
+{
+    json_t *ids = mem_made(json_object());
+    for (size_t i = 0; i < entry->n_parts; i++)
+        json_object_set_new(ids, entry->parts[i].partition_id, json_true());
+    char *text = overwrite_ids_text(ids);
+    json_t *list = json_string(text);
+    free(text);
+    json_decref(ids);
+    return list;
+}
+
+static void add_overwritten(json_t *tables, const struct view_graph *graph,
+                            const struct chxa_write *entry)
+{
+    for (size_t i = 0; entry->overwrite && i < graph->n_tables; i++) {
+        const struct ch_table *table = &graph->tables[i];
+        if (table->n_disks && strcmp(table->database, entry->target.database) == 0 &&
+            strcmp(table->table, entry->target.table) == 0)
+            json_array_append_new(
+                tables, json_pack("[s,s,b]", table->database, table->table, table->replicated));
+    }
+}
+
 json_t *share_answer(const struct txn *txn, const struct txn_target *target,
                      const struct view_graph *graph, const char *write_id, bool joins,
                      struct write_count read)
@@ -42,6 +68,7 @@ json_t *share_answer(const struct txn *txn, const struct txn_target *target,
     const struct ch_table *table = &target->alone->tables[0];
     const struct chxa_record *record = &txn->record;
     json_t *shares = NULL;
+    json_t *overwritten = mem_made(json_array());
     uint64_t bytes = 0, parts = 0;
     size_t at = record->n_writes; /* its entries follow each other, usually at the end */
     while (at && strcmp(record->writes[at - 1].write_id, write_id) != 0)
@@ -50,13 +77,15 @@ json_t *share_answer(const struct txn *txn, const struct txn_target *target,
         const struct chxa_write *entry = &record->writes[at - 1];
         bytes += entry->bytes;
         parts += entry->n_parts;
+        add_overwritten(overwritten, graph, entry);
         if (entry->shares)
             shares = mem_made(json_loads(entry->shares, 0, NULL));
     }
     return mem_made(json_pack(
-        "{s:I,s:I,s:o,s:I,s:b,s:b,s:b,s:I,s:I,s:b}", "bytes", (json_int_t)bytes, "parts",
+        "{s:I,s:I,s:o,s:I,s:b,s:b,s:b,s:I,s:I,s:b,s:o,s:o}", "bytes", (json_int_t)bytes, "parts",
         (json_int_t)parts, "shares", shares ? shares : json_array(), "room",
         (json_int_t)write_limits_room(txn, target), "replicated", outbox_replicates(graph),
         "distributed", table->route != NULL, "joins", joins, "rows_least", (json_int_t)read.least,
-        "rows_most", (json_int_t)read.most, "read_only", table->is_stopped));
+        "rows_most", (json_int_t)read.most, "read_only", table->is_stopped, "partitions",
+        partitions_of(&record->writes[at]), "overwritten", overwritten));
 }

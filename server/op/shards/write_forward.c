@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "base/record_overwrite.h"
 #include "op/shards/peers.h"
 #include "op/shards/shards_state.h"
 #include "op/shards/share_access.h"
@@ -249,6 +250,11 @@ int forward_list(struct forward *forward, size_t i, struct scratch *outbox, cons
     struct part_list fresh = {0};
     uint64_t total = 0, n;
     int code = scratch_list(outbox, &fresh, error);
+    const struct cluster_route *route = like.table->route;
+    for (size_t j = 0; i == 0 && forward->origin.overwrite.value && j < route->n_shards; j++) {
+        like.shard = &route->shards[j]; /* it loses its partitions, even if it gets no rows */
+        rows_for(forward, &like, view);
+    }
     for (size_t j = 0; code == 0 && j < fresh.n_entries; j++) {
         const struct part_entry *part = &fresh.entries[j];
         like.shard = outbox_shard(like.table, part->name);
@@ -344,6 +350,16 @@ static void note_staged(struct forward *forward, const struct share_result *resu
                                     (json_int_t)(counts ? rows->rows : 0), "bytes",
                                     (json_int_t)member_number(answer, "bytes"), "parts",
                                     (json_int_t)member_number(answer, "parts")));
+    json_t *staged = json_array_get(forward->staged, json_array_size(forward->staged) - 1);
+    const struct cluster_route *route = rows->table->route;
+    const char *overwrite = share_overwrite(&forward->origin, rows);
+    json_object_set_new(staged, "table", json_sprintf("%s.%s", route->database, route->table));
+    if (json_is_string(json_object_get(answer, "partitions")))
+        json_object_set(staged, "partitions", json_object_get(answer, "partitions"));
+    if (overwrite)
+        json_object_set_new(
+            staged, "overwrites",
+            json_string(strcmp(overwrite, OVERWRITE_WRITTEN) == 0 ? overwrite : ""));
     json_array_extend(forward->staged, json_object_get(answer, "shares"));
     write_limits_note_room(forward->origin.txn, forward->target,
                            (size_t)member_number(answer, "room"));

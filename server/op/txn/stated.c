@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/record_branch.h"
+#include "base/record_overwrite.h"
 
 #define WRITE_AGAIN "roll back and write the rows again"
 
@@ -69,7 +70,7 @@ static int check_names(const struct txn *txn, const json_t *names, struct error 
                          "%s: " WRITE_AGAIN,
                          record->xid, other);
     json_decref(missing);
-    return code;
+    return code ? code : overwrite_check_kept(record, names, error);
 }
 
 int stated_check(const struct waiter *waiter, struct error *error)

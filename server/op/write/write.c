@@ -31,6 +31,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
+#include "base/record_overwrite.h"
 #include "op/shards/branch.h"
 #include "op/shards/share_take.h"
 #include "op/txn/known.h"
@@ -42,16 +43,19 @@
 #include <stdlib.h>
 
 static const struct op_step write_steps[] = {
-    {"fence", write_fence},       /* (with an epoch: check that it is still the sink's newest) */
-    {"admit", write_admit},       /* check that the transaction is ours and accepts writes */
-    {"compare", write_compare},   /* (known write_id: check that statement and body are the same) */
-    {"access", write_access},     /* check that the caller may insert into the table */
-    {"target", write_target},     /* load the table's definition, unless it is as last seen */
-    {"views", write_views},       /* (load its materialized views and their targets) */
-    {"source", write_source},     /* decide whether the statement needs an inbox */
-    {"grant", write_grant},       /* (inbox: check that the caller may fill one) */
-    {"kind", write_inbox_kind},   /* (inbox: decide whether it is a full copy of the table) */
-    {"profile", write_profile},   /* (add the settings of the caller's profile) */
+    {"fence", write_fence},     /* (with an epoch: check that it is still the sink's newest) */
+    {"admit", write_admit},     /* check that the transaction is ours and accepts writes */
+    {"compare", write_compare}, /* (known write_id: check that statement and body are the same) */
+    {"access", write_access},   /* check that the caller may insert into the table */
+    {"target", write_target},   /* load the table's definition, unless it is as last seen */
+    {"views", write_views},     /* (load its materialized views and their targets) */
+    {"overwrite", write_overwrite}, /* (per table that loses rows: check it, and the caller) */
+    {"database", write_database},   /* (… check its database) */
+    {"account", write_account},     /* (… check the node's own grant) */
+    {"source", write_source},       /* decide whether the statement needs an inbox */
+    {"grant", write_grant},         /* (inbox: check that the caller may fill one) */
+    {"kind", write_inbox_kind},     /* (inbox: decide whether it is a full copy of the table) */
+    {"profile", write_profile},     /* (add the settings of the caller's profile) */
     {"quorum", write_quorum},     /* (replicated: find the quorum, check that it can be reached) */
     {"shards", write_shards},     /* (outbox: check the settings; for a batch, the members) */
     {"batch", write_batch},       /* (with `batch`: join a small write with others) */
@@ -90,6 +94,9 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     }
     write->body_bytes_told = params->body_bytes;
     write->skip_views = params->skip_views;
+    write->overwrite.views = params->overwrite.views;
+    if (params->overwrite.value)
+        write->overwrite.value = mem_made(overwrite_parse(params->overwrite.value));
     write->caller = access_hold(params->caller);
     write->batches = params->batches;
     write->share = params->share;
@@ -246,7 +253,7 @@ static void write_finished(struct op *op, int code)
             count_write(write);
             txn_add_write(txn, &write->write);
             for (size_t i = 1; i < n_filled(write); i++)
-                if (write->views[i - 1].n_parts)
+                if (changes_table(&write->views[i - 1]))
                     txn_add_write(txn, &write->views[i - 1]);
         }
         reply_what(write, &shown, &reply);
@@ -269,6 +276,7 @@ static void write_release(struct op *op)
     write_inbox_free(write->inbox);
     write_values_free(write->values);
     mem_free_text(write->share.view);
+    mem_free_text(write->overwrite.value);
     write_drop_kept(write);
     for (size_t i = 1; i < n_filled(write); i++)
         chxa_write_clear(&write->views[i - 1]);

@@ -254,7 +254,8 @@ static void name_target(struct coord_write *write)
     write->write.target.table = mem_strdup(write->head.table);
 }
 
-/* The default database is part of a statement's meaning, and so are a query's parameters. */
+/* The default database is part of a statement's meaning, and so are a query's parameters and
+ * what it overwrites. */
 static void hash_statement(const struct coord_write *write, bool with_parameters,
                            char ret_hash[HASH_HEX_BYTES + 1])
 {
@@ -270,6 +271,11 @@ static void hash_statement(const struct coord_write *write, bool with_parameters
             hash_text(hash, write->settings[i].value);
         }
     }
+    if (write->overwrite.value) { /* no statement has a NUL */
+        hash_update(hash, "", 1);
+        hash_text(hash, write->overwrite.value);
+        hash_text(hash, write->overwrite.views == COORD_VIEWS_OVERWRITE ? "views" : "");
+    }
     hash_final(hash, ret_hash);
 }
 
@@ -283,7 +289,8 @@ static bool is_same_statement(const struct coord_write *write, const char *query
         return true;
     const struct chxa_write *earlier = write_find(write->op.txn, write->write_id);
     hash_of(write->query, strlen(write->query), bare);
-    return earlier && earlier->bare_hash && strcmp(query_hash, bare) == 0;
+    return earlier && earlier->bare_hash && write->overwrite.value == NULL &&
+           strcmp(query_hash, bare) == 0;
 }
 
 void write_compare(struct op *op)

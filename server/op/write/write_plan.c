@@ -23,6 +23,11 @@ static void name_roots(struct chxa_target *recorded, const struct ch_table *tabl
         recorded->roots[recorded->n_roots++] = mem_strdup(table->disks[i].root);
 }
 
+static void tables_known(struct coord_write *write)
+{
+    op_goto(&write->op, write->overwrite.value ? write_overwrite : write_source);
+}
+
 #define ALIASES_MAX 16u
 
 /* Starts over with the table behind the Alias, which the caller must be allowed to write to. */
@@ -70,7 +75,7 @@ static void use_target(struct coord_write *write)
         op_next(op);
     } else {
         write->graph = view_graph_hold(write->seen);
-        op_goto(op, write_source);
+        tables_known(write);
     }
 }
 
@@ -179,7 +184,7 @@ static void use_graph(struct coord_write *write, struct view_graph *graph)
         entry->target.table = mem_strdup(graph->tables[i].table);
         name_roots(&entry->target, &graph->tables[i]);
     }
-    op_next(&write->op);
+    tables_known(write);
 }
 
 static void graph_loaded(void *arg, int code, struct error *error, struct view_graph *graph)
@@ -222,6 +227,7 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
         write_settings_merge(profile, &write->settings, &write->n_settings);
     const struct write_insert insert = insert_of(write);
     write->may_batch = profile && follows_batches(write) && !write->inbox &&
+                       !write->overwrite.value &&
                        write->body_bytes_told <= config->batch_body_bytes_max &&
                        batch_rules_allow(&insert, profile, config, &write->item.partitions_max);
     if (user && strcmp(user, config->clickhouse_user) == 0 &&
@@ -362,6 +368,7 @@ void write_shards(struct op *op)
         .settings = write->settings,
         .n_settings = write->n_settings,
         .as_share = write->share,
+        .overwrite = write->overwrite,
         .skip_views = write->skip_views,
     };
     bool ready = true;

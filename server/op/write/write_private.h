@@ -32,7 +32,8 @@ struct coord_write {
     uint64_t epoch;
     uint64_t body_bytes_told; /* declared by the client; 0: unknown */
     bool skip_views, is_trial;
-    struct ch_param *settings; /* after "profile", also those of the caller's profile */
+    struct coord_overwrite overwrite; /* its value is owned, and as overwrite_parse returns it */
+    struct ch_param *settings;        /* after "profile", also those of the caller's profile */
     size_t n_settings;
     struct {
         struct ch_param *params;
@@ -55,13 +56,14 @@ struct coord_write {
     struct error abort; /* code: the body will not come, or the transaction is being rolled back */
     struct error unwritable; /* code: ClickHouse refused the caller's INSERT for the table's sake */
     struct txn_target *target;
-    struct view_graph *seen;  /* a counted reference: the definitions that it goes by */
-    bool is_outdated;         /* one of them may have changed since it was loaded */
-    unsigned n_aliases;       /* that it has followed to its target */
-    struct view_graph *graph; /* a counted reference: the target and its views' targets */
-    struct scratch *scratch;  /* a scratch table for each of them */
-    bool retire;              /* the scratch tables' contents are unknown: do not reuse them */
-    char *query_id;           /* of the INSERT */
+    struct view_graph *seen;     /* a counted reference: the definitions that it goes by */
+    bool is_outdated;            /* one of them may have changed since it was loaded */
+    size_t n_overwrites_checked; /* of the graph's tables */
+    unsigned n_aliases;          /* that it has followed to its target */
+    struct view_graph *graph;    /* a counted reference: the target and its views' targets */
+    struct scratch *scratch;     /* a scratch table for each of them */
+    bool retire;                 /* the scratch tables' contents are unknown: do not reuse them */
+    char *query_id;              /* of the INSERT */
     struct ch_request *upload;
     bool is_long;                /* its statement reads, so only the transaction limits its time */
     struct write_watch *watch;   /* once such a statement is sent; else NULL */
@@ -109,6 +111,12 @@ static inline bool follows_batches(const struct coord_write *write)
     return write->op.txn->record.batch && !write->batches && write->share.hop == 0;
 }
 
+/* A view's entry is recorded only if it changes the view's table. */
+static inline bool changes_table(const struct chxa_write *entry)
+{
+    return entry->n_parts || entry->overwrite;
+}
+
 /* A table that the INSERT wrote to, and its entry. Index 0 is the target; views' targets follow. */
 struct filled {
     struct scratch *scratch;
@@ -141,6 +149,14 @@ op_step_run write_target, write_views, write_profile, write_quorum, write_shards
 
 op_step_run write_source, write_grant, write_inbox_kind;
 op_step_run write_inbox, write_fill, write_count_inbox;
+
+/* ---- write_overwrite.c ---- */
+
+op_step_run write_overwrite, write_database, write_account;
+/* Checks the staged entries against the transaction's overwrites and its own. Sets op.error. */
+int write_check_overwrites(struct coord_write *write);
+/* Notes its overwrites in the journals, durably. Worker thread. */
+int write_begin_overwrites(struct coord_write *write, struct error *error);
 
 /* ---- write_body.c ---- */
 

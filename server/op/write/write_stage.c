@@ -307,10 +307,12 @@ static void record_work(struct op *op)
     size_t n = 0;
     for (size_t i = 0; i < n_filled(write); i++) {
         const struct chxa_write *entry = filled_at(write, i).entry;
-        if (i == 0 || entry->n_parts)
+        if (i == 0 || changes_table(entry))
             entries[n++] = *entry;
     }
-    op->work_code = staged_writes_add(op->txn->home, op->xid, entries, n, &op->work_error);
+    op->work_code = write_begin_overwrites(write, &op->work_error);
+    if (op->work_code == 0)
+        op->work_code = staged_writes_add(op->txn->home, op->xid, entries, n, &op->work_error);
     free(entries);
 }
 
@@ -371,7 +373,7 @@ void write_record(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     struct txn *txn = op->txn;
-    if (check_limits(write)) {
+    if (write_check_overwrites(write) || check_limits(write)) {
         op_blocking(op, unlink_work, unlinked);
         return;
     }

@@ -55,6 +55,7 @@ public enum ErrorCode {
     ACCESS_DENIED(XAException.XAER_RMFAIL, false, true),
     MEMBER_UNAVAILABLE(XAException.XAER_RMFAIL, true, true),
     OWNER_UNAVAILABLE(XAException.XAER_RMFAIL, true, false),
+    OUTSIDE_OVERWRITE(XAException.XAER_RMERR, false, true),
 
     /** No node that could serve this can be reached. */
     UNREACHABLE(XAException.XAER_RMFAIL, true, true),

@@ -1,0 +1,117 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See overwrite_params.h.
+ */
+#include "api/overwrite_params.h"
+
+#include "api/write_params.h"
+#include "base/mem.h"
+#include "base/record_overwrite.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+/* ---- the statement ---- */
+
+/* Returns false if the setting is not ours. */
+static bool take_setting(const struct insert_setting *setting, struct overwrite_settings *settings)
+{
+    bool is_views = strcmp(setting->name, "chxa_views") == 0;
+    if (!is_views && strcmp(setting->name, "chxa_overwrite") != 0)
+        return false;
+    char **place = is_views ? &settings->views : &settings->value;
+    settings->differ |= *place && strcmp(*place, setting->value) != 0;
+    mem_replace(place, setting->value);
+    return true;
+}
+
+/* A statement that cannot be parsed stays as it is, and the write says what is wrong with it. */
+void overwrite_settings_take(struct http_request *request, const char *statement,
+                             struct overwrite_settings *settings)
+{
+    struct insert_head head = {0};
+    struct error ignored = {0};
+    struct buf rest = {0};
+    size_t from = 0;
+    bool needs_word = false; /* the word SETTINGS has gone with the first of its clause */
+    bool is_parsed = strstr(statement, "chxa_") &&
+                     insert_head_parse_with(statement, strlen(statement), write_params_find,
+                                            request, &head, &ignored) == 0;
+    for (size_t i = 0; is_parsed && i < head.n_settings; i++) {
+        const struct insert_setting *setting = &head.settings[i];
+        bool is_ours = take_setting(setting, settings);
+        needs_word = needs_word && !setting->is_first;
+        if ((is_ours || needs_word) && setting->lead >= from) {
+            buf_append(&rest, statement + from, setting->lead - from);
+            buf_puts(&rest, is_ours ? " " : "SETTINGS ");
+            from = is_ours ? setting->end : setting->begin;
+        }
+        needs_word = is_ours && (needs_word || setting->is_first);
+    }
+    if (from)
+        settings->statement = mem_printf("%s%s", buf_str(&rest), statement + from);
+    buf_clear(&rest);
+    error_clear(&ignored);
+    insert_head_clear(&head);
+}
+
+void overwrite_settings_clear(struct overwrite_settings *settings)
+{
+    free(settings->statement);
+    free(settings->value);
+    free(settings->views);
+    *settings = (struct overwrite_settings){0};
+}
+
+/* ---- the request ---- */
+
+/* Returns false if a field of that name has another value than *value. */
+static bool take_value(const struct http_field *fields, size_t n, const char *name,
+                       const char **value)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (strcasecmp(fields[i].name, name) != 0)
+            continue;
+        if (*value && strcmp(*value, fields[i].value) != 0)
+            return false;
+        *value = fields[i].value;
+    }
+    return true;
+}
+
+int overwrite_params_read(const struct http_request *request, const char *param,
+                          const struct overwrite_settings *settings, const char **views,
+                          struct coord_overwrite *ret_overwrite, struct error *error)
+{
+    const struct http_head *head = http_request_head(request);
+    const char *value = settings ? settings->value : NULL;
+    const char *set_views = settings ? settings->views : NULL;
+    if (settings && (settings->differ || (set_views && *views && strcmp(set_views, *views) != 0)))
+        return error_set(error, CHXA_E_INVALID_REQUEST,
+                         "chxa_overwrite or chxa_views is given twice, with different values");
+    if (set_views)
+        *views = set_views;
+    bool overwrites_views = *views && strcmp(*views, "overwrite") == 0;
+    if (!take_value(head->params, head->n_params, param, &value) ||
+        !take_value(head->headers, head->n_headers, OVERWRITE_HEADER, &value))
+        return error_set(error, CHXA_E_INVALID_REQUEST,
+                         "%s is given twice: put commas between partition ids", param);
+    if (value == NULL && overwrites_views)
+        return error_set(error, CHXA_E_INVALID_REQUEST,
+                         "views=overwrite needs %s on the same write", param);
+    char *parsed = value ? overwrite_parse(value) : NULL;
+    bool is_good = value == NULL || parsed;
+    free(parsed);
+    if (!is_good)
+        return error_set(error, CHXA_E_INVALID_REQUEST,
+                         "%s must be all, written, or partition ids as in "
+                         "system.parts.partition_id, with commas between them",
+                         param);
+    *ret_overwrite = (struct coord_overwrite){.value = value, .views = COORD_VIEWS_UNSAID};
+    if (*views)
+        ret_overwrite->views = overwrites_views ? COORD_VIEWS_OVERWRITE : COORD_VIEWS_KEEP;
+    if (overwrites_views)
+        *views = "apply";
+    return 0;
+}

@@ -1,0 +1,285 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See record_overwrite.h.
+ */
+#include "base/record_overwrite.h"
+
+#include "base/buf.h"
+#include "base/mem.h"
+#include "base/record_branch.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define ID_LETTERS     "abcdefghijklmnopqrstuvwxyz0123456789-"
+#define ID_BYTES_MAX   200U
+#define LIST_BYTES_MAX (1U << 20)
+
+/* ---- sets of partition ids ---- */
+
+void overwrite_ids_add(json_t *ids, const char *list)
+{
+    for (const char *at = list; *at; at += strspn(at, ",")) {
+        size_t len = strcspn(at, ",");
+        json_object_setn_new(ids, at, len, json_true());
+        at += len;
+    }
+}
+
+static int by_text(const void *left, const void *right)
+{
+    return strcmp(*(const char *const *)left, *(const char *const *)right);
+}
+
+char *overwrite_ids_text(const json_t *ids)
+{
+    json_t *copy = mem_made(json_deep_copy(ids));
+    const char **sorted = mem_array(json_object_size(ids), sizeof *sorted);
+    size_t n = 0;
+    for (void *at = json_object_iter(copy); at; at = json_object_iter_next(copy, at))
+        sorted[n++] = json_object_iter_key(at);
+    qsort(sorted, n, sizeof *sorted, by_text);
+    struct buf text = {0};
+    for (size_t i = 0; i < n; i++)
+        buf_printf(&text, "%s%s", i ? "," : "", sorted[i]);
+    char *joined = mem_strdup(buf_str(&text));
+    buf_clear(&text);
+    free(sorted);
+    json_decref(copy);
+    return joined;
+}
+
+static bool is_list(const char *value)
+{
+    return strcmp(value, OVERWRITE_ALL) != 0 && strcmp(value, OVERWRITE_WRITTEN) != 0;
+}
+
+/* ClickHouse makes an id of numbers and dashes, or of a hash. So a misspelled word is none. */
+static bool is_id(const char *text, size_t len)
+{
+    return len > 0 && len <= ID_BYTES_MAX && strspn(text, ID_LETTERS) >= len &&
+           strcspn(text, "0123456789") < len;
+}
+
+char *overwrite_parse(const char *text)
+{
+    if (!is_list(text))
+        return mem_strdup(text);
+    if (strlen(text) > LIST_BYTES_MAX)
+        return NULL;
+    for (const char *at = text;; at++) {
+        size_t len = strcspn(at, ",");
+        if (!is_id(at, len))
+            return NULL;
+        at += len;
+        if (*at == '\0')
+            break;
+    }
+    json_t *ids = mem_made(json_object());
+    overwrite_ids_add(ids, text);
+    char *value = overwrite_ids_text(ids);
+    json_decref(ids);
+    return value;
+}
+
+/* ---- the record ---- */
+
+static bool is_same_table(const struct chxa_target *a, const struct chxa_target *b)
+{
+    return strcmp(a->database, b->database) == 0 && strcmp(a->table, b->table) == 0;
+}
+
+static bool overwrites(const struct chxa_write *entry)
+{
+    return entry->overwrite && !entry->dropped;
+}
+
+bool overwrite_in(const struct chxa_record *record)
+{
+    bool any = record->overwrites;
+    for (size_t i = 0; !any && record->state == CHXA_INITIALIZED && i < record->n_writes; i++)
+        any = overwrites(&record->writes[i]);
+    return any;
+}
+
+const struct chxa_write *overwrite_find(const struct chxa_record *record,
+                                        const struct chxa_target *table)
+{
+    for (size_t i = 0; i < record->n_writes; i++)
+        if (overwrites(&record->writes[i]) && is_same_table(&record->writes[i].target, table))
+            return &record->writes[i];
+    return NULL;
+}
+
+/* The entries of one INSERT follow each other, and that of its own table comes first. */
+static const struct chxa_write *source_of(const struct chxa_record *record,
+                                          const struct chxa_write *entry)
+{
+    while (entry > record->writes && strcmp(entry[-1].write_id, entry->write_id) == 0)
+        entry--;
+    return entry;
+}
+
+/* Adds the partitions of the entry's parts, except those in `but`, which may be NULL. */
+static void add_parts(json_t *ids, const struct chxa_write *entry, const json_t *but)
+{
+    for (size_t i = 0; !entry->dropped && i < entry->n_parts; i++)
+        if (json_object_get(but, entry->parts[i].partition_id) == NULL)
+            json_object_set_new(ids, entry->parts[i].partition_id, json_true());
+}
+
+static void add_table(json_t *ids, const struct chxa_record *record,
+                      const struct chxa_target *table, const json_t *but)
+{
+    for (size_t i = 0; i < record->n_writes; i++)
+        if (is_same_table(&record->writes[i].target, table))
+            add_parts(ids, &record->writes[i], but);
+}
+
+json_t *overwrite_partitions(const struct chxa_record *record, const struct chxa_write *entry)
+{
+    if (strcmp(entry->overwrite, OVERWRITE_ALL) == 0)
+        return NULL;
+    json_t *ids = mem_made(json_object());
+    if (is_list(entry->overwrite)) {
+        overwrite_ids_add(ids, entry->overwrite);
+        return ids;
+    }
+    const struct chxa_target *source = &source_of(record, entry)->target;
+    add_table(ids, record, source, NULL);
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *other = &record->writes[i];
+        if (other->written && !other->dropped && is_same_table(&other->target, source))
+            overwrite_ids_add(ids, other->written);
+    }
+    return ids;
+}
+
+/* ---- checks ---- */
+
+static int refuse_other_value(const struct chxa_write *first, const struct chxa_write *second,
+                              struct error *error)
+{
+    bool is_same = strcmp(first->overwrite, second->overwrite) == 0;
+    return error_set(error, CHXA_E_INVALID_REQUEST,
+                     "write %s overwrites %s.%s with \"%.200s\", and another write with "
+                     "\"%.200s\"%s: a transaction takes one value for a table",
+                     first->write_id, first->target.database, first->target.table, first->overwrite,
+                     second->overwrite, is_same ? " of another table" : "");
+}
+
+/* Frees `outside`. Returns 0 if it is empty. */
+static int refuse_outside(json_t *outside, const struct chxa_write *entry, const char *value,
+                          struct error *error)
+{
+    int code = 0;
+    if (json_object_size(outside)) {
+        char *ids = overwrite_ids_text(outside);
+        code = error_set(error, CHXA_E_OUTSIDE_OVERWRITE,
+                         "%s.%s would get rows in partitions that overwrite=%.200s does not "
+                         "replace: %.1000s. %s",
+                         entry->target.database, entry->target.table, value, ids,
+                         entry->view ? "A view's table loses the same partition ids as its source: "
+                                       "if it has other partitions, use views=skip and overwrite "
+                                       "it with a write of its own"
+                                     : "Name them as in system.parts.partition_id, or leave those "
+                                       "rows out");
+        free(ids);
+    }
+    json_decref(outside);
+    return code;
+}
+
+int overwrite_check_entry(const struct chxa_record *record, const struct chxa_write *entry,
+                          struct error *error)
+{
+    const struct chxa_write *first = NULL;
+    /* Only the prepare knows which shares count. */
+    for (size_t i = 0; first == NULL && i < record->n_writes; i++) {
+        const struct chxa_write *earlier = &record->writes[i];
+        if (overwrites(earlier) && is_same_table(&earlier->target, &entry->target) &&
+            !chxa_is_share(record, earlier->write_id))
+            first = earlier;
+    }
+    if (first && entry->overwrite && strcmp(first->overwrite, entry->overwrite) != 0)
+        return refuse_other_value(first, entry, error);
+    const char *value = first ? first->overwrite : entry->overwrite;
+    if (value == NULL || !is_list(value))
+        return 0;
+    json_t *named = mem_made(json_object());
+    json_t *outside = mem_made(json_object());
+    overwrite_ids_add(named, value);
+    add_parts(outside, entry, named);
+    json_decref(named);
+    return refuse_outside(outside, entry, value, error);
+}
+
+static bool replace_the_same(const struct chxa_record *record, const struct chxa_write *a,
+                             const struct chxa_write *b)
+{
+    if (strcmp(a->overwrite, b->overwrite) != 0)
+        return false;
+    if (strcmp(a->overwrite, OVERWRITE_WRITTEN) != 0 ||
+        is_same_table(&source_of(record, a)->target, &source_of(record, b)->target))
+        return true;
+    json_t *of_a = overwrite_partitions(record, a);
+    json_t *of_b = overwrite_partitions(record, b);
+    bool is_same = json_equal(of_a, of_b);
+    json_decref(of_a);
+    json_decref(of_b);
+    return is_same;
+}
+
+static int check_table(const struct chxa_record *record, const struct chxa_write *first,
+                       struct error *error)
+{
+    json_t *replaced = overwrite_partitions(record, first);
+    if (replaced == NULL)
+        return 0;
+    json_t *outside = mem_made(json_object());
+    add_table(outside, record, &first->target, replaced);
+    json_decref(replaced);
+    return refuse_outside(outside, first, first->overwrite, error);
+}
+
+int overwrite_check(const struct chxa_record *record, struct error *error)
+{
+    int code = 0;
+    for (size_t i = 0; code == 0 && i < record->n_writes; i++) {
+        const struct chxa_write *entry = &record->writes[i];
+        if (!overwrites(entry))
+            continue;
+        const struct chxa_write *first = overwrite_find(record, &entry->target);
+        if (first == entry)
+            code = check_table(record, entry, error);
+        else if (!replace_the_same(record, first, entry))
+            code = refuse_other_value(first, entry, error);
+    }
+    return code;
+}
+
+static bool is_kept(const struct chxa_record *record, const json_t *names,
+                    const struct chxa_write *entry)
+{
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *other = &record->writes[i];
+        if (overwrites(other) && is_same_table(&other->target, &entry->target) &&
+            json_object_get(names, other->write_id))
+            return true;
+    }
+    return false;
+}
+
+int overwrite_check_kept(const struct chxa_record *record, const json_t *names, struct error *error)
+{
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *entry = &record->writes[i];
+        if (overwrites(entry) && !chxa_is_share(record, entry->write_id) &&
+            !is_kept(record, names, entry))
+            return error_set(error, CHXA_E_INVALID_REQUEST,
+                             "the list leaves out write %s, which overwrites %s.%s, so the other "
+                             "rows would be appended: list it too, or roll back",
+                             entry->write_id, entry->target.database, entry->target.table);
+    }
+    return 0;
+}

@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What a record says about the partitions that its commit replaces.
+ *
+ * An entry of a write may have `overwrite`. It applies to all the transaction's rows for the entry's
+ * table, whichever write made them.
+ *   all       every partition
+ *   written   those that have rows in the INSERT's own table, also for the entries of its views. A
+ *             share's entry lists those of the other shards in `written`.
+ *   ids       these partitions: sorted, with commas between them
+ * Only tables with disks lose rows. The entry of a Null or Distributed table just keeps the value.
+ *
+ * A release that knows no overwrite would append the rows. So such an entry and its record have
+ * formats that no such release reads (record.c).
+ *
+ * Pure; any thread. The caller frees every result.
+ */
+#ifndef CHXA_BASE_RECORD_OVERWRITE_H
+#define CHXA_BASE_RECORD_OVERWRITE_H
+
+#include "base/error.h"
+#include "base/record.h"
+
+#define OVERWRITE_ALL     "all"
+#define OVERWRITE_WRITTEN "written"
+
+/* Returns the value as an entry has it, or NULL if the text is none. */
+char *overwrite_parse(const char *text);
+
+/* Sets of partition ids are the keys of an object. Adds those of a list with commas. */
+void overwrite_ids_add(json_t *ids, const char *list);
+/* The reverse, sorted. */
+char *overwrite_ids_text(const json_t *ids);
+
+/* True if any write that counts has `overwrite`. An Initialized record must have its writes. */
+bool overwrite_in(const struct chxa_record *record);
+/* Returns the table's first entry that counts and has `overwrite`, or NULL. */
+const struct chxa_write *overwrite_find(const struct chxa_record *record,
+                                        const struct chxa_target *table);
+/* Returns the ids of the partitions that one of the record's entries replaces. NULL: all. */
+json_t *overwrite_partitions(const struct chxa_record *record, const struct chxa_write *entry);
+
+/* Checks an entry that the record is about to get against the writes of its client. Errors:
+ * INVALID_REQUEST for another value, OUTSIDE_OVERWRITE for rows outside the named partitions. */
+int overwrite_check_entry(const struct chxa_record *record, const struct chxa_write *entry,
+                          struct error *error);
+/* The same for all that counts, once no more writes can come. */
+int overwrite_check(const struct chxa_record *record, struct error *error);
+/* INVALID_REQUEST if a table would no longer be overwritten with only these writes, which are the
+ * keys of an object. */
+int overwrite_check_kept(const struct chxa_record *record, const json_t *names,
+                         struct error *error);
+
+#endif

@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See carrier.h.
+ */
+#include "op/commit/carrier.h"
+
+#include "base/mem.h"
+#include "op/txn/txn_writes.h"
+#include "sql/sql.h"
+#include "staging/part_files.h"
+
+#include <stdlib.h>
+
+#define ALTER_BYTES_MAX 100000U /* well below max_query_size */
+
+struct carrier {
+    struct op op;
+    struct carrier_plan plan;
+    char *create;
+    char **paths; /* its folder on each of the target's roots */
+    size_t n_paths;
+    size_t n_attached;
+    carrier_cb *done;
+    void *arg;
+};
+
+static op_step_run carrier_create, carrier_path, carrier_fill, carrier_attach;
+
+static const struct op_step carrier_steps[] = {
+    {"create", carrier_create}, /* create the table */
+    {"path", carrier_path},     /* look up its folders */
+    {"fill", carrier_fill},     /* link the parts into its detached/ */
+    {"attach", carrier_attach}, /* ALTER TABLE … ATTACH PART … */
+};
+
+OP_KIND(carrier);
+
+void carrier_make(const struct op *user, const struct carrier_plan *plan, carrier_cb *done,
+                  void *arg)
+{
+    struct carrier *carrier = mem_alloc(sizeof *carrier);
+    carrier->plan = *plan;
+    carrier->plan.create = carrier->create = mem_strdup(plan->create);
+    carrier->done = done;
+    carrier->arg = arg;
+    carrier->op.xid = mem_strdup(user->xid);
+    op_start(&carrier->op, &carrier_kind, user->coord, NULL, NULL);
+}
+
+static void ran(void *arg, const struct ch_answer *answer)
+{
+    struct carrier *carrier = arg;
+    if (answer->code)
+        op_next_or_end(&carrier->op, answer->code, answer->error);
+    else if (carrier->n_attached == carrier->plan.n_parts)
+        op_end(&carrier->op, 0);
+    else
+        op_goto(&carrier->op, carrier->paths ? carrier_attach : carrier_path);
+}
+
+/* ClickHouse parses the parts' types, so an ATTACH needs all that a CREATE needs. */
+static void run(struct carrier *carrier, const char *sql)
+{
+    const struct coord *coord = carrier->op.coord;
+    const struct ch_statement statement = {
+        .sql = sql,
+        .params = coord->caps.create_params,
+        .n_params = coord->caps.n_create_params,
+        .timeout_ms = coord->config->clickhouse_timeout_ms,
+    };
+    ch_query(coord->client, &statement, ran, carrier);
+    op_sent(&carrier->op);
+}
+
+static void carrier_create(struct op *op)
+{
+    struct carrier *carrier = (struct carrier *)op;
+    run(carrier, carrier->create);
+}
+
+static void path_loaded(void *arg, int code, struct error *error, struct ch_table *table)
+{
+    struct carrier *carrier = arg;
+    const struct carrier_plan *plan = &carrier->plan;
+    if (code == 0) {
+        carrier->paths = table_paths_by_root(table, plan->target);
+        carrier->n_paths = plan->target->n_roots;
+    }
+    for (size_t i = 0; code == 0 && i < plan->n_parts; i++)
+        if (carrier->paths[plan->parts[i].disk] == NULL)
+            code = error_set(error, CHXA_E_BLOCKED,
+                             "ClickHouse created the temporary table on another disk than %s",
+                             plan->target->roots[plan->parts[i].disk]);
+    op_next_or_end(&carrier->op, code, error);
+}
+
+static void carrier_path(struct op *op)
+{
+    struct carrier *carrier = (struct carrier *)op;
+    table_cache_load(op->coord->tables, &op->coord->caps, TABLE_ANEW, op->coord->config->database,
+                     carrier->plan.name, NULL, op->coord->config->clickhouse_timeout_ms,
+                     path_loaded, carrier);
+}
+
+static void fill_work(struct op *op)
+{
+    const struct carrier *carrier = (const struct carrier *)op;
+    const struct carrier_plan *plan = &carrier->plan;
+    for (size_t i = 0; op->work_code == 0 && i < plan->n_parts; i++) {
+        const struct chxa_part *part = &plan->parts[i];
+        op->work_code = staged_link_out(plan->target->roots[part->disk], op->xid, part,
+                                        carrier->paths[part->disk], &op->work_error);
+    }
+}
+
+static void carrier_fill(struct op *op)
+{
+    op_blocking(op, fill_work, op_worked);
+    op_sent(op);
+}
+
+static void carrier_attach(struct op *op)
+{
+    struct carrier *carrier = (struct carrier *)op;
+    const struct carrier_plan *plan = &carrier->plan;
+    const struct config *config = op->coord->config;
+    struct buf sql = {0};
+    sql_put(&sql, "ALTER TABLE %t", config->database, plan->name);
+    for (size_t n = 0; n < config->attach_parts_max && carrier->n_attached < plan->n_parts &&
+                       sql.len < ALTER_BYTES_MAX;
+         n++)
+        sql_put(&sql, n ? ", ATTACH PART %q" : " ATTACH PART %q",
+                plan->parts[carrier->n_attached++].name);
+    run(carrier, buf_str(&sql));
+    buf_clear(&sql);
+}
+
+static void carrier_finished(struct op *op, int code)
+{
+    struct carrier *carrier = (struct carrier *)op;
+    carrier->done(carrier->arg, code, &op->error);
+}
+
+static void carrier_release(struct op *op)
+{
+    struct carrier *carrier = (struct carrier *)op;
+    mem_free_texts(carrier->paths, carrier->n_paths);
+    free(carrier->create);
+    free(carrier);
+}
+
+void carrier_drop(struct coord *coord, const char *name, ch_answer_cb *done, void *arg)
+{
+    struct buf sql = {0};
+    sql_put(&sql, "DROP TABLE IF EXISTS %t", coord->config->database, name);
+    const struct ch_statement statement = {
+        .sql = buf_str(&sql),
+        .params = coord->caps.drop_params,
+        .n_params = coord->caps.n_drop_params,
+        .timeout_ms = coord->config->clickhouse_timeout_ms,
+    };
+    ch_query(coord->client, &statement, done, arg);
+    buf_clear(&sql);
+}

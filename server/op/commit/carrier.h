@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A carrier is a private table that gets links of staged parts, so that a statement can read them:
+ * the REPLACE PARTITION of an overwrite, or the SELECT of a conversion. The parts stay staged.
+ *
+ * After a crash, recovery finds a scratch table, and drops it.
+ *
+ * Threads: the loop's. Callbacks come exactly once, on a later turn.
+ */
+#ifndef CHXA_OP_COMMIT_CARRIER_H
+#define CHXA_OP_COMMIT_CARRIER_H
+
+#include "op/txn/txn.h"
+
+/* All but `create` must live until the callback. */
+struct carrier_plan {
+    const char *name;   /* from scratch_pool_name */
+    const char *create; /* its CREATE TABLE, in the node's database */
+    const struct chxa_target *target;
+    const struct chxa_part *parts; /* the target's, in the order of the writes */
+    size_t n_parts;
+};
+
+/* The table may exist after an error, too. Whoever uses it must count its rows first. The error is
+ * one of ch_http.h or table.h, or BLOCKED; it may be moved out. */
+typedef void carrier_cb(void *arg, int code, struct error *error);
+void carrier_make(const struct op *user, const struct carrier_plan *plan, carrier_cb *done,
+                  void *arg);
+
+/* Success means that no statement reads the carrier any more, and that none ever will. */
+void carrier_drop(struct coord *coord, const char *name, ch_answer_cb *done, void *arg);
+
+#endif

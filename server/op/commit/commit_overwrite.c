@@ -1,0 +1,640 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The commit steps for a table that is overwritten (base/record_overwrite.h). They take the place of
+ * those from "look" to "settle". The step table is in commit.c, the model in tests/model/overwrite.pml.
+ *
+ * The pass before the decision fills a carrier for each table. The second pass replaces the
+ * partitions of one table after the other. Only then does it finish each, because that may take long.
+ *
+ * Invariants
+ *   - A REPLACE is sent only after the decision, from a carrier that has just been counted.
+ *   - Sending it again does no harm until the journal says done: this node's other commits wait
+ *     (commit_hold.c), and rows that others insert before Committed may go. After that it is never
+ *     sent again. A journal that is gone proves nothing, and blocks the commit.
+ *   - The journal says done only when no REPLACE can arrive late, because its carrier is dropped;
+ *     when no old row can come back; and when the new ones are durable.
+ *   - The table gets all of its parts or none. An operator can give up only the whole table.
+ *
+ * After a crash in   recovery finds
+ *   survey … mark    the old rows, and perhaps a carrier, which it drops.
+ *   replace … seal   each partition old or new; if ClickHouse died too, perhaps both, or broken new
+ *                    parts. The staged parts are untouched, and it replaces all partitions again.
+ */
+#include "op/commit/commit_overwrite.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/record_overwrite.h"
+#include "ch/ch_ask.h"
+#include "op/commit/carrier.h"
+#include "op/commit/commit_moved.h"
+#include "op/commit/commit_state.h"
+#include "op/txn/txn_writes.h"
+#include "proto/member.h"
+#include "sql/sql.h"
+#include "staging/part_replaced.h"
+#include "tables/merge_wake.h"
+#include "tables/table_replace.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define PARTITIONS_PER_ALTER 100U /* so that its answer comes in time */
+#define OUTLIVE_FIRST_MS     20U
+#define OUTLIVE_MAX_MS       250U
+
+struct commit_overwrite {
+    const struct chxa_write *entry;
+    json_t *wanted;                /* the partition ids; NULL: all */
+    json_t *rows;                  /* {partition id: staged rows} */
+    struct chxa_part *parts;       /* as "survey" found them; shallow */
+    struct staged_note note;       /* the journal on the overwrite itself */
+    struct part_list folders;      /* in the table's folders, as last listed */
+    struct table_partitions found; /* the partitions to replace */
+    void *next;                    /* iterates over them, from one ALTER to the next */
+    char *carrier, *shape;         /* its name, and the definition that it copies; or NULL */
+    uint64_t above;                /* the table's highest block before the REPLACE */
+    bool replaced;                 /* ClickHouse has confirmed every REPLACE */
+};
+
+struct commit_overwrite *commit_overwrite_new(const struct chxa_record *record,
+                                              const struct chxa_target *target)
+{
+    const struct chxa_write *entry = overwrite_find(record, target);
+    if (entry == NULL || entry->target.n_roots == 0)
+        return NULL;
+    struct commit_overwrite *overwrite = mem_alloc(sizeof *overwrite);
+    overwrite->entry = entry;
+    overwrite->wanted = overwrite_partitions(record, entry);
+    return overwrite;
+}
+
+void commit_overwrite_free(struct commit_overwrite *overwrite)
+{
+    if (overwrite == NULL)
+        return;
+    json_decref(overwrite->wanted);
+    json_decref(overwrite->rows);
+    json_decref(overwrite->found.bytes);
+    part_list_clear(&overwrite->folders);
+    free(overwrite->parts);
+    free(overwrite->carrier);
+    free(overwrite->shape);
+    free(overwrite);
+}
+
+bool commit_is_replaced(const struct commit_table *table)
+{
+    return table->overwrite && table->overwrite->replaced && !table->done;
+}
+
+static struct commit_overwrite *overwrite_of(const struct op *op)
+{
+    return commit_table((const struct commit *)op)->overwrite;
+}
+
+/* The next "unload" drops it. */
+static void let_carrier_go(struct commit_overwrite *overwrite)
+{
+    mem_replace(&overwrite->carrier, NULL);
+}
+
+static void ask(struct op *op, struct buf *sql, ch_answer_cb *done)
+{
+    ch_ask_tables(op->coord->client, buf_str(sql), op->coord->config->clickhouse_timeout_ms, done,
+                  op);
+    buf_clear(sql);
+}
+
+/* Returns true, and ends the step, if a statement has failed. */
+static bool has_failed(struct commit *commit, int code, struct error *error)
+{
+    if (code == CHXA_E_CLICKHOUSE_UNAVAILABLE || code == CHXA_E_CLICKHOUSE_UNKNOWN ||
+        code == CHXA_E_CANCELLED)
+        commit_wait_for_clickhouse(commit, error);
+    else if (code)
+        commit_trouble(commit, error);
+    return code != 0;
+}
+
+static void list_work(struct op *op)
+{
+    const struct commit_table *table = commit_table((struct commit *)op);
+    size_t n_paths = 0;
+    char **paths = commit_all_paths(table, &n_paths);
+    part_list_clear(&table->overwrite->folders);
+    op->work_code =
+        table_parts_read(paths, n_paths, false, &table->overwrite->folders, &op->work_error);
+    free(paths);
+}
+
+/* ---- survey ---- */
+
+static void survey_work(struct op *op)
+{
+    struct commit_overwrite *overwrite = overwrite_of(op);
+    const struct chxa_write *entry = overwrite->entry;
+    commit_look_work(op);
+    if (op->work_code == 0)
+        op->work_code =
+            staged_overwrite_read(entry->target.roots[0], op->xid, entry->overwrite_number,
+                                  &overwrite->note, &op->work_error);
+    if (op->work_code == 0)
+        list_work(op);
+}
+
+/* Sets op->error if the table cannot be overwritten as it is, or with what is staged. */
+static int check_survey(struct commit *commit)
+{
+    struct op *op = &commit->op;
+    const struct commit_table *table = commit_table(commit);
+    const struct chxa_target *target = table->target;
+    size_t n_missing = 0;
+    size_t first = 0;
+    for (size_t i = table->n_parts; i > 0; i--)
+        if (!table->parts[i - 1].place.staged) {
+            first = i - 1;
+            n_missing++;
+        }
+    if (n_missing) {
+        commit_tell_vanished(commit, n_missing, first);
+        return op->error.code;
+    }
+    if (!table->overwrite->note.linked)
+        return error_set(&op->error, commit_is_decided(commit) ? CHXA_E_BLOCKED : CHXA_E_PARTS_LOST,
+                         "hazard: the transaction's journal under %s/chxa is gone, so it is not "
+                         "known whether %s.%s was overwritten",
+                         table->overwrite->entry->target.roots[0], target->database, target->table);
+    if (txn_check_schema(op->txn, target, &table->now, &op->error) ||
+        overwrite_check(&op->txn->record, &op->error))
+        return op->error.code;
+    return commit_is_decided(commit)
+               ? 0
+               : table_replace_check(&op->coord->caps, &table->now, &op->error);
+}
+
+static void take_parts(const struct commit_table *table)
+{
+    struct commit_overwrite *overwrite = table->overwrite;
+    free(overwrite->parts);
+    json_decref(overwrite->rows);
+    overwrite->parts = mem_array(table->n_parts, sizeof *overwrite->parts);
+    overwrite->rows = mem_made(json_object());
+    for (size_t i = 0; i < table->n_parts; i++) {
+        const struct chxa_part *part = &table->parts[i].part;
+        json_int_t rows = member_number(overwrite->rows, part->partition_id);
+        overwrite->parts[i] = *part;
+        json_object_set_new(overwrite->rows, part->partition_id,
+                            json_integer(rows + (json_int_t)part->rows));
+    }
+}
+
+static void surveyed(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    struct commit_table *table = commit_table(commit);
+    if (commit_work_failed(op))
+        return;
+    if (table->overwrite->note.done) {
+        table->done = true;
+        commit_next_table(commit);
+    } else if (check_survey(commit)) {
+        commit_cannot_overwrite(commit, &op->error);
+    } else {
+        take_parts(table);
+        op_next(op);
+    }
+}
+
+void commit_survey(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    if (commit->obey || overwrite_of(op)->replaced)
+        commit_next_table(commit);
+    else
+        op_blocking(op, survey_work, surveyed);
+}
+
+/* ---- list ---- */
+
+/* After the decision, the limit no longer applies. */
+static int check_sizes(const struct commit_table *table, struct error *error)
+{
+    const struct table_partitions *found = &table->overwrite->found;
+    const char *id = NULL;
+    const json_t *bytes = NULL;
+    json_object_foreach (found->bytes, id, bytes)
+        if (found->bytes_max && (uint64_t)json_integer_value(bytes) > found->bytes_max)
+            return error_set(error, CHXA_E_BLOCKED,
+                             "partition %s of %s.%s has %lld bytes, and max_partition_size_to_drop "
+                             "is %llu: raise that in the profile of chxad's account, or roll back",
+                             id, table->target->database, table->target->table,
+                             (long long)json_integer_value(bytes),
+                             (unsigned long long)found->bytes_max);
+    return 0;
+}
+
+static void listed(void *arg, const struct ch_answer *answer)
+{
+    struct commit *commit = arg;
+    const struct commit_table *table = commit_table(commit);
+    struct commit_overwrite *overwrite = table->overwrite;
+    if (has_failed(commit, answer->code, answer->error))
+        return;
+    json_decref(overwrite->found.bytes);
+    overwrite->found = table_partitions_read(answer->body, &overwrite->folders, overwrite->wanted);
+    if (!commit_is_decided(commit) && check_sizes(table, &commit->op.error)) {
+        commit_trouble(commit, &commit->op.error);
+        return;
+    }
+    json_object_update_missing(overwrite->found.bytes, overwrite->rows);
+    op_next(&commit->op);
+}
+
+/* A partition that has neither old nor new rows is left out: ClickHouse may refuse its id. */
+void commit_list(struct op *op)
+{
+    const struct commit_table *table = commit_table((struct commit *)op);
+    struct buf sql = {0};
+    table_partitions_put_sql(&table->now, table->now.replicated ? table->replica : NULL, &sql);
+    ask(op, &sql, listed);
+}
+
+/* ---- unload ---- */
+
+/* Returns the name of a carrier that no table needs any more, or NULL. */
+static const char *find_spent(const struct commit *commit)
+{
+    const char *name = NULL;
+    const json_t *unused = NULL;
+    json_object_foreach (commit->carriers, name, unused) {
+        bool is_needed = false;
+        for (size_t i = 0; !is_needed && i < commit->n_tables; i++) {
+            const struct commit_overwrite *overwrite = commit->tables[i].overwrite;
+            is_needed = overwrite && overwrite->carrier && strcmp(overwrite->carrier, name) == 0;
+        }
+        if (!is_needed)
+            return name;
+    }
+    return NULL;
+}
+
+static void unloaded(void *arg, const struct ch_answer *answer)
+{
+    struct commit *commit = arg;
+    if (has_failed(commit, answer->code, answer->error))
+        return;
+    json_object_del(commit->carriers, find_spent(commit));
+    op_goto(&commit->op, commit_unload);
+}
+
+void commit_unload(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    struct commit_overwrite *overwrite = overwrite_of(op);
+    if (overwrite->replaced)
+        let_carrier_go(overwrite);
+    const char *spent = find_spent(commit);
+    if (spent) {
+        carrier_drop(op->coord, spent, unloaded, commit);
+        op_sent(op);
+    } else {
+        op_goto(op, overwrite->replaced ? commit_outlive : commit_carry);
+    }
+}
+
+static void left_dropped(void *arg, const struct ch_answer *answer)
+{
+    if (answer->code && answer->code != CHXA_E_CANCELLED)
+        log_warn("cannot drop the temporary table of an overwrite", "name=%s error=\"%s\"",
+                 (const char *)arg, error_message(answer->error));
+    free(arg);
+}
+
+void commit_drop_carriers(struct commit *commit)
+{
+    const char *name = NULL;
+    const json_t *unused = NULL;
+    if (!commit->op.coord->halted)
+        json_object_foreach (commit->carriers, name, unused)
+            carrier_drop(commit->op.coord, name, left_dropped, mem_strdup(name));
+    json_object_clear(commit->carriers);
+}
+
+/* ---- carry, count ---- */
+
+static void carried(void *arg, int code, struct error *error)
+{
+    struct commit *commit = arg;
+    if (code)
+        let_carrier_go(overwrite_of(&commit->op));
+    if (!has_failed(commit, code, error))
+        op_next(&commit->op);
+}
+
+void commit_carry(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    const struct commit_table *table = commit_table(commit);
+    struct commit_overwrite *overwrite = table->overwrite;
+    if (overwrite->carrier && strcmp(overwrite->shape, table->now.shape) == 0) {
+        op_next(op);
+        return;
+    }
+    if (op->coord->pool == NULL) { /* the node has stopped */
+        commit_wait(commit, commit_quiet);
+        return;
+    }
+    free(overwrite->carrier);
+    overwrite->carrier = scratch_pool_name(op->coord->pool);
+    mem_replace(&overwrite->shape, table->now.shape);
+    if (commit->carriers == NULL)
+        commit->carriers = mem_made(json_object());
+    json_object_set_new(commit->carriers, overwrite->carrier, json_true());
+    struct buf create = {0};
+    ch_table_scratch_ddl(&table->now, op->coord->config->database, overwrite->carrier, &create);
+    const struct carrier_plan plan = {
+        .name = overwrite->carrier,
+        .create = buf_str(&create),
+        .target = table->target,
+        .parts = overwrite->parts,
+        .n_parts = table->n_parts,
+    };
+    carrier_make(op, &plan, carried, commit);
+    buf_clear(&create);
+}
+
+static void counted(void *arg, const struct ch_answer *answer)
+{
+    struct commit *commit = arg;
+    struct op *op = &commit->op;
+    const struct commit_table *table = commit_table(commit);
+    if (has_failed(commit, answer->code, answer->error))
+        return;
+    json_t *rows = json_loads(answer->body, 0, NULL);
+    bool is_whole = json_equal(rows, table->overwrite->rows);
+    json_decref(rows);
+    if (!is_whole) {
+        error_set(&op->error, CHXA_E_BLOCKED,
+                  "the temporary table %s.%s does not have the rows that are staged for %s.%s",
+                  op->coord->config->database, table->overwrite->carrier, table->target->database,
+                  table->target->table);
+        let_carrier_go(table->overwrite);
+        commit_cannot_overwrite(commit, &op->error);
+    } else if (commit_is_decided(commit)) {
+        op_next(op);
+    } else {
+        commit_next_table(commit);
+    }
+}
+
+/* A REPLACE from a carrier that lacks rows would succeed. */
+void commit_count(struct op *op)
+{
+    struct buf sql = {0};
+    sql_put(&sql,
+            "SELECT concat('{', arrayStringConcat(groupArray(member), ','), '}') FROM (SELECT "
+            "concat('\"', partition_id, '\":', toString(sum(rows))) AS member FROM system.parts "
+            "WHERE active AND database = %q AND table = %q GROUP BY partition_id) "
+            "FORMAT TabSeparatedRaw",
+            op->coord->config->database, overwrite_of(op)->carrier);
+    ask(op, &sql, counted);
+}
+
+/* ---- mark, replace ---- */
+
+static void mark_work(struct op *op)
+{
+    struct commit_table *table = commit_table((struct commit *)op);
+    struct commit_overwrite *overwrite = table->overwrite;
+    const struct chxa_part itself = {.number = overwrite->entry->overwrite_number};
+    size_t n_paths = 0;
+    char **paths = commit_all_paths(table, &n_paths);
+    op->work_code = table_highest_block(paths, n_paths, false, &overwrite->above, &op->work_error);
+    free(paths);
+    if (op->work_code == 0)
+        op->work_code =
+            staged_note_sent(overwrite->entry->target.roots[0], op->xid, &itself, 1, NULL,
+                             overwrite->above, op->coord->config->fsync, &op->work_error);
+    commit_look_at_definition(table);
+}
+
+static void marked(struct op *op)
+{
+    const struct commit_table *table = commit_table((struct commit *)op);
+    if (commit_work_failed(op))
+        return;
+    table->overwrite->next = json_object_iter(table->overwrite->found.bytes);
+    op_goto(op, table->altered ? commit_check : commit_replace);
+}
+
+void commit_mark(struct op *op)
+{
+    if (!commit_may_act((struct commit *)op))
+        return;
+    op_blocking(op, mark_work, marked);
+    op_sent(op);
+}
+
+/* A request that arrives late must not replace the parts of the next one, whose folders "outlive"
+ * would miss. But a replica that has lost its session still needs the carrier for its queue. */
+static void replaced(void *arg, const struct ch_answer *answer)
+{
+    struct commit *commit = arg;
+    struct op *op = &commit->op;
+    const struct commit_table *table = commit_table(commit);
+    if (answer->code == 0) {
+        op_goto(op, commit_replace);
+        return;
+    }
+    bool passes = answer->code != CHXA_E_CLICKHOUSE_REJECTED ||
+                  commit_refusal_passes(answer->ch_code, error_message(answer->error));
+    if (!passes || !table->now.replicated)
+        let_carrier_go(table->overwrite);
+    if (passes) {
+        commit_wait_for_clickhouse(commit, answer->error);
+        return;
+    }
+    error_set(&op->error, CHXA_E_BLOCKED, "cannot replace the partitions of %s.%s: %s",
+              table->target->database, table->target->table, error_message(answer->error));
+    commit_cannot_overwrite(commit, &op->error);
+}
+
+static void send_replace(struct commit *commit, const char *sql)
+{
+    struct op *op = &commit->op;
+    const struct ch_caps *caps = &op->coord->caps;
+    struct ch_param *params =
+        mem_array(caps->n_create_params + caps->n_drop_params + 2, sizeof *params);
+    size_t n = 0;
+    for (size_t i = 0; i < caps->n_create_params; i++)
+        params[n++] = caps->create_params[i];
+    for (size_t i = 0; i < caps->n_drop_params; i++)
+        params[n++] = caps->drop_params[i];
+    if (overwrite_of(op)->found.guards_emptying)
+        params[n++] = (struct ch_param){TABLE_REPLACE_EMPTY, "1"};
+    if (commit_table(commit)->now.replicated) /* wait for this replica, and for no other */
+        params[n++] = (struct ch_param){"alter_sync", "1"};
+    char *query_id = coord_query_id(op->coord, op->xid, "attach"); /* "quiet" looks for it */
+    const struct ch_statement statement = {
+        .sql = sql,
+        .query_id = query_id,
+        .params = params,
+        .n_params = n,
+        .timeout_ms = op->coord->config->clickhouse_timeout_ms,
+    };
+    ch_query(op->coord->client, &statement, replaced, commit);
+    op_sent(op);
+    free(query_id);
+    free(params);
+}
+
+void commit_replace(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    const struct commit_table *table = commit_table(commit);
+    struct commit_overwrite *overwrite = table->overwrite;
+    if (overwrite->next == NULL) {
+        overwrite->replaced = true;
+        commit_next_table(commit);
+        return;
+    }
+    if (!commit_may_act(commit))
+        return;
+    struct buf sql = {0};
+    sql_put(&sql, "ALTER TABLE %t", table->target->database, table->target->table);
+    for (size_t n = 0; n < PARTITIONS_PER_ALTER && overwrite->next; n++) {
+        sql_put(&sql, "%s REPLACE PARTITION ID %q FROM %t", n ? "," : "",
+                json_object_iter_key(overwrite->next), op->coord->config->database,
+                overwrite->carrier);
+        overwrite->next = json_object_iter_next(overwrite->found.bytes, overwrite->next);
+    }
+    send_replace(commit, buf_str(&sql));
+    buf_clear(&sql);
+}
+
+/* ---- outlive ---- */
+
+static void active_known(void *arg, const struct ch_answer *answer)
+{
+    struct commit *commit = arg;
+    struct op *op = &commit->op;
+    struct commit_table *table = commit_table(commit);
+    struct commit_overwrite *overwrite = table->overwrite;
+    const char *part = NULL;
+    if (has_failed(commit, answer->code, answer->error))
+        return;
+    switch (table_replaced_judge(answer->body, &overwrite->folders, overwrite->found.bytes,
+                                 overwrite->above, &part)) {
+    case REPLACED_GONE:
+        txn_note(op->txn, NULL);
+        op_next(op);
+        break;
+    case REPLACED_LINGER:
+        txn_note(op->txn,
+                 "waiting until ClickHouse removes the replaced parts of %s.%s, such as %s, which "
+                 "a restart would bring back. A running SELECT holds them",
+                 table->target->database, table->target->table, part);
+        op_retry(op, NULL, op_backoff_ms(op->tries, OUTLIVE_FIRST_MS, OUTLIVE_MAX_MS));
+        break;
+    case REPLACED_BACK:
+        log_warn("replaced parts are back after a restart of ClickHouse; replacing them again",
+                 "xid=%s table=\"%s.%s\" part=%s", op->xid, table->target->database,
+                 table->target->table, part);
+        overwrite->replaced = false;
+        table->unsure = true;
+        op_goto(op, commit_quiet);
+        break;
+    }
+}
+
+static void folders_known(struct op *op)
+{
+    struct buf sql = {0};
+    if (commit_work_failed(op))
+        return;
+    table_replaced_put_sql(&commit_table((struct commit *)op)->now, &sql);
+    ask(op, &sql, active_known);
+}
+
+void commit_outlive(struct op *op)
+{
+    if (table_revives_parts(&op->coord->caps, &commit_table((struct commit *)op)->now))
+        op_blocking(op, list_work, folders_known);
+    else
+        op_next(op);
+}
+
+/* ---- flush, seal ---- */
+
+static void flush_work(struct op *op)
+{
+    const struct commit_table *table = commit_table((struct commit *)op);
+    for (size_t i = 0; op->work_code == 0 && i < table->now.n_disks; i++)
+        op->work_code = replaced_sync(table->now.disks[i].table_path, table->overwrite->found.bytes,
+                                      &op->work_error);
+}
+
+/* A second fsync could falsely succeed. New folders have no such past. */
+static void flushed(struct op *op)
+{
+    overwrite_of(op)->replaced = op->work_code == 0;
+    if (!commit_work_failed(op))
+        op_next(op);
+}
+
+void commit_flush(struct op *op)
+{
+    if (!op->coord->config->fsync) {
+        op_next(op);
+        return;
+    }
+    op_blocking(op, flush_work, flushed);
+    op_sent(op);
+}
+
+/* Only the last line counts. The parts' lines let whoever finds the folder remove them. */
+static void seal_work(struct op *op)
+{
+    const struct commit_table *table = commit_table((struct commit *)op);
+    const struct chxa_write *entry = table->overwrite->entry;
+    const struct chxa_part itself = {.number = entry->overwrite_number};
+    bool durable = op->coord->config->fsync;
+    struct chxa_part *parts = mem_array(table->n_parts, sizeof *parts);
+    for (size_t disk = 0; op->work_code == 0 && disk < table->target->n_roots; disk++) {
+        size_t n = 0;
+        for (size_t i = 0; i < table->n_parts; i++)
+            if (table->parts[i].part.disk == disk)
+                parts[n++] = table->parts[i].part;
+        if (n)
+            op->work_code = staged_note_done(table->target->roots[disk], op->xid, parts, n, durable,
+                                             &op->work_error);
+    }
+    free(parts);
+    if (op->work_code == 0)
+        op->work_code =
+            staged_note_done(entry->target.roots[0], op->xid, &itself, 1, durable, &op->work_error);
+}
+
+static void sealed(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    struct commit_table *table = commit_table(commit);
+    if (commit_work_failed(op))
+        return;
+    for (size_t i = 0; i < table->n_parts; i++)
+        table->parts[i].place.note.done = true;
+    table->done = true;
+    log_info("partitions replaced", "xid=%s table=\"%s.%s\" partitions=%zu", op->xid,
+             table->target->database, table->target->table,
+             json_object_size(table->overwrite->found.bytes));
+    merge_wakes_add(op->coord->commits->wakes, &table->now);
+    commit->at = commit->n_tables; /* the pass is over */
+    commit_take_turn(commit);
+}
+
+void commit_seal(struct op *op)
+{
+    op_blocking(op, seal_work, sealed);
+    op_sent(op);
+}

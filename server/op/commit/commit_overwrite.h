@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The commit of tables that are overwritten: commit_overwrite.c, and commit_hold.c.
+ */
+#ifndef CHXA_OP_COMMIT_COMMIT_OVERWRITE_H
+#define CHXA_OP_COMMIT_COMMIT_OVERWRITE_H
+
+#include "op/commit/commit_private.h"
+
+/* Returns NULL if the table loses no rows. The result points into the record. */
+struct commit_overwrite *commit_overwrite_new(const struct chxa_record *record,
+                                              const struct chxa_target *target);
+/* NULL is fine. */
+void commit_overwrite_free(struct commit_overwrite *overwrite);
+
+op_step_run commit_survey, commit_list, commit_unload, commit_carry, commit_count, commit_mark,
+    commit_replace, commit_outlive, commit_flush, commit_seal;
+
+/* True if the table's partitions are replaced, and the steps from "unload" on must finish it. */
+bool commit_is_replaced(const struct commit_table *table);
+/* For the end of the commit: drops the carriers that are left, and does not wait. */
+void commit_drop_carriers(struct commit *commit);
+
+/* Call it right before the decision. Returns true, and ends the step, if another commit of this
+ * node must go first, or if the tables must be checked again after such a wait. */
+bool commit_is_held(struct commit *commit);
+
+#endif

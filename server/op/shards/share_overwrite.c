@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See share_overwrite.h.
+ */
+#include "op/shards/share_overwrite.h"
+
+#include "base/mem.h"
+#include "base/record_branch.h"
+#include "base/record_overwrite.h"
+#include "proto/member.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* Returns the shares that count. The root's own parts are among them, as shares without an id. */
+static json_t *list_shares(const struct chxa_record *root)
+{
+    json_t *all = mem_made(json_array());
+    for (size_t i = 0; i < root->n_writes; i++) {
+        const struct chxa_write *write = &root->writes[i];
+        if (write->dropped || chxa_is_share(root, write->write_id))
+            continue;
+        json_t *shares = write->shares ? json_loads(write->shares, 0, NULL) : NULL;
+        json_array_extend(all, shares);
+        json_decref(shares);
+        for (size_t j = 0; j < write->n_parts; j++)
+            json_array_append_new(
+                all, json_pack("{s:s,s:o,s:s}", "node", root->owner, "table",
+                               json_sprintf("%s.%s", write->target.database, write->target.table),
+                               "partitions", write->parts[j].partition_id));
+    }
+    return all;
+}
+
+/* Returns the object under that key, and adds it if need be. */
+static json_t *object_at(json_t *outer, const char *key)
+{
+    if (json_object_get(outer, key) == NULL)
+        json_object_set_new(outer, key, json_object());
+    return json_object_get(outer, key);
+}
+
+json_t *shares_written(const struct chxa_record *root)
+{
+    json_t *written = mem_made(json_object());
+    if (!overwrite_in(root))
+        return written;
+    json_t *shares = list_shares(root);
+    json_t *tables = mem_made(json_object());
+    for (size_t i = 0; i < json_array_size(shares); i++) {
+        const json_t *share = json_array_get(shares, i);
+        overwrite_ids_add(object_at(tables, member_text(share, "table")),
+                          member_text(share, "partitions"));
+    }
+    for (size_t i = 0; i < json_array_size(shares); i++) {
+        const json_t *share = json_array_get(shares, i);
+        if (strcmp(member_text(share, "overwrites"), OVERWRITE_WRITTEN) != 0)
+            continue;
+        char *ids = overwrite_ids_text(json_object_get(tables, member_text(share, "table")));
+        json_object_set_new(written, member_text(share, "id"), json_string(ids));
+        free(ids);
+    }
+    json_decref(tables);
+    json_decref(shares);
+    return written;
+}
+
+int shares_check_overwrites(const struct chxa_record *root, struct error *error)
+{
+    if (!overwrite_in(root))
+        return 0;
+    json_t *shares = list_shares(root);
+    json_t *members = mem_made(json_object()); /* {table: {node: true}} */
+    int code = 0;
+    for (size_t i = 0; i < json_array_size(shares); i++) {
+        const json_t *share = json_array_get(shares, i);
+        if (json_object_get(share, "overwrites"))
+            json_object_set_new(object_at(members, member_text(share, "table")),
+                                member_text(share, "node"), json_true());
+    }
+    for (size_t i = 0; code == 0 && json_object_size(members) && i < json_array_size(shares); i++) {
+        const json_t *share = json_array_get(shares, i);
+        const json_t *nodes = json_object_get(members, member_text(share, "table"));
+        if (json_object_get(share, "partitions") == NULL)
+            code = error_set(error, CHXA_E_INVALID_REQUEST,
+                             "node %s took rows with an older release, so their partitions are not "
+                             "known: roll back and write the rows again",
+                             member_text(share, "node"));
+        else if (nodes && json_object_get(nodes, member_text(share, "node")) == NULL)
+            code = error_set(error, CHXA_E_INVALID_REQUEST,
+                             "node %s has rows for %s, which other nodes overwrite: roll back, and "
+                             "write all its rows through the one Distributed table",
+                             member_text(share, "node"), member_text(share, "table"));
+    }
+    json_decref(members);
+    json_decref(shares);
+    return code;
+}

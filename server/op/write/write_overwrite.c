@@ -1,0 +1,213 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The steps of a write with `overwrite` (base/record_overwrite.h). They refuse, before the body is
+ * read, whatever the commit could not do or the caller may not.
+ */
+#include "op/write/write_private.h"
+
+#include "base/mem.h"
+#include "base/record_overwrite.h"
+#include "ch/ch_ask.h"
+#include "sql/sql.h"
+#include "staging/part_replaced.h"
+#include "tables/table_replace.h"
+
+#include <string.h>
+
+static struct chxa_write *entry_at(struct coord_write *write, size_t i)
+{
+    return i ? &write->views[i - 1] : &write->write;
+}
+
+static bool loses_rows(const struct chxa_write *entry)
+{
+    return entry->overwrite && entry->target.n_roots;
+}
+
+/* ---- overwrite ---- */
+
+static int check_source(const struct coord_write *write, struct error *error)
+{
+    const struct ch_table *table = &write->graph->tables[0];
+    bool overwrites_views = write->overwrite.views == COORD_VIEWS_OVERWRITE;
+    const char *why = NULL;
+    if (!store_writes_newest_records(write->op.coord->store))
+        return error_set(error, CHXA_E_NOT_READY,
+                         "an overwrite must wait until the store is upgraded: stop or upgrade the "
+                         "nodes of older releases, see upgrade.md");
+    if (table->n_views && write->overwrite.views == COORD_VIEWS_UNSAID)
+        return error_set(error, CHXA_E_TARGET_HAS_VIEWS,
+                         "%s.%s has materialized views, so an overwrite must say what happens to "
+                         "their tables. With views=overwrite they lose the same partitions, with "
+                         "apply they only get the new rows, and with skip they stay as they are",
+                         table->database, table->table);
+    if (table->route && write->share.hop)
+        why = "it is a Distributed table behind another one. Overwrite it directly";
+    else if (table->route && table->n_views && overwrites_views)
+        why = "its own views fill other tables on each server that takes its rows. Use views=skip, "
+              "and overwrite those with writes of their own";
+    else if (table->route)
+        return 0;
+    else if (strcmp(table->engine, TABLE_ALIAS) == 0)
+        why = "it is an Alias with views. Overwrite the table behind it";
+    else if (table->n_disks == 0 && !overwrites_views)
+        why = "it keeps no rows. Use views=overwrite for the tables behind its views";
+    else if (table->n_disks == 0 && strcmp(write->overwrite.value, OVERWRITE_WRITTEN) == 0)
+        why = "it has no partitions that could be written. Name those of its views' tables";
+    return why ? error_set(error, CHXA_E_TARGET_UNSUPPORTED, "%s.%s cannot be overwritten: %s",
+                           table->database, table->table, why)
+               : 0;
+}
+
+/* Gives the value to the entries that it applies to. */
+static int mark_entries(struct coord_write *write, struct error *error)
+{
+    struct coord *coord = write->op.coord;
+    size_t n = write->overwrite.views == COORD_VIEWS_OVERWRITE ? n_filled(write) : 1;
+    int code = check_source(write, error);
+    for (size_t i = 0; code == 0 && i < n; i++) {
+        const struct ch_table *table = &write->graph->tables[i];
+        struct chxa_write *entry = entry_at(write, i);
+        if (i && table->route)
+            return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                             "a view writes into the Distributed table %s.%s, which "
+                             "views=overwrite cannot follow: use views=skip, and overwrite that "
+                             "table with a write of its own",
+                             table->database, table->table);
+        if (i && table->n_disks == 0)
+            continue;
+        entry->overwrite = mem_strdup(write->overwrite.value);
+        entry->overwrite_number = coord_number(coord);
+        code = table_replace_check(&coord->caps, table, error);
+        code = code ? code : overwrite_check_entry(&write->op.txn->record, entry, error);
+    }
+    return code;
+}
+
+/* Unless the members check the caller, its right on the Distributed table stands for theirs. */
+static bool stands_in(const struct coord_write *write, size_t i)
+{
+    return i == 0 && write->graph->tables[0].route &&
+           write->op.coord->config->shard_access == CONFIG_SHARD_ACCESS_NODE;
+}
+
+static void right_known(void *arg, int code, struct error *error)
+{
+    struct coord_write *write = arg;
+    if (!write_gave_up(write))
+        op_next_or_end(&write->op, code, error);
+}
+
+/* This and the next two steps run for each table that loses rows. */
+void write_overwrite(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    size_t *at = &write->n_overwrites_checked;
+    if (write_gave_up(write))
+        return;
+    if (write->write.overwrite == NULL && mark_entries(write, &op->error)) {
+        op_end(op, op->error.code);
+        return;
+    }
+    while (*at < n_filled(write) && !loses_rows(entry_at(write, *at)) && !stands_in(write, *at))
+        ++*at;
+    if (*at == n_filled(write)) {
+        op_goto(op, write_source);
+        return;
+    }
+    const struct ch_table *table = &write->graph->tables[*at];
+    if (access_delete(write->caller, table->database, table->table, right_known, write))
+        op_next(op);
+}
+
+/* ---- database, account ---- */
+
+static void ask(struct op *op, struct buf *sql, ch_answer_cb *done)
+{
+    ch_ask_tables(op->coord->client, buf_str(sql), op->coord->config->clickhouse_timeout_ms, done,
+                  op);
+    buf_clear(sql);
+}
+
+static const struct ch_table *checked_table(const struct coord_write *write)
+{
+    return &write->graph->tables[write->n_overwrites_checked];
+}
+
+static void database_known(void *arg, const struct ch_answer *answer)
+{
+    struct coord_write *write = arg;
+    const struct ch_table *table = checked_table(write);
+    if (write_gave_up(write))
+        return;
+    if (answer->code == 0 && *answer->body)
+        op_fail(&write->op, CHXA_E_TARGET_UNSUPPORTED, "%s.%s cannot be overwritten: %.*s",
+                table->database, table->table, (int)strcspn(answer->body, "\n"), answer->body);
+    else
+        op_next_or_end(&write->op, answer->code, answer->error);
+}
+
+void write_database(struct op *op)
+{
+    struct buf sql = {0};
+    table_replace_put_check(&op->coord->caps, checked_table((struct coord_write *)op), &sql);
+    ask(op, &sql, database_known);
+}
+
+/* A server without CHECK GRANT rejects it. There, a missing grant blocks the commit. */
+static void account_known(void *arg, const struct ch_answer *answer)
+{
+    struct coord_write *write = arg;
+    struct op *op = &write->op;
+    const struct ch_table *table = checked_table(write);
+    if (write_gave_up(write))
+        return;
+    if (answer->code && answer->code != CHXA_E_CLICKHOUSE_REJECTED) {
+        op_next_or_end(op, answer->code, answer->error);
+    } else if (answer->code == 0 && strcmp(answer->body, "1\n") != 0) {
+        struct buf text = {0};
+        sql_put(&text,
+                "chxad's account may not overwrite %s.%s. To allow it: GRANT ALTER DELETE ON %t "
+                "TO %i",
+                table->database, table->table, table->database, table->table,
+                op->coord->config->clickhouse_user);
+        op_fail(op, CHXA_E_ACCESS_DENIED, "%s", buf_str(&text));
+        buf_clear(&text);
+    } else {
+        write->n_overwrites_checked++;
+        op_goto(op, write_overwrite);
+    }
+}
+
+void write_account(struct op *op)
+{
+    const struct ch_table *table = checked_table((struct coord_write *)op);
+    struct buf sql = {0};
+    sql_put(&sql, "CHECK GRANT ALTER DELETE ON %t", table->database, table->table);
+    ask(op, &sql, account_known);
+}
+
+/* ---- for "record" ---- */
+
+int write_check_overwrites(struct coord_write *write)
+{
+    int code = 0;
+    /* The client has its answer to a batched write, so the prepare must tell. */
+    for (size_t i = 0; code == 0 && !write->batches && !write->share.batched && i < n_filled(write);
+         i++)
+        code = overwrite_check_entry(&write->op.txn->record, entry_at(write, i), &write->op.error);
+    return code;
+}
+
+int write_begin_overwrites(struct coord_write *write, struct error *error)
+{
+    int code = 0;
+    for (size_t i = 0; code == 0 && i < n_filled(write); i++) {
+        const struct chxa_write *entry = entry_at(write, i);
+        if (loses_rows(entry))
+            code = staged_overwrite_begin(entry->target.roots[0], write->op.xid,
+                                          entry->overwrite_number, write->op.coord->config->fsync,
+                                          error);
+    }
+    return code;
+}

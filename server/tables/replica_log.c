@@ -1,0 +1,201 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See replica_log.h. A look asks for the replicas' names, then for their pointers, and only then for
+ * their queues.
+ */
+#include "tables/replica_log.h"
+
+#include "base/mem.h"
+#include "proto/member.h"
+#include "sql/sql.h"
+#include "tables/replica.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define ENTRY_PREFIX "log-"
+
+struct replica_log {
+    char *database, *table;
+    struct replica *replica; /* NULL before the first look */
+    uint64_t end;            /* the number of the log's next entry */
+    bool has_end;
+    json_t *finished; /* the names of the replicas that count, as keys */
+    /* the running look */
+    json_t *past; /* likewise: their pointer is past the end */
+    struct ch_client *client;
+    uint64_t timeout_ms;
+    replica_watch_cb *done;
+    void *arg;
+};
+
+struct replica_log *replica_log_new(const struct ch_table *table)
+{
+    struct replica_log *log = mem_alloc(sizeof *log);
+    log->database = mem_strdup(table->database);
+    log->table = mem_strdup(table->table);
+    log->finished = mem_made(json_object());
+    log->past = mem_made(json_object());
+    return log;
+}
+
+void replica_log_free(struct replica_log *log)
+{
+    if (log == NULL)
+        return;
+    replica_free(log->replica);
+    json_decref(log->finished);
+    json_decref(log->past);
+    free(log->database);
+    free(log->table);
+    free(log);
+}
+
+static void look_end(struct replica_log *log)
+{
+    log->done(log->arg, 0, &(struct error){0}, json_object_size(log->finished));
+}
+
+static void look_failed(struct replica_log *log, const char *why)
+{
+    struct error error = {0};
+    error_set(&error, CHXA_E_CLICKHOUSE_UNAVAILABLE, "cannot ask for the replicas: %s", why);
+    log->done(log->arg, error.code, &error, 0);
+    error_clear(&error);
+}
+
+/* Returns the answer's rows, for the caller to release. NULL: the look has ended. */
+static json_t *rows_of(struct replica_log *log, const struct ch_answer *answer)
+{
+    json_t *root = answer->code ? NULL : json_loadb(answer->body, answer->body_bytes, 0, NULL);
+    json_t *rows = json_incref(json_object_get(root, "data"));
+    json_decref(root);
+    if (rows == NULL)
+        look_failed(log, answer->code ? error_message(answer->error) : "the answer is not JSON");
+    return rows;
+}
+
+/* Adds a SELECT of `label` and `value` over the children of a znode below the table's. */
+static void put_select(const struct replica_log *log, const char *label, const char *value,
+                       const char *below, struct buf *sql)
+{
+    char *path = mem_printf("%s/%s", log->replica->path, below);
+    sql_put(sql, "%sSELECT %q, toString(%s)", sql->len ? " UNION ALL " : "", label, value);
+    replica_put_from(log->replica->zookeeper, path, sql);
+    free(path);
+}
+
+static void put_select_of(const struct replica_log *log, const char *replica, const char *value,
+                          const char *below, struct buf *sql)
+{
+    char *path = mem_printf("replicas/%s%s", replica, below);
+    put_select(log, replica, value, path, sql);
+    free(path);
+}
+
+/* Ends the look if there is nothing to ask. */
+static void ask(struct replica_log *log, struct buf *sql, ch_answer_cb *done)
+{
+    if (sql->len == 0) {
+        look_end(log);
+        return;
+    }
+    buf_puts(sql, " FORMAT JSONCompact");
+    ch_query(log->client,
+             &(struct ch_statement){.sql = buf_str(sql), .timeout_ms = log->timeout_ms}, done, log);
+    buf_clear(sql);
+}
+
+/* Rows: [a replica, its entries that replace a partition or copy another replica]. */
+static void queues_listed(void *arg, const struct ch_answer *answer)
+{
+    struct replica_log *log = arg;
+    json_t *rows = rows_of(log, answer);
+    if (rows == NULL)
+        return;
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        json_object_del(log->past, member_at(json_array_get(rows, i), 0));
+    json_decref(rows);
+    json_object_update(log->finished, log->past);
+    look_end(log);
+}
+
+/* Rows: [a replica, its pointer; 0 if it is lost]. A replica that has been lost skips the log. It
+ * fetches the parts of another one, with entries that have no source. */
+static void pointers_listed(void *arg, const struct ch_answer *answer)
+{
+    struct replica_log *log = arg;
+    struct buf sql = {0};
+    json_t *rows = rows_of(log, answer);
+    if (rows == NULL)
+        return;
+    json_object_clear(log->past);
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const char *name = member_at(json_array_get(rows, i), 0);
+        if (strtoull(member_at(json_array_get(rows, i), 1), NULL, 10) < log->end)
+            continue;
+        json_object_set_new(log->past, name, json_true());
+        put_select_of(log, name, "name", "/queue", &sql);
+        buf_puts(&sql, " AND match(value, '\\n(REPLACE_RANGE|source replica: )\\n')");
+    }
+    json_decref(rows);
+    ask(log, &sql, queues_listed);
+}
+
+/* Rows: ["replica", a name], and at the first look ["log", the last entry]. */
+static void replicas_listed(void *arg, const struct ch_answer *answer)
+{
+    struct replica_log *log = arg;
+    struct buf sql = {0};
+    json_t *rows = rows_of(log, answer);
+    if (rows == NULL)
+        return;
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const char *name = member_at(json_array_get(rows, i), 1);
+        if (strcmp(member_at(json_array_get(rows, i), 0), "log") == 0) {
+            if (chxa_has_prefix(name, ENTRY_PREFIX))
+                log->end = strtoull(name + strlen(ENTRY_PREFIX), NULL, 10) + 1;
+        } else if (json_object_get(log->finished, name) == NULL) {
+            put_select_of(log, name,
+                          "if(countIf(name = 'is_lost' AND value = '1') > 0, '0', anyIf(value, "
+                          "name = 'log_pointer'))",
+                          "", &sql);
+        }
+    }
+    log->has_end = true;
+    json_decref(rows);
+    ask(log, &sql, pointers_listed);
+}
+
+static void list_replicas(struct replica_log *log)
+{
+    struct buf sql = {0};
+    put_select(log, "replica", "name", "replicas", &sql);
+    if (!log->has_end)
+        put_select(log, "log", "max(name)", "log", &sql);
+    ask(log, &sql, replicas_listed);
+}
+
+static void replica_loaded(void *arg, int code, struct error *error, struct replica *replica)
+{
+    struct replica_log *log = arg;
+    if (code) {
+        look_failed(log, error_message(error));
+        return;
+    }
+    log->replica = replica;
+    list_replicas(log);
+}
+
+void replica_log_look(struct replica_log *log, struct ch_client *client, const struct ch_caps *caps,
+                      uint64_t timeout_ms, replica_watch_cb *done, void *arg)
+{
+    log->client = client;
+    log->timeout_ms = timeout_ms;
+    log->done = done;
+    log->arg = arg;
+    if (log->replica)
+        list_replicas(log);
+    else
+        replica_load(client, caps, log->database, log->table, timeout_ms, replica_loaded, log);
+}

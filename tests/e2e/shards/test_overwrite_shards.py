@@ -1,0 +1,104 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Overwrite of a Distributed table: every shard loses the partitions, also one that gets no rows."""
+
+import pytest
+
+from callers import user
+from days import COLUMNS, LAYOUT, begin, deleter, held, insert, old, rows, staged
+from rest import Client, until
+
+pytestmark = pytest.mark.usefixtures("only_26")
+
+
+@pytest.fixture
+def shards(start_shards):
+    return start_shards(connect=deleter)
+
+
+def make(shards, name, **options):
+    """Rows go to shard k % 2. Each server has three rows of run 0 for each of three days."""
+    table = shards.make(name, COLUMNS, LAYOUT, **options)
+    shards.query_all(f"{insert(shards.table(f'{name}_local'))}\n{rows(0, 1, 2, 3).decode()}")
+    return table
+
+
+def held_by(shards, name):
+    return [held(engine, engine.table(f"{name}_local")) for engine in shards.engines]
+
+
+def test_the_three_values(shards):
+    client, table = shards.client, make(shards, "t")
+    copy = shards.table("copy_local")
+    make(shards, "copy")
+    shards.query_all(f"CREATE MATERIALIZED VIEW {{db}}.v TO {copy} AS SELECT * FROM {{db}}.t_local")
+    client.write(begin(client), insert(table), overwrite="1").fails("TARGET_HAS_VIEWS")
+
+    xid = begin(client)
+    client.write(xid, insert(table), rows(1, 1, n=1), "even").ok()
+    client.write(xid, insert(table), b"", "overwrite", overwrite="written", views="overwrite").ok()
+    client.write(xid, insert(table), rows(1, 2, n=1, first=1), "odd").ok()
+    client.write(xid, insert(table), rows(1, 3), "dropped").ok()
+    client.prepare(xid, writes=["even", "overwrite", "odd"]).ok()
+    client.commit(xid).ok()
+    assert held_by(shards, "t") == held_by(shards, "copy") == [{(1, 1): 1, **old(3)}, {(2, 1): 1, **old(3)}]
+
+    xid = staged(client, table, "3", views="skip")
+    client.write(xid, insert(table), rows(2, 2, n=1, first=1)).ok()
+    client.commit(xid).fails("OUTSIDE_OVERWRITE")
+    client.rollback(xid).ok()
+    client.commit(staged(client, table, "3", views="skip")).ok()
+    assert held_by(shards, "t") == [{(1, 1): 1}, {(2, 1): 1}]
+    client.commit(staged(client, table, "all", rows(3, 4, n=1), views="overwrite")).ok()
+    assert held_by(shards, "t") == held_by(shards, "copy") == [{(4, 3): 1}, {}]
+
+
+@pytest.mark.slow
+def test_copies_and_what_is_refused(shards):
+    client = shards.client
+    client.commit(staged(client, make(shards, "each", cluster="copies"), "1,2", rows(1, 1))).ok()
+    assert held_by(shards, "each") == [{(1, 1): 3, **old(3)}] * 2
+    client.commit(staged(client, make(shards, "uneven", cluster="uneven"), "all", rows(1, 1))).ok()
+    assert held_by(shards, "uneven") == [{}, {(1, 1): 3}]
+
+    one = make(shards, "one", cluster="replicas")
+    shards.query_all(f"CREATE TABLE {{db}}.outer AS {one} ENGINE = Distributed('first', {shards.database}, 'each')")
+    shards.query_all(f"CREATE TABLE {{db}}.source ({COLUMNS}) ENGINE = MergeTree {LAYOUT}")
+    shards.query_all("CREATE MATERIALIZED VIEW {db}.v TO {db}.uneven AS SELECT * FROM {db}.source")
+    xid = begin(client)
+    for table in (one, shards.table("outer"), shards.table("source")):
+        client.write(xid, insert(table), rows(2, 1), overwrite="1", views="overwrite").fails("TARGET_UNSUPPORTED")
+    client.commit(xid).ok()  # the shares of the refused writes do not count
+    assert held_by(shards, "one") == [old(1, 2, 3)] * 2
+
+    xid = staged(client, make(shards, "far", cluster="last"), "1")
+    client.write(xid, insert(shards.table("far_local")), rows(1, 1)).ok()
+    client.commit(xid).fails("INVALID_REQUEST")
+    client.rollback(xid).ok()
+    until(lambda: not shards.staged(), shards.staged)
+
+
+@pytest.mark.slow
+def test_replicas_with_a_quorum(start_shards):
+    shards = start_shards(n_shards=2, n_replicas=2, connect=deleter)
+    table = shards.make("t", COLUMNS, LAYOUT, engine="ReplicatedMergeTree")
+    for run, value, body in ((0, "all", rows(0, 1, 2, n=2)), (1, "written", rows(1, 1, n=1))):
+        xid = begin(shards.client, quorum=2)
+        shards.client.write(xid, insert(table), body, overwrite=value).ok()
+        assert shards.client.commit(xid).ok()["overwrites"], run
+    assert held_by(shards, "t") == [{(1, 1): 1, (2, 0): 1}] * 2 + [{(2, 0): 1}] * 2
+
+
+@pytest.mark.slow
+def test_the_caller_needs_the_right_on_every_shard(start_shards):
+    grants = ["SELECT, INSERT ON *.*", "ALTER DELETE ON *.*"]
+    shards = start_shards(users=user("ann", grants[:1]) + user("bob", grants))
+    ann, bob = (Client(shards.nodes[0].url, headers={"X-ClickHouse-User": name}) for name in ("ann", "bob"))
+    for cluster in ("first", "last"):
+        table = make(shards, cluster, cluster=cluster)
+        xid = begin(ann)
+        answer = ann.write(xid, insert(table), rows(1, 1), overwrite="all").fails("ACCESS_DENIED")
+        assert "GRANT ALTER DELETE" in answer.error["message"]
+        ann.commit(xid).ok()
+        assert held_by(shards, cluster) == [old(1, 2, 3)] * 2
+    bob.commit(staged(bob, table, "all", rows(1, 1))).ok()
+    assert held_by(shards, "last") == [old(1, 2, 3), {(1, 1): 3}]
