@@ -236,7 +236,8 @@ struct cx_write {
     char *owner_url; /* CHXA_URL_BYTES_MAX + 1 bytes; updated if the owner has moved */
     struct cx_body body;
     bool views_skip;
-    bool is_named; /* the caller chose the write_id, and may send it again */
+    const char *overwrite, *views; /* as for chxa_overwrite; or NULL */
+    bool is_named;                 /* the caller chose the write_id, and may send it again */
     uint64_t deadline;
     const atomic_bool *cancel;
 };

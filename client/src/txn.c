@@ -202,7 +202,7 @@ static int put_setting(struct cx_buf *params, const char *setting, struct chxa_e
         return cx_fail(error, CHXA_ERR_INVALID_REQUEST, "the setting \"%.200s\" is not name=value",
                        setting ? setting : "");
     snprintf(name, sizeof name, "%.*s", (int)len, setting);
-    if (chxa_has_word("write_id views sink epoch query user password", name, strncasecmp))
+    if (chxa_has_word("write_id views overwrite sink epoch query user password", name, strncasecmp))
         return cx_fail(error, CHXA_ERR_INVALID_REQUEST, "%s is not a setting of ClickHouse", name);
     cx_buf_printf(params, "&%s=", name);
     cx_buf_uri(params, setting + len + 1);
@@ -308,6 +308,14 @@ static char *write_target(const struct cx_write *write)
     struct cx_buf target = {0};
     cx_buf_printf(&target, "/v1/transactions/%s/writes?write_id=%s%s", write->xid, write->write_id,
                   write->views_skip ? "&views=skip" : "");
+    if (write->overwrite) {
+        cx_buf_puts(&target, "&overwrite=");
+        cx_buf_uri(&target, write->overwrite);
+    }
+    if (write->views) {
+        cx_buf_puts(&target, "&views=");
+        cx_buf_uri(&target, write->views);
+    }
     if (write->writer->sink[0])
         cx_buf_printf(&target, "&sink=%s&epoch=%" PRIu64, write->writer->sink,
                       write->writer->epoch);
@@ -390,6 +398,24 @@ int chxa_write(struct chxa_txn *txn, const char *query, const void *data, size_t
                              .views_skip = views_skip,
                              .body = {.data = data, .len = data_bytes}};
     return write_checked(txn, &write, ret_written, error);
+}
+
+int chxa_overwrite(struct chxa_txn *txn, const char *table, const char *partitions,
+                   const char *views, const char *write_id, struct chxa_error *error)
+{
+    error = cx_error_start(error);
+    if (table == NULL || partitions == NULL)
+        return cx_fail(error, CHXA_ERR_INVALID_REQUEST, "the table or the partitions are missing");
+    struct cx_buf query = {0};
+    cx_buf_printf(&query, "INSERT INTO %s FORMAT TabSeparated", table);
+    struct cx_write write = {.query = query.data,
+                             .write_id = write_id,
+                             .overwrite = partitions,
+                             .views = views,
+                             .body = {.data = ""}};
+    int code = query.failed ? cx_no_memory(error) : write_checked(txn, &write, NULL, error);
+    cx_buf_clear(&query);
+    return code;
 }
 
 int chxa_write_from(struct chxa_txn *txn, const char *query, chxa_read_function *read,

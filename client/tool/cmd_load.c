@@ -118,15 +118,19 @@ static void roll_back(struct load *load)
 
 static int send_writes(struct load *load)
 {
-    if (load->plan.is_select)
-        return load_select(load);
-    int rc = load_target_ask(load);
-    return rc == TOOL_OK ? load_write_files(load) : rc;
+    int rc = load->plan.is_select ? TOOL_OK : load_target_ask(load);
+    if (rc == TOOL_OK)
+        rc = load_overwrite_write(load);
+    if (rc != TOOL_OK)
+        return rc;
+    return load->plan.is_select ? load_select(load) : load_write_files(load);
 }
 
 static int stage(struct load *load)
 {
     int rc = send_writes(load);
+    if (rc == TOOL_OK)
+        rc = load_overwrite_show(load);
     if (rc == TOOL_OK && load_interrupted)
         rc = TOOL_INTERRUPTED;
     if (rc != TOOL_OK)
@@ -256,6 +260,27 @@ static int run(struct load *load)
     return report(load, publish(load), "Committed");
 }
 
+/* Only ClickHouse knows the rows' partitions. So this stages them, in a transaction of its own that
+ * has no sink to fence and is never prepared. */
+static int try_overwrite(struct load *load)
+{
+    struct tool *tool = load->tool;
+    struct chxa_error error;
+    catch_signals();
+    if (chxa_start(tool->client, load->xid, NULL, &load->txn, &error) != CHXA_OK)
+        return ask_failed(tool, load->xid, &error);
+    load->owner_url = chxa_txn_owner_url(load->txn);
+    int rc = send_writes(load);
+    if (rc == TOOL_OK)
+        rc = load_overwrite_show(load);
+    if (chxa_rollback(tool->client, load->xid, load->owner_url, "a dry run", 0, &error) != CHXA_OK)
+        return ask_failed(tool, load->xid, &error);
+    (void)!chxa_forget(tool->client, load->xid, &error); /* on failure, retention removes it */
+    if (rc == TOOL_OK && tool->document == NULL)
+        puts("a dry run: nothing was replaced");
+    return tool->document ? report(load, rc, "Aborted") : rc;
+}
+
 int tool_cmd_load(struct tool *tool)
 {
     const struct tool_options *options = tool->options;
@@ -271,6 +296,8 @@ int tool_cmd_load(struct tool *tool)
     const char *problem = load_plan_make(options, tool->operands, tool->n_operands, &load.plan);
     if (problem == NULL)
         problem = load_reading_init(&load.reading, options);
+    if (problem == NULL)
+        problem = load_overwrite_check(options, &load.plan);
     if (problem == NULL && options->quorum.value > QUORUM_MAX)
         problem = "load: --quorum is a number of replicas";
     if (problem)
@@ -278,19 +305,22 @@ int tool_cmd_load(struct tool *tool)
     load.reading.query = load.plan.query;
     load.reading.has_options = load.plan.needs_reading;
     load.reading.has_several = load.plan.n_files > 1;
-    load.xid = options->txn ? options->txn : make_xid(&load.plan);
+    bool tries = options->dry_run && options->overwrite;
+    load.xid = options->txn && !tries ? options->txn : make_xid(&load.plan);
     load.progress.label = load.xid;
     load.progress.shown = isatty(STDERR_FILENO) && !options->no_progress && !options->json;
     if (tool->document)
         json_object_set_new(tool->document, "files", json_array());
     int rc = check_files(&load.plan);
-    if (rc == TOOL_OK && options->txn)
+    if (rc == TOOL_OK && options->txn && !tries)
         rc = load_resume_look(&load);
     if (rc == TOOL_OK)
         rc = check_repeats(&load);
-    if (rc == TOOL_OK && options->dry_run)
+    if (rc == TOOL_OK && options->dry_run && !tries)
         rc = load_target_ask(&load);
-    if (rc == TOOL_OK)
+    if (rc == TOOL_OK && tries)
+        rc = try_overwrite(&load);
+    else if (rc == TOOL_OK)
         rc = options->dry_run ? load_preview(&load) : run(&load);
     else
         report(&load, rc, "");

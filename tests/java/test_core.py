@@ -33,6 +33,15 @@ def test_lost_writes(engine, node, table, classpath):
     assert engine.count(table) == 1
 
 
+@pytest.mark.slow
+@pytest.mark.own_account
+def test_overwrite(engine, node, classpath, only_26):
+    table = engine.make("days", "n Int64, s String", "ENGINE = MergeTree PARTITION BY n ORDER BY n")
+    engine.query(f"INSERT INTO {table} VALUES (1, 'old'), (2, 'old'), (3, 'old')")
+    run([*JVM, "-cp", classpath, "Core", "overwrite", node.url, table])
+    assert engine.rows(f"SELECT * FROM {table} ORDER BY n") == [["1", "new"], ["3", "old"]]
+
+
 def test_tls(engine, start_node, table, classpath, tmp_path):
     """Whom it trusts is the JVM's. A node behind TLS may give out a plain address: nothing goes there."""
     authority = Authority(tmp_path)

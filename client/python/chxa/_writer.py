@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from . import _rows, errors
@@ -28,6 +28,16 @@ class RowCount(int):
     def written_rows(self) -> int:
         """The same, under its name in the result of clickhouse-connect's inserts."""
         return int(self)
+
+
+def _overwrite_value(partitions: str | Iterable[str | int]) -> str:
+    """In a list, "all" and "written" would be taken for the words."""
+    if isinstance(partitions, str):
+        return partitions
+    ids = sorted({str(one) for one in partitions})
+    if not ids or any(one in ("all", "written") or "," in one for one in ids):
+        raise errors.Misuse(f'overwrite takes a list of partition ids, "written" or "all", and not {ids!r}')
+    return ",".join(ids)
 
 
 class Writer:
@@ -161,6 +171,16 @@ class Writer:
         values = {f"param_{name}": _rows.parameter(name, value) for name, value in (parameters or {}).items()}
         self._write(rows, {**(settings or {}), **values}, write_id)
         return None if rows.count is None else RowCount(rows.count)
+
+    def overwrite(self, table: str, partitions: str | Iterable[str | int], *, views: str | None = None) -> None:
+        """Makes the commit replace partitions of the table by all the transaction's rows for it.
+
+        `partitions` are ids as in system.parts.partition_id, "written" for those that get rows, or "all".
+        A table with materialized views needs `views`: "overwrite", "apply" or "skip".
+        """
+        settings = {"chxa_overwrite": _overwrite_value(partitions)} | ({"chxa_views": views} if views else {})
+        with _rows.raw(table, None, b"", "TabSeparated", None) as rows:
+            self._write(rows, settings, None)
 
     def _client(self) -> HttpClient:
         client = self._node.connect()

@@ -8,6 +8,7 @@
  *   load_resume.c   decides whether an existing transaction is this load's
  *   load_write.c    sends the files, each through load_input.h
  *   load_select.c   sends an INSERT … SELECT, which needs none
+ *   load_overwrite.c  --overwrite
  *   load_report.c   errors and notes
  *   load_preview.c  --dry-run
  */
@@ -61,6 +62,15 @@ int load_write_files(struct load *load);
 int load_select(struct load *load);
 
 int load_preview(struct load *load);
+
+/* No file has this write id. */
+#define LOAD_OVERWRITE_ID "overwrite:table"
+/* Returns NULL, or the text of a usage error. */
+const char *load_overwrite_check(const struct tool_options *options, const struct load_plan *plan);
+/* Both do nothing without --overwrite. The first comes before the files. The second lists the
+ * partitions with their old and new rows, once all files are staged. */
+int load_overwrite_write(struct load *load);
+int load_overwrite_show(struct load *load);
 
 /* "standard input", or the path. */
 const char *load_name_of(const struct load_file *file);

@@ -94,7 +94,8 @@ static const json_t *find_writes(struct load *load, const json_t *record)
     json_t *writes = load->unmatched, *write;
     size_t i;
     json_array_foreach (json_object_get(record, "writes"), i, write)
-        if (*member_text(write, "view") == '\0') /* not written by a materialized view */
+        if (*member_text(write, "view") == '\0' && /* not written by a materialized view */
+            strcmp(member_text(write, "write_id"), LOAD_OVERWRITE_ID) != 0)
             json_object_set(writes, member_text(write, "write_id"), write);
     if (load->tool->options->write_id == NULL)
         choose_ids(&load->plan, writes);
@@ -133,6 +134,10 @@ static const char *judge(struct load *load, const json_t *record)
         return tool_printf("belongs to sink '%s'", member_text(record, "sink"));
     if (strncmp(load->state, "Abort", 5) == 0)
         return load->past;
+    bool overwrites = member_true(record, "overwrites");
+    bool is_new = *load->past == '\0' && json_array_size(json_object_get(record, "writes")) == 0;
+    if (overwrites != (load->tool->options->overwrite != NULL) && !is_new)
+        return overwrites ? "was begun with --overwrite" : "was begun without --overwrite";
     const json_t *other = find_writes(load, record);
     if (other && strncmp(member_text(other, "write_id"), "files:", 6) == 0)
         return "was begun with other files, or with these in another order";
@@ -163,7 +168,8 @@ int load_resume_look(struct load *load)
     load->state = advice_state(record);
     load->past = past_of(record);
     load->owner_url = member_text(record, "owner_url");
-    bool is_empty = member_number(record, "rows") == 0 && member_number(record, "bytes") == 0;
+    bool is_empty = member_number(record, "rows") == 0 && member_number(record, "bytes") == 0 &&
+                    !member_true(record, "overwrites");
     load->is_spent = *member_text(record, "heuristic") == '\0' &&
                      (advice_is(record, "Aborted") || (advice_is(record, "Committed") && is_empty));
     const char *why = judge(load, record);

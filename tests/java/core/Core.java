@@ -33,6 +33,21 @@ public final class Core {
         System.out.println("done");
     }
 
+    /** The table has rows 1 to 3, each in a partition of its own. */
+    static void overwrite() throws Exception {
+        Transaction txn = chxa.begin("overwrite");
+        txn.overwrite(table, "1,2");
+        expectError(ErrorCode.INVALID_REQUEST, () -> {
+            txn.overwrite(table, "all", "skip");
+            return null;
+        });
+        try (RowStream rows = txn.write("INSERT INTO " + table + " FORMAT CSV")) {
+            rows.write("1,new\n".getBytes(StandardCharsets.UTF_8));
+            rows.finish();
+        }
+        expect(true, txn.commit().flag("overwrites"));
+    }
+
     private static void expect(Object wanted, Object got) {
         if (!wanted.equals(got)) {
             throw new AssertionError("expected " + wanted + ", got " + got);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.client;
 
+import java.io.IOException;
 import java.net.URLEncoder;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
@@ -56,6 +57,26 @@ public final class Transaction {
      */
     public RowStream write(String insert, Map<String, String> parameters, String encoding) {
         return new RowStream(client, this, insert, parameters, encoding);
+    }
+
+    /** {@link #overwrite(String, String, String)} for a table without materialized views. */
+    public void overwrite(String table, String partitions) throws IOException {
+        overwrite(table, partitions, null);
+    }
+
+    /**
+     * Makes the commit replace partitions of a table by all the transaction's rows for it, written before or after this call. It is a
+     * write without rows. The user needs {@code ALTER DELETE}.
+     *
+     * @param table as in a statement, such as {@code shop.orders}
+     * @param partitions their ids with commas between them, {@code written} for those that get rows, or {@code all}
+     * @param views what happens to the tables of its materialized views: {@code overwrite}, {@code apply} or {@code skip}
+     */
+    public void overwrite(String table, String partitions, String views) throws IOException {
+        Map<String, String> parameters = views == null ? Map.of("overwrite", partitions) : Map.of("overwrite", partitions, "views", views);
+        try (RowStream nothing = write("INSERT INTO " + table + " FORMAT TabSeparated", parameters, null)) {
+            nothing.finish();
+        }
     }
 
     /**

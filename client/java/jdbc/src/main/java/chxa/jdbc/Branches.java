@@ -199,7 +199,8 @@ final class Branches implements XAResource {
         try {
             requireNoObjection(work);
             // Not its rows: a table that keeps none gives them to its views.
-            if (work.transaction().prepare().number("parts") > 0 || work.notUndone() != null) {
+            Json prepared = work.transaction().prepare();
+            if (prepared.number("parts") > 0 || prepared.flag("overwrites") || work.notUndone() != null) {
                 work.prepared();
                 return XA_OK;
             }

@@ -1,0 +1,41 @@
+# SPDX-License-Identifier: Apache-2.0
+"""client/python: a daily job that runs again with corrected rows."""
+
+import datetime
+import re
+
+import pytest
+
+from python_package import PACKAGE, chxa, connect, engine_name, library, store_name  # noqa: F401
+
+errors = chxa.errors
+
+
+def test_the_daily_job_of_the_page(engine, node):
+    table = engine.make("orders", "day Date, amount UInt64", "ENGINE = MergeTree PARTITION BY day ORDER BY amount")
+    engine.query(f"INSERT INTO {table} VALUES ('2026-12-24', 1), ('2026-12-25', 2)")
+    client, christmas = connect(node.url, engine, username="admin"), datetime.date(2026, 12, 25)
+    section = (PACKAGE / "README.md").read_text().split("## Replace a day")[1]
+
+    def frame(day, *amounts):
+        return library("pandas").DataFrame({"day": [day] * len(amounts), "amount": amounts})
+
+    def amounts():
+        return [int(amount) for amount in engine.query(f"SELECT amount FROM {table} ORDER BY amount").split()]
+
+    page = {"chxa": chxa, "client": client, "orders": frame(christmas, 10, 20), "corrected": frame(christmas, 11)}
+    exec(re.search(r"```python\n(.*?)```", section, re.S)[1], page)
+    assert amounts() == [1, 11]
+    page["load_day"]("20261225", "run-1", page["orders"])  # a late retry of the first run
+    with pytest.raises(errors.OutsideOverwrite):
+        page["load_day"]("20261225", "run-3", frame(datetime.date(2026, 12, 24), 5))
+    with pytest.raises(errors.WriteIdReused), chxa.transaction(client, "orders-20261225-run-2") as txn:
+        txn.insert_df("orders", page["corrected"])
+    assert amounts() == [1, 11]
+
+    with chxa.transaction(client, "empty") as txn:
+        for wrong in ([], ["all"], ["1,2"]):
+            with pytest.raises(errors.Misuse):
+                txn.overwrite("orders", wrong)
+        txn.overwrite("orders", [20261224])
+    assert amounts() == [11]
