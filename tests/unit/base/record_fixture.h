@@ -52,7 +52,7 @@ static inline struct chxa_part fixture_part(const char *prefix, const char *part
     return part;
 }
 
-/* An INSERT's own entry: no view made it. */
+/* An INSERT's own entry: no view made it. It appends; test_record_overwrite.c has the other kind. */
 static inline struct chxa_write fixture_write(void)
 {
     struct chxa_write write = {
@@ -65,6 +65,7 @@ static inline struct chxa_write fixture_write(void)
         .n_parts = 2,
     };
     mem_replace(&write.view, NULL);
+    mem_replace(&write.overwrite, NULL);
     write.target.roots[0] = mem_strdup("/var/lib/clickhouse/chxa");
     write.target.roots[1] = mem_strdup("/mnt/d2/chxa");
     write.parts[0] = fixture_part("202401", "202401", 1000000000000001u);
