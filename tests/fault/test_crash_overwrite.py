@@ -137,12 +137,12 @@ def cut_at(machine, replicated, place, names_first):  # noqa: F811
     engine.query(f"INSERT INTO {table} SELECT 4, 0, number FROM numbers(100)")  # so that a replica still loads
     machine.disk.sync()
     life.arm(place if ":" in place else "")
-    answered = []
+    answered, client = [], days.deleter(life.server.url)
     with contextlib.suppress(OSError, http.client.HTTPException):
-        life.client.begin(xid).ok(201)
-        life.client.write(xid, days.insert(table), days.rows(1, 1), overwrite="1,2").ok()
+        client.begin(xid).ok(201)
+        client.write(xid, days.insert(table), days.rows(1, 1), overwrite="1,2").ok()
         for verb in ("prepare", "commit")[: 1 if place == "prepare" else 2]:
-            getattr(life.client, verb)(xid).ok()
+            getattr(client, verb)(xid).ok()
             answered.append(verb)
     assert place in answered or life.fired(), f"{place} was not visited"
     visits = life.visits()
