@@ -3,7 +3,7 @@
  * chxad: starts the components, and shuts them down.
  *
  * Start order: configuration, loop, ClickHouse client, HTTP (so that /healthz and /readyz answer),
- * coordinator, store. After recovery, chxad prints "chxad ready on <address>".
+ * coordinator, native port, store. After recovery, chxad prints "chxad ready on <address>".
  *
  * SIGTERM and SIGINT refuse new work and give running work stop_timeout_ms to finish. The rest can
  * be resumed. A second signal exits at once, which is safe, as is kill -9. SIGHUP reloads the TLS
@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "ch/account_reload.h"
+#include "native/native.h"
 #include "op/shards/peers.h"
 
 #include <jansson.h>
@@ -36,6 +37,7 @@ struct daemon {
     struct ch_client *client;
     struct coord *coord;
     struct http_server *http;
+    struct native_port *native; /* or NULL */
     struct store *store;
     struct api api;
     struct access *access;
@@ -43,7 +45,7 @@ struct daemon {
     char *address, *url;
     uv_signal_t sigterm, sigint, sighup;
     uv_timer_t start_timer;
-    unsigned stopping_parts; /* HTTP and coordinator: still winding down */
+    unsigned stopping_parts; /* the ports and the coordinator: still winding down */
     bool stopping;
 };
 
@@ -79,6 +81,8 @@ static void ready(void *arg)
 {
     struct daemon *daemon = arg;
     metrics_set(METRIC_start_time_seconds, (double)clock_wall_ms() / 1000.0, NULL);
+    if (daemon->native)
+        printf("chxad native port on %s\n", native_address(daemon->native));
     printf("chxad ready on %s\n", daemon->address);
     fflush(stdout);
     log_info("ready", "address=%s url=%s version=%s", daemon->address, daemon->url, CHXA_VERSION);
@@ -138,9 +142,11 @@ static void signalled(uv_signal_t *handle, int number)
     notify_systemd("STOPPING=1");
     daemon->stopping = true;
     uv_timer_stop(&daemon->start_timer);
-    daemon->stopping_parts = 2;
+    daemon->stopping_parts = daemon->native ? 3 : 2;
     coord_stop(daemon->coord, daemon->config.stop_timeout_ms, part_stopped, daemon);
     http_server_stop(daemon->http, daemon->config.stop_timeout_ms, part_stopped, daemon);
+    if (daemon->native)
+        native_stop(daemon->native, daemon->config.stop_timeout_ms, part_stopped, daemon);
 }
 
 static void reload(uv_signal_t *handle, int number)
@@ -149,6 +155,8 @@ static void reload(uv_signal_t *handle, int number)
     (void)number;
     if (daemon->stopping)
         return;
+    if (daemon->native)
+        native_reload(daemon->native);
     bool has_password = account_reload(&daemon->config, daemon->client);
     if (!http_server_reload(daemon->http) && !has_password)
         log_info("SIGHUP: nothing to reload, because neither tls_certificate nor "
@@ -228,6 +236,20 @@ static void make_coord(struct daemon *daemon)
     };
 }
 
+static int start_native(struct daemon *daemon, struct error *error)
+{
+    const struct native_node node = {
+        .config = &daemon->config,
+        .coord = daemon->coord,
+        .access = daemon->access,
+        .sessions = daemon->api.sessions,
+        .budget = &daemon->body_memory,
+    };
+    if (*daemon->config.native_listen == '\0')
+        return 0;
+    return native_start(&daemon->loop, &node, &daemon->native, error);
+}
+
 static int start_store(struct daemon *daemon, struct error *error)
 {
     int code = store_open(&daemon->loop, &daemon->config, daemon->url, coord_store_event,
@@ -266,7 +288,7 @@ int main(int argc, char *argv[])
     if (start_client(&daemon, &error) != 0 || start_http(&daemon, &error) != 0)
         goto failed;
     make_coord(&daemon);
-    if (start_store(&daemon, &error) != 0)
+    if (start_native(&daemon, &error) != 0 || start_store(&daemon, &error) != 0)
         goto failed;
     uv_timer_init(&daemon.loop, &daemon.start_timer);
     uv_timer_start(&daemon.start_timer, start_takes_long, START_WAIT_MS, 0);

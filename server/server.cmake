@@ -45,6 +45,7 @@ chxa_layer(chxa_scratch server/scratch chxa_tables)
 chxa_layer(chxa_op server/op chxa_store chxa_scratch chxa_callers)
 chxa_layer(chxa_page server/page chxa_op)
 chxa_layer(chxa_http server/http chxa_base chxa_llhttp PkgConfig::SSL)
+chxa_layer(chxa_native server/native chxa_op chxa_http)
 chxa_layer(chxa_api server/api chxa_page chxa_http)
 
 # The page's style, as the array page_style.
@@ -56,7 +57,7 @@ file(CONFIGURE OUTPUT page_style.c CONTENT "extern const char page_style[];\ncon
 target_sources(chxa_page PRIVATE ${CMAKE_BINARY_DIR}/page_style.c)
 
 add_executable(chxad server/main.c)
-target_link_libraries(chxad PRIVATE chxa_flags chxa_api)
+target_link_libraries(chxad PRIVATE chxa_flags chxa_api chxa_native)
 include(GNUInstallDirs)
 install(TARGETS chxad RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR} COMPONENT server)
 install(FILES deploy/man/chxad.8 DESTINATION ${CMAKE_INSTALL_MANDIR}/man8 COMPONENT server)

@@ -28,12 +28,12 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/metrics.h"
+#include "ch/ch_exception.h"
 #include "http/reply.h"
 #include "op/session/session.h"
 #include "op/shards/peers.h"
 #include "sql/insert_head.h"
 
-#include <ctype.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -135,28 +135,6 @@ static void proxy_free(struct proxy *proxy)
 
 /* ---- answers in ClickHouse's format, which its clients parse ---- */
 
-/* Maps our errors to ClickHouse's. */
-static const struct {
-    int code;
-    int number;
-    const char *name;
-} exceptions[] = {
-#define CHXA_ERROR(number, name, http, xa, retry, outcome, text, ch_number, ch_name)               \
-    {-(number), ch_number, #ch_name},
-#include "proto/errors.def"
-#undef CHXA_ERROR
-    {0, 49, "LOGICAL_ERROR"},
-};
-
-/* Returns the number in a ClickHouse message ("Code: 27. …", "Code: 27, …"), or 0. */
-static int own_number(const char *message)
-{
-    if (strncmp(message, "Code: ", 6) != 0 || !isdigit((unsigned char)message[6]))
-        return 0;
-    long number = strtol(message + 6, NULL, 10);
-    return number > 0 && number < 100000 ? (int)number : 0;
-}
-
 /* Frees the proxy. */
 static void answer(struct proxy *proxy, int status, const struct http_field *headers,
                    size_t n_headers, const char *text)
@@ -199,25 +177,19 @@ static sql_cb ruled;
 static void answer_error(struct api_call *call, const struct error *error)
 {
     struct proxy *proxy = call->proxy;
-    const char *message = error_message(error);
-    size_t i = 0;
     if (proxy->sql.is_bound && !proxy->is_ruled) {
         begin_waiting(proxy);
         sql_turn_fail(&proxy->sql, error, ruled, proxy);
         return;
     }
-    while (exceptions[i].code && exceptions[i].code != error->code)
-        i++;
-    bool may_quote =
-        error->code == CHXA_E_CLICKHOUSE_REJECTED || error->code == CHXA_E_ACCESS_DENIED;
-    int own = may_quote ? own_number(message) : 0;
-    int number = own ? own : proxy->is_locked ? CH_SESSION_IS_LOCKED : exceptions[i].number;
-    const char *name = proxy->is_locked ? "SESSION_IS_LOCKED" : exceptions[i].name;
-    char *text = own ? mem_printf("%s\n", message)
-                     : mem_printf("Code: %d. DB::Exception: %s. (%s) (version chxa %s)\n", number,
-                                  message, name, CHXA_VERSION);
+    struct ch_exception exception =
+        proxy->is_locked
+            ? ch_exception_new(CH_SESSION_IS_LOCKED, "SESSION_IS_LOCKED", error_message(error))
+            : ch_exception_of(error);
+    char *text = mem_printf("%s\n", exception.text);
+    free(exception.text);
     char number_text[16];
-    snprintf(number_text, sizeof number_text, "%d", number);
+    snprintf(number_text, sizeof number_text, "%d", exception.number);
     const struct http_field headers[] = {{"X-ClickHouse-Query-Id", proxy->query_id},
                                          {"X-ClickHouse-Exception-Code", number_text},
                                          {"X-Chxa-Error", chxa_error_name(error->code)},

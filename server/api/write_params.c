@@ -6,6 +6,7 @@
 
 #include "api/caller.h"
 #include "base/mem.h"
+#include "callers/session_apply.h"
 #include "sql/insert_lexer.h"
 #include "sql/no_effect.h"
 #include "sql/sql.h"
@@ -262,18 +263,10 @@ bool write_params_read_session(const struct insert_head *head, const char *datab
     return session_read(call->api->sessions, call->caller, &name, &call->session, done, arg);
 }
 
-static bool is_temporary(const struct session *session, const char *name)
-{
-    for (size_t i = 0; i < session->n_tables; i++)
-        if (strcmp(session->tables[i], name) == 0)
-            return true;
-    return false;
-}
-
 bool write_params_is_temporary(const struct write_params *params, const struct api_call *call)
 {
     return params->is_parsed && params->head.database == NULL &&
-           is_temporary(&call->session, params->head.table);
+           session_has_table(&call->session, params->head.table);
 }
 
 /* Outside of the session, it would read a lasting table of the same name. A query parameter may name it. */
@@ -290,11 +283,12 @@ static int check_query(const struct write_params *params, const struct api_call 
         const char *value = name ? write_params_find(call->request, name) : NULL;
         lexer.problem = NULL;
         if (name && !is_qualified &&
-            (is_temporary(&call->session, name) || (value && is_temporary(&call->session, value))))
+            (session_has_table(&call->session, name) ||
+             (value && session_has_table(&call->session, value))))
             error_set(error, CHXA_E_INVALID_QUERY,
                       "the statement names %.200s, a temporary table of the session, which a "
                       "transaction cannot read: copy its rows into a lasting table first",
-                      is_temporary(&call->session, name) ? name : value);
+                      session_has_table(&call->session, name) ? name : value);
         is_qualified = token_is_char(&lexer, &token, '.');
         free(name);
     }
@@ -349,21 +343,11 @@ static int check_session(const struct write_params *params, const struct api_cal
                          "node %s owns the transaction: begin it at the session's node, or put the "
                          "database and the settings into the URL and leave out session_id",
                          call->api->config->node);
-    if (session->is_foreign)
-        return error_set(error, CHXA_E_SETTING_REFUSED,
-                         "the session runs as another user, or has an open transaction of "
-                         "ClickHouse's own: write in another session");
     if (changes_compatibility(params, call))
         return error_set(error, CHXA_E_SETTING_REFUSED,
                          "the write and its session have different values of compatibility, which "
                          "chxad cannot combine: set it in one place only");
-    if (write_params_is_temporary(params, call))
-        return error_set(
-            error, CHXA_E_TARGET_UNSUPPORTED,
-            "%.200s is a temporary table of the session, and a temporary table takes no "
-            "transaction: send this INSERT without one, or name a database",
-            params->head.table);
-    return 0;
+    return session_check_target(session, &params->head, error);
 }
 
 int write_params_take_session(struct write_params *params, struct api_call *call,
@@ -376,11 +360,8 @@ int write_params_take_session(struct write_params *params, struct api_call *call
     if (check_session(params, call, error))
         return error->code;
     if (session->sets_roles && caller->user && caller->n_roles == 0) {
-        if (session->n_roles == 0)
-            return error_set(error, CHXA_E_SETTING_REFUSED,
-                             "the session has SET ROLE NONE, which chxad cannot pass on: set a "
-                             "role, or write in another session");
-        access_take_roles(caller, (const char *const *)session->roles, session->n_roles);
+        if (session_give_roles(session, caller, error))
+            return error->code;
         /* The node's own account is an ordinary user now, whose URL is judged more strictly. */
         size_t n = 0;
         for (size_t i = 0; i < params->n_settings; i++) {

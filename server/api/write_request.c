@@ -255,7 +255,7 @@ int write_request_take_session(struct write_request *in, struct error *error)
     in->params.database = in->taken.database;
     in->params.settings = in->taken.settings;
     in->params.n_settings = in->taken.n_settings;
-    in->params.own = (struct coord_own){in->taken.own, in->taken.n_own, in->taken.reads};
+    in->params.own = (struct coord_own){in->taken.own, in->taken.n_own, in->taken.reads, NULL};
     return code;
 }
 

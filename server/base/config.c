@@ -343,10 +343,16 @@ static bool read_secret(struct loader *loader, const char *key, const char *path
     return true;
 }
 
+static bool is_loopback(const char *address)
+{
+    return strncmp(address, "127.", 4) == 0 || strncmp(address, "[::1]:", 6) == 0 ||
+           strncmp(address, "localhost:", 10) == 0;
+}
+
 bool config_is_local(const struct config *config)
 {
-    return strncmp(config->listen, "127.", 4) == 0 || strncmp(config->listen, "[::1]:", 6) == 0 ||
-           strncmp(config->listen, "localhost:", 10) == 0;
+    return is_loopback(config->listen) &&
+           (*config->native_listen == '\0' || is_loopback(config->native_listen));
 }
 
 static void check_together(struct loader *loader)
@@ -367,6 +373,11 @@ static void check_together(struct loader *loader)
                 "access = none: other machines can connect to listen = \"%s\", and everybody could "
                 "write and commit; use access = clickhouse, or listen on 127.0.0.1",
                 config->listen);
+    if (*config->native_listen && (config->access == CONFIG_ACCESS_NONE || config->proxy))
+        problem(loader,
+                "native_listen = \"%s\": it needs access = clickhouse and proxy = all, because "
+                "each client's own connection reaches ClickHouse",
+                config->native_listen);
     if (config->wait_ms_default > config->wait_ms_max)
         problem(loader, "wait_ms_default = %" PRIu64 ": must not be above wait_ms_max = %" PRIu64,
                 config->wait_ms_default, config->wait_ms_max);

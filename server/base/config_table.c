@@ -13,9 +13,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-static config_check config_check_address, config_check_base_url, config_check_base_url_or_none,
-    config_check_store, config_check_word, config_check_path_or_none, config_check_database,
-    config_check_addresses;
+static config_check config_check_address, config_check_address_or_none, config_check_base_url,
+    config_check_base_url_or_none, config_check_store, config_check_word, config_check_path_or_none,
+    config_check_database, config_check_addresses;
 
 const struct config_row config_rows[] = {
 #define CONFIG_GROUP(title) {KIND_GROUP, title, 0, NULL, 0, 0, 0, NULL, NULL, NULL, NULL},
@@ -93,6 +93,11 @@ static bool is_address(const char *value)
 static const char *config_check_address(const char *value)
 {
     return is_address(value) ? NULL : "host:port or [IPv6]:port, the port from 0 to 65535";
+}
+
+static const char *config_check_address_or_none(const char *value)
+{
+    return *value ? config_check_address(value) : NULL;
 }
 
 static const char *config_check_addresses(const char *value)

@@ -437,6 +437,15 @@ void session_doubt(struct sessions *sessions, const struct access_caller *caller
     entry->n_users--;
 }
 
+void session_compare(struct sessions *sessions, const struct access_caller *caller,
+                     const struct buf *answer, struct session *session)
+{
+    struct session_entry *usual = entry_use(sessions, caller->login, NULL);
+    session_clear(session);
+    session_answer_compare(answer, &usual->answer, session);
+    usual->n_users--;
+}
+
 /* ---- proxied requests ---- */
 
 bool session_turn_take(struct sessions *sessions, const struct access_caller *caller,

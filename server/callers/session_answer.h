@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The query of a look, and the comparison of two answers. Pure; any thread. Internal to session.c.
+ * The query of a look, and the comparison of two answers. Pure; any thread.
  */
 #ifndef CHXA_CH_SESSION_ANSWER_H
 #define CHXA_CH_SESSION_ANSWER_H

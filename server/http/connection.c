@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
+#include "http/address.h"
 #include "http/http_private.h"
 
 #include <assert.h>
@@ -798,19 +799,6 @@ static void conn_timer_fired(uv_timer_t *timer)
 
 /* ---- accepting ---- */
 
-static void conn_take_address(struct http_conn *conn)
-{
-    static const char mapped[] = "::ffff:"; /* IPv4 on a dual-stack socket */
-    struct sockaddr_storage address;
-    int len = sizeof address;
-    char text[INET6_ADDRSTRLEN];
-    if (uv_tcp_getpeername(&conn->tcp, (struct sockaddr *)&address, &len) < 0 ||
-        uv_ip_name((const struct sockaddr *)&address, text, sizeof text) < 0)
-        return; /* already disconnected */
-    bool four = strncmp(text, mapped, sizeof mapped - 1) == 0 && strchr(text, '.');
-    snprintf(conn->address, sizeof conn->address, "%s", text + (four ? sizeof mapped - 1 : 0));
-}
-
 void conn_accept(struct http_server *server)
 {
     struct http_conn *conn = mem_alloc(sizeof *conn);
@@ -831,7 +819,7 @@ void conn_accept(struct http_server *server)
         return;
     }
     uv_tcp_nodelay(&conn->tcp, 1);
-    conn_take_address(conn);
+    address_of_peer(&conn->tcp, conn->address);
     conn_set_state(conn, CONN_HEAD);
     /* Count requests whose client has disconnected, so reconnecting cannot bypass the limit. */
     conn->surplus = server->n_conns + request_orphans() > server->config->http_connections_max;

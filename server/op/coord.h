@@ -263,11 +263,26 @@ struct coord_share {
     bool batched;     /* the client has its answer already */
 };
 
+/* A caller that fills the inbox on a connection of its own. Each of its writes has an inbox. */
+struct coord_fill {
+    const char *sql, *query_id;
+    const struct ch_param *settings; /* they must override the caller's */
+    size_t n_settings;
+};
+struct coord_filler {
+    /* Send this statement. Pass the rows to coord_write_data too, for their fingerprint. Call
+     * coord_write_filled on a later turn. The argument is valid during the call. */
+    void (*run)(void *arg, const struct coord_fill *fill);
+    /* End it soon. */
+    void (*stop)(void *arg, const struct error *why);
+};
+
 /* For a statement that runs with its caller's own login (op/write/write_inbox.h). */
 struct coord_own {
     const struct ch_param *params; /* all its settings, its session and its quota key */
     size_t n_params;
-    bool reads; /* one of those settings reads data */
+    bool reads;                        /* one of those settings reads data */
+    const struct coord_filler *filler; /* static; NULL: the node sends the statement, over HTTP */
 };
 
 /* What a write says about its table's views. */
@@ -320,6 +335,8 @@ void coord_write_end(struct coord_write *write);
 /* The body cannot be completed (BODY_TRUNCATED, REQUEST_TIMEOUT, …), or the client is gone: fails the
  * write. After the body's end, it only stops a statement that reads. */
 void coord_write_fail(struct coord_write *write, int code, const char *message);
+/* The filler's statement has ended. rows: as ClickHouse has reported them; 0: it has not. */
+void coord_write_filled(struct coord_write *write, const struct ch_answer *answer, uint64_t rows);
 
 struct coord_stats {
     size_t by_state[CHXA_STATE_COUNT]; /* counts our transactions in memory */

@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs the ClickHouse in an unpacked Python package of chDB, with the config.xml of the current folder.
 
-    chdb_wheel.py FOLDER MODE
+    chdb_wheel.py FOLDER MODE [ARGUMENT…]
 
 server   The package has the whole clickhouse-server (24.8, 25.8).
 local    It has clickhouse-local, which can open an HTTP port (26.11).
 front    It has no HTTP at all (26.3): chdb_front.py answers for it.
+client   Runs the clickhouse-client of 25.8's package, with these arguments.
 
 No code of the library is changed.
 """
@@ -31,11 +32,20 @@ def load(folder):
         return importlib.import_module("chdb._chdb")
 
 
+def call_main(engine, symbol, *words):
+    return ctypes.CDLL(engine.__file__)[symbol](len(words), (ctypes.c_char_p * (len(words) + 1))(*words, None))
+
+
 def run_server(engine):
     os.environ["CLICKHOUSE_WATCHDOG_ENABLE"] = "0"
-    words = [b"clickhouse-server", b"--config-file=" + os.getcwdb() + b"/config.xml"]
-    main = ctypes.CDLL(engine.__file__)["_Z25mainEntryClickHouseServeriPPc"]
-    return main(len(words), (ctypes.c_char_p * (len(words) + 1))(*words, None))
+    config = b"--config-file=" + os.getcwdb() + b"/config.xml"
+    return call_main(engine, "_Z25mainEntryClickHouseServeriPPc", b"clickhouse-server", config)
+
+
+def run_client(engine):
+    """The library keeps results in memory, unless there is a pager."""
+    words = [b"clickhouse-client", b"--pager=cat", *map(os.fsencode, sys.argv[3:])]
+    return call_main(engine, "_Z25mainEntryClickHouseClientiPPc", *words)
 
 
 def run_local(engine):
@@ -48,5 +58,5 @@ def run_front(engine):
 
 
 if __name__ == "__main__":
-    run = {"server": run_server, "local": run_local, "front": run_front}[sys.argv[2]]
+    run = {"server": run_server, "local": run_local, "front": run_front, "client": run_client}[sys.argv[2]]
     os._exit(run(load(sys.argv[1])))  # no destructors of a library that still has threads

@@ -362,6 +362,30 @@ static void expire(struct coord *coord, struct binding *binding)
     statement_free_session(turn, expired, turn);
 }
 
+static void ignored(void *arg, const struct coord_reply *reply)
+{
+    (void)arg, (void)reply; /* after a failure, the idle time-out ends the transaction */
+}
+
+void sql_session_close(struct coord *coord, const struct access_caller *caller,
+                       const char *session_id)
+{
+    if (coord->stopping) /* the marker stays, so the next process rolls back */
+        return;
+    struct sql_turn *turn = mem_alloc(sizeof *turn);
+    sql_turn_open(turn, coord, caller, session_id);
+    sql_turn_take(turn);
+    if (!turn->has_lock) {
+        expired(turn, NULL);
+        return;
+    }
+    const struct txn *txn = binding_txn(coord, turn->binding);
+    if (txn && sql_rules_close(turn->binding->state, txn->record.state))
+        coord_rollback(coord, NULL, txn_xid(txn), "its connection was closed before the COMMIT",
+                       false, coord->config->wait_ms_default, ignored, NULL);
+    statement_free_session(turn, expired, turn);
+}
+
 void bindings_sweep(struct coord *coord, uint64_t now_ms)
 {
     size_t n_expired = 0;

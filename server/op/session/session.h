@@ -45,6 +45,7 @@ struct sql_request {
     struct access_caller *caller;   /* logged in; referenced until the reply */
     const char *named;              /* the xid in a header or a parameter, or NULL */
     bool requires_txn;              /* chxa_txn_required=1 */
+    bool is_implicit; /* after a reconnect, a native client's INSERTs would commit one by one */
 };
 
 struct sql_reply {
@@ -67,6 +68,11 @@ int sql_turn_check_held(struct sql_turn *turn, bool holds_something, struct erro
 void sql_turn_staged(struct sql_turn *turn);
 /* The request of a turn that was taken has failed, and was not a read. The reply has that error. */
 void sql_turn_fail(struct sql_turn *turn, const struct error *error, sql_cb *done, void *arg);
+
+/* The session's connection has closed. Rolls back its transaction, unless that is prepared or got its
+ * COMMIT, and frees the session. No statement of it may be running. */
+void sql_session_close(struct coord *coord, const struct access_caller *caller,
+                       const char *session_id);
 
 /* ---- for node/ ---- */
 

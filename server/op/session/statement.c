@@ -74,7 +74,8 @@ static struct sql_facts facts_of(const struct sql_turn *turn, const struct sql_r
         .names_own = *own && strcmp(statement->xid, own) == 0,
         .names_other = request->named && strcmp(request->named, meant) != 0 &&
                        (turn->binding || !turn->is_bound),
-        .may_stray = turn->coord->config->forward && !request->requires_txn,
+        .may_stray =
+            request->is_implicit || (turn->coord->config->forward && !request->requires_txn),
     };
 }
 
@@ -464,6 +465,10 @@ static const struct {
     [SQL_NOT_PREPARED] = {CHXA_E_WRONG_STATE, "no prepared transaction has this id"},
 };
 
+#define RECONNECTS                                                                                 \
+    "BEGIN needs the setting or query parameter chxa_txn_required = 1 in each statement, because " \
+    "a client that reconnects would commit its INSERTs one by one (implicit_transactions = true)"
+
 /* Adds what has become of the transaction, and what the client can do now. */
 static void explain(const struct statement *statement, struct buf *text)
 {
@@ -498,7 +503,9 @@ static void statement_finished(struct op *op, int code)
     if (statement->facts.has_failed) {
         error_move(&error, &op->error); /* unchanged, because clients parse ClickHouse's */
     } else if (refusal) {
-        buf_puts(&text, refusal == SQL_CAUSE       ? error_message(&op->error)
+        bool reconnects = refusal == SQL_MAY_STRAY && statement->request.is_implicit;
+        buf_puts(&text, reconnects                 ? RECONNECTS
+                        : refusal == SQL_CAUSE     ? error_message(&op->error)
                         : refusal == SQL_MALFORMED ? statement->request.statement.problem
                                                    : refusals[refusal].text);
         explain(statement, &text);

@@ -107,6 +107,7 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->own.params = ch_params_copy(params->own.params, params->own.n_params);
     write->own.n_params = params->own.n_params;
     write->own.reads = params->own.reads;
+    write->own.filler = params->own.filler;
     write->rows_sent = WRITE_COUNT_UNKNOWN;
     write->hash = hash_new_fingerprint(NULL);
     write->op.xid = mem_strdup(params->xid);

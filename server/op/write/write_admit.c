@@ -124,6 +124,16 @@ static void refuse_for_state(struct op *op, const struct txn *txn, int code)
     free(state);
 }
 
+/* It comes after the join, so that a syntax error's reply includes the transaction. */
+static void parse(struct coord_write *write)
+{
+    struct op *op = &write->op;
+    if (insert_head_parse(write->query, strlen(write->query), &write->head, &op->error) != 0)
+        op_end(op, op->error.code);
+    else
+        op_next(op);
+}
+
 /* The transaction is in memory and loaded. */
 static void admit(struct coord_write *write, struct txn *txn)
 {
@@ -149,7 +159,10 @@ static void admit(struct coord_write *write, struct txn *txn)
                 write->sink);
     } else if (repeats_kept(txn, write->write_id)) {
         join(write, txn);
-        op_next(op);
+        if (write->own.filler) /* see repeats_into_inbox */
+            parse(write);
+        else
+            op_next(op);
     } else if (cell.verdict != TXN_GO) {
         refuse_for_state(op, txn, cell.error);
     } else if (txn->op && find_known(txn, write->write_id).body_hash) {
@@ -182,11 +195,7 @@ static void admit(struct coord_write *write, struct txn *txn)
                 txn->n_known);
     } else {
         join(write, txn);
-        /* Parse after joining, so that a syntax error's reply includes the transaction. */
-        if (insert_head_parse(write->query, strlen(write->query), &write->head, &op->error) != 0)
-            op_end(op, op->error.code);
-        else
-            op_next(op);
+        parse(write);
     }
 }
 
@@ -319,7 +328,12 @@ void write_compare(struct op *op)
         const struct chxa_write *earlier = write_find(op->txn, write->write_id);
         if (earlier && earlier->bare_hash)
             write->as_sent = hash_new_fingerprint(known.body_hash);
-        write->flow(write->flow_arg, true);
+        if (repeats_into_inbox(write)) {
+            name_target(write);
+            op_next(op);
+        } else {
+            write->flow(write->flow_arg, true);
+        }
     }
 }
 

@@ -142,11 +142,13 @@ void coord_write_fail(struct coord_write *write, int code, const char *message)
     if (write->abort.code || (write->body_ended && !write->is_long) || write->op.over)
         return;
     error_set(&write->abort, code, "%s", message);
-    if (write->upload && write->watch)
+    if (write->is_filling)
+        write->own.filler->stop(write->arg, &write->abort);
+    else if (write->upload && write->watch)
         write_watch_stop(write->watch);
     else if (write->upload)
         ch_request_cancel(write->upload);
-    else if (write->replaying || write->collects)
+    else if ((write->replaying && !repeats_into_inbox(write)) || write->collects)
         go_on(write);
     else if (write->forward)
         forward_cancel(write->forward);

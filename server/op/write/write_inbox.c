@@ -158,7 +158,8 @@ static void filled(void *arg, const struct ch_answer *answer)
     struct coord_write *write = arg;
     struct op *op = &write->op;
     struct write_inbox *inbox = write->inbox;
-    write_upload_ended(write, answer);
+    if (write->own.filler == NULL)
+        write_upload_ended(write, answer);
     if (answer->code == 0 || answer->code == CHXA_E_CLICKHOUSE_REJECTED)
         mem_replace(&inbox->running, NULL);
     if (write_gave_up(write))
@@ -169,6 +170,8 @@ static void filled(void *arg, const struct ch_answer *answer)
         op_fail(op, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s", error_message(answer->error));
     } else if (!write->body_ended) {
         op_fail(op, CHXA_E_CLICKHOUSE_REJECTED, "ClickHouse answered before all rows were sent");
+    } else if (write->replaying) {
+        op_goto(op, write_compare);
     } else if (inbox->is_full) {
         write->scratch = inbox->table;
         inbox->table = NULL;
@@ -236,12 +239,42 @@ static struct ch_param *fill_params(const struct coord_write *write, size_t *ret
     return params;
 }
 
+static void let_caller_fill(struct coord_write *write)
+{
+    struct coord *coord = write->op.coord;
+    struct buf sql = {0};
+    put_statement(write, &sql);
+    write->query_id = coord_query_id(coord, write->op.xid, "write");
+    write->inbox->running = mem_strdup(write->query_id);
+    write->is_filling = true;
+    write_watch_statement(write, write->caller);
+    const struct coord_fill fill = {buf_str(&sql), write->query_id, coord->caps.fill_params,
+                                    coord->caps.n_fill_params};
+    write->own.filler->run(write->arg, &fill);
+    op_sent(&write->op);
+    buf_clear(&sql);
+}
+
+void coord_write_filled(struct coord_write *write, const struct ch_answer *answer, uint64_t rows)
+{
+    write->is_filling = false;
+    write->body_ended = true;
+    write->rows_written = rows ? rows : WRITE_COUNT_UNKNOWN;
+    if (answer->code && answer->code != CHXA_E_CLICKHOUSE_REJECTED && write->abort.code == 0)
+        error_move(&write->abort, answer->error);
+    filled(write, answer);
+}
+
 /* The only place where her statement runs. It ends in `filled`; write_watch_stop stops it. */
 void write_fill(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     if (write_gave_up(write))
         return;
+    if (write->own.filler) {
+        let_caller_fill(write);
+        return;
+    }
     struct ch_param account[ACCESS_ACCOUNT_HEADERS];
     struct buf sql = {0};
     size_t n_params;

@@ -39,6 +39,7 @@ struct coord_write {
         struct ch_param *params;
         size_t n_params;
         bool reads;
+        const struct coord_filler *filler;
     } own; /* as struct coord_own */
     struct insert_head head;
     struct access_caller *caller; /* a counted reference; NULL: the node itself */
@@ -65,6 +66,7 @@ struct coord_write {
     bool retire;                 /* the scratch tables' contents are unknown: do not reuse them */
     char *query_id;              /* of the INSERT */
     struct ch_request *upload;
+    bool is_filling;             /* own.filler runs the statement, in the place of an upload */
     bool is_long;                /* its statement reads, so only the transaction limits its time */
     struct write_watch *watch;   /* once such a statement is sent; else NULL */
     struct write_inbox *inbox;   /* or NULL */
@@ -90,6 +92,13 @@ struct coord_write {
 static inline size_t n_filled(const struct coord_write *write)
 {
     return write->graph ? write->graph->n_tables : 1;
+}
+
+/* True for a repeat whose client sends its rows only to a statement. They go into an inbox, are
+ * compared, and dropped. */
+static inline bool repeats_into_inbox(const struct coord_write *write)
+{
+    return write->replaying && write->own.filler && coord_write_needs_body(write);
 }
 
 /* The INSERT that fills the scratch tables: the client's, or the one that copies a plain inbox. */

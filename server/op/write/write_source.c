@@ -59,10 +59,10 @@ void write_source(struct op *op)
     if (write_gave_up(write))
         return;
     bool is_guest = caller && !caller->is_node;
-    write->is_long = is_guest;
+    write->is_long = is_guest || write->own.filler;
     if (write->unwritable.code)
         op_next_or_end(op, write->unwritable.code, &write->unwritable);
-    else if (is_guest && (write->head.reads || write->own.reads))
+    else if (write->own.filler || (is_guest && (write->head.reads || write->own.reads)))
         use_inbox(write, NULL, false);
     else if (!is_guest || !insert_head_has_values(&write->head) || caller->has_temporary_tables)
         use_none(write);
@@ -82,9 +82,10 @@ int write_inbox_refuse(const struct coord_write *write, struct error *error)
         buf_printf(&text, "Code: 344. DB::Exception: %s. That is a typo, or more than a constant. ",
                    write->inbox->occasion);
     buf_printf(&text,
-               "%s statement that reads or computes runs with your own login, into a table of "
+               "%s statement %s runs with your own login, into a table of "
                "chxad's, and user %s%s may not insert there. ",
-               text.len ? "A" : "a", caller->user,
+               text.len ? "A" : "a",
+               write->own.filler ? "on the native port" : "that reads or computes", caller->user,
                caller->n_roles ? ", with the chosen roles," : "");
     if (coord->caps.has_parallel_quorum) {
         buf_puts(&text, "To allow it: ");
@@ -219,6 +220,8 @@ static void use_kind(struct coord_write *write, bool is_full)
     }
     if (code)
         op_end(op, code);
+    else if (write->replaying)
+        op_goto(op, write_inbox);
     else
         op_next(op);
 }

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See session_apply.h.
+ */
+#include "callers/session_apply.h"
+
+#include "sql/no_effect.h"
+
+#include <string.h>
+
+bool session_has_table(const struct session *session, const char *name)
+{
+    for (size_t i = 0; i < session->n_tables; i++)
+        if (strcmp(session->tables[i], name) == 0)
+            return true;
+    return false;
+}
+
+int session_check_target(const struct session *session, const struct insert_head *head,
+                         struct error *error)
+{
+    if (session->is_foreign)
+        return error_set(error, CHXA_E_SETTING_REFUSED,
+                         "the session runs as another user, or has an open transaction of "
+                         "ClickHouse's own: write in another session");
+    if (head->database == NULL && session_has_table(session, head->table))
+        return error_set(
+            error, CHXA_E_TARGET_UNSUPPORTED,
+            "%.200s is a temporary table of the session, and a temporary table takes no "
+            "transaction: send this INSERT without one, or name a database",
+            head->table);
+    return 0;
+}
+
+int session_give_roles(const struct session *session, struct access_caller *caller,
+                       struct error *error)
+{
+    if (session->n_roles == 0)
+        return error_set(error, CHXA_E_SETTING_REFUSED,
+                         "the session has SET ROLE NONE, which chxad cannot pass on: set a "
+                         "role, or write in another session");
+    access_take_roles(caller, (const char *const *)session->roles, session->n_roles);
+    return 0;
+}
+
+bool session_setting_applies(const char *name)
+{
+    return !insert_setting_refused(name) && !insert_setting_reads(name) &&
+           !no_effect(NO_EFFECT_PROFILE, name) && strcmp(name, "database") != 0 &&
+           strcmp(name, "readonly") != 0;
+}

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What a write takes from its caller's session, on any port. Pure; any thread.
+ */
+#ifndef CHXA_CALLERS_SESSION_APPLY_H
+#define CHXA_CALLERS_SESSION_APPLY_H
+
+#include "callers/session.h"
+#include "sql/insert_head.h"
+
+bool session_has_table(const struct session *session, const char *name);
+/* SETTING_REFUSED: it runs as another user, or has a transaction of ClickHouse's own.
+ * TARGET_UNSUPPORTED: the INSERT goes into one of its temporary tables. */
+int session_check_target(const struct session *session, const struct insert_head *head,
+                         struct error *error);
+/* Limits the caller to the roles that the session has set. SETTING_REFUSED: it has set none. */
+int session_give_roles(const struct session *session, struct access_caller *caller,
+                       struct error *error);
+/* True if a write may have this setting of a session, whatever its caller and its rows. */
+bool session_setting_applies(const char *name);
+
+#endif

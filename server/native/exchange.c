@@ -1,0 +1,266 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What an INSERT says to ClickHouse, on its client's connection. See statement.h.
+ *
+ * ClickHouse answers a Cancel like a success, and keeps the blocks so far. We do not parse the rows,
+ * so we believe a success only if the client's last bytes look like the end of its rows, and a Ping
+ * then gets its Pong. Rows could end in such bytes, but then ClickHouse would take the Ping for more
+ * of them. The same test says after an error whether the client's next byte begins a packet.
+ */
+#include "native/statement.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "sql/insert_head.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* The rows have ended, so ClickHouse answers at once, or takes the Ping for a row. */
+#define PONG_MS 10000U
+
+static bool is_running(const struct exchange *exchange)
+{
+    return exchange->state != EXCHANGE_NONE && exchange->state != EXCHANGE_OVER;
+}
+
+bool statement_listens(const struct native_statement *statement)
+{
+    return is_running(&statement->exchange);
+}
+
+static void set_state(struct exchange *exchange, enum exchange_state state)
+{
+    exchange->state = state;
+    exchange->since_ms = clock_monotonic_ms();
+}
+
+/* ---- the end ---- */
+
+static void ended(uv_handle_t *later)
+{
+    struct native_statement *statement = later->data;
+    statement->exchange.state = EXCHANGE_NONE;
+    statement->exchange.done(statement);
+}
+
+/* A close callback is libuv's cheapest "on the next turn". */
+static void end(struct native_statement *statement)
+{
+    struct exchange *exchange = &statement->exchange;
+    set_state(exchange, EXCHANGE_OVER);
+    uv_idle_init(statement->connection->port->listener.loop, &exchange->later);
+    exchange->later.data = statement;
+    uv_close((uv_handle_t *)&exchange->later, ended);
+}
+
+/* ClickHouse stops a statement whose connection has ended. */
+void exchange_break(struct native_statement *statement, int code, const char *why)
+{
+    struct exchange *exchange = &statement->exchange;
+    if (!is_running(exchange))
+        return;
+    if (exchange->error.code == 0)
+        error_set(&exchange->error, code, "%s", why);
+    statement->is_lost = true;
+    link_close(&statement->connection->server);
+    end(statement);
+}
+
+/* ---- the start ---- */
+
+static void start(struct native_statement *statement, enum exchange_state state,
+                  const struct client_query *query, void (*done)(struct native_statement *))
+{
+    struct connection *connection = statement->connection;
+    struct exchange *exchange = &statement->exchange;
+    struct buf packet = {0};
+    error_clear(&exchange->error);
+    buf_clear(&exchange->answer);
+    exchange->ch_code = 0;
+    exchange->done = done;
+    set_state(exchange, state);
+    client_query_put(&packet, connection->revision, query);
+    connection_send(&connection->server, &packet);
+    if (statement->abort.code)
+        exchange_break(statement, statement->abort.code, error_message(&statement->abort));
+}
+
+void exchange_ask(struct native_statement *statement, const char *sql,
+                  void (*done)(struct native_statement *statement))
+{
+    const struct client_query query = client_query_own(&statement->query, sql);
+    start(statement, EXCHANGE_ASKING, &query, done);
+}
+
+void exchange_fill(struct native_statement *statement, const struct coord_fill *fill,
+                   void (*done)(struct native_statement *statement))
+{
+    struct client_query query = statement->query;
+    struct client_setting setting;
+    struct buf settings = {0};
+    while (client_setting_next(&query.settings, &setting)) {
+        char *name = wire_copy(setting.name);
+        if (name == NULL || !insert_setting_refused(name) || insert_setting_selects(name))
+            wire_put_bytes(&settings, setting.bytes);
+        free(name);
+    }
+    for (size_t i = 0; i < fill->n_settings; i++)
+        client_setting_put(&settings, fill->settings[i].name, fill->settings[i].value);
+    query.settings = (struct wire_text){buf_str(&settings), settings.len};
+    query.sql = (struct wire_text){fill->sql, strlen(fill->sql)};
+    query.id = (struct wire_text){fill->query_id, strlen(fill->query_id)};
+    start(statement, EXCHANGE_FILLING, &query, done);
+    buf_clear(&settings);
+}
+
+/* ---- the client's bytes ---- */
+
+bool statement_takes_rows(struct native_statement *statement, const char *data, size_t len)
+{
+    struct exchange *exchange = &statement->exchange;
+    uint64_t bytes_max = statement->connection->port->node.config->body_bytes_max;
+    if (statement->is_lost)
+        return true;
+    if (exchange->state != EXCHANGE_FILLING)
+        return false;
+    exchange->client_bytes += len;
+    if (bytes_max && exchange->client_bytes > bytes_max) {
+        exchange_break(statement, CHXA_E_BODY_TOO_LARGE,
+                       "the rows, as they are sent, are larger than body_bytes_max: split them "
+                       "into several INSERTs");
+        return true;
+    }
+    rows_tail_add(&exchange->tail, data, len);
+    coord_write_data(statement->write, data, len);
+    link_send(&statement->connection->server, data, len);
+    return true;
+}
+
+static bool has_all_rows(const struct native_statement *statement)
+{
+    const struct exchange *exchange = &statement->exchange;
+    if (!exchange->has_header)
+        return exchange->client_bytes == 0;
+    return rows_tail_ends(&exchange->tail, statement->query.is_compressed);
+}
+
+static bool ends_in_cancel(const struct exchange *exchange)
+{
+    return exchange->tail.len && exchange->tail.data[exchange->tail.len - 1] == CLIENT_CANCEL;
+}
+
+/* ---- ClickHouse's packets ---- */
+
+static void take_exception(struct exchange *exchange, const struct server_packet *packet)
+{
+    exchange->ch_code = packet->code;
+    error_set(&exchange->error, CHXA_E_CLICKHOUSE_REJECTED, "Code: %d. %.*s", packet->code,
+              (int)packet->text.len, packet->text.data);
+}
+
+static void take_answer(struct native_statement *statement, const struct server_packet *packet)
+{
+    struct exchange *exchange = &statement->exchange;
+    if (packet->kind == SERVER_DATA && packet->rows == 1 && exchange->answer.len == 0) {
+        struct wire wire = wire_over(packet->text.data, packet->text.len, packet->text.len);
+        wire_put_bytes(&exchange->answer, wire_string(&wire));
+    }
+    if (packet->kind == SERVER_EXCEPTION)
+        take_exception(exchange, packet);
+    if (packet->kind == SERVER_EXCEPTION || packet->kind == SERVER_END)
+        end(statement);
+}
+
+static void confirm(struct native_statement *statement)
+{
+    static const char ping = CLIENT_PING;
+    struct exchange *exchange = &statement->exchange;
+    bool is_whole = has_all_rows(statement);
+    if (!is_whole && exchange->error.code == 0)
+        error_set(&exchange->error, CHXA_E_CANCELLED,
+                  "the INSERT was cancelled, and none of its rows were kept");
+    if (!is_whole && !ends_in_cancel(exchange)) {
+        exchange_break(statement, exchange->error.code, "");
+        return;
+    }
+    set_state(exchange, EXCHANGE_CONFIRMING);
+    link_send(&statement->connection->server, &ping, 1);
+}
+
+static void take_of_insert(struct native_statement *statement, const struct server_packet *packet,
+                           struct wire_text bytes)
+{
+    struct exchange *exchange = &statement->exchange;
+    if (packet->kind == SERVER_EXCEPTION)
+        take_exception(exchange, packet);
+    if (packet->kind == SERVER_EXCEPTION || packet->kind == SERVER_END) {
+        confirm(statement);
+        return;
+    }
+    exchange->has_header |= packet->kind == SERVER_DATA;
+    if (packet->kind == SERVER_PROGRESS)
+        exchange->written_rows += packet->rows;
+    link_send(&statement->connection->client, bytes.data, bytes.len);
+}
+
+/* Returns false if no whole packet waits. */
+static bool take_packet(struct native_statement *statement)
+{
+    struct connection *connection = statement->connection;
+    enum exchange_state state = statement->exchange.state;
+    struct server_packet packet;
+    struct wire wire = connection_peek_server(
+        connection, state == EXCHANGE_FILLING && statement->query.is_compressed, &packet);
+    if (wire.status == WIRE_BAD) {
+        char *why = mem_printf("chxad cannot take a packet of ClickHouse: %s", wire.problem);
+        exchange_break(statement, CHXA_E_TARGET_UNSUPPORTED, why);
+        free(why);
+    }
+    if (wire.status != WIRE_OK)
+        return false;
+    if (state == EXCHANGE_ASKING)
+        take_answer(statement, &packet);
+    else if (state == EXCHANGE_FILLING)
+        take_of_insert(statement, &packet, wire_since(&wire, 0));
+    else if (packet.kind == SERVER_PONG)
+        end(statement);
+    else
+        exchange_break(
+            statement, CHXA_E_BODY_TRUNCATED,
+            "ClickHouse ended the INSERT before it had read all rows, so none were kept");
+    input_consume(&connection->from_server, wire.at);
+    return true;
+}
+
+void statement_advance(struct native_statement *statement)
+{
+    struct connection *connection = statement->connection;
+    struct input *early = &connection->from_client;
+    if (early->bytes.len && statement_takes_rows(statement, early->bytes.data, early->bytes.len))
+        input_consume(early, early->bytes.len);
+    while (is_running(&statement->exchange) && take_packet(statement))
+        continue;
+    if (connection->server.is_over)
+        exchange_break(statement, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                       "ClickHouse has closed the connection, and none of the INSERT's rows were "
+                       "kept");
+}
+
+void exchange_sweep(struct native_statement *statement, uint64_t now_ms)
+{
+    const struct config *config = statement->connection->port->node.config;
+    const struct exchange *exchange = &statement->exchange;
+    const struct link *client = &statement->connection->client;
+    uint64_t sent_ms = client->read_ms > exchange->since_ms ? client->read_ms : exchange->since_ms;
+    if ((exchange->state == EXCHANGE_ASKING &&
+         now_ms >= exchange->since_ms + config->clickhouse_timeout_ms) ||
+        (exchange->state == EXCHANGE_CONFIRMING && now_ms >= exchange->since_ms + PONG_MS))
+        exchange_break(statement, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                       "ClickHouse does not answer, and none of the INSERT's rows were kept");
+    else if (exchange->state == EXCHANGE_FILLING && exchange->has_header && client->is_reading &&
+             now_ms >= sent_ms + config->http_body_idle_timeout_ms && !has_all_rows(statement))
+        exchange_break(statement, CHXA_E_REQUEST_TIMEOUT,
+                       "the rows paused for longer than http_body_idle_timeout_ms, so none were "
+                       "kept");
+}

@@ -1,0 +1,310 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Makes a write of a native INSERT. See statement.h.
+ *
+ *   look at the session ──> (begin) ──> write ──> (commit) ──> answered
+ *                                         └──failed──> rollback, unless chxa_txn named it
+ *
+ * The write has an inbox, which the client fills on its own connection (exchange.c). A crash leaves
+ * what it leaves of any write. An implicit transaction then times out.
+ */
+#include "native/statement.h"
+
+#include "base/mem.h"
+#include "callers/session_answer.h"
+#include "callers/session_apply.h"
+#include "proto/text.h"
+#include "sql/insert_head.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static const struct native_node *node_of(const struct native_statement *statement)
+{
+    return &statement->connection->port->node;
+}
+
+/* ---- the end ---- */
+
+static void forgotten(void *arg, const struct coord_reply *reply)
+{
+    (void)reply; /* on failure, retention removes the record */
+    statement_end(arg);
+}
+
+static void rolled_back(void *arg, const struct coord_reply *reply)
+{
+    struct native_statement *statement = arg;
+    if (reply->code || reply->pending) /* its time-out will end it */
+        statement_end(statement);
+    else
+        coord_forget(node_of(statement)->coord, statement->caller, statement->xid, forgotten,
+                     statement);
+}
+
+static void undo_implicit(struct native_statement *statement, const struct error *error)
+{
+    const struct native_node *node = node_of(statement);
+    error_set(&statement->failure, error->code, "%s", error_message(error));
+    coord_finish(node->coord, statement->caller, statement->xid, TXN_ROLLBACK, NULL, NULL,
+                 node->config->wait_ms_default, rolled_back, statement);
+}
+
+static void committed(void *arg, const struct coord_reply *reply)
+{
+    struct native_statement *statement = arg;
+    if (reply->code && chxa_error_outcome_known(reply->code) && reply->record &&
+        reply->record->state == CHXA_INITIALIZED) {
+        undo_implicit(statement, reply->error);
+        return;
+    }
+    if (reply->code || reply->pending)
+        error_set(&statement->failure, reply->code ? reply->code : CHXA_E_CLICKHOUSE_UNKNOWN,
+                  "the INSERT may still be committed: look up transaction %s before you repeat "
+                  "it. %s",
+                  statement->xid,
+                  reply->code ? error_message(reply->error) : "It is still running");
+    statement_end(statement);
+}
+
+static void written(void *arg, const struct coord_reply *reply)
+{
+    struct native_statement *statement = arg;
+    const struct native_node *node = node_of(statement);
+    statement->write = NULL;
+    if (reply->code && statement->txn == TXN_IMPLICIT) {
+        undo_implicit(statement, reply->error);
+    } else if (reply->code) {
+        statement_fail(statement, reply->error);
+    } else if (statement->txn == TXN_IMPLICIT) {
+        coord_commit_quorum(node->coord, statement->caller, statement->xid, 0, 1, NULL, NULL,
+                            node->config->wait_ms_default, committed, statement);
+    } else {
+        if (statement->txn == TXN_BOUND && !reply->replay)
+            sql_turn_staged(&statement->turn);
+        statement_end(statement);
+    }
+}
+
+/* ---- the write ---- */
+
+static void filled(struct native_statement *statement)
+{
+    struct exchange *exchange = &statement->exchange;
+    const struct ch_answer answer = {.code = exchange->error.code,
+                                     .ch_code = exchange->ch_code,
+                                     .body = "",
+                                     .summary = "",
+                                     .reason = "",
+                                     .error = &exchange->error};
+    if (answer.code == 0)
+        statement_keep_alive(statement);
+    coord_write_filled(statement->write, &answer, exchange->written_rows); /* may free it */
+}
+
+static void fill(void *arg, const struct coord_fill *what)
+{
+    struct native_statement *statement = arg;
+    exchange_fill(statement, what, filled);
+    connection_advance(statement->connection);
+}
+
+static void stop_fill(void *arg, const struct error *why)
+{
+    exchange_break(arg, why->code, error_message(why));
+}
+
+/* Only the repeat of a statement without rows asks for a body. */
+static void flow(void *arg, bool want)
+{
+    struct native_statement *statement = arg;
+    if (want)
+        coord_write_end(statement->write);
+}
+
+/* A repeated write_id must have the same parameters. */
+static struct ch_param *parameters_of(const struct native_statement *statement, size_t *ret_n)
+{
+    struct ch_param *params = NULL;
+    struct client_setting setting;
+    struct wire_text list = statement->query.parameters;
+    *ret_n = 0;
+    while (strchr(statement->text, '{') && client_setting_next(&list, &setting)) {
+        char *name = wire_copy(setting.name), *value = client_setting_value(&setting);
+        if (name && value && !chxa_has_prefix(name, "chxa_")) {
+            params = mem_grow(params, *ret_n, sizeof *params);
+            params[(*ret_n)++] = (struct ch_param){mem_printf("param_%s", name), mem_strdup(value)};
+        }
+        free(name);
+        free(value);
+    }
+    return params;
+}
+
+static void start_write(struct native_statement *statement)
+{
+    static const struct coord_filler filler = {fill, stop_fill};
+    const struct native_options *options = &statement->options;
+    struct coord_writer writer = {0};
+    struct coord_write_params params = {
+        .xid = statement->xid,
+        .query = statement->text,
+        .write_id = options->write_id,
+        .database = statement->session.database,
+        .skip_views = options->views && strcmp(options->views, "skip") == 0,
+        .own = {.params = statement->session.settings,
+                .n_params = statement->session.n_settings,
+                .filler = &filler},
+        .caller = statement->caller,
+        .flow = flow,
+    };
+    struct ch_param *parameters = parameters_of(statement, &params.n_settings);
+    params.settings = parameters;
+    if (options->epoch && chxa_number(options->epoch, 0, INT64_MAX, &writer.epoch))
+        params.writer = &writer;
+    statement->write = coord_write_start(node_of(statement)->coord, &params, written, statement);
+    ch_params_free(parameters, params.n_settings);
+    if (statement->abort.code)
+        coord_write_fail(statement->write, statement->abort.code, error_message(&statement->abort));
+}
+
+static void begun(void *arg, const struct coord_reply *reply)
+{
+    if (reply->code)
+        statement_fail(arg, reply->error);
+    else
+        start_write(arg);
+}
+
+static void begin_implicit(struct native_statement *statement)
+{
+    struct coord *coord = node_of(statement)->coord;
+    const struct coord_begin params = {.caller = statement->caller};
+    char *made = coord_op_id(coord);
+    snprintf(statement->xid, sizeof statement->xid, "insert:%s", made);
+    free(made);
+    coord_begin(coord, statement->xid, &params, begun, statement);
+}
+
+/* ---- the session ---- */
+
+/* Neither could keep its promise: a repeat would get another transaction, and store the rows again. */
+static int check_implicit(const struct native_statement *statement, struct error *error)
+{
+    const struct session *session = &statement->session;
+    bool has_token = false;
+    for (size_t i = 0; i < session->n_settings; i++)
+        has_token |= strcmp(session->settings[i].name, INSERT_TOKEN) == 0;
+    if (statement->txn != TXN_IMPLICIT || !(has_token || statement->options.write_id))
+        return 0;
+    return error_set(error, CHXA_E_SETTING_REFUSED,
+                     "on the native port, an implicit transaction takes no %s: name a transaction "
+                     "with chxa_txn, or use HTTP",
+                     has_token ? INSERT_TOKEN : "chxa_write_id");
+}
+
+static const char *find_parameter(void *arg, const char *name)
+{
+    for (const struct ch_param *param = arg; param->name; param++)
+        if (strcmp(param->name + strlen("param_"), name) == 0)
+            return param->value;
+    return NULL;
+}
+
+/* Resolves a target with query parameters, and refuses a temporary one. */
+static int name_target(struct native_statement *statement, struct error *error)
+{
+    struct insert_head head = {0};
+    struct buf text = {0};
+    size_t n, len = strlen(statement->text);
+    struct ch_param *parameters = parameters_of(statement, &n);
+    parameters = mem_grow(parameters, n, sizeof *parameters);
+    parameters[n] = (struct ch_param){0};
+    if (!insert_head_parse_with(statement->text, len, find_parameter, parameters, &head, error) &&
+        !session_check_target(&statement->session, &head, error) &&
+        memchr(statement->text + head.target_begin, '{', head.target_end - head.target_begin)) {
+        insert_head_rewrite(statement->text, len, &head,
+                            head.database ? head.database : statement->session.database, head.table,
+                            &text);
+        free(statement->text);
+        statement->text = buf_take(&text);
+    }
+    insert_head_clear(&head);
+    ch_params_free(parameters, n);
+    return error->code;
+}
+
+/* Her own statement has all of it anyway. This is for the checks, and for views and shards. */
+static int take_session(const struct session *session, struct access_caller *caller,
+                        struct error *error)
+{
+    struct ch_param *settings = mem_array(session->n_settings + 1, sizeof *settings);
+    size_t n = 0;
+    for (size_t i = 0; i < session->n_settings; i++)
+        if (session_setting_applies(session->settings[i].name))
+            settings[n++] = session->settings[i];
+    access_take_settings(caller, settings, n);
+    free(settings);
+    return session->sets_roles ? session_give_roles(session, caller, error) : 0;
+}
+
+static void usual_known(void *arg, int code, struct error *error)
+{
+    struct native_statement *statement = arg;
+    const struct native_node *node = node_of(statement);
+    const char *not_ready = coord_not_ready(node->coord);
+    if (code == 0 && not_ready)
+        code = error_set(error, CHXA_E_NOT_READY, "%s", not_ready);
+    if (code == 0)
+        session_compare(node->sessions, statement->caller, &statement->exchange.answer,
+                        &statement->session);
+    if (code || name_target(statement, error) || check_implicit(statement, error) ||
+        take_session(&statement->session, statement->caller, error))
+        statement_fail(statement, error);
+    else if (statement->txn == TXN_IMPLICIT)
+        begin_implicit(statement);
+    else
+        start_write(statement);
+}
+
+static void look(struct native_statement *statement);
+
+static void looked(struct native_statement *statement)
+{
+    static const struct session_name none = {0};
+    struct exchange *exchange = &statement->exchange;
+    struct error error = {0};
+    bool is_whole = exchange->error.code == 0 && session_answer_is_whole(&exchange->answer);
+    if (!is_whole && !statement->is_lost && !statement->lifts) {
+        statement->lifts = true;
+        look(statement);
+        connection_advance(statement->connection);
+        return;
+    }
+    if (exchange->error.code)
+        error_move(&error, &exchange->error);
+    else if (!is_whole)
+        error_set(&error, CHXA_E_SETTING_REFUSED,
+                  "the connection's settings keep chxad from reading system.settings on it");
+    else if (statement->text == NULL)
+        error_set(&error, CHXA_E_INVALID_QUERY,
+                  "the statement has a NUL: send the rows apart from it");
+    if (error.code || session_read(node_of(statement)->sessions, statement->caller, &none,
+                                   &statement->session, usual_known, statement))
+        usual_known(statement, error.code, &error);
+    error_clear(&error);
+}
+
+/* USE and SET have gone to ClickHouse unread, and the statement brings settings of its own. */
+static void look(struct native_statement *statement)
+{
+    char *sql = session_answer_sql(false, statement->lifts);
+    exchange_ask(statement, sql, looked);
+    free(sql);
+}
+
+void insert_start(struct native_statement *statement)
+{
+    statement->text = native_insert_text(statement->query.sql);
+    look(statement);
+}

@@ -1,0 +1,236 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Decides what becomes of a statement, and answers it. See statement.h.
+ */
+#include "native/statement.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "base/metrics.h"
+#include "sql/insert_head.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+
+#define ALIVE_MS 1000U
+
+/* ---- the end ---- */
+
+static void statement_free(struct native_statement *statement)
+{
+    sql_turn_leave(&statement->turn);
+    access_release(statement->caller);
+    native_options_clear(&statement->options);
+    session_clear(&statement->session);
+    buf_clear(&statement->packet);
+    buf_clear(&statement->exchange.answer);
+    error_clear(&statement->exchange.error);
+    error_clear(&statement->abort);
+    error_clear(&statement->failure);
+    free(statement->text);
+    free(statement);
+}
+
+static void pass_on(const struct native_statement *statement)
+{
+    struct connection *connection = statement->connection;
+    struct buf packet = {0};
+    client_query_put(&packet, connection->revision, &statement->query);
+    connection_send(&connection->server, &packet);
+}
+
+static void leave(struct native_statement *statement)
+{
+    struct connection *connection = statement->connection;
+    bool is_lost = statement->is_lost;
+    statement_free(statement);
+    connection_resume(connection, is_lost);
+}
+
+void statement_end(struct native_statement *statement)
+{
+    struct connection *connection = statement->connection;
+    struct buf packet = {0};
+    if (statement->failure.code) {
+        connection_send_error(connection, &statement->failure);
+    } else {
+        server_put_end(&packet);
+        connection_send(&connection->client, &packet);
+    }
+    leave(statement);
+}
+
+static void failed(void *arg, const struct sql_reply *reply)
+{
+    (void)reply;
+    statement_end(arg);
+}
+
+void statement_fail(struct native_statement *statement, const struct error *error)
+{
+    error_set(&statement->failure, error->code, "%s", error_message(error));
+    if (statement->turn.is_bound)
+        sql_turn_fail(&statement->turn, error, failed, statement);
+    else
+        statement_end(statement);
+}
+
+void statement_abort(struct native_statement *statement, int code, const char *why)
+{
+    if (statement->abort.code == 0)
+        error_set(&statement->abort, code, "%s", why);
+    exchange_break(statement, code, why);
+    if (statement->write)
+        coord_write_fail(statement->write, code, why);
+}
+
+void statement_keep_alive(struct native_statement *statement)
+{
+    statement->alive_ms = clock_monotonic_ms() + ALIVE_MS;
+}
+
+void statement_sweep(struct native_statement *statement, uint64_t now_ms)
+{
+    struct connection *connection = statement->connection;
+    struct buf packet = {0};
+    exchange_sweep(statement, now_ms);
+    if (statement->alive_ms == 0 || now_ms < statement->alive_ms)
+        return;
+    server_put_progress(&packet, connection->revision);
+    connection_send(&connection->client, &packet);
+    statement_keep_alive(statement);
+}
+
+/* ---- outside of a session's transaction ---- */
+
+static bool is_implicit(const struct native_statement *statement)
+{
+    return statement->connection->port->node.config->implicit_transactions &&
+           statement->options.txn == NULL && statement->options.txn_required == NULL;
+}
+
+/* Returns true if the statement may pass on. Otherwise it is an INSERT, or *error is set. */
+static bool may_pass(struct native_statement *statement, struct error *error)
+{
+    struct wire_text sql = statement->query.sql;
+    enum insert_kind kind = insert_head_kind(sql.data, sql.len, true);
+    if (kind == INSERT_KIND_OTHER)
+        return true;
+    if (kind == INSERT_KIND_UNREADABLE) {
+        const char *problem = insert_head_problem(sql.data, sql.len);
+        error_set(error, CHXA_E_INVALID_QUERY,
+                  "chxad does not know this kind of statement%s%s: on its native port it passes on "
+                  "only statements that cannot insert rows",
+                  problem ? ", because it has " : "", problem ? problem : "");
+    } else if (statement->options.txn) {
+        statement->txn = TXN_NAMED;
+        memcpy(statement->xid, statement->options.txn, strlen(statement->options.txn) + 1);
+    } else if (is_implicit(statement)) {
+        statement->txn = TXN_IMPLICIT;
+    } else {
+        error_set(
+            error, CHXA_E_WRONG_STATE,
+            "this INSERT has no transaction, and nothing was inserted. Send BEGIN TRANSACTION "
+            "first. If you did, the client has lost that connection and its transaction");
+    }
+    return false;
+}
+
+/* ---- by the rules ---- */
+
+static void ruled(void *arg, const struct sql_reply *reply)
+{
+    struct native_statement *statement = arg;
+    if (reply->refusal) {
+        error_set(&statement->failure, reply->error->code, "%s", error_message(reply->error));
+        statement_end(statement);
+    } else if (reply->action == SQL_STAGE) {
+        statement->txn = TXN_BOUND;
+        memcpy(statement->xid, reply->xid, strlen(reply->xid) + 1);
+        insert_start(statement);
+        connection_advance(statement->connection);
+    } else if (reply->action == SQL_PASS) {
+        pass_on(statement);
+        leave(statement);
+    } else {
+        statement_end(statement);
+    }
+}
+
+/* Nobody can guess it, so no request over HTTP can join the session. */
+static char *make_session_id(void)
+{
+    uint64_t bits[2];
+    if (getrandom(bits, sizeof bits, 0) != sizeof bits)
+        abort();
+    return mem_printf("native:%016llx%016llx", (unsigned long long)bits[0],
+                      (unsigned long long)bits[1]);
+}
+
+static struct native_statement *statement_new(struct connection *connection,
+                                              struct wire_text packet, struct error *error)
+{
+    struct native_statement *statement = mem_alloc(sizeof *statement);
+    statement->connection = connection;
+    wire_put_bytes(&statement->packet, packet);
+    struct wire wire = wire_over(statement->packet.data, packet.len, packet.len);
+    client_packet_read(&wire, connection->revision, &statement->query);
+    native_options_read(&statement->query, &statement->options, error);
+    const struct buf *settings = &statement->options.settings;
+    statement->query.settings = (struct wire_text){buf_str(settings), settings->len};
+    const struct access_caller *first = connection->caller;
+    const struct access_credentials credentials = {first->user, first->password, first->address};
+    if (access_caller_new(first->access, &credentials, &statement->caller, error))
+        abort(); /* they have passed with the Hello */
+    return statement;
+}
+
+static struct sql_request request_of(const struct native_statement *statement)
+{
+    struct wire_text sql = statement->query.sql;
+    struct sql_request request = {
+        .caller = statement->caller,
+        .named = statement->options.txn,
+        .requires_txn = true, /* so a BEGIN is never for ClickHouse's own transactions */
+        .is_implicit = is_implicit(statement),
+    };
+    txn_statement_read(sql.data, sql.len, true, &request.statement);
+    if (request.statement.verb == VERB_OTHER)
+        request.statement.verb = txn_statement_sort(sql.data, sql.len, true);
+    return request;
+}
+
+struct native_statement *statement_start(struct connection *connection, struct wire_text packet)
+{
+    struct error error = {0};
+    struct native_statement *statement = statement_new(connection, packet, &error);
+    const struct sql_request request = request_of(statement);
+    bool controls = txn_verb_controls(request.statement.verb), passes = false, runs = true;
+    if (controls && connection->session_id == NULL)
+        connection->session_id = make_session_id();
+    sql_turn_open(&statement->turn, connection->port->node.coord, statement->caller,
+                  connection->session_id);
+    sql_turn_take(&statement->turn);
+    if (controls)
+        statement_keep_alive(statement);
+    if (error.code && statement->turn.is_bound)
+        statement_fail(statement, &error);
+    else if (error.code == 0 && (controls || statement->turn.is_bound))
+        passes = sql_turn_run(&statement->turn, &request, ruled, statement);
+    else if (error.code || (passes = may_pass(statement, &error)) || error.code)
+        runs = false;
+    else
+        insert_start(statement);
+    if (passes)
+        pass_on(statement);
+    else if (!runs)
+        connection_send_error(connection, &error);
+    if (error.code)
+        metrics_error(error.code);
+    error_clear(&error);
+    if (runs && !passes)
+        return statement;
+    statement_free(statement);
+    return NULL;
+}

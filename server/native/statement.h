@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * One statement of a native connection. Private to native/.
+ *
+ * statement.c applies the rules of transactions in SQL, insert.c makes a write of an INSERT, and
+ * exchange.c has what that INSERT says to ClickHouse on the client's connection.
+ *
+ * A statement ends only in a callback from a later turn, never inside a call of its connection.
+ */
+#ifndef CHXA_NATIVE_STATEMENT_H
+#define CHXA_NATIVE_STATEMENT_H
+
+#include "native/connection.h"
+#include "native/options.h"
+#include "op/session/session.h"
+
+enum exchange_state {
+    EXCHANGE_NONE,
+    EXCHANGE_ASKING,     /* a query of ours */
+    EXCHANGE_FILLING,    /* the INSERT; both sides' bytes pass */
+    EXCHANGE_CONFIRMING, /* it has ended, and a Ping is under way */
+    EXCHANGE_OVER,       /* `done` comes on the next turn */
+};
+
+struct exchange {
+    enum exchange_state state;
+    void (*done)(struct native_statement *statement);
+    uv_idle_t later;
+    uint64_t since_ms;
+    struct error error; /* ClickHouse's is CLICKHOUSE_REJECTED */
+    int ch_code;
+    struct buf answer; /* of our query */
+    /* of the INSERT */
+    struct rows_tail tail;
+    uint64_t client_bytes, written_rows;
+    bool has_header; /* the client was asked for rows */
+};
+
+struct native_statement {
+    struct connection *connection;
+    struct buf packet;
+    struct client_query query; /* points into the packet; its settings are options.settings */
+    struct native_options options;
+    struct access_caller *caller; /* its own, because it takes the session's roles and settings */
+    struct sql_turn turn;
+    struct error abort;   /* why the connection was closed */
+    struct error failure; /* the answer, once it is known to be an error */
+    bool is_lost;         /* see connection_resume */
+    uint64_t alive_ms;    /* when the waiting client gets the next sign of life; 0: it takes none */
+    struct exchange exchange;
+    /* an INSERT */
+    enum { TXN_BOUND, TXN_NAMED, TXN_IMPLICIT } txn;
+    char xid[CHXA_XID_BYTES_MAX + 1];
+    char *text;
+    bool lifts; /* the look at the session lifts its limits */
+    struct session session;
+    struct coord_write *write;
+};
+
+/* ---- statement.c ---- */
+
+/* Takes a whole Query packet. Returns NULL if it was passed on or answered at once. */
+struct native_statement *statement_start(struct connection *connection, struct wire_text packet);
+/* The connection was closed. The statement ends as soon as it can. */
+void statement_abort(struct native_statement *statement, int code, const char *why);
+void statement_sweep(struct native_statement *statement, uint64_t now_ms);
+/* Answers with statement->failure, or with success. Frees the statement. */
+void statement_end(struct native_statement *statement);
+/* Fails a bound session's transaction too. */
+void statement_fail(struct native_statement *statement, const struct error *error);
+/* From now on, the client waits only for the end. */
+void statement_keep_alive(struct native_statement *statement);
+
+/* ---- insert.c ---- */
+
+/* statement->txn and xid say where the rows go. */
+void insert_start(struct native_statement *statement);
+
+/* ---- exchange.c ---- */
+
+/* Runs a SELECT of one string, with the client's settings. */
+void exchange_ask(struct native_statement *statement, const char *sql,
+                  void (*done)(struct native_statement *statement));
+/* Runs the INSERT. Without an error, its rows are whole. */
+void exchange_fill(struct native_statement *statement, const struct coord_fill *fill,
+                   void (*done)(struct native_statement *statement));
+/* Ends a running exchange with this error. The connection is lost then. */
+void exchange_break(struct native_statement *statement, int code, const char *why);
+void exchange_sweep(struct native_statement *statement, uint64_t now_ms);
+
+/* True while ClickHouse must be read. */
+bool statement_listens(const struct native_statement *statement);
+/* Handles the input that waits. */
+void statement_advance(struct native_statement *statement);
+/* False if the bytes must wait. */
+bool statement_takes_rows(struct native_statement *statement, const char *data, size_t len);
+
+#endif
