@@ -102,7 +102,7 @@ def story_shards(pair, fault):  # noqa: F811
 
     def write(xid):
         statement, rows = f"INSERT INTO {pair.plain} FORMAT CSV", "".join(f"{k},x\n" for k in keys).encode()
-        pair.call(lambda c: c.write(xid, statement, rows, "rows", overwrite="written")).ok()
+        pair.call(lambda c: c.write(xid, statement, rows, "rows", days.DELETER, overwrite="written")).ok()
 
     with pair.fault(fault):
         until_promised(pair.call, write, f"overwrite:{run}", ("prepare", "commit"))
