@@ -72,6 +72,13 @@ def test_slow_tasks(spark, engine, store_name, start_node):
     target.has_exactly(10)
 
 
+def test_more_than_the_heap(spark, engine, node):
+    """One task writes twice as much as the JVM may have."""
+    target = Target(engine, node)
+    target.save(spark.range(0, 110_000, 1, 1).selectExpr("id n", "repeat(string(id % 10), 10000) s"))
+    assert engine.rows(f"SELECT uniqExact(n), sum(length(s)) FROM {target.table}") == [["110000", "1100000000"]]
+
+
 def test_many_partitions(spark, engine, store_name, start_node):
     """ClickHouse takes 100 in one INSERT."""
     node = start_node(engine, store_name, parts_per_partition_max=2)

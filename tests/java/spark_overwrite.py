@@ -1,0 +1,108 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The tier spark: each way to overwrite replaces what it says, and no more."""
+
+import pytest
+
+from spark_fixtures import Target, add_file, engine, fails, spark  # noqa: F401
+from spark_session import run_stream, stream_of
+
+MODE = "spark.sql.sources.partitionOverwriteMode"
+OLD = [["1", "old"], ["2", "old"]]
+ALL = [["1", "new"]]
+WRITTEN = [["1", "new"], ["2", "old"]]
+
+
+class Days(Target):
+    """Its partitions 1 and 2 have an old row each."""
+
+    def __init__(self, engine, node, name="t"):
+        super().__init__(engine, node, name, clauses="PARTITION BY n ORDER BY n")
+        self.refill()
+
+    def refill(self):
+        self.engine.query(f"TRUNCATE TABLE {self.table}")
+        self.engine.query(f"INSERT INTO {self.table} VALUES (1, 'old'), (2, 'old')")
+
+
+@pytest.fixture
+def days(engine, node):
+    days = Days(engine, node)
+    yield days
+    assert days.open() == []
+
+
+@pytest.fixture
+def new(spark):
+    return spark.sql("SELECT 1L n, 'new' s")
+
+
+def test_refused_before_the_first_task(spark, days):
+    """Also before the tasks of an earlier stage."""
+    from pyspark.sql.functions import col
+
+    rows = spark.range(1).selectExpr("id n", "string(raise_error('a task has run')) s").repartition(2)
+    with fails(f"cannot overwrite {days.table}"):
+        days.save(rows, "overwrite", user="appender")
+    with fails("takes no condition", "option overwrite"):
+        rows.writeTo(days.in_catalog(spark)).overwrite(col("n") == 1)
+    with fails("contradicts"):
+        rows.writeTo(days.in_catalog(spark)).option("overwrite", "all").overwritePartitions()
+    assert days.rows() == OLD and days.staged_rows() == 0
+
+
+def test_modes(spark, days, new):
+    table = days.in_catalog(spark)
+    ways = {
+        "save": (lambda: days.save(new, "overwrite"), ALL, WRITTEN),
+        "SQL": (lambda: spark.sql(f"INSERT OVERWRITE {table} VALUES (1, 'new')"), ALL, WRITTEN),
+        "insertInto": (lambda: new.write.insertInto(table, overwrite=True), ALL, WRITTEN),
+        "overwritePartitions": (lambda: new.writeTo(table).overwritePartitions(), WRITTEN, WRITTEN),
+        "dynamic option": (lambda: days.save(new, "overwrite", partitionOverwriteMode="DYNAMIC"), WRITTEN, WRITTEN),
+        "static option": (lambda: days.save(new, "overwrite", partitionOverwriteMode="static"), ALL, ALL),
+        "named": (lambda: days.save(new, "overwrite", overwrite="1"), WRITTEN, WRITTEN),
+        "no rows": (lambda: days.save(new.where("false"), "overwrite"), [], OLD),
+        "named, no rows": (lambda: days.save(new.where("false"), "overwrite", overwrite="2"), OLD[:1], OLD[:1]),
+    }
+    for name, (write, *results) in ways.items():
+        for mode, result in zip(("static", "dynamic"), results):
+            spark.conf.set(MODE, mode)
+            days.refill()
+            write()
+            assert days.rows() == result, (name, mode)
+
+
+def test_failure_keeps_the_old_rows(spark, days, new):
+    with fails("OUTSIDE_OVERWRITE"):
+        days.save(new, "overwrite", overwrite="2")
+    half = spark.range(1, 3, 1, 2).selectExpr("id n", "if(id = 1, 'new', raise_error('planned')) s")
+    with fails("planned"):
+        days.save(half, "overwrite")
+    assert days.rows() == OLD
+
+
+def test_replay_replaces_nothing(days, new):
+    days.save(new, "overwrite", name="day")
+    days.refill()
+    days.save(new, "overwrite", name="day")
+    assert days.rows() == OLD
+
+
+def test_views(days, new):
+    copy = Days(days.engine, days.node, "copy")
+    days.engine.query(f"CREATE MATERIALIZED VIEW {days.table}_view TO {copy.table} AS SELECT * FROM {days.table}")
+    with fails("TARGET_HAS_VIEWS"):
+        days.save(new, "overwrite", overwrite="1")
+    for views, result in ("overwrite", WRITTEN), ("skip", OLD), ("apply", sorted(ALL + OLD)):
+        days.refill()
+        copy.refill()
+        days.save(new, "overwrite", overwrite="1", views=views)
+        assert (days.rows(), sorted(copy.rows())) == (WRITTEN, result), views
+
+
+def test_complete_stream(spark, days, tmp_path):
+    spark.conf.set(MODE, "dynamic")  # which is for batches
+    for first in 0, 100:
+        add_file(tmp_path / "source", first)
+    counts = stream_of(spark, tmp_path / "source").groupBy().count().selectExpr("count n", "'rows' s")
+    run_stream(counts, tmp_path / "checkpoint", "complete", **days.options)
+    assert days.rows() == [["200", "rows"]]
