@@ -3,6 +3,7 @@
  * Target tables as real servers describe them: what is loaded, what is refused and why, copies that
  * are faithful, and alterations that are noticed.
  */
+#include "ch/ch_version.h"
 #include "contract/ch/ch_tables.h"
 
 #include <sys/stat.h>
@@ -15,7 +16,8 @@ START_TEST(test_caps)
                      0);
     ck_assert_int_eq(lab_caps.has_data_paths, lab_caps.has_disks);
     ck_assert_int_eq(lab_caps.has_uuid, lab_is_new());
-    ck_assert_uint_eq(lab_caps.n_insert_params, lab_is_new() ? 6 : 1);
+    size_t n_if_new = ch_version_compare(lab_caps.version, "26.7") < 0 ? 4 : 6;
+    ck_assert_uint_eq(lab_caps.n_insert_params, lab_is_new() ? n_if_new : 1);
     ck_assert(lab_caps.has_mutations);
     ck_assert_ptr_nonnull(
         strstr(lab_caps.scratch_settings, "max_bytes_to_merge_at_max_space_in_pool = 1"));

@@ -9,6 +9,7 @@ import json
 
 import pytest
 import servers
+import versions
 from rest import Client, until
 from tables import Engine, literal
 from test_attacks import Proxy
@@ -232,8 +233,8 @@ SWAP = ALTERS["swap names"].statements
 @pytest.mark.parametrize("kind", ["MergeTree", "ReplicatedMergeTree"])
 @pytest.mark.parametrize("alters", [SWAP[:1], SWAP], ids=["rename", "swap names"])
 def test_altered_within_the_attach(engine, start_node, xid, kind, alters):
-    """The ALTER overtakes the ATTACH on its way to ClickHouse. A replica applies it to the part; elsewhere the outcome says
-    that somebody has to look."""
+    """The ALTER overtakes the ATTACH on its way to ClickHouse. A replica of 26.2 applies it to the part; elsewhere the outcome
+    says that somebody has to look."""
     if engine.is_old:
         pytest.skip("18.16 has no RENAME COLUMN")
     replica = kind.startswith("Replicated")
@@ -251,7 +252,7 @@ def test_altered_within_the_attach(engine, start_node, xid, kind, alters):
     client.commit(xid).ok()
     proxy.close()
     reason = client.get(xid).ok()["reason"]
-    if not replica:
+    if not replica or versions.numbers(engine.server.version) < (26, 2):
         assert "while the rows were being attached" in reason
         return
     assert reason is None

@@ -440,7 +440,8 @@ def test_what_a_crash_leaves(engine, node, client, xid):
 
     def mirrors():
         named = [row[0] for row in engine.rows("SELECT name FROM system.databases") if row[0].startswith("chxa_s_")]
-        return named + [path.name for path in engine.roots()[0].glob("*data/chxa_s_*")]
+        named += [path.name for path in engine.roots()[0].glob("*data/chxa_s_*")]
+        return [name for name in named if not name.startswith("chxa_s_by_")]  # the database of a user's inboxes stays
 
     client.written(xid, source, ROWS)
     assert mirrors()

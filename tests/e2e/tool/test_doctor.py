@@ -49,7 +49,8 @@ def test_the_verdict_is_that_of_a_write(engine, node, client, xid):
 
     report = examine(node, engine.database, exit=7)
     assert {check["status"] for check in report["checks"] if check["name"] != "disk"} == {"ok"}
-    assert {"node", "clickhouse", "grants", "profile", "store", "disk"} == set(by_name(report["checks"]))
+    of_a_user = {"inbox"} if engine.server.is_ordinary else set()
+    assert {"node", "clickhouse", "grants", "profile", "store", "disk", *of_a_user} == set(by_name(report["checks"]))
     assert "a tested version" in by_name(report["checks"])["clickhouse"]["message"]
     tables = {name.split(".", 1)[1]: check for name, check in by_name(report["tables"]).items()}
     assert len(tables) == 8

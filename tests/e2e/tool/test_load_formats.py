@@ -206,4 +206,7 @@ def test_types_of_newer_servers(make):
     tuples.loads("a.csv", "1,2,a\n", [[1, [2, "a"]]], says="unchecked")
     tuples.refuses("a.csv", "id;t\n1;2;a\n", 0, "id;t", *NAMED)
     times = make("times", "day Date, at DateTime64(0)")
-    times.loads("a.csv", "2024-01-01,9999-12-31 00:00:00\n", [["2024-01-01", "9999-12-31 00:00:00"]])
+    if times.engine.server.version == "25.8":  # its years end with 2299
+        times.refuses("a.csv", "2024-01-01,9999-12-31 00:00:00\n", 1, "out of range")
+    else:
+        times.loads("a.csv", "2024-01-01,9999-12-31 00:00:00\n", [["2024-01-01", "9999-12-31 00:00:00"]])

@@ -83,6 +83,8 @@ def test_time_zones(only_26, engine, node):
     insert = f"INSERT INTO {table} (k, t) FORMAT CSV"
     rows = [["1", "2030-01-01 00:00:00", "2030-01-01"]] * 2
     utc = [["1", "2030-01-01 09:00:00", "2030-01-01"]] * 2
+    if versions.numbers(engine.server.version) <= (25, 8):
+        rows = utc
     same_as_direct(engine, node, "tokyo", table, insert, [TOKYO] * 2, rows)
     same_as_direct(engine, node, "default", table, insert, [TOKYO] * 2, utc)
     same_as_direct(engine, node, "tokyo", table, insert, [TOKYO] * 2, utc, session_timezone="")

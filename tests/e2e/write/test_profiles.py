@@ -96,6 +96,7 @@ def test_other_profiles_of_callers(only_26, engine, start_node, xid):
     client.write(xid, insert, ROW, insert_quorum_parallel=1).ok()
 
 
+@pytest.mark.versions(since="26.7")
 def test_a_database_that_loads_lazily(only_26, engine, start_node, xid):
     engine.drop()
     engine.query(f"CREATE DATABASE {engine.database} ENGINE = Atomic SETTINGS lazy_load_tables = 1")
