@@ -45,6 +45,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_version.h"
 #include "op/commit/commit.h"
 #include "op/commit/commit_state.h"
 #include "op/commit/quorum.h"
@@ -291,6 +292,8 @@ static void table_found(struct commit *commit, const struct ch_table *found)
     ch_table_clear(&table->now);
     ch_table_copy(found, &table->now);
     table->altered = false;
+    table->catches_up = found->metadata_version != TABLE_VERSION_NONE &&
+                        ch_version_compare(commit->op.coord->caps.version, "26.2") >= 0;
 }
 
 /* Such a table would refuse the ATTACH. Sets the error if so. */
@@ -626,13 +629,13 @@ static void commit_decide(struct op *op)
 
 /* ---- clone, move, send ---- */
 
-/* Detects an ALTER since "check". Parts with a metadata version (replicas) say which ALTERs they
- * have seen. All other parts must fit the table up to the last moment. */
+/* Detects an ALTER since "check". Unless the table catches up, its parts must fit it up to the last
+ * moment. */
 void commit_look_at_definition(struct commit_table *table)
 {
     const struct ch_table *now = &table->now;
     struct table_stamp stamp;
-    if (now->metadata_version == TABLE_VERSION_NONE && now->stamp.inode)
+    if (!table->catches_up && now->stamp.inode)
         table->altered = table_stamp_read(now->definition, now->disks[0].table_path, &stamp)
                              ? !table_stamp_equal(&stamp, &now->stamp)
                              : errno != ENOENT;
@@ -883,12 +886,18 @@ static void verify_work(struct op *op)
     commit_look_at_definition(commit_table(commit));
 }
 
+static void verify_all_work(struct op *op)
+{
+    commit_look_work(op);
+    commit_look_at_definition(commit_table((struct commit *)op));
+}
+
 /* Locates all parts again after a refusal, and for a replica, which may have moved others too. */
 static void commit_verify(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     bool all = commit->rejection.code || commit_table(commit)->now.replicated;
-    op_blocking(op, all ? commit_look_work : verify_work, commit_verified);
+    op_blocking(op, all ? verify_all_work : verify_work, commit_verified);
 }
 
 /* ---- record ---- */

@@ -43,6 +43,7 @@ struct commit_table {
     struct ch_table now;     /* as of the last check */
     struct ch_table ahead;   /* loaded for the first check (commit_ahead.c); no name: it was not */
     bool altered;            /* the table was altered after that check */
+    bool catches_up;         /* a replica that applies later ALTERs to the parts that it attaches */
     struct replica *replica; /* NULL: not loaded yet */
     struct part_list listed; /* a read-only replica's parts, while ZooKeeper is asked */
     char *hashes;            /* at "confirm", see commit_moved.h */

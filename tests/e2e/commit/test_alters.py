@@ -232,6 +232,7 @@ SWAP = ALTERS["swap names"].statements
 
 @pytest.mark.parametrize("kind", ["MergeTree", "ReplicatedMergeTree"])
 @pytest.mark.parametrize("alters", [SWAP[:1], SWAP], ids=["rename", "swap names"])
+@pytest.mark.both_pairs
 def test_altered_within_the_attach(engine, start_node, xid, kind, alters):
     """The ALTER overtakes the ATTACH on its way to ClickHouse. A replica of 26.2 applies it to the part; elsewhere the outcome
     says that somebody has to look."""
