@@ -29,11 +29,11 @@
 #include "op/commit/carrier.h"
 #include "op/commit/commit_moved.h"
 #include "op/commit/commit_state.h"
+#include "op/commit/merge_wake.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
 #include "sql/sql.h"
 #include "staging/part_replaced.h"
-#include "tables/merge_wake.h"
 #include "tables/table_replace.h"
 
 #include <stdlib.h>

@@ -11,8 +11,8 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "op/commit/merge_wake.h"
 #include "staging/part_attached.h"
-#include "tables/merge_wake.h"
 
 #include <stdlib.h>
 

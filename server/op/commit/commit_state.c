@@ -6,8 +6,8 @@
 
 #include "base/mem.h"
 #include "op/commit/commit.h"
+#include "op/commit/merge_wake.h"
 #include "op/commit/quorum.h"
-#include "tables/merge_wake.h"
 
 #include <stdlib.h>
 

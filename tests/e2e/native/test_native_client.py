@@ -31,7 +31,8 @@ def test_a_nightly_script(engine, node, home, compression):
         SET session_timezone = 'Asia/Dubai';
         INSERT INTO {0} (k, s) FROM INFILE 'rows.csv' FORMAT CSV;
         INSERT INTO {0} (k, s) FROM INFILE 'rows.csv';
-        INSERT INTO {0} (k, s) FROM INFILE 'rows.csv' SELECT k + 10, upper(s) FROM input('k UInt32, s String') FORMAT CSV;
+        INSERT INTO {0} (k, s) FROM INFILE 'rows.csv'
+            SELECT k + 10, upper(s) FROM input('k UInt32, s String') FORMAT CSV;
         INSERT INTO {0} (k, t) VALUES (20, '2024-01-01 00:00:00'), (20 + 1, toDateTime(5));
         INSERT INTO {{target:Identifier}} (k, s) SELECT number + 100, {{text:String}} FROM numbers(70000);
     """
@@ -46,7 +47,7 @@ def test_a_nightly_script(engine, node, home, compression):
 
 
 def test_a_script_that_fails_stores_nothing(engine, node, home):
-    """At a bad line the client sends Cancel, which ClickHouse answers like a success. At an error of ClickHouse's, it reconnects."""
+    """At a bad line the client sends Cancel, which looks like a success. At ClickHouse's error it reconnects."""
     table = engine.make("t", "k UInt32, d UInt8 DEFAULT throwIf(k = 13)", PLAIN)
     home.joinpath("bad.csv").write_text("1\n" * 30_000 + "x\n")
     home.joinpath("unlucky.csv").write_text("13\n" + "1\n" * 300_000)
@@ -72,7 +73,7 @@ def test_tls_and_a_named_transaction(engine, start_native, home):
     trust = f"<config><openSSL><client><caConfig>{authority.certificate}</caConfig></client></openSSL></config>"
     home.joinpath("client.xml").write_text(trust)
     client.begin("named").ok(201)
-    script = "INSERT INTO t VALUES (1); SELECT sum(number) FROM (SELECT number FROM numbers(10)); SELECT * FROM numbers(300000) INTO OUTFILE 'many'"
+    script = "INSERT INTO t VALUES (1); SELECT 40 + 5; SELECT * FROM numbers(300000) INTO OUTFILE 'many'"
     flags = ["--secure", "--config-file", "client.xml", "--param_chxa_txn=named"]
     assert succeeds(run_script(port_of(node), engine, home, script, *flags)) == "45\n"
     assert len(home.joinpath("many").read_text().split()) == 300_000

@@ -120,7 +120,7 @@ def test_an_unfinished_insert_stores_nothing(engine, node, table, ending):
 
 def test_a_cancel_stops_reads_and_backfills(engine, node, table):
     slow = "SELECT 20 + sleepEachRow(0.05) FROM numbers(1000000) SETTINGS max_block_size = 1"
-    running = "SELECT count() FROM system.processes WHERE query LIKE '%20 + sleepEachRow%' AND query NOT LIKE '%processes%'"
+    running = "SELECT count() FROM system.processes WHERE match(query, '20 [+] sleepEachRow')"
     session = driver(port_of(node), engine)
     assert next(session.execute_with_progress(slow))
     session.cancel()
@@ -140,7 +140,8 @@ def test_the_session_and_views_apply(engine, node):
     columns = "k UInt32, hour UInt8 DEFAULT toHour(toDateTime(k))"
     for name in ("direct", "ours"):
         source, target = engine.make(name, columns, PLAIN), engine.make(f"{name}_seen", "k UInt32, day Date, n Nullable(UInt8)", PLAIN)
-        select = f"SELECT k, toDate(toDateTime(k + 70000)) AS day, n FROM {source} LEFT JOIN (SELECT 9::UInt32 AS k, 1 AS n) AS j USING k"
+        join = "LEFT JOIN (SELECT 9::UInt32 AS k, 1 AS n) AS j USING k"
+        select = f"SELECT k, toDate(toDateTime(k + 70000)) AS day, n FROM {source} {join}"
         engine.query(f"CREATE MATERIALIZED VIEW {engine.table(name + '_view')} TO {target} AS {select}")
     for name, port in (("direct", engine.server.tcp_port), ("ours", port_of(node))):
         session = driver(port, engine)

@@ -2,7 +2,7 @@
  *
  * See merge_wake.h.
  */
-#include "tables/merge_wake.h"
+#include "op/commit/merge_wake.h"
 
 #include "base/clock.h"
 #include "base/log.h"
