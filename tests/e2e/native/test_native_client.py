@@ -38,10 +38,15 @@ def test_a_nightly_script(engine, node, home, compression):
     """
     columns = "k UInt32, s String DEFAULT 'none', t DateTime, hour UInt8 MATERIALIZED toHour(toDateTime(k))"
     found = {}
-    for name, port, form in (("direct", engine.server.tcp_port, "{}"), ("ours", port_of(node), "BEGIN TRANSACTION; {} COMMIT;")):
+    for name, port, form in (
+        ("direct", engine.server.tcp_port, "{}"),
+        ("ours", port_of(node), "BEGIN TRANSACTION; {} COMMIT;"),
+    ):
         table = engine.make(name, columns, PLAIN)
         flags = [*COMPRESSIONS[compression], f"--param_target={name}", "--param_text=it's"]
-        counted = succeeds(run_script(port, engine, home, form.format(script.format(name)) + f"SELECT count() FROM {name}", *flags))
+        counted = succeeds(
+            run_script(port, engine, home, form.format(script.format(name)) + f"SELECT count() FROM {name}", *flags)
+        )
         found[name] = counted, engine.fingerprint(table, "k, s, t, hour")
     assert found["ours"] == found["direct"] and found["ours"][0] == "70008\n"
 
@@ -83,7 +88,12 @@ def test_tls_and_a_named_transaction(engine, start_native, home):
 
 
 def all_samples(server):
-    plain = [sample for name, alias_to in type_samples.families(server) if not alias_to for sample in type_samples.of_family(name)]
+    plain = [
+        sample
+        for name, alias_to in type_samples.families(server)
+        if not alias_to
+        for sample in type_samples.of_family(name)
+    ]
     return [*plain, *(outer for sample in plain for outer in type_samples.wrapped(sample))]
 
 
@@ -106,17 +116,28 @@ def fill(engine, name, samples, settings):
 def test_every_type(engine, node, home, has_view):
     """A view takes the rows through a plain inbox."""
     settings = type_samples.permissive(engine.server)
-    samples = [sample for sample in all_samples(engine.server) if sample.family != "Object" and fill(engine, "one", [sample], settings)]
+    samples = [
+        sample
+        for sample in all_samples(engine.server)
+        if sample.family != "Object" and fill(engine, "one", [sample], settings)
+    ]
     assert len(samples) > 200 and fill(engine, "source", samples, settings)
     engine.make("seen", "k UInt8", PLAIN)
     flags = [f"--{name}={value}" for name, value in settings.items()]
     succeeds(run_script(port_of(node), engine, home, "SELECT * FROM source INTO OUTFILE 'rows' FORMAT Native", *flags))
     found = {}
-    for name, port, form in (("direct", engine.server.tcp_port, "{};"), ("ours", port_of(node), "BEGIN TRANSACTION; {}; COMMIT")):
+    for name, port, form in (
+        ("direct", engine.server.tcp_port, "{};"),
+        ("ours", port_of(node), "BEGIN TRANSACTION; {}; COMMIT"),
+    ):
         table = engine.table(name)
         engine.query(f"CREATE TABLE {table} AS {engine.table('source')}", settings=settings)
         if has_view:
-            engine.query(f"CREATE MATERIALIZED VIEW {engine.table(name + '_view')} TO {engine.table('seen')} AS SELECT k FROM {table}")
-        succeeds(run_script(port, engine, home, form.format(f"INSERT INTO {name} FROM INFILE 'rows' FORMAT Native"), *flags))
+            engine.query(
+                f"CREATE MATERIALIZED VIEW {engine.table(name + '_view')} TO {engine.table('seen')} AS SELECT k FROM {table}"
+            )
+        succeeds(
+            run_script(port, engine, home, form.format(f"INSERT INTO {name} FROM INFILE 'rows' FORMAT Native"), *flags)
+        )
         found[name] = engine.server.query(f"SELECT * FROM {table} ORDER BY k FORMAT RowBinary", raw=True)
     assert found["ours"] == found["direct"] and engine.count(table) == type_samples.N_VALUES

@@ -4,10 +4,10 @@
 import random
 
 import pytest
+
 from clickhouse_driver.block import RowOrientedBlock
 from clickhouse_driver.errors import Error
 from clickhouse_driver.protocol import ServerPacketTypes
-
 from native_clients import PLAIN, driver, keys, node, port_of, refusal, start_native  # noqa: F401
 from proxies import Relay
 from rest import Client, until
@@ -90,7 +90,10 @@ def begin_rows(session):
 
 def last_packet(link):
     try:
-        while (packet := link.receive_packet()).type not in (ServerPacketTypes.EXCEPTION, ServerPacketTypes.END_OF_STREAM):
+        while (packet := link.receive_packet()).type not in (
+            ServerPacketTypes.EXCEPTION,
+            ServerPacketTypes.END_OF_STREAM,
+        ):
             pass
     except (Error, EOFError, OSError):
         return None
@@ -139,7 +142,10 @@ def test_the_session_and_views_apply(engine, node):
     """The database, SET and a statement's settings reach defaults and views, as in a direct INSERT."""
     columns = "k UInt32, hour UInt8 DEFAULT toHour(toDateTime(k))"
     for name in ("direct", "ours"):
-        source, target = engine.make(name, columns, PLAIN), engine.make(f"{name}_seen", "k UInt32, day Date, n Nullable(UInt8)", PLAIN)
+        source, target = (
+            engine.make(name, columns, PLAIN),
+            engine.make(f"{name}_seen", "k UInt32, day Date, n Nullable(UInt8)", PLAIN),
+        )
         join = "LEFT JOIN (SELECT 9::UInt32 AS k, 1 AS n) AS j USING k"
         select = f"SELECT k, toDate(toDateTime(k + 70000)) AS day, n FROM {source} {join}"
         engine.query(f"CREATE MATERIALIZED VIEW {engine.table(name + '_view')} TO {target} AS {select}")
@@ -151,7 +157,9 @@ def test_the_session_and_views_apply(engine, node):
         session.execute(f"INSERT INTO {name} (k) SELECT 1")
         session.execute("COMMIT" if name == "ours" else "SELECT 1")
     for suffix in ("", "_seen"):
-        direct, ours = (engine.rows(f"SELECT * FROM {engine.table(name + suffix)} ORDER BY k") for name in ("direct", "ours"))
+        direct, ours = (
+            engine.rows(f"SELECT * FROM {engine.table(name + suffix)} ORDER BY k") for name in ("direct", "ours")
+        )
         assert ours == direct and len(ours) == 2
     assert [row[2] for row in ours] == ["\\N", "0"]
 
