@@ -140,3 +140,17 @@ def test_a_start_does_not_wait_for_the_statements_of_a_killed_chxad(engine, star
         for connection in connections:
             connection.close()
     assert engine.count(table) == 0
+
+
+@pytest.mark.slow
+def test_relayed(start_pair, xid):
+    """The other node passes on the rows' count, the progress, and the loss of its client."""
+    (owners, _), (owner, other) = start_pair(forward="true")
+    table, client = owners.make("t", "k UInt64", PLAIN), Client(other.url)
+    Client(owner.url).begin(xid).ok(201)
+    assert client.write(xid, f"INSERT INTO {table} SELECT * FROM numbers(3)").ok()["rows"] == 3
+    with sent(other, {}, xid, endless(table)):
+        until(lambda: client.get(xid).ok()["progress"], seconds=60)
+    wait_for_end(owners)
+    client.commit(xid).ok()
+    assert owners.count(table) == 3

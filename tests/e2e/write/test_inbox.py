@@ -6,10 +6,12 @@ import re
 
 import pytest
 
+import type_samples
 from callers import PLAIN, WAYS, insert, new_name, refused, taken
 from clickhouse_http import ask
 from inbox_users import KEEPER, engine, file_of, node, wait_for_no_inbox  # noqa: F401
 from rest import Client
+from servers import ClickHouseError
 from tables import literal, quoted
 
 pytestmark = pytest.mark.versions
@@ -130,6 +132,63 @@ def test_the_last_row_of_a_key_wins(only_26, engine, node):
     select = f"INSERT INTO {table} SELECT number, 0 FROM numbers(120)"
     refused(insert("writes", engine, node, select, user="ann"), "Too many partitions")
     insert("writes", engine, node, f"{select} SETTINGS max_partitions_per_insert_block = 150", user="ann").ok()
+
+
+# Nested is several columns, states have their own column here, and the obsolete Object has no RowBinary.
+LEFT_OUT = ("AggregateFunction", "Nested", "Object")
+
+
+def storable(engine, settings):
+    """The sweep's samples of types that this server can store."""
+    probe = engine.table("probe")
+    for family, alias_to in type_samples.families(engine.server):
+        for sample in () if alias_to or family in LEFT_OUT else type_samples.of_family(family):
+            make = f"CREATE TABLE {probe} ENGINE = MergeTree ORDER BY tuple() AS SELECT {sample.cast(3)} AS c"
+            try:
+                engine.query(make, settings=settings)
+            except ClickHouseError:
+                continue
+            finally:
+                engine.query(f"DROP TABLE IF EXISTS {probe} SYNC")
+            yield sample
+
+
+@pytest.mark.slow
+@pytest.mark.big
+def test_every_type_survives_the_copy(only_26, engine, node):
+    """As Native, and beside an aggregate state as RowBinary."""
+    settings = type_samples.permissive(engine.server)
+    samples = list(storable(engine, settings))
+    assert len(samples) > 60
+    columns = ", ".join(f"c{number} {sample.type}" for number, sample in enumerate(samples))
+    names = ", ".join(f"c{number}" for number in range(len(samples)))
+    source, seen = engine.table("src"), engine.make("seen", "k UInt32", PLAIN)
+    engine.query(f"CREATE TABLE {source} (k UInt32, {columns}) {PLAIN}", settings=settings)
+    for place in range(type_samples.N_VALUES):
+        values = ", ".join(sample.cast(place) for sample in samples)
+        engine.query(f"INSERT INTO {source} SELECT {place}, {values}", settings=settings)
+    for number, (column, value) in enumerate(
+        [("UInt8", "1"), (SUM_MAP, "initializeAggregation('sumMapState', [1], [200])")]
+    ):
+        table, stored = engine.table(f"t{number}"), []
+        engine.query(f"CREATE TABLE {table} (k UInt32, {columns}, last {column}) {PLAIN}", settings=settings)
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table(f'v{number}')} TO {seen} AS SELECT k FROM {table}")
+        for way in ("direct", "writes"):
+            insert(way, engine, node, f"INSERT INTO {table} SELECT k, {names}, {value} FROM {source}", user="ann").ok()
+            cells = ", ".join(f"hex(formatRow('RowBinary', {name}))" for name in (*names.split(", "), "last"))
+            stored.append(list(zip(*engine.rows(f"SELECT {cells} FROM {table} ORDER BY k"), strict=True)))
+            engine.query(f"TRUNCATE TABLE {table}")
+        types = [*(sample.type for sample in samples), column]
+        assert [one for one in zip(types, *stored, strict=True) if one[1] != one[2]] == []
+
+
+@pytest.mark.slow
+def test_a_token(only_26, engine, node):
+    table = engine.make("t", "k UInt64", f"{PLAIN} SETTINGS non_replicated_deduplication_window = 10")
+    statement = f"INSERT INTO {table} SELECT rand() SETTINGS insert_deduplication_token = 'a'"
+    for _ in range(2):
+        insert("implicit", engine, node, statement, user="ann").ok()
+    assert engine.count(table) == 1
 
 
 @pytest.mark.slow

@@ -1,0 +1,58 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The matrix of test_crash.py for an ordinary user's INSERT … SELECT."""
+
+import itertools
+import operator
+
+import pytest
+
+from rest import until
+from test_crash import KINDS, OF_INBOX, assert_visited, faults_of, sample_of, tell_all, visited_by, world  # noqa: F401
+
+_numbers = itertools.count(1)
+
+
+def story_inbox(world, fault):
+    """Each table gets its statement twice. A view reads from one, so its rows are copied out of the inbox."""
+    run, engine = next(_numbers), world.engine
+    view, xid, first = engine.table(f"inbox_view{run}"), f"inbox:{run}", run * 20
+    engine.query(f"CREATE MATERIALIZED VIEW {view} ENGINE = MergeTree ORDER BY a AS SELECT a FROM {min(world.tables)}")
+    try:
+        world.life.arm(fault)
+        world.begin(xid)
+        for table in sorted(world.tables) * 2:
+            statement = f"INSERT INTO {table} SELECT toDate('2024-01-01'), number + {first}, 'x' FROM numbers(20)"
+            world.life.call(operator.methodcaller("write", xid, statement, write_id=table.replace("`", ""))).ok()
+        world.end(xid, first, "commit")
+        assert engine.value(f"SELECT count(), min(a) FROM {view}").split() == ["20", str(first)], world.log()
+        left = "SELECT name FROM system.tables WHERE database = 'chxa_s_by_default'"
+        until(lambda: not engine.query(left), world.log, seconds=60)
+    finally:
+        engine.query(f"DROP TABLE {view}")
+
+
+@pytest.fixture
+def second():
+    return "MergeTree"
+
+
+@pytest.fixture
+def visits(world, engine_name, store_name):
+    world.stories, world.only = (
+        {"inbox": story_inbox},
+        {"inbox": (*OF_INBOX, "write.source", "write.insert", "write.link")},
+    )
+    return visited_by(world, "inbox", (engine_name, store_name))
+
+
+@pytest.mark.parametrize(("engine_name", "store_name"), [("26.7", "sqlite")])
+def test_sample(world, visits, engine_name, store_name):
+    assert_visited(visits, OF_INBOX)
+    tell_all(world, "inbox", sample_of(visits, OF_INBOX))
+
+
+@pytest.mark.big
+@pytest.mark.parametrize(("engine_name", "store_name"), [("25.8", "zookeeper"), ("26.7", "sqlite")])
+@pytest.mark.parametrize("kind", KINDS)
+def test_matrix(world, visits, engine_name, store_name, kind):
+    tell_all(world, "inbox", faults_of(visits, kind))
