@@ -138,6 +138,8 @@ def test_version_column(engine, node, sql):
 def test_updates_at_several_nodes(lab, start_node, sql):
     """Only replicas of one table can replace each other's rows."""
     engines = [Engine(lab.clickhouse("26.7", replica), "dbupdates") for replica in ("r1", "r2")]
+    for engine in engines:
+        engine.clean_staged()
     nodes = [start_node(engine, "zookeeper", f"n{number}") for number, engine in enumerate(engines)]
     path = f"/flink-updates/{os.getpid()}"
     for number, engine in enumerate(engines):

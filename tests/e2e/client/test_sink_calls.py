@@ -374,6 +374,7 @@ def test_two_nodes(lab, engine, start_node, start_writer):
     """Prepared at one node, restored through the other; each start stays at one node."""
     table = engine.make("t", "n UInt64", DEFINITION)
     other = Engine(lab.beside(engine.name), engine.database)
+    other.clean_staged()
     other.create()
     other.make("t", "n UInt64", DEFINITION)
     nodes = [start_node(engine, "zookeeper", "n1"), start_node(other, "zookeeper", "n2")]

@@ -102,6 +102,7 @@ def test_fetched(lab, start_node, engine_name, xid):
     first, second = engines = [Engine(lab.clickhouse(engine_name, replica), "dbfetched") for replica in ("r1", "r2")]
     try:
         for engine in engines:
+            engine.clean_staged()
             engine.create()
             table = make(engine, xid)
         first.query(f"INSERT INTO {table} VALUES (1, 1, 1, 1)")

@@ -136,6 +136,7 @@ def test_replicated_with_two_replicas(lab, start_node, engine_name, store_name, 
     first, second = (Engine(lab.clickhouse(engine_name, replica), "dbreplicated") for replica in ("r1", "r2"))
     try:
         for engine in (first, second):
+            engine.clean_staged()
             engine.create()
             engine.make(
                 "t", DAY_COLUMNS,
