@@ -15,7 +15,7 @@ bool address_parse(const char *listen, struct sockaddr_storage *ret_address)
     size_t digits = strspn(port, "0123456789");
     int number = digits <= 5 ? (int)strtoul(port, NULL, 10) : 0;
     bool six = *listen == '[';
-    if (digits == 0 || digits > 5 || port[digits] != '\0' || number > 65535 ||
+    if (colon == NULL || digits == 0 || digits > 5 || port[digits] != '\0' || number > 65535 ||
         (six && colon[-1] != ']'))
         return false;
     char *host = mem_strndup(listen + six, (size_t)(colon - listen) - (six ? 2 : 0));

@@ -67,13 +67,20 @@ static void failed(void *arg, const struct sql_reply *reply)
     statement_end(arg);
 }
 
-void statement_fail(struct native_statement *statement, const struct error *error)
+static void fail_bound(struct native_statement *statement, const struct error *error)
 {
     error_set(&statement->failure, error->code, "%s", error_message(error));
-    if (statement->turn.is_bound)
-        sql_turn_fail(&statement->turn, error, failed, statement);
-    else
-        statement_end(statement);
+    sql_turn_fail(&statement->turn, error, failed, statement);
+}
+
+void statement_fail(struct native_statement *statement, const struct error *error)
+{
+    if (statement->turn.is_bound) {
+        fail_bound(statement, error);
+        return;
+    }
+    error_set(&statement->failure, error->code, "%s", error_message(error));
+    statement_end(statement);
 }
 
 void statement_abort(struct native_statement *statement, int code, const char *why)
@@ -215,7 +222,7 @@ struct native_statement *statement_start(struct connection *connection, struct w
     if (controls)
         statement_keep_alive(statement);
     if (error.code && statement->turn.is_bound)
-        statement_fail(statement, &error);
+        fail_bound(statement, &error);
     else if (error.code == 0 && (controls || statement->turn.is_bound))
         passes = sql_turn_run(&statement->turn, &request, ruled, statement);
     else if (error.code || (passes = may_pass(statement, &error)) || error.code)

@@ -134,6 +134,32 @@ static void parse(struct coord_write *write)
         op_next(op);
 }
 
+/* The transaction takes writes, and this caller's. */
+static void admit_open(struct coord_write *write, struct txn *txn)
+{
+    struct op *op = &write->op;
+    const struct coord *coord = op->coord;
+    bool is_share = write->share.hop > 0;
+    if (batch_check(txn, &op->error)) {
+        op_end(op, op->error.code);
+    } else if (txn->stale) {
+        /* Our last change has an unknown outcome, and may have ended Initialized. */
+        op_fail(op, CHXA_E_STORE_UNAVAILABLE,
+                "the store has not confirmed the last change of transaction %s yet: try again",
+                op->xid);
+    } else if (write_id_in_flight(txn, write->write_id)) {
+        op_fail(op, CHXA_E_BUSY, "write %s is still running; try again", write->write_id);
+    } else if (txn->n_known + txn->writes_in_flight >= coord->config->writes_per_transaction_max &&
+               !write->batches && !is_share && !find_known(txn, write->write_id).body_hash) {
+        op_fail(op, CHXA_E_TOO_MANY_PARTS,
+                "transaction %s has %zu writes already (writes_per_transaction_max)", op->xid,
+                txn->n_known);
+    } else {
+        join(write, txn);
+        parse(write);
+    }
+}
+
 /* The transaction is in memory and loaded. */
 static void admit(struct coord_write *write, struct txn *txn)
 {
@@ -179,23 +205,8 @@ static void admit(struct coord_write *write, struct txn *txn)
         op_fail(op, CHXA_E_FENCED,
                 "transaction %s was begun by epoch %llu of sink %s, which has a newer epoch now",
                 op->xid, (unsigned long long)txn->record.sink_epoch, txn->record.sink);
-    } else if (batch_check(txn, &op->error)) {
-        op_end(op, op->error.code);
-    } else if (txn->stale) {
-        /* Our last change has an unknown outcome, and may have ended Initialized. */
-        op_fail(op, CHXA_E_STORE_UNAVAILABLE,
-                "the store has not confirmed the last change of transaction %s yet: try again",
-                op->xid);
-    } else if (write_id_in_flight(txn, write->write_id)) {
-        op_fail(op, CHXA_E_BUSY, "write %s is still running; try again", write->write_id);
-    } else if (txn->n_known + txn->writes_in_flight >= coord->config->writes_per_transaction_max &&
-               !write->batches && !is_share && !find_known(txn, write->write_id).body_hash) {
-        op_fail(op, CHXA_E_TOO_MANY_PARTS,
-                "transaction %s has %zu writes already (writes_per_transaction_max)", op->xid,
-                txn->n_known);
     } else {
-        join(write, txn);
-        parse(write);
+        admit_open(write, txn);
     }
 }
 

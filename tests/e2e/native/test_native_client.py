@@ -133,9 +133,8 @@ def test_every_type(engine, node, home, has_view):
         table = engine.table(name)
         engine.query(f"CREATE TABLE {table} AS {engine.table('source')}", settings=settings)
         if has_view:
-            engine.query(
-                f"CREATE MATERIALIZED VIEW {engine.table(name + '_view')} TO {engine.table('seen')} AS SELECT k FROM {table}"
-            )
+            view, seen = engine.table(f"{name}_view"), engine.table("seen")
+            engine.query(f"CREATE MATERIALIZED VIEW {view} TO {seen} AS SELECT k FROM {table}")
         succeeds(
             run_script(port, engine, home, form.format(f"INSERT INTO {name} FROM INFILE 'rows' FORMAT Native"), *flags)
         )
