@@ -76,11 +76,11 @@ int write_inbox_refuse(const struct coord_write *write, struct error *error)
 {
     const struct access_caller *caller = write->caller;
     const struct coord *coord = write->op.coord;
+    const char *occasion = write->inbox->occasion;
     struct buf text = {0};
-    if (write->inbox
-            ->occasion) /* the JDBC driver knows this number, and computes the values itself */
+    if (occasion) /* the JDBC driver knows this number, and computes the values itself */
         buf_printf(&text, "Code: 344. DB::Exception: %s. That is a typo, or more than a constant. ",
-                   write->inbox->occasion);
+                   occasion);
     buf_printf(&text,
                "%s statement %s runs with your own login, into a table of "
                "chxad's, and user %s%s may not insert there. ",
@@ -94,7 +94,8 @@ int write_inbox_refuse(const struct coord_write *write, struct error *error)
         buf_printf(&text, "To allow it, add %s to the user's allow_databases in users.xml",
                    write->inbox->database);
     }
-    error_set(error, CHXA_E_ACCESS_DENIED, "%s", buf_str(&text));
+    error_set(error, occasion ? CHXA_E_CLICKHOUSE_REJECTED : CHXA_E_ACCESS_DENIED, "%s",
+              buf_str(&text));
     buf_clear(&text);
     return error->code;
 }

@@ -299,12 +299,8 @@ def test_without_the_grant(engine, start_node):
         b"(1)," * 100000,
         {"input_format_values_interpret_expressions": 1},
     )
-    refused(
-        insert("clickhouse", engine, node, values, b"(1), (length(version()))", user="bob"),
-        "Code: 344",
-        "row 2, column k",
-        advice,
-    )
+    reply = insert("clickhouse", engine, node, values, b"(1), (length(version()))", user="bob")
+    assert refused(reply, "row 2, column k", advice).exception == 344  # the JDBC driver then computes the values
     assert "chxa_s_by_bob" not in engine.query("SHOW DATABASES")
     insert("writes", engine, node, values, b"(1 + 1)", user="bob").ok()
     insert("writes", engine, node, values, long + b"(1 + 1)", user="bob", **asks).ok()
