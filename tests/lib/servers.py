@@ -466,6 +466,12 @@ class ClickHouse26(ClickHouse):
         self.folder.joinpath("chxa.password").write_text("secret")
         self.folder.joinpath("users.xml").write_text(versions.users(self.version, users))
 
+    def log_tail(self, lines=25):
+        """The engine says what went wrong in a file of its own."""
+        own = self.folder / "engine.log"
+        said = own.read_text(errors="replace").splitlines() if own.exists() else []
+        return "\n".join([super().log_tail(lines), *[line for line in said if " <" in line][-lines:]])
+
     def environment(self):
         if self.zookeeper is None:
             return ENVIRONMENT
@@ -497,6 +503,16 @@ class ClickHouse25(ClickHouse26):
 
     name = "clickhouse25"
     engine = version = versions.WHOLE
+
+    def wait_up(self):
+        """The package races with itself while it loads tables, about once in 500 starts. The next start succeeds."""
+        try:
+            super().wait_up()
+        except ServerFailed as failure:
+            if "recursive_mutex lock failed" not in str(failure).splitlines()[-1]:
+                raise
+            self.spawn()
+            super().wait_up()
 
 
 KINDS = {kind.engine: kind for kind in (ClickHouse18, ClickHouse25, ClickHouse26)}
