@@ -383,6 +383,7 @@ paths:
                 timeout_ms: {$ref: "#/components/schemas/Count"}
                 quorum: {type: integer, minimum: 0, maximum: 1000}
                 checkpointed: {type: boolean, description: "The root's record expires early, and so does this one."}
+                compact: {type: boolean, description: "As in the root. Sent only if true."}
       responses:
         "200":
           description: It was begun before.
@@ -848,6 +849,12 @@ components:
             Join small writes into few INSERTs. The node answers each write when it has the body, before ClickHouse has
             read it. If an INSERT fails or the node restarts before the prepare, the transaction can only be rolled back
             (ROLLBACK_ONLY).
+        compact:
+          type: boolean
+          default: false
+          description: >-
+            The prepare, or the one-phase commit, merges the staged parts of each partition into one. Each partition
+            of each table then appears in one step on each server.
         quorum:
           type: integer
           minimum: 0
@@ -1040,6 +1047,9 @@ components:
           type: array
           description: The tables written to, as `database.table`; the first 100. In lists from the prepare on, like the counts.
           items: {type: string}
+        compact:
+          type: boolean
+          description: As in Begin. A merged part is listed with the last write into its partition. Missing if false.
         overwrites:
           type: boolean
           description: Its commit replaces partitions, so it is not empty even without parts. Missing if false.

@@ -65,6 +65,7 @@ struct proxy {
     bool implicit;                    /* none was named, so an INSERT gets its own */
     bool begun_anew;                  /* begun again, because the earlier one was rolled back */
     bool needs_txn;                   /* none was named, and an INSERT without one is refused */
+    bool compacts;                    /* chxa_compact=1 */
     bool reads_only;                  /* forwarded with readonly=2 */
     char write_id[CHXA_XID_BYTES_MAX + 1];
     char *query_id; /* returned in the answer; owned */
@@ -604,7 +605,8 @@ static void begun(void *arg, const struct coord_reply *reply)
 
 static void begin_implicit(struct proxy *proxy)
 {
-    const struct coord_begin params = {.caller = proxy->call->caller, .meta = proxy->token.meta};
+    const struct coord_begin params = {
+        .caller = proxy->call->caller, .meta = proxy->token.meta, .compact = proxy->compacts};
     coord_begin(proxy->api->coord, proxy->xid, &params, begun, proxy);
 }
 
@@ -666,7 +668,7 @@ static const struct names param_names = {
     "parameter",
     strncmp,
     "chxa_",
-    "chxa_txn chxa_txn_required chxa_write_id chxa_views chxa_epoch chxa_overwrite",
+    "chxa_txn chxa_txn_required chxa_write_id chxa_views chxa_epoch chxa_overwrite chxa_compact",
     "query query_id database decompress session_id",
 };
 static const struct names header_names = {
@@ -674,7 +676,8 @@ static const struct names header_names = {
     strncasecmp,
     "X-Chxa-",
     "X-Chxa-Transaction X-Chxa-Transaction-Required X-Chxa-Write-Id X-Chxa-Views X-Chxa-Epoch"
-    " " OVERWRITE_HEADER " " PEERS_ADDRESSEE " " RELAY_MARK " " WRITE_RELAYED_SESSION,
+    " X-Chxa-Compact " OVERWRITE_HEADER " " PEERS_ADDRESSEE " " RELAY_MARK
+    " " WRITE_RELAYED_SESSION,
     "Content-Encoding Content-Type X-ClickHouse-Database X-ClickHouse-Query-Id",
 };
 
@@ -709,6 +712,7 @@ static int read_names(struct proxy *proxy, struct error *error)
     const char *views = named(request, "chxa_views", "X-Chxa-Views");
     const char *epoch = named(request, "chxa_epoch", "X-Chxa-Epoch");
     const char *overwrite = named(request, "chxa_overwrite", OVERWRITE_HEADER);
+    const char *compact = named(request, "chxa_compact", "X-Chxa-Compact");
     const char *query_id = named(request, "query_id", "X-ClickHouse-Query-Id");
     const char *in_header = http_request_header(request, "X-Chxa-Transaction");
     if (in_header && *in_header && strcmp(xid, in_header) != 0)
@@ -718,6 +722,9 @@ static int read_names(struct proxy *proxy, struct error *error)
         return error_set(error, CHXA_E_INVALID_XID, "%s", chxa_error_text(CHXA_E_INVALID_XID));
     if (required && strcmp(required, "1") != 0)
         return error_set(error, CHXA_E_INVALID_REQUEST, "chxa_txn_required may only be 1");
+    if (compact && strcmp(compact, "0") != 0 && strcmp(compact, "1") != 0)
+        return error_set(error, CHXA_E_INVALID_REQUEST, "chxa_compact must be 0 or 1");
+    proxy->compacts = compact && *compact == '1';
     if (write_id && !chxa_xid_valid(write_id))
         return error_set(error, CHXA_E_INVALID_REQUEST,
                          "chxa_write_id must be 1-280 characters of A-Z a-z 0-9 . _ : -");
@@ -726,8 +733,8 @@ static int read_names(struct proxy *proxy, struct error *error)
     bool has_none = xid == NULL && !proxy->sql.is_bound;
     proxy->implicit = has_none && !required && proxy->api->config->implicit_transactions;
     /* Any staging option implies that the client wants a transaction. */
-    proxy->needs_txn =
-        has_none && !proxy->implicit && (required || write_id || views || epoch || overwrite);
+    proxy->needs_txn = has_none && !proxy->implicit &&
+                       (required || write_id || views || epoch || overwrite || proxy->compacts);
     if (write_id == NULL && query_id && !chxa_xid_valid(query_id)) {
         /* ClickHouse accepts any text as a query id; write ids are stricter. */
         char hash[HASH_HEX_BYTES + 1];
@@ -763,6 +770,7 @@ static int check_insert(struct proxy *proxy, const char *statement, struct error
                                   *proxy->write_id ? proxy->write_id : NULL, views, param_names.own,
                                   error);
     proxy->in.params.overwrite = overwrite;
+    proxy->in.params.needs_compact = proxy->compacts;
     const char *epoch = named(proxy->request, "chxa_epoch", "X-Chxa-Epoch");
     return code || epoch == NULL ? code : write_request_writer(&proxy->in, NULL, epoch, error);
 }
@@ -785,6 +793,7 @@ static void ask_ruling(struct api_call *call)
         .caller = call->caller,
         .named = named(proxy->request, "chxa_txn", "X-Chxa-Transaction"),
         .requires_txn = named(proxy->request, "chxa_txn_required", "X-Chxa-Transaction-Required"),
+        .compacts = proxy->compacts,
     };
     proxy->is_ruled = sql_turn_run(&proxy->sql, &request, ruled, proxy);
     if (proxy->is_ruled)

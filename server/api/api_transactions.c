@@ -23,6 +23,7 @@ void api_begin(struct api_call *call)
     const json_t *sink = json_object_get(call->body, "sink");
     const json_t *epoch = json_object_get(call->body, "epoch");
     const json_t *batch = json_object_get(call->body, "batch");
+    const json_t *compact = json_object_get(call->body, "compact");
     const json_t *quorum = json_object_get(call->body, "quorum");
     const char *retention = http_request_header(call->request, "X-Chxa-Retention");
     const struct coord_begin begin = {
@@ -30,6 +31,7 @@ void api_begin(struct api_call *call)
         .sink = json_string_value(sink),
         .epoch = (uint64_t)json_integer_value(epoch),
         .batch = json_is_true(batch),
+        .compact = json_is_true(compact),
         .quorum = (uint64_t)json_integer_value(quorum),
         .checkpointed = retention != NULL,
         .meta = call->meta,
@@ -44,6 +46,8 @@ void api_begin(struct api_call *call)
         wrong = "epoch must be a whole number";
     else if (batch && !json_is_boolean(batch))
         wrong = "batch must be true or false";
+    else if (compact && !json_is_boolean(compact))
+        wrong = "compact must be true or false";
     else if (quorum && (!json_is_integer(quorum) || begin.quorum > COORD_QUORUM_MAX))
         wrong = "quorum must be a whole number from 0 to 1000";
     else if (retention && (strcmp(retention, "checkpoint") != 0 || begin.sink == NULL))

@@ -22,9 +22,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define WRITE_FORMAT           1U /* the record's number covers its writes */
-#define WRITE_FORMAT_OVERWRITE 2U /* … but not a journal's, which an older node must not append */
-#define FORMAT_GATHER          2u /* how 8f42924 said `batch` */
+#define WRITE_FORMAT        1U /* the record's number covers its writes */
+#define WRITE_FORMAT_NEWEST 2U /* … but not a journal's, which an older node must not append */
+#define FORMAT_GATHER       2u /* how 8f42924 said `batch` */
 
 #define RECORD_TEXT_MAX     (960u << 10) /* leaves room for paths in a 1 MiB ZooKeeper request */
 #define NAME_BYTES_MAX      1024u
@@ -438,7 +438,7 @@ static bool overwrite_is_good(const struct chxa_write *write)
 
 static unsigned write_format(const struct chxa_write *write)
 {
-    return write->overwrite ? WRITE_FORMAT_OVERWRITE : WRITE_FORMAT;
+    return write->overwrite || write->merged ? WRITE_FORMAT_NEWEST : WRITE_FORMAT;
 }
 
 static bool write_is_good(const struct chxa_write *write)
@@ -537,7 +537,7 @@ static char *dump(json_t *json)
 
 int chxa_record_encode(const struct chxa_record *record, char **ret_text)
 {
-    bool is_newest = record->stopped_entries || record->overwrites;
+    bool is_newest = chxa_record_is_newest(record);
     return chxa_record_encode_as(record, is_newest ? CHXA_RECORD_FORMAT : CHXA_RECORD_FORMAT_PLAIN,
                                  ret_text);
 }
@@ -861,6 +861,8 @@ json_t *chxa_record_to_json(const struct chxa_record *record, enum chxa_shown sh
     put_shown(json, record_fields, &copy);
     if (overwrite_in(record))
         json_object_set_new(json, "overwrites", json_true());
+    if (record->compact)
+        json_object_set_new(json, "compact", json_true());
     json_object_set_new(json, "meta", meta ? meta : json_null());
     json_object_set_new(json, "branches",
                         chxa_record_is_root(record) ? chxa_branches_of(record) : json_null());

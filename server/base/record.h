@@ -21,7 +21,7 @@
 #define CHXA_HASH_HEX_BYTES 64u
 
 /* The number in a stored record. deploy/docs/upgrade.md has the table of formats. */
-#define CHXA_RECORD_FORMAT       4u /* only with stopped_entries, overwrites, or a summary of parts */
+#define CHXA_RECORD_FORMAT       4u /* only if chxa_record_is_newest, or with a summary of parts */
 #define CHXA_RECORD_FORMAT_PLAIN 3u /* all others, so that 0.2.0 can read them */
 #define CHXA_RECORD_FORMAT_OLD   1u /* what older nodes read; they ignore the fields they lack */
 
@@ -93,6 +93,12 @@ void chxa_target_clear(struct chxa_target *target);
 void chxa_write_clear(struct chxa_write *write);
 void chxa_writes_free(struct chxa_write *writes, size_t n_writes);
 void chxa_record_clear(struct chxa_record *record);
+
+/* True if a node of 0.2.0 must not work on the record. */
+static inline bool chxa_record_is_newest(const struct chxa_record *record)
+{
+    return record->stopped_entries || record->overwrites || record->compact;
+}
 
 /* A deep copy, without the writes. */
 void chxa_record_copy(const struct chxa_record *from, struct chxa_record *ret);

@@ -120,12 +120,20 @@ static const struct chxa_write *source_of(const struct chxa_record *record,
     return entry;
 }
 
-/* Adds the partitions of the entry's parts, except those in `but`, which may be NULL. */
+/* Adds the partitions that the entry had rows for, except those in `but`, which may be NULL. A merge
+ * may have left no part of them. */
 static void add_parts(json_t *ids, const struct chxa_write *entry, const json_t *but)
 {
-    for (size_t i = 0; !entry->dropped && i < entry->n_parts; i++)
-        if (json_object_get(but, entry->parts[i].partition_id) == NULL)
-            json_object_set_new(ids, entry->parts[i].partition_id, json_true());
+    if (entry->dropped)
+        return;
+    json_t *own = mem_made(json_object());
+    overwrite_ids_add(own, entry->merged ? entry->merged : "");
+    for (size_t i = 0; i < entry->n_parts; i++)
+        json_object_set_new(own, entry->parts[i].partition_id, json_true());
+    for (void *at = json_object_iter(own); at; at = json_object_iter_next(own, at))
+        if (json_object_get(but, json_object_iter_key(at)) == NULL)
+            json_object_set_new(ids, json_object_iter_key(at), json_true());
+    json_decref(own);
 }
 
 static void add_table(json_t *ids, const struct chxa_record *record,

@@ -89,6 +89,7 @@ struct coord_begin {
     uint64_t epoch;
     const char *meta;  /* JSON text or NULL */
     bool batch;        /* small writes are joined, see batch.h */
+    bool compact;      /* each partition appears in one step, see op/commit/compact.h */
     bool checkpointed; /* the sink's checkpoint answers for it: see retention.c */
     uint64_t quorum;   /* replicas that must have the rows before the commit succeeds; 0: none */
     struct access_caller *caller;
@@ -306,7 +307,8 @@ struct coord_write_params {
      * other error: the sink has a newer epoch. WRONG_STATE: another writer began the
      * transaction. */
     const struct coord_writer *writer;
-    bool skip_views; /* views=skip */
+    bool skip_views;    /* views=skip */
+    bool needs_compact; /* INVALID_REQUEST unless the transaction has `compact` */
     struct coord_overwrite overwrite;
     uint64_t body_bytes;             /* as declared by the client; 0: unknown */
     const struct ch_param *settings; /* the client's settings */

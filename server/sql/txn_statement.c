@@ -167,6 +167,20 @@ static void read_ending(struct reader *reader, enum txn_verb plain, enum txn_ver
         statement->is_clickhouses = !take_word(reader, "TRANSACTION") && !take_word(reader, "WORK");
 }
 
+/* The current token follows the SETTINGS of a BEGIN. */
+static void read_begin_settings(struct reader *reader, struct txn_statement *statement)
+{
+    bool is_good = take_word(reader, "chxa_compact") && take_char(reader, '=');
+    const struct token value = reader->token;
+    const char *digit = value.end == value.begin + 1 ? reader->lexer.text + value.begin : "";
+    statement->compacts = is_good && (*digit == '1' || at_word(reader, "TRUE"));
+    statement->is_clickhouses = false;
+    if (statement->compacts || (is_good && (*digit == '0' || at_word(reader, "FALSE"))))
+        advance(reader);
+    else
+        statement->problem = "the only setting of a BEGIN is chxa_compact = 0 or 1";
+}
+
 static void read_verb(struct reader *reader, struct txn_statement *statement)
 {
     bool begins = at_word(reader, "BEGIN");
@@ -179,6 +193,8 @@ static void read_verb(struct reader *reader, struct txn_statement *statement)
             take_word(reader, "WORK");
         if (reader->token.kind == TOKEN_STRING)
             read_id(reader, statement);
+        if (statement->problem == NULL && take_word(reader, "SETTINGS"))
+            read_begin_settings(reader, statement);
     } else if (take_word(reader, "COMMIT")) {
         read_ending(reader, VERB_COMMIT, VERB_COMMIT_PREPARED, statement);
     } else if (take_word(reader, "ROLLBACK")) {

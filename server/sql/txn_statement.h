@@ -9,6 +9,7 @@
  *   COMMIT PREPARED 'id'                                    SET chxa_commit = 'id'
  *   ROLLBACK PREPARED 'id'                                  SET chxa_rollback = 'id'
  *
+ * A BEGIN or START may end with SETTINGS chxa_compact = 1.
  * Case and comments do not matter. `;` and `FORMAT x` may follow. The second column is for
  * clickhouse-client, which sends only what ClickHouse's own parser accepts.
  */
@@ -42,6 +43,7 @@ struct txn_statement {
     enum txn_verb verb;
     char xid[CHXA_XID_BYTES_MAX + 1]; /* "": it names none */
     const char *problem;              /* why it is malformed (static); or NULL */
+    bool compacts;                    /* a BEGIN with chxa_compact */
     bool is_clickhouses;              /* ClickHouse's experimental transactions have it, too */
 };
 

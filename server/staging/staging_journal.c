@@ -429,6 +429,19 @@ static void writes_clear(struct chxa_record *record)
     record->n_writes = 0;
 }
 
+/* Takes the entry. The search starts at *at, because both lists are nearly in order. */
+static bool replace_entry(struct chxa_record *record, struct chxa_write *entry, size_t *at)
+{
+    for (size_t i = 0; i < record->n_writes; i++, *at = (*at + 1) % record->n_writes)
+        if (record->writes[*at].seq == entry->seq) {
+            chxa_write_clear(&record->writes[*at]);
+            record->writes[*at] = *entry;
+            return true;
+        }
+    chxa_write_clear(entry);
+    return false;
+}
+
 static void writes_line(void *arg, char *line)
 {
     struct writes_reading *reading = arg;
@@ -452,7 +465,11 @@ static void writes_line(void *arg, char *line)
     } else if (chxa_writes_decode(line + 6, strlen(line + 6), &writes, &n) != 0) {
         reading->damaged = true;
     } else {
-        for (size_t i = 0; i < n; i++) {
+        for (size_t i = 0, at = 0; i < n; i++) {
+            if (writes[i].merged) {
+                reading->damaged |= !replace_entry(record, &writes[i], &at);
+                continue;
+            }
             record->writes = mem_grow(record->writes, record->n_writes, sizeof *writes);
             record->writes[record->n_writes++] = writes[i];
         }

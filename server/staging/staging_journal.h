@@ -10,7 +10,8 @@
  *   format 2 ;                 the first line (staging_format.h)
  *   link 1000 ;                a write is about to stage this part; on the part's own disk
  *   begin 1766073600000 ;      start time; earlier lines belong to an older use of the same id
- *   write [{"write_id":…}] ;   an INSERT, with all its entries (base/record.def)
+ *   write [{"write_id":…}] ;   an INSERT, with all its entries (base/record.def). Or entries
+ *                              with `merged`, which replace the earlier ones of their seq
  *
  * The prepare moves the writes into the store. Later lines are about the commit, and are synced. If
  * they pile up, the file is replaced by a shorter one with the same meaning.
@@ -86,8 +87,8 @@ struct staging_journal {
 
 /* Creates the folder, if need be, and begins the list. This disk becomes the transaction's home. */
 int staged_writes_begin(const char *root, const char *xid, int64_t created_ms, struct error *error);
-/* Adds one INSERT's entries: all of them, or on failure none. It never creates the journal: if that
- * is gone, earlier writes are lost, too (ROLLBACK_ONLY). TOO_MANY_PARTS: the journal is full. */
+/* Adds the entries of one INSERT or merge: all, or on failure none. It never creates the journal: if
+ * that is gone, earlier writes are lost, too (ROLLBACK_ONLY). TOO_MANY_PARTS: the journal is full. */
 int staged_writes_add(const char *root, const char *xid, const struct chxa_write *writes,
                       size_t n_writes, struct error *error);
 /* Adds the line "link" to the journal in `staged`, if there is one. 0 or negative errno. */

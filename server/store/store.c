@@ -324,8 +324,7 @@ static unsigned format_for(const struct store_op *op, const struct chxa_record *
     bool summarizes = op->writes && chxa_summary_is(op->writes);
     bool has_listed =
         record->format == CHXA_RECORD_FORMAT && !store_state_unfinished(record->state);
-    if (record->stopped_entries || record->overwrites ||
-        (summarizes ? !record->checkpointed : has_listed))
+    if (chxa_record_is_newest(record) || (summarizes ? !record->checkpointed : has_listed))
         return CHXA_RECORD_FORMAT;
     return summarizes || store_writes_own_formats(op->store) ? CHXA_RECORD_FORMAT_PLAIN
                                                              : CHXA_RECORD_FORMAT_OLD;

@@ -47,6 +47,7 @@ struct ch_caps {
         attach_adds_id; /* ZooKeeper gets a deduplication id for each part that a replica attaches */
     /* Our settings for scratch tables that this server knows: `name = value, …`, or "". */
     char *scratch_settings;
+    char *merge_settings; /* the same, in addition, for a copy that merges parts for its target */
     /* Settings for a scratch table's CREATE, so that no check refuses the target's definition. */
     struct ch_param *create_params;
     size_t n_create_params;

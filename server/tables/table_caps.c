@@ -58,6 +58,15 @@ static const struct setting scratch_settings[] = {
     {"old_parts_lifetime", "1"},
 };
 
+/* A copy that merges parts for its target must not store its own block numbers in them: rows of the
+ * target would share those. Nor may it drop the rows that delete others. */
+static const struct setting merge_settings[] = {
+    {"enable_block_number_column", "0"},
+    {"enable_block_offset_column", "0"},
+    {"allow_experimental_block_number_column", "0"},
+    {"clean_deleted_rows", "'Never'"},
+};
+
 /* A scratch table's CREATE may need any feature that its target uses. We enable all settings that
  * match this pattern, which also covers future servers. */
 #define CREATE_PATTERN                                                                             \
@@ -150,6 +159,7 @@ void ch_caps_clear(struct ch_caps *caps)
     free(caps->default_database);
     mem_free_texts(caps->roots, caps->n_roots);
     free(caps->scratch_settings);
+    free(caps->merge_settings);
     ch_params_free(caps->create_params, caps->n_create_params);
     ch_params_free(caps->drop_params, caps->n_drop_params);
     ch_params_free(caps->insert_params, caps->n_insert_params);
@@ -186,6 +196,7 @@ static char *caps_sql(void)
              " UNION ALL SELECT 'merge_tree', name FROM system.merge_tree_settings"
              " WHERE name IN (");
     put_names(&sql, scratch_settings, COUNT(scratch_settings));
+    put_names(&sql, merge_settings, COUNT(merge_settings));
     buf_puts(&sql, "'disk') UNION ALL SELECT 'on', name FROM system.settings"
                    " WHERE name IN ('check_referential_table_dependencies', 'insert_deduplicate')"
                    " AND value = '1'"
@@ -233,13 +244,13 @@ static char *name_of(const char *body, const char *kind)
     return name;
 }
 
-static char *settings_known(const char *body)
+static char *settings_known(const char *body, const struct setting *settings, size_t n)
 {
     struct buf text = {0};
-    for (size_t i = 0; i < COUNT(scratch_settings); i++)
-        if (has_line(body, "merge_tree", scratch_settings[i].name))
-            buf_printf(&text, "%s%s = %s", text.len ? ", " : "", scratch_settings[i].name,
-                       scratch_settings[i].value);
+    for (size_t i = 0; i < n; i++)
+        if (has_line(body, "merge_tree", settings[i].name))
+            buf_printf(&text, "%s%s = %s", text.len ? ", " : "", settings[i].name,
+                       settings[i].value);
     return buf_take(&text);
 }
 
@@ -300,7 +311,8 @@ static void caps_read(const char *body, struct ch_caps *caps)
     caps->checks_references = has_line(body, "on", "check_referential_table_dependencies");
     caps->limits_size = has_line(body, "on", "size");
     caps->has_dependencies = has_line(body, "column tables", "loading_dependencies_database");
-    caps->scratch_settings = settings_known(body);
+    caps->scratch_settings = settings_known(body, scratch_settings, COUNT(scratch_settings));
+    caps->merge_settings = settings_known(body, merge_settings, COUNT(merge_settings));
     static const char create[] = "\ncreate\t";
     for (const char *at = body; (at = strstr(at, create)) != NULL; at++)
         add_param(&caps->create_params, &caps->n_create_params, name_of(at, create), "1");

@@ -41,7 +41,7 @@ WITHOUT_EFFECT = {
     "rollback.drain", "recover.sweep", "recover.upgrade", "recover.resume", "sink_recover.end", "convert.hold", "convert.clean", "convert.forget",
     "convert.begin", "convert.write", "convert.prepare", "convert.undo", "quorum_request.read", "quorum_request.commit",
     "write.profile", "write.shards", "write.turn", "write.forward", "share.choose", "share.grant", "share.turn", "look.branch", "look.obey",
-    "write.source", "write.kind",
+    "write.source", "write.kind", "prepare.compact", "compact.carry", "compact.compare",
     "prepare.branches", "commit.gather", "convert.create", "commit.carry", "write.overwrite",
 }
 # Effects that are not announced (op_sent): a question, or work on a thread that can be killed at its end only.
@@ -53,11 +53,12 @@ WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
     "fsck.revisit", "fsck.recheck", "convert.target", "convert.look", "carrier.path",
     "write.database", "write.account", "commit.survey", "commit.list", "commit.count", "commit.outlive",
     "write.grant", "write.inbox", "write.count",
+    "compact.look", "compact.time", "compact.count", "compact.list",
     "write.quorum", "commit.quorum", "quorum_request.check", "quorum_request.wait",
     "look.root", "convert.branches", "restore.root", "quorum_request.branches", "share.branch", "write.root",
 }
 # They ask ClickHouse about a table only while it is new, or was changed (ch/table_cache.h): not each time.
-ASK_ONCE = {"write.target", "write.profile", "prepare.check", "prepare.limits", "commit.check"}
+ASK_ONCE = {"write.target", "write.profile", "prepare.check", "prepare.limits", "commit.check", "compact.compare"}
 # Retention runs beside all, and begins anew after each start: in test_retention.c.
 # The migrations have their faults in tests/upgrade.
 # Transactions in SQL have theirs in test_crash_sql.py.
@@ -74,6 +75,8 @@ OF_OVERWRITE = (
     "write.overwrite", "write.database", "write.account", "commit.survey", "commit.list", "commit.unload", "commit.carry", "commit.count",
     "commit.mark", "commit.replace", "commit.outlive", "commit.flush", "commit.seal",
 )
+# Only a transaction with `compact` has these: see test_crash_compact.py.
+OF_COMPACT = ("prepare.compact", "compact.")
 
 _numbers = itertools.count(1)
 
@@ -739,7 +742,7 @@ def test_every_step_of_the_tables_is_visited(world, engine_name, store_name):
     visits = collections.Counter()
     for story in STORIES:
         visits += visited_by(world, story, (engine_name, store_name))
-    assert_visited(visits, (step for step in steps_in_code() if not step.startswith(ELSEWHERE + ON_SHARDS + OF_INBOX + OF_OVERWRITE)))
+    assert_visited(visits, (step for step in steps_in_code() if not step.startswith(ELSEWHERE + ON_SHARDS + OF_INBOX + OF_OVERWRITE + OF_COMPACT)))
     world.life.stop()
 
 

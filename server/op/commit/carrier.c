@@ -5,7 +5,9 @@
 #include "op/commit/carrier.h"
 
 #include "base/mem.h"
+#include "ch/ch_ask.h"
 #include "op/txn/txn_writes.h"
+#include "proto/member.h"
 #include "sql/sql.h"
 #include "staging/part_files.h"
 
@@ -86,6 +88,8 @@ static void path_loaded(void *arg, int code, struct error *error, struct ch_tabl
         carrier->paths = table_paths_by_root(table, plan->target);
         carrier->n_paths = plan->target->n_roots;
     }
+    for (size_t i = 0; plan->ret_paths && i < carrier->n_paths; i++)
+        plan->ret_paths[i] = mem_strdup(carrier->paths[i]);
     for (size_t i = 0; code == 0 && i < plan->n_parts; i++)
         if (carrier->paths[plan->parts[i].disk] == NULL)
             code = error_set(error, CHXA_E_BLOCKED,
@@ -147,6 +151,37 @@ static void carrier_release(struct op *op)
     mem_free_texts(carrier->paths, carrier->n_paths);
     free(carrier->create);
     free(carrier);
+}
+
+json_t *carrier_rows(const struct chxa_part *parts, size_t n_parts)
+{
+    json_t *rows = mem_made(json_object());
+    for (size_t i = 0; i < n_parts; i++) {
+        json_int_t sum = member_number(rows, parts[i].partition_id) + (json_int_t)parts[i].rows;
+        json_object_set_new(rows, parts[i].partition_id, json_integer(sum));
+    }
+    return rows;
+}
+
+void carrier_count(struct coord *coord, const char *name, ch_answer_cb *done, void *arg)
+{
+    struct buf sql = {0};
+    sql_put(&sql,
+            "SELECT concat('{', arrayStringConcat(groupArray(member), ','), '}') FROM (SELECT "
+            "concat('\"', partition_id, '\":', toString(sum(rows))) AS member FROM system.parts "
+            "WHERE active AND database = %q AND table = %q GROUP BY partition_id) "
+            "FORMAT TabSeparatedRaw",
+            coord->config->database, name);
+    ch_ask_tables(coord->client, buf_str(&sql), coord->config->clickhouse_timeout_ms, done, arg);
+    buf_clear(&sql);
+}
+
+bool carrier_has_rows(const struct ch_answer *answer, const json_t *rows)
+{
+    json_t *counted = json_loads(answer->body, 0, NULL);
+    bool is_whole = json_equal(counted, rows);
+    json_decref(counted);
+    return is_whole;
 }
 
 void carrier_drop(struct coord *coord, const char *name, ch_answer_cb *done, void *arg)

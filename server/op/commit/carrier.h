@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A carrier is a private table that gets links of staged parts, so that a statement can read them:
- * the REPLACE PARTITION of an overwrite, or the SELECT of a conversion. The parts stay staged.
+ * the REPLACE PARTITION of an overwrite, the OPTIMIZE of a compaction, or the SELECT of a conversion.
+ * The parts stay staged.
  *
  * After a crash, recovery finds a scratch table, and drops it.
  *
@@ -19,6 +20,8 @@ struct carrier_plan {
     const struct chxa_target *target;
     const struct chxa_part *parts; /* the target's, in the order of the writes */
     size_t n_parts;
+    char **
+        ret_paths; /* or NULL. It gets the folder on each of the target's roots, malloc'd or NULL */
 };
 
 /* The table may exist after an error, too. Whoever uses it must count its rows first. The error is
@@ -26,6 +29,13 @@ struct carrier_plan {
 typedef void carrier_cb(void *arg, int code, struct error *error);
 void carrier_make(const struct op *user, const struct carrier_plan *plan, carrier_cb *done,
                   void *arg);
+
+/* Returns {partition id: rows} of the parts. */
+json_t *carrier_rows(const struct chxa_part *parts, size_t n_parts);
+/* Asks for the same of a carrier. Errors as of ch_ask_tables. */
+void carrier_count(struct coord *coord, const char *name, ch_answer_cb *done, void *arg);
+/* Compares that answer with the result of carrier_rows. */
+bool carrier_has_rows(const struct ch_answer *answer, const json_t *rows);
 
 /* Success means that no statement reads the carrier any more, and that none ever will. */
 void carrier_drop(struct coord *coord, const char *name, ch_answer_cb *done, void *arg);

@@ -31,7 +31,6 @@
 #include "op/commit/commit_state.h"
 #include "op/commit/merge_wake.h"
 #include "op/txn/txn_writes.h"
-#include "proto/member.h"
 #include "sql/sql.h"
 #include "staging/part_replaced.h"
 #include "tables/table_replace.h"
@@ -179,14 +178,9 @@ static void take_parts(const struct commit_table *table)
     free(overwrite->parts);
     json_decref(overwrite->rows);
     overwrite->parts = mem_array(table->n_parts, sizeof *overwrite->parts);
-    overwrite->rows = mem_made(json_object());
-    for (size_t i = 0; i < table->n_parts; i++) {
-        const struct chxa_part *part = &table->parts[i].part;
-        json_int_t rows = member_number(overwrite->rows, part->partition_id);
-        overwrite->parts[i] = *part;
-        json_object_set_new(overwrite->rows, part->partition_id,
-                            json_integer(rows + (json_int_t)part->rows));
-    }
+    for (size_t i = 0; i < table->n_parts; i++)
+        overwrite->parts[i] = table->parts[i].part;
+    overwrite->rows = carrier_rows(overwrite->parts, table->n_parts);
 }
 
 static void surveyed(struct op *op)
@@ -371,10 +365,7 @@ static void counted(void *arg, const struct ch_answer *answer)
     const struct commit_table *table = commit_table(commit);
     if (has_failed(commit, answer->code, answer->error))
         return;
-    json_t *rows = json_loads(answer->body, 0, NULL);
-    bool is_whole = json_equal(rows, table->overwrite->rows);
-    json_decref(rows);
-    if (!is_whole) {
+    if (!carrier_has_rows(answer, table->overwrite->rows)) {
         error_set(&op->error, CHXA_E_BLOCKED,
                   "the temporary table %s.%s does not have the rows that are staged for %s.%s",
                   op->coord->config->database, table->overwrite->carrier, table->target->database,
@@ -391,14 +382,7 @@ static void counted(void *arg, const struct ch_answer *answer)
 /* A REPLACE from a carrier that lacks rows would succeed. */
 void commit_count(struct op *op)
 {
-    struct buf sql = {0};
-    sql_put(&sql,
-            "SELECT concat('{', arrayStringConcat(groupArray(member), ','), '}') FROM (SELECT "
-            "concat('\"', partition_id, '\":', toString(sum(rows))) AS member FROM system.parts "
-            "WHERE active AND database = %q AND table = %q GROUP BY partition_id) "
-            "FORMAT TabSeparatedRaw",
-            op->coord->config->database, overwrite_of(op)->carrier);
-    ask(op, &sql, counted);
+    carrier_count(op->coord, overwrite_of(op)->carrier, counted, op);
 }
 
 /* ---- mark, replace ---- */

@@ -14,10 +14,12 @@
  *                    After a store was restored from a backup, see leave_to_operator.
  *   after "record"   Prepared.
  *
- * branch_prepare.h describes the steps of a root or a branch.
+ * branch_prepare.h describes the steps of a root or a branch. With `compact`, a first pass over the
+ * tables merges their parts (compact.h), because "sync" saves the final list of writes.
  */
 #include "op/commit/commit.h"
 #include "op/commit/commit_state.h"
+#include "op/commit/compact.h"
 #include "op/commit/unbind.h"
 #include "op/shards/branch_prepare.h"
 #include "op/txn/known.h"
@@ -45,6 +47,8 @@ struct prepare {
     uint64_t drain_until_ms;
     const struct chxa_target **targets;
     size_t n_targets, at;
+    unsigned failed_merges;
+    bool merges;             /* it is in the first pass */
     struct ch_table table;   /* the current target */
     struct chxa_part *parts; /* the current target's parts; shallow copies */
     size_t n_parts;
@@ -55,13 +59,15 @@ struct prepare {
     bool noted;                 /* the record and its writes are saved beside the staged rows */
 };
 
-static op_step_run prepare_drain, prepare_keep, prepare_branches, prepare_check, prepare_limits,
-    prepare_sync, prepare_record;
+static op_step_run prepare_drain, prepare_keep, prepare_branches, prepare_check, prepare_compact,
+    prepare_limits, prepare_sync, prepare_record;
 
 static const struct op_step prepare_steps[] = {
-    {"drain", prepare_drain},   /* refuse new writes, end batches, wait (bounded) for the rest */
-    {"keep", prepare_keep},     /* (drop writes that do not count; a root asks its branches) */
-    {"check", prepare_check},   /* per target: check that schema and views fit the staged rows */
+    {"drain", prepare_drain}, /* refuse new writes, end batches, wait (bounded) for the rest */
+    {"keep", prepare_keep},   /* (drop writes that do not count; a root asks its branches) */
+    {"check", prepare_check}, /* per target: check that schema and views fit the staged rows */
+    {"compact",
+     prepare_compact},          /* (per target: merge the parts of each partition; back to check) */
     {"limits", prepare_limits}, /* per target: wait or refuse if it is full, or ATTACH would fail */
     {"sync", prepare_sync},     /* per target: find and fsync every staged part; back to check */
     {"branches", prepare_branches}, /* (a root: wait until its branches are prepared) */
@@ -77,8 +83,8 @@ OP_KIND(prepare);
 #define STOPPED_TRIES   25u
 #define RETRY_MAX_MS    10000u
 
-/* Fails with op->error, or retries if a client already got 202. */
-static void prepare_failed(struct op *op, int code)
+/* Fails with op->error, or retries from that step if a client already got 202. */
+static void fail_or_retry(struct op *op, int code, op_step_run *step, unsigned tries)
 {
     if (!txn_insists(op, code)) {
         op_end(op, code);
@@ -87,9 +93,13 @@ static void prepare_failed(struct op *op, int code)
     } else {
         txn_note(op->txn, "%s", error_message(&op->error));
         txn_pump(op->txn); /* a rollback need not wait for this */
-        op_retry(op, NULL,
-                 op_backoff_ms(op->tries, op->coord->config->commit_retry_ms, RETRY_MAX_MS));
+        op_retry(op, step, op_backoff_ms(tries, op->coord->config->commit_retry_ms, RETRY_MAX_MS));
     }
+}
+
+static void prepare_failed(struct op *op, int code)
+{
+    fail_or_retry(op, code, NULL, op->tries);
 }
 
 void prepare_start(struct txn *txn, bool one_phase)
@@ -109,6 +119,17 @@ void prepare_start(struct txn *txn, bool one_phase)
     op_start(&prepare->op, &prepare_kind, txn->coord, txn, NULL);
 }
 
+/* Skips the targets that have nothing to merge. After the last one, it begins the second pass. */
+static void find_merge(struct prepare *prepare)
+{
+    while (prepare->at < prepare->n_targets &&
+           !compact_is_due(&prepare->op.txn->record, prepare->targets[prepare->at]))
+        prepare->at++;
+    prepare->merges = prepare->at < prepare->n_targets;
+    if (!prepare->merges)
+        prepare->at = 0;
+}
+
 static void start_targets(struct prepare *prepare)
 {
     struct op *op = &prepare->op;
@@ -117,6 +138,8 @@ static void start_targets(struct prepare *prepare)
         return;
     }
     prepare->targets = txn_targets(op->txn, &prepare->n_targets);
+    if (op->txn->record.compact)
+        find_merge(prepare);
     op_goto(op, prepare->n_targets ? prepare_check : prepare_record);
 }
 
@@ -215,7 +238,7 @@ static int views_changed(const struct prepare *prepare, const char *what, struct
 static void table_good(struct prepare *prepare)
 {
     txn_note(prepare->op.txn, NULL);
-    op_next(&prepare->op);
+    op_goto(&prepare->op, prepare->merges ? prepare_compact : prepare_limits);
 }
 
 static void views_loaded(void *arg, int code, struct error *error, struct view_graph *now)
@@ -326,6 +349,31 @@ static void prepare_check(struct op *op)
                      views_hold(prepare, NULL) ? TABLE_KNOWN : TABLE_VIEWS, target->database,
                      target->table, target->schema, op->coord->config->clickhouse_timeout_ms,
                      prepare_checked, prepare);
+}
+
+static void compacted(void *arg, int code, struct error *error)
+{
+    struct prepare *prepare = arg;
+    struct op *op = &prepare->op;
+    if (op->txn->give_way) {
+        txn_give_way(op);
+    } else if (code) {
+        error_move(&op->error, error);
+        fail_or_retry(op, code, prepare_check, ++prepare->failed_merges);
+    } else {
+        find_merge(prepare);
+        op_goto(op, prepare_check);
+    }
+}
+
+static void prepare_compact(struct op *op)
+{
+    struct prepare *prepare = (struct prepare *)op;
+    const struct chxa_target *target = prepare->targets[prepare->at];
+    if (compact_is_due(&op->txn->record, target))
+        compact_start(op->txn, target, &prepare->table, compacted, prepare);
+    else /* a try has failed only after the merge */
+        compacted(prepare, 0, NULL);
 }
 
 static void room_known(void *arg, int code, struct error *error, uint64_t delay_ms)

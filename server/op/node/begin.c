@@ -88,11 +88,22 @@ static void begin_recorded(void *arg, const struct store_result *result)
     }
 }
 
+/* Nodes of older releases could not read the record of a branch, or of one with `compact`. */
+static int check_formats(const struct begin *begin, struct error *error)
+{
+    const struct coord *coord = begin->op.coord;
+    if (begin->record.compact && !store_writes_newest_records(coord->store))
+        return error_set(error, CHXA_E_NOT_READY,
+                         "compact must wait until the store is upgraded: stop or upgrade the nodes "
+                         "of older releases, see upgrade.md");
+    return begin->record.parent ? branch_gate(coord, error) : 0;
+}
+
 static void begin_record(struct op *op)
 {
     struct begin *begin = (struct begin *)op;
     struct coord *coord = op->coord;
-    if (begin->record.parent && branch_gate(coord, &op->error)) {
+    if (check_formats(begin, &op->error)) {
         op->txn->loaded = false; /* the record was never read */
         op_end(op, op->error.code);
         return;

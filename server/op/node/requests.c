@@ -214,6 +214,16 @@ static bool refuse_other_quorum(struct waiter *waiter)
     return true;
 }
 
+static bool refuse_other_compact(struct waiter *waiter)
+{
+    if (!waiter->begin.compact || waiter->txn->record.compact)
+        return false;
+    waiter_answer_error(waiter, CHXA_E_WRONG_STATE,
+                        "begin is not possible: transaction %s was begun without compact",
+                        txn_xid(waiter->txn));
+    return true;
+}
+
 static void answer_waive(struct waiter *waiter)
 {
     struct txn *txn = waiter->txn;
@@ -365,7 +375,8 @@ static bool answer_waiter(struct waiter *waiter)
     }
     struct txn_cell cell = txn_next(txn->record.state, waiter->event);
     if (waiter->event == TXN_BEGIN && cell.verdict == TXN_REPLAY && !waiter->started &&
-        (refuse_other_writer(waiter) || refuse_other_quorum(waiter)))
+        (refuse_other_writer(waiter) || refuse_other_quorum(waiter) ||
+         refuse_other_compact(waiter)))
         return true;
     if ((waiter->role == WAITER_CHECKS || waiter->role == WAITER_TRIES) &&
         cell.verdict == TXN_REPLAY && !waiter->started)

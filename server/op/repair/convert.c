@@ -238,9 +238,10 @@ static void convert_begin(struct op *op)
     if (is_stopping(convert))
         return;
     char *meta = mem_printf("{\"converts\": \"%s\"}", op->xid);
-    coord_begin(op->coord, convert->other,
-                &(struct coord_begin){.meta = meta, .user = op->txn->record.user}, other_begun,
-                convert);
+    const struct chxa_record *record = &op->txn->record;
+    const struct coord_begin params = {
+        .meta = meta, .compact = record->compact, .user = record->user};
+    coord_begin(op->coord, convert->other, &params, other_begun, convert);
     op_sent(op);
     free(meta);
 }
@@ -402,12 +403,12 @@ static void convert_look(struct op *op)
 static char *staged_schema(const struct txn *txn, const struct chxa_target *target)
 {
     char *schema = NULL;
-    for (size_t i = 0; i < txn->record.n_writes; i++) {
-        const struct chxa_target *staged = &txn->record.writes[i].target;
-        if (staged->schema == NULL || !target_equal(staged, target))
+    for (size_t i = 0; i < 2 * txn->record.n_writes; i++) { /* an entry may have two */
+        const struct chxa_write *entry = &txn->record.writes[i / 2];
+        const char *staged = i % 2 ? entry->merged_schema : entry->target.schema;
+        if (staged == NULL || !target_equal(&entry->target, target))
             continue;
-        char *both =
-            schema ? table_schema_merge(schema, staged->schema) : mem_strdup(staged->schema);
+        char *both = schema ? table_schema_merge(schema, staged) : mem_strdup(staged);
         free(schema);
         if (both == NULL)
             return NULL;

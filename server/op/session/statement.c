@@ -148,7 +148,7 @@ static void follow(struct statement *statement, struct sql_ruling ruling)
 static bool may_be_clickhouses(const struct statement *statement)
 {
     const struct sql_request *request = &statement->request;
-    return request->statement.is_clickhouses && !request->requires_txn &&
+    return request->statement.is_clickhouses && !request->requires_txn && !request->compacts &&
            !sql_state_is_bound(state_of(statement->turn));
 }
 
@@ -320,7 +320,9 @@ static bool is_held_up(struct statement *statement)
 static void statement_begin(struct op *op)
 {
     struct statement *statement = (struct statement *)op;
-    const struct coord_begin params = {.caller = statement->request.caller};
+    const struct sql_request *request = &statement->request;
+    const struct coord_begin params = {.compact = request->compacts || request->statement.compacts,
+                                       .caller = request->caller};
     if (is_held_up(statement))
         return;
     memcpy(statement->xid, statement->request.statement.xid, sizeof statement->xid);

@@ -145,6 +145,8 @@ static void send_begin(struct beginning *beginning)
                              "parent_owner", root_owner(record), "user", record->user, "timeout_ms",
                              (json_int_t)record->timeout_ms, "quorum", (json_int_t)record->quorum,
                              "checkpointed", record->checkpointed);
+    if (record->compact) /* older nodes refuse the field */
+        json_object_set_new(body, "compact", json_true());
     struct peer_request request = {
         .node = beginning->node,
         .method = "PUT",

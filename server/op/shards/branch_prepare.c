@@ -9,8 +9,8 @@
 #include "op/shards/shards_state.h"
 #include "op/shards/share_overwrite.h"
 #include "op/txn/stated.h"
+#include "op/txn/txn_writes.h"
 #include "proto/member.h"
-#include "staging/part_files.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -91,6 +91,17 @@ static int check_missing(const struct chxa_record *record, const json_t *keep, s
                               record->xid, n, json_object_size(keep));
 }
 
+static int check_merged(const struct chxa_record *record, const json_t *keep, struct error *error)
+{
+    for (size_t i = 0; i < record->n_writes; i++)
+        if (record->writes[i].merged && is_to_drop(record, keep, &record->writes[i]))
+            return error_set(error, CHXA_E_PARTS_LOST,
+                             "an earlier prepare of transaction %s has merged a share that no "
+                             "longer counts with others: roll back and write the rows again",
+                             record->xid);
+    return 0;
+}
+
 int shares_choose(struct txn *txn, struct error *error)
 {
     struct chxa_record *record = &txn->record;
@@ -111,7 +122,8 @@ int shares_choose(struct txn *txn, struct error *error)
         txn->shards->keep = shares_parse(text);
         free(text);
     }
-    if (check_missing(record, txn->shards->keep, error))
+    if (check_missing(record, txn->shards->keep, error) ||
+        check_merged(record, txn->shards->keep, error))
         return error->code;
     for (size_t i = 0; i < record->n_writes; i++) {
         struct chxa_write *write = &record->writes[i];
@@ -134,36 +146,14 @@ int shares_compare(const struct chxa_record *record, const json_t *keep, struct 
     return check_missing(record, keep, error);
 }
 
-/* A part that came back after a power cut would block the commit (commit_explain.c). */
-static int remove_parts(const struct txn *txn, const struct chxa_write *write, struct error *error)
-{
-    char name[STAGING_DIR_BYTES_MAX + 1];
-    int code = 0;
-    staging_dir_name(txn_xid(txn), name);
-    for (size_t disk = 0; code == 0 && disk < write->target.n_roots; disk++) {
-        const char *root = write->target.roots[disk];
-        bool any = false;
-        for (size_t i = 0; code == 0 && i < write->n_parts; i++)
-            if (write->parts[i].disk == disk) {
-                code = staged_remove_part(txn_xid(txn), root, write->parts[i].number, error);
-                any = true;
-            }
-        if (code == 0 && any && txn->coord->config->fsync) {
-            char *folder = mem_printf("%s/chxa/%s", root, name);
-            code = dir_sync(folder, error);
-            free(folder);
-        }
-    }
-    return code;
-}
-
 int shares_remove(const struct txn *txn, struct error *error)
 {
     const struct chxa_record *record = &txn->record;
     int code = 0;
     for (size_t i = 0; code == 0 && i < record->n_writes; i++)
         if (record->writes[i].dropped)
-            code = remove_parts(txn, &record->writes[i], error);
+            code = txn_remove_parts(txn, &record->writes[i].target, record->writes[i].parts,
+                                    record->writes[i].n_parts, error);
     return code;
 }
 

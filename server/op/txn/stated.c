@@ -53,11 +53,16 @@ static int check_names(const struct txn *txn, const json_t *names, struct error 
                          record->xid);
     json_t *missing = mem_made(json_deep_copy(names));
     const char *other = NULL;
+    const char *merged = NULL;
     int code = 0;
     for (size_t i = 0; i < record->n_writes; i++)
         if (is_answered(record, &record->writes[i]) &&
             json_object_del(missing, record->writes[i].write_id) != 0)
             other = record->writes[i].write_id;
+    for (size_t i = 0; i < record->n_writes; i++)
+        if (record->writes[i].merged && !chxa_is_share(record, record->writes[i].write_id) &&
+            json_object_get(names, record->writes[i].write_id) == NULL)
+            merged = record->writes[i].write_id;
     if (json_object_size(missing))
         code =
             error_set(error, CHXA_E_PARTS_LOST,
@@ -69,6 +74,12 @@ static int check_names(const struct txn *txn, const json_t *names, struct error 
                          "transaction %s was prepared with more writes than are listed, such as "
                          "%s: " WRITE_AGAIN,
                          record->xid, other);
+    else if (merged)
+        code =
+            error_set(error, CHXA_E_PARTS_LOST,
+                      "an earlier prepare of transaction %s has merged write %s with others, and "
+                      "it is not listed: " WRITE_AGAIN,
+                      record->xid, merged);
     json_decref(missing);
     return code ? code : overwrite_check_kept(record, names, error);
 }

@@ -60,6 +60,8 @@ struct txn {
     struct op *op;      /* the exclusive operation, or NULL */
     op_step_run *drain; /* if that is a prepare: its step that waits for the writes */
     struct op *convert; /* a conversion, which the commit waits for; or NULL */
+    struct ch_request
+        *merge; /* the running merge of a prepare, which a rollback cancels; or NULL */
     size_t writes_in_flight;
     char *home;  /* root of the disk with the journal that lists its writes, or NULL */
     bool unread; /* recovery has not read that journal yet */

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/record_branch.h"
 #include "op/txn/known.h"
+#include "staging/part_files.h"
 #include "tables/table_schema.h"
 
 #include <stdlib.h>
@@ -77,6 +78,25 @@ bool record_names_part(const struct chxa_record *record, uint64_t number, uint64
     return false;
 }
 
+/* schema may be NULL. */
+static int check_schema(const struct txn *txn, const struct chxa_target *target, const char *schema,
+                        const struct ch_table *now, struct error *error)
+{
+    if (schema == NULL)
+        return 0;
+    char *why = NULL;
+    char *copied = txn->copied ? table_schema_take_folder(schema, now->schema) : NULL;
+    bool fits = table_schema_compatible_on(txn->coord->caps.version, copied ? copied : schema,
+                                           now->schema, &why);
+    free(copied);
+    if (fits)
+        return 0;
+    error_set(error, CHXA_E_SCHEMA_CHANGED, "%s.%s was altered after rows were staged: %s",
+              target->database, target->table, why);
+    free(why);
+    return error->code;
+}
+
 /* Checks that every schema under which rows were staged for this target fits the current table. */
 int txn_check_schema(const struct txn *txn, const struct chxa_target *target,
                      const struct ch_table *now, struct error *error)
@@ -87,20 +107,11 @@ int txn_check_schema(const struct txn *txn, const struct chxa_target *target,
                          "the table %s.%s was renamed: it is now %s, and another has its name",
                          target->database, target->table, now->moved_to);
     for (size_t i = 0; i < record->n_writes; i++) {
-        const struct chxa_target *staged = &record->writes[i].target;
-        if (staged->schema == NULL || !target_equal(staged, target))
-            continue;
-        char *why = NULL;
-        char *copied = txn->copied ? table_schema_take_folder(staged->schema, now->schema) : NULL;
-        bool fits = table_schema_compatible_on(txn->coord->caps.version,
-                                               copied ? copied : staged->schema, now->schema, &why);
-        free(copied);
-        if (!fits) {
-            error_set(error, CHXA_E_SCHEMA_CHANGED, "%s.%s was altered after rows were staged: %s",
-                      target->database, target->table, why);
-            free(why);
+        const struct chxa_write *entry = &record->writes[i];
+        if (target_equal(&entry->target, target) &&
+            (check_schema(txn, target, entry->target.schema, now, error) ||
+             check_schema(txn, target, entry->merged_schema, now, error)))
             return error->code;
-        }
     }
     return 0;
 }
@@ -162,6 +173,41 @@ void txn_add_write(struct txn *txn, struct chxa_write *write)
         record->writes[at] = record->writes[at - 1];
     record->writes[at] = *write;
     *write = (struct chxa_write){0};
+}
+
+char *txn_part_mark(const struct op *op, const struct ch_table *table, uint64_t number)
+{
+    const struct coord *coord = op->coord;
+    if (!(table->replicated || table->tiered || table->n_disks > 1) ||
+        !coord->caps.may_drop_repeats)
+        return NULL;
+    /* Include the process: nodes with separate stores may use the same xid and number. */
+    return mem_printf("chxa %s %llu %s-%016llx\n", op->xid, (unsigned long long)number,
+                      coord->config->node, (unsigned long long)coord->random_id);
+}
+
+/* A part that came back after a power cut would block the commit (commit_explain.c). */
+int txn_remove_parts(const struct txn *txn, const struct chxa_target *target,
+                     const struct chxa_part *parts, size_t n_parts, struct error *error)
+{
+    char name[STAGING_DIR_BYTES_MAX + 1];
+    int code = 0;
+    staging_dir_name(txn_xid(txn), name);
+    for (size_t disk = 0; code == 0 && disk < target->n_roots; disk++) {
+        const char *root = target->roots[disk];
+        bool any = false;
+        for (size_t i = 0; code == 0 && i < n_parts; i++)
+            if (parts[i].disk == disk) {
+                code = staged_remove_part(txn_xid(txn), root, parts[i].number, error);
+                any = true;
+            }
+        if (code == 0 && any && txn->coord->config->fsync) {
+            char *folder = mem_printf("%s/chxa/%s", root, name);
+            code = dir_sync(folder, error);
+            free(folder);
+        }
+    }
+    return code;
 }
 
 void record_discard_all(struct chxa_record *next, const struct chxa_record *record)

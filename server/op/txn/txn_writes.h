@@ -11,6 +11,12 @@
 void txn_add_write(struct txn *txn, struct chxa_write *write);
 /* Returns the target as this transaction last saw it in this process, or NULL. */
 struct txn_target *txn_find_target(struct txn *txn, const struct chxa_target *named);
+/* Returns a unique mark (part_mark.h) for a part that the operation stages, malloc'd; or NULL if the
+ * table needs none. Any thread. */
+char *txn_part_mark(const struct op *op, const struct ch_table *table, uint64_t number);
+/* Removes staged parts of the target, durably. Missing is fine. Worker thread. */
+int txn_remove_parts(const struct txn *txn, const struct chxa_target *target,
+                     const struct chxa_part *parts, size_t n_parts, struct error *error);
 /* Lists all parts of `record`, which must have its writes, as discarded in `next`. */
 void record_discard_all(struct chxa_record *next, const struct chxa_record *record);
 

@@ -134,9 +134,11 @@ void waiter_overtake(struct waiter *waiter)
     enum chxa_state state = txn->record.state;
     if (waiter->event != TXN_ROLLBACK || waiter->started || txn->op == NULL ||
         (state != CHXA_INITIALIZED && state != CHXA_PREPARED) ||
-        (!txn->commit_waits && !op_sleeps(txn->op) && !waiter->told))
+        (!txn->commit_waits && !op_sleeps(txn->op) && !txn->merge && !waiter->told))
         return;
     txn->give_way = true;
+    if (txn->merge)
+        ch_request_cancel(txn->merge);
     TAILQ_REMOVE(&txn->waiters, waiter, link);
     TAILQ_INSERT_HEAD(&txn->waiters, waiter, link);
     op_wake(txn->op);
@@ -235,6 +237,7 @@ void coord_begin(struct coord *coord, const char *xid, const struct coord_begin 
         .sink_epoch = params->epoch,
         .meta = mem_strdup(params->meta),
         .batch = params->batch,
+        .compact = params->compact,
         .checkpointed = params->checkpointed,
         .quorum = params->quorum,
         .token = mem_strdup(params->token),

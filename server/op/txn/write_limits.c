@@ -83,6 +83,8 @@ int write_limits_check(const struct txn *txn, struct txn_target *target,
                          "transaction %s would have %zu parts, and parts_per_transaction_max is "
                          "%zu: commit it, and send this write in another one",
                          txn_xid(txn), parts, config->parts_per_transaction_max);
+    if (txn->record.compact) /* each partition gets one part */
+        return 0;
     if (parts <= config->parts_per_partition_max && !txn->record.batch && !pending->is_share)
         return 0;
     for (size_t i = 0; i < pending->n_own; i++) {
@@ -93,7 +95,7 @@ int write_limits_check(const struct txn *txn, struct txn_target *target,
             return error_set(error, CHXA_E_TOO_MANY_PARTS,
                              "transaction %s would have %zu parts in partition %s of %s.%s, and "
                              "parts_per_partition_max is %zu: commit it, and send this write in "
-                             "another one. Larger writes, or batch, make fewer parts",
+                             "another one. Larger writes, batch or compact make fewer parts",
                              txn_xid(txn), most, id, entry->target.database, entry->target.table,
                              config->parts_per_partition_max);
         if (most > target->fullest)

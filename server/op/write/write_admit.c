@@ -198,6 +198,9 @@ static void admit(struct coord_write *write, struct txn *txn)
                !(is_share && prepare_drains(txn))) {
         op_fail(op, CHXA_E_WRONG_STATE, "cannot write: the %s of transaction %s has begun",
                 txn->op->kind->name, op->xid);
+    } else if (write->needs_compact && !txn->record.compact) {
+        op_fail(op, CHXA_E_INVALID_REQUEST,
+                "transaction %s was begun without compact, and a write cannot turn it on", op->xid);
     } else if (txn->has_dropped) {
         op_fail(op, CHXA_E_WRONG_STATE,
                 "cannot write: a prepare of transaction %s has listed its writes", op->xid);

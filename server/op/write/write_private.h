@@ -27,6 +27,7 @@ struct coord_write {
     void *flow_arg;
     /* what the client asked for */
     char *query, *write_id, *client_database;
+    bool needs_compact;
     bool names_epoch; /* the client gave an epoch: the next two fields apply */
     char *sink;       /* or NULL: the transaction's */
     uint64_t epoch;

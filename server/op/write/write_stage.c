@@ -148,20 +148,6 @@ static void unlink_parts(struct coord_write *write)
     error_clear(&ignored);
 }
 
-/* Returns a unique mark for the part (part_mark.h), or NULL if none is needed. */
-static char *mark_text(const struct coord_write *write, const struct filled *filled,
-                       uint64_t number)
-{
-    const struct coord *coord = write->op.coord;
-    const struct ch_table *table = filled->table;
-    if (!(table->replicated || table->tiered || table->n_disks > 1) ||
-        !coord->caps.may_drop_repeats)
-        return NULL;
-    /* Include the process: nodes with separate stores may use the same xid and number. */
-    return mem_printf("chxa %s %llu %s-%016llx\n", write->op.xid, (unsigned long long)number,
-                      coord->config->node, (unsigned long long)coord->random_id);
-}
-
 static int link_parts(struct coord_write *write, const struct filled *filled,
                       const struct part_list *fresh, struct error *error)
 {
@@ -175,7 +161,7 @@ static int link_parts(struct coord_write *write, const struct filled *filled,
         const struct part_entry *found = &fresh->entries[i];
         struct chxa_part *part = &entry->parts[entry->n_parts];
         uint64_t number = coord_number(write->op.coord);
-        char *mark = mark_text(write, filled, number);
+        char *mark = txn_part_mark(&write->op, filled->table, number);
         int code = part_link(scratch->paths[found->disk], found->name, scratch->old_syntax,
                              entry->target.roots[found->disk], found->disk, write->op.xid, number,
                              mark, scratch->metadata_version, part, error);

@@ -66,6 +66,7 @@ static inline struct chxa_write fixture_write(void)
     };
     mem_replace(&write.view, NULL);
     mem_replace(&write.overwrite, NULL);
+    mem_replace(&write.merged, NULL); /* in a journal, it would replace another entry */
     write.target.roots[0] = mem_strdup("/var/lib/clickhouse/chxa");
     write.target.roots[1] = mem_strdup("/mnt/d2/chxa");
     write.parts[0] = fixture_part("202401", "202401", 1000000000000001u);

@@ -249,6 +249,27 @@ START_TEST(test_writes)
     ck_assert_int_eq(read_writes(BEGUN_MS + 1), 32);
 }
 
+static int add_merged(uint64_t seq)
+{
+    struct chxa_write write = fixture_write();
+    write.seq = seq;
+    write.merged = mem_strdup("202401");
+    int code = staged_writes_add(root, XID, &write, 1, &err);
+    chxa_write_clear(&write);
+    return code;
+}
+
+START_TEST(test_a_merged_entry_replaces_the_earlier_one)
+{
+    ck_assert_int_eq(staged_writes_begin(root, XID, BEGUN_MS, &err), 0);
+    ck_assert_int_eq(add_writes(1, 3), 0);
+    ck_assert_int_eq(add_merged(3), 0);
+    ck_assert_int_eq(add_merged(1), 0);
+    ck_assert_int_eq(read_writes(BEGUN_MS), 2 + 4 + 8);
+    ck_assert_int_eq(add_merged(4), 0); /* the line of that write is lost */
+    ck_assert_int_eq(read_writes(BEGUN_MS), -1);
+}
+
 /* A disk that is full after so many bytes more: the INSERT is there as a whole or not at all, and so is the next one. */
 START_TEST(test_full_disk)
 {
@@ -305,5 +326,6 @@ int main(void)
     return suite_main(0, journal_setup, journal_teardown, {test_sent_and_back, 1}, {test_clone, 1},
                       {test_cut_anywhere, 1}, {test_strange, 1}, {test_zeros, 1}, {test_shorten, 1},
                       {test_shorten_writes, 1}, {test_writes, 1}, {test_full_disk, 1},
-                      {test_long_journal, 1}, {test_damaged_writes, 1});
+                      {test_long_journal, 1}, {test_damaged_writes, 1},
+                      {test_a_merged_entry_replaces_the_earlier_one, 1});
 }
