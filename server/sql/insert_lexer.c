@@ -39,14 +39,29 @@ static size_t find_behind(const struct insert_lexer *lexer, size_t pos, const ch
     return at ? (size_t)(at - lexer->text) + what_len : lexer->len;
 }
 
-/* Length of the blank at pos: ASCII white space, no-break space, byte order mark; 0: none. */
+/* The blanks beyond ASCII, as ranges of UTF-8. A server would read words that we miss if it knew
+ * more of them. */
+static const struct {
+    const char *first, *last;
+} wide_blanks[] = {
+    {"\xC2\x85", "\xC2\x85"}, {"\u00A0", "\u00A0"}, {"\u180E", "\u180E"},
+    {"\u2000", "\u200D"},     {"\u2028", "\u2029"}, {"\u202F", "\u202F"},
+    {"\u205F", "\u2060"},     {"\u3000", "\u3000"}, {"\uFEFF", "\uFEFF"},
+};
+
+/* Length of the blank at pos, which is within the text; 0: none. */
 static size_t blank_length(const struct insert_lexer *lexer, size_t pos)
 {
-    if (pos < lexer->len && lexer->text[pos] && strchr(" \t\n\r\f\v", lexer->text[pos]))
-        return 1;
-    if (starts_with(lexer, pos, "\xC2\xA0"))
-        return 2;
-    return starts_with(lexer, pos, "\xEF\xBB\xBF") ? 3 : 0;
+    const char *at = lexer->text + pos;
+    if ((unsigned char)*at < 0x80)
+        return *at && strchr(" \t\n\r\f\v", *at);
+    for (size_t i = 0; i < sizeof wide_blanks / sizeof wide_blanks[0]; i++) {
+        size_t len = strlen(wide_blanks[i].first);
+        if (len <= lexer->len - pos && memcmp(at, wide_blanks[i].first, len) >= 0 &&
+            memcmp(at, wide_blanks[i].last, len) <= 0)
+            return len;
+    }
+    return 0;
 }
 
 static bool skip_block_comment(struct insert_lexer *lexer)

@@ -38,6 +38,7 @@ HIDDEN = {
     "em space": "\u2003INSERT INTO {t} VALUES (1, 'a')",
     "zero width space": "\u200bINSERT INTO {t} VALUES (1, 'a')",
     "ideographic space": "\u3000INSERT INTO {t} VALUES (1, 'a')",
+    "em space, with": "WITH 1 AS x INSERT\u2003INTO {t} SELECT 1, 'a'",
     "minus signs": "\u2212\u2212 x\nINSERT INTO {t} VALUES (1, 'a')",
     "alias": "WITH 1 AS select INSERT INTO {t} SELECT 1, 'a'",
     "alias in brackets": "WITH select AS (SELECT 1 AS n) INSERT INTO {t} SELECT 1, 'a'",

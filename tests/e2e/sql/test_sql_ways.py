@@ -75,6 +75,19 @@ def test_the_url_the_body_and_what_stands_around(engine, node, table):
         script(engine, table, send)
 
 
+def test_no_blank_hides_an_insert(engine, node, table):
+    """ClickHouse says which characters are blanks."""
+    candidates = map(chr, (*range(0x80, 0xA2), 0x1680, 0x180E, *range(0x2000, 0x2066), 0x3000, 0xFEFF))
+    blanks = "".join(one for one in candidates if ask(engine.server.url, query=f"SELECT 1{one}AS{one}x").status == 200)
+    assert len(blanks) >= 20
+    session = Session(node).begin()
+    session.run(f"WITH 1 AS x INSERT{blanks}INTO {table} (k) SELECT x".encode())
+    session.run(insert(table, 2).replace(" ", blanks).encode())
+    assert keys(engine, table) == []
+    session.run("COMMIT")
+    assert keys(engine, table) == [1, 2]
+
+
 def test_what_chxad_cannot_read_passes_in_a_free_session(engine, start_node, table):
     node = start_node(engine, "sqlite", body_bytes_max=1000)
     session = Session(node)
