@@ -10,6 +10,7 @@
 #include <string.h>
 
 #define CH_MEMORY_LIMIT_EXCEEDED 241
+#define CH_QUERY_WAS_CANCELLED   394
 
 /* With 150 tables, and five clients constantly creating and dropping more, two queries in three
  * failed. */
@@ -48,6 +49,11 @@ bool ch_is_overloaded(int ch_code, const char *message)
     if (ch_code == CH_MEMORY_LIMIT_EXCEEDED) /* of the server or the user, not of this query */
         return !strstr(message, "(for query)") && !strstr(message, "Query memory limit");
     return has_code(codes, sizeof codes / sizeof codes[0], ch_code);
+}
+
+bool ch_may_repeat(int ch_code, const char *message, bool reads)
+{
+    return ch_is_overloaded(ch_code, message) && !(reads && ch_code == CH_QUERY_WAS_CANCELLED);
 }
 
 /* X-ClickHouse-Summary: {"read_rows":"2",…,"written_rows":"2",…} */

@@ -302,7 +302,8 @@ static void inserted(void *arg, const struct ch_answer *answer)
         op_fail(op, CHXA_E_CLICKHOUSE_REJECTED, "ClickHouse answered before all rows were sent");
     } else if (answer->code == CHXA_E_CLICKHOUSE_REJECTED) {
         error_move(&op->error, answer->error);
-        if (ch_is_overloaded(answer->ch_code, error_message(&op->error)))
+        if (ch_may_repeat(answer->ch_code, error_message(&op->error),
+                          write->caller && write->head.reads))
             error_set(&op->error, CHXA_E_BUSY, "ClickHouse is overloaded: try again. %s",
                       error_message(&op->error));
         write_settings_explain(answer->ch_code, &op->error);

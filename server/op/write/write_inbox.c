@@ -145,7 +145,7 @@ static int read_refusal(const struct coord_write *write, const struct ch_answer 
                          "another statement is running in the session: try again when it has "
                          "ended. %s",
                          text);
-    if (ch_is_overloaded(answer->ch_code, text))
+    if (ch_may_repeat(answer->ch_code, text, write->head.reads))
         return error_set(error, CHXA_E_BUSY, "ClickHouse is overloaded: try again. %s", text);
     error_move(error, answer->error);
     name_target(write, error);

@@ -62,6 +62,24 @@ def test_progress_and_rollback(engine, start_node, xid, user):
     wait_for_end(engine)
 
 
+@pytest.mark.parametrize("user", ["ann", pytest.param(OWN, marks=pytest.mark.slow)])
+def test_kill_query_is_not_a_reason_to_try_again(only_26, engine, start_node, xid, user):
+    node, table = start_node(engine, "sqlite"), engine.make("t", "k UInt64", PLAIN)
+    client = Client(node.url, headers=login(engine, user))
+    client.begin(xid).ok(201)
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        written = pool.submit(client.write, xid, endless(table))
+        try:
+            until(lambda: written.done() or client.get(xid).ok().json.get("progress"), seconds=60)
+            engine.query("KILL QUERY WHERE query_id LIKE 'chxa:write:%' SYNC")
+            error = written.result(60).fails("CLICKHOUSE_REJECTED").error
+        finally:
+            client.rollback(xid).ok()
+    assert "Code: 394" in error["message"]
+    assert not error["retryable"]
+    wait_for_end(engine)
+
+
 def test_only_the_transactions_time_limit_applies(engine, start_node, xid):
     node, table = start_node(engine, "sqlite", kind=Skipping), engine.make("t", "k UInt64", PLAIN)
     clients = {xid + user: Client(node.url, headers=login(engine, user)) for user in ("ann", OWN)}
