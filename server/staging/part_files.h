@@ -95,6 +95,10 @@ int part_link(const char *table_path, const char *entry_name, bool old_syntax, c
  * bad. */
 int staged_sync(const char *xid, char *const *roots, size_t n_roots, const struct chxa_part *parts,
                 size_t n_parts, size_t files_max, struct error *error);
+/* Tells the kernel to start writing the parts in a table's folder, also unfinished ones. Skips those
+ * that were finished before the last call, which left *seen_ns (0 at first). Reports no error, and
+ * takes none away from a later sync. */
+void parts_start_writing(const char *path, int64_t *seen_ns);
 /* fsync of one directory. */
 int dir_sync(const char *path, struct error *error);
 

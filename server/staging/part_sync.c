@@ -14,6 +14,7 @@
  */
 #include "staging/part_files.h"
 
+#include "proto/text.h"
 #include "staging/part_dirs.h"
 #include "staging/staging_format.h"
 
@@ -28,6 +29,7 @@
 
 /* With at most this much dirty data per part, one syncfs is faster. */
 #define DIRTY_BYTES_PER_PART (8u << 20)
+#define NS_PER_SECOND        INT64_C(1000000000)
 #define SYNCING_FILE         "syncing"
 
 enum sync_visit {
@@ -274,6 +276,45 @@ int staged_sync(const char *xid, char *const *roots, size_t n_roots, const struc
     return error_set(error, CHXA_E_PARTS_LOST,
                      "%s: the staged rows may not be on disk; roll back and replay",
                      error_message(error));
+}
+
+static int start_file(void *arg, int dir, const struct dirent64 *entry)
+{
+    (void)arg;
+    int fd = openat(dir, entry->d_name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (fd >= 0) /* a flag that waits would also take the file's error */
+        sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE);
+    dirs_close(&fd);
+    return 0;
+}
+
+struct starting {
+    int64_t seen_ns, newest_ns; /* a part's last rename sets its ctime */
+};
+
+static int start_part(void *arg, int dir, const struct dirent64 *entry)
+{
+    struct starting *starting = arg;
+    struct stat status;
+    if (fstatat(dir, entry->d_name, &status, AT_SYMLINK_NOFOLLOW) != 0)
+        return 0;
+    int64_t changed_ns = status.st_ctim.tv_sec * NS_PER_SECOND + status.st_ctim.tv_nsec;
+    if (changed_ns > starting->newest_ns)
+        starting->newest_ns = changed_ns;
+    bool is_new = changed_ns > starting->seen_ns || chxa_has_prefix(entry->d_name, "tmp_insert_");
+    int part = is_new ? dirs_open_at(dir, entry->d_name) : -1;
+    if (part >= 0)
+        dirs_each(part, start_file, NULL);
+    return 0;
+}
+
+void parts_start_writing(const char *path, int64_t *seen_ns)
+{
+    struct starting starting = {*seen_ns, *seen_ns};
+    int table = dirs_open(path);
+    if (table >= 0)
+        dirs_each(table, start_part, &starting);
+    *seen_ns = starting.newest_ns;
 }
 
 int dir_sync(const char *path, struct error *error)

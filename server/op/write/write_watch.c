@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "op/write/write_behind.h"
 #include "op/write/write_private.h"
 #include "op/write/write_state.h"
 #include "proto/human.h"
@@ -29,6 +30,7 @@ struct write_watch {
     struct coord_write *write; /* NULL: it has ended */
     struct coord *coord;
     struct access_caller *runs_as;
+    struct write_behind *behind; /* of the last statement; or NULL */
     uv_timer_t timer;
     struct ch_request *poll, *stop;
     uint64_t started_ms, stop_until_ms; /* 0: it is not being stopped */
@@ -194,6 +196,8 @@ void write_watch_statement(struct coord_write *write, struct access_caller *runs
     }
     access_release(watch->runs_as);
     watch->runs_as = access_hold(runs_as);
+    write_behind_end(watch->behind);
+    watch->behind = write_behind_start(write);
 }
 
 static void closed(uv_handle_t *timer)
@@ -207,6 +211,7 @@ void write_watch_end(struct write_watch *watch)
 {
     if (watch == NULL)
         return;
+    write_behind_end(watch->behind);
     watch->write->watch = NULL;
     publish(watch->write->op.txn);
     watch->write = NULL;

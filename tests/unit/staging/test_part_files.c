@@ -384,9 +384,12 @@ int fsync(int fd)
     return refuse_at(&fsyncs_until_refused) == 0 ? fdatasync(fd) : -1;
 }
 
+static size_t started;
+
 int sync_file_range(int fd, off64_t offset, off64_t bytes, unsigned flags)
 {
-    (void)fd, (void)offset, (void)bytes, (void)flags;
+    (void)fd, (void)offset, (void)bytes;
+    started += flags == SYNC_FILE_RANGE_WRITE;
     return refuse_at(&asks_until_refused);
 }
 
@@ -482,6 +485,27 @@ START_TEST(test_sync)
     chxa_part_clear(&parts[1]);
 }
 
+static size_t files_started(const char *path, int64_t *seen_ns)
+{
+    started = 0;
+    parts_start_writing(path, seen_ns);
+    return started;
+}
+
+/* A finished part is started once, and an unfinished one each time. */
+START_TEST(test_start_writing)
+{
+    int64_t seen_ns = 0;
+    make_part(table, "all_1_1_0", "1");
+    make_part(table, "tmp_insert_all_2_2_0", "1");
+    make_file(table, "format_version.txt", "1");
+    ck_assert_int_eq(symlink("all_1_1_0", path_of(table, "all_3_3_0")), 0);
+    size_t both = files_started(table, &seen_ns);
+    ck_assert_uint_gt(both, 0);
+    ck_assert_uint_eq(files_started(table, &seen_ns), both / 2);
+    ck_assert_uint_eq(files_started(path_of(base, "no"), &seen_ns), 0);
+}
+
 int main(void)
 {
     return suite_main(
@@ -491,5 +515,5 @@ int main(void)
         {test_link_hostile, ROWS(hostile_names)}, {test_link_symlinks, 1}, {test_link_missing, 1},
         {test_link_long_partition, 1}, {test_link_other_filesystem, 1}, {test_link_long_xid, 1},
         {test_link_old_syntax, 1}, {test_sync_that_the_disk_refuses, 1},
-        {test_sync_at_once_that_the_disk_refuses, 1}, {test_sync, 1});
+        {test_sync_at_once_that_the_disk_refuses, 1}, {test_sync, 1}, {test_start_writing, 1});
 }
