@@ -12,6 +12,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 /* ---- fence ---- */
 
@@ -379,6 +380,26 @@ static void access_told(void *arg, int code, struct error *error)
     op_next_or_end(&write->op, code, error);
 }
 
+/* The check is an INSERT without the query. Of that query's settings, one decides which columns it
+ * may list. Returns an array for the caller to free. Its texts are borrowed. */
+static struct ch_param *access_settings(const struct coord_write *write, size_t *ret_n)
+{
+    const struct insert_head *head = &write->head;
+    struct ch_param *settings =
+        mem_array(write->n_settings + head->n_settings + 1, sizeof *settings);
+    size_t n = 0;
+    for (size_t i = 0; i < write->n_settings; i++)
+        settings[n++] = write->settings[i];
+    for (size_t i = 0; i < head->n_settings; i++) {
+        const struct insert_setting *setting = &head->settings[i];
+        if (setting->of_query && !setting->is_local && strcasecmp(setting->value, "DEFAULT") != 0 &&
+            strcmp(setting->name, "insert_allow_materialized_columns") == 0)
+            settings[n++] = (struct ch_param){setting->name, setting->value};
+    }
+    *ret_n = n;
+    return settings;
+}
+
 void write_access(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
@@ -387,15 +408,18 @@ void write_access(struct op *op)
         return;
     char *clauses =
         mem_strndup(write->query + head->target_end, head->source_begin - head->target_end);
+    size_t n_settings;
+    struct ch_param *settings = access_settings(write, &n_settings);
     const struct access_insert insert = {
         .database = write->write.target.database,
         .table = write->write.target.table,
         .current_database = write->client_database,
         .clauses = clauses,
-        .settings = write->settings,
-        .n_settings = write->n_settings,
+        .settings = settings,
+        .n_settings = n_settings,
     };
     if (access_insert(write->caller, &insert, access_told, write))
         op_next(op);
+    free(settings);
     free(clauses);
 }

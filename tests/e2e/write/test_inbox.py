@@ -51,6 +51,8 @@ CASES = {
         ("(k, e) SELECT 1, 'ab'",),
         ("(k, s, y) SELECT 2, NULL, NULL",),
         ("(k) SELECT 9",),
+        ("(k, m) SELECT 1, 7 SETTINGS insert_allow_materialized_columns = 1",),
+        ("(k, m) SELECT * FROM (SELECT 1, 7 SETTINGS insert_allow_materialized_columns = 1)",),
     ],
     "k UInt32, n Nested(a UInt8, b String), l LowCardinality(Nullable(String)), `a b` Map(String, UInt8)": [
         ("SELECT 1, [1], ['x'], NULL, map()",),
