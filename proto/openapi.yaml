@@ -677,11 +677,26 @@ paths:
     get:
       tags: [cluster]
       operationId: listNodes
-      summary: Every node that the cluster has seen
+      summary: Every node that the cluster has seen, except the retired ones
       responses:
         "200":
           description: The nodes.
           content: {application/json: {schema: {$ref: "#/components/schemas/NodeList"}}}
+        default: {$ref: "#/components/responses/Failed"}
+    delete:
+      tags: [cluster]
+      operationId: retireNode
+      summary: Take a node that is gone for good off the list
+      description: >-
+        The answer is OWNER_ALIVE if the node runs, and WRONG_STATE if it has open transactions. A node that starts
+        again is listed again. You may repeat this request.
+      parameters:
+        - {name: name, in: query, required: true, description: The node., schema: {type: string}}
+        - {name: dry_run, in: query, description: "1: only check.", schema: {type: integer, enum: [0, 1]}}
+      responses:
+        "200":
+          description: It is retired.
+          content: {application/json: {schema: {type: object, required: [node], properties: {node: {type: string}}}}}
         default: {$ref: "#/components/responses/Failed"}
 
   /healthz:

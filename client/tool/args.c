@@ -21,7 +21,7 @@ enum kind { KIND_FLAG, KIND_TEXT, KIND_LIST, KIND_DURATION, KIND_NUMBER };
 #define C_COMMIT  BIT(commit)
 #define C_RECOVER BIT(recover)
 #define C_RESOLVE BIT(resolve)
-#define C_FSCK    (BIT(fsck) | BIT(restore) | BIT(clear))
+#define C_NODE    (BIT(fsck) | BIT(restore) | BIT(clear) | BIT(retire))
 #define C_SINKS   BIT(sinks)
 #define C_DOCTOR  BIT(doctor)
 #define C_LOAD    BIT(load)
@@ -248,7 +248,8 @@ static bool check(struct parser *parser)
         if (parser->seen[i] && !command_takes(args->command, options[i].name))
             return problem(parser, command->name, " does not take --", options[i].name);
     bool many = strstr(command->operands, "…") != NULL;
-    bool optional = command->operands[0] == '[' || args->command == TOOL_CMD_recover;
+    bool optional = command->operands[0] == '[' || args->command == TOOL_CMD_recover ||
+                    (args->command == TOOL_CMD_retire && args->options.node.n);
     if (args->operands.n > 0 && command->operands[0] == '\0')
         return problem(parser, command->name, " takes no arguments: ", args->operands.items[0]);
     if (args->operands.n > 1 && !many)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * chxa nodes and chxa sinks, which list them with their in-doubt transactions; and chxa retire,
- * which forgets sinks.
+ * which forgets them.
  */
 #include "ask.h"
 #include "cmd_list.h"
@@ -390,8 +390,31 @@ static int retire_one(struct tool *tool, const char *name)
                       NULL, &error);
 }
 
+/* Asks for no confirmation: nothing is lost, and the node's next start undoes it. */
+static int retire_nodes(struct tool *tool)
+{
+    if (tool->n_operands)
+        return tool_usage_error("retire: give sinks or --node, not both");
+    int worst = TOOL_OK;
+    bool dry = tool->options->dry_run;
+    for (size_t i = 0; i < tool->options->node.n; i++) {
+        const char *name = tool->options->node.items[i];
+        const char *path = ask_query_add(dry ? "/v1/nodes?dry_run=1" : "/v1/nodes", "name", name);
+        struct chxa_error error;
+        json_t *answer;
+        int rc = ask(tool, NULL, "DELETE", path, NULL, &answer, &error);
+        if (error.code == CHXA_ERR_ROUTE_NOT_FOUND)
+            rc = TOOL_NOT_FOUND;
+        const char *result = rc != TOOL_OK ? "not retired" : dry ? "would retire it" : "retired";
+        worst = tool_exit_worse(worst, ask_report(tool, name, "retire", rc, result, NULL, &error));
+    }
+    return worst;
+}
+
 int tool_cmd_retire(struct tool *tool)
 {
+    if (tool->options->node.n)
+        return retire_nodes(tool);
     struct tool_list names;
     int rc = name_sinks(tool, &names);
     if (rc == TOOL_OK && !tool->options->dry_run) {

@@ -101,9 +101,11 @@ int tool_cmd_fsck(struct tool *tool)
             continue;
         n_nodes++;
         if (member_true(node, "live")) {
-            rc = tool_exit_worse(rc, check_node(tool, node, &n_findings));
+            rc = tool_exit_worse(rc, check_node(tool, node, last, &n_findings));
         } else {
-            tool_complain("%s is down: its disk was not checked", name);
+            tool_complain("%s is down: its disk was not checked. If it is gone for good: chxa "
+                          "retire --node %s",
+                          name, name);
             rc = tool_exit_worse(rc, TOOL_UNREACHABLE);
         }
     }

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Endpoints about the node itself: liveness, readiness, metrics, the list of nodes.
+ * Endpoints about the node itself: liveness, readiness, metrics, the list of nodes, and
+ * retiring one.
  */
 #include "api/api_private.h"
+#include "base/log.h"
 #include "base/metrics.h"
+#include "proto/text.h"
 
 #include <string.h>
 
@@ -45,6 +48,8 @@ json_t *api_nodes_json(const struct store_result *result)
     json_t *nodes = json_array();
     for (size_t i = 0; i < result->n_nodes; i++) {
         const struct store_node *node = &result->nodes[i];
+        if (node->retired)
+            continue;
         json_array_append_new(nodes, json_pack("{s:s,s:s?,s:I,s:b,s:s?,s:o}", "node", node->name,
                                                "url", node->url, "epoch", (json_int_t)node->epoch,
                                                "live", node->live, "version", node->version,
@@ -65,4 +70,86 @@ static void nodes_listed(void *arg, const struct store_result *result)
 void api_nodes(struct api_call *call)
 {
     store_nodes(coord_store(call->api->coord), nodes_listed, call);
+}
+
+/* ---- retire ---- */
+
+static const char *retire_name(const struct api_call *call)
+{
+    return http_request_param(call->request, "name");
+}
+
+static void answer_retired(struct api_call *call)
+{
+    api_answer_json(call, 200, json_pack("{s:s}", "node", retire_name(call)));
+}
+
+static void refuse_running(struct api_call *call)
+{
+    api_answer_error(call, CHXA_E_OWNER_ALIVE,
+                     "node %s runs, or was killed less than session_timeout_ms ago",
+                     retire_name(call));
+}
+
+static void retire_stored(void *arg, const struct store_result *result)
+{
+    struct api_call *call = arg;
+    if (result->code == CHXA_E_OWNER_ALIVE) {
+        refuse_running(call);
+    } else if (result->code == CHXA_E_INVALID_REQUEST) {
+        api_answer_error(call, result->code, "only a node of a ZooKeeper store can be retired");
+    } else if (result->code) {
+        api_answer_code(call, result->code);
+    } else {
+        log_warn("an operator retired a node", "node=%s", retire_name(call));
+        answer_retired(call);
+    }
+}
+
+static void retire_open_listed(void *arg, const struct store_result *result)
+{
+    struct api_call *call = arg;
+    const char *name = retire_name(call), *dry_run = http_request_param(call->request, "dry_run");
+    if (result->code)
+        api_answer_code(call, result->code);
+    else if (result->n_records || result->next)
+        api_answer_error(call, CHXA_E_WRONG_STATE,
+                         "node %s has open transactions: start it, or abandon them. chxa list "
+                         "--branches --owner %s shows them",
+                         name, name);
+    else if (dry_run && strcmp(dry_run, "1") == 0)
+        answer_retired(call);
+    else
+        store_retire(coord_store(call->api->coord), name, retire_stored, call);
+}
+
+static void retire_nodes_listed(void *arg, const struct store_result *result)
+{
+    struct api_call *call = arg;
+    const struct store_filter filter = {
+        .owner = retire_name(call), .unfinished = true, .xids_only = true, .limit = 1};
+    const struct store_node *node = NULL;
+    for (size_t i = 0; result->code == 0 && i < result->n_nodes; i++)
+        if (strcmp(result->nodes[i].name, filter.owner) == 0)
+            node = &result->nodes[i];
+    if (result->code)
+        api_answer_code(call, result->code);
+    else if (node == NULL)
+        api_answer_error(call, CHXA_E_ROUTE_NOT_FOUND, "there is no node named %s", filter.owner);
+    else if (node->live)
+        refuse_running(call);
+    else
+        store_list(coord_store(call->api->coord), &filter, retire_open_listed, call);
+}
+
+void api_retire_node(struct api_call *call)
+{
+    const char *name = retire_name(call), *dry_run = http_request_param(call->request, "dry_run");
+    if (name == NULL || !chxa_name_valid(name))
+        api_answer_error(call, CHXA_E_INVALID_REQUEST,
+                         "name must be the name of a node, as listed by GET /v1/nodes");
+    else if (dry_run && strcmp(dry_run, "0") != 0 && strcmp(dry_run, "1") != 0)
+        api_answer_error(call, CHXA_E_INVALID_REQUEST, "dry_run must be 0 or 1");
+    else
+        store_nodes(coord_store(call->api->coord), retire_nodes_listed, call);
 }

@@ -230,7 +230,7 @@ static void op_deliver(struct store_mail *mail)
         [STORE_OP_ABANDON] = "abandon",   [STORE_OP_SINK_FORGET] = "sink_forget",
         [STORE_OP_SINKS] = "sinks",       [STORE_OP_COUNT] = "count",
         [STORE_OP_UPGRADE] = "upgrade",   [STORE_OP_UPGRADE_END] = "upgrade_end",
-        [STORE_OP_PUBLISH] = "publish",
+        [STORE_OP_PUBLISH] = "publish",   [STORE_OP_RETIRE] = "retire",
     };
     struct store_op *op = (struct store_op *)mail;
     struct store_result *ret = &op->ret;
@@ -639,6 +639,13 @@ void store_publish(struct store *store, const char *addresses, store_result_cb *
     struct store_op *op = op_new(store, STORE_OP_PUBLISH, done, arg);
     op->text = mem_strdup(addresses);
     op_start(op, is_sqlite(store->config) ? CHXA_E_INVALID_REQUEST : 0);
+}
+
+void store_retire(struct store *store, const char *node, store_result_cb *done, void *arg)
+{
+    struct store_op *op = op_new(store, STORE_OP_RETIRE, done, arg);
+    op->owner = mem_strdup(node);
+    op_start(op, is_sqlite(store->config) || !chxa_name_valid(node) ? CHXA_E_INVALID_REQUEST : 0);
 }
 
 /* ---- for the implementations ---- */

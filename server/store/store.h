@@ -274,6 +274,7 @@ struct store_node {
     uint64_t epoch;
     unsigned record_format; /* the newest that this release reads; 0: it did not say */
     bool live;              /* its lock is held now */
+    bool retired;           /* see store_retire */
 };
 /* Every node the cluster has seen. */
 void store_nodes(struct store *store, store_result_cb *done, void *arg);
@@ -283,5 +284,8 @@ const struct store_node *store_directory(const struct store *store, size_t *ret_
 /* Publishes the addresses of this node's ClickHouse: "host:port,host:port". They stay until the next
  * call, also across restarts. ZooKeeper only. */
 void store_publish(struct store *store, const char *addresses, store_result_cb *done, void *arg);
+/* Marks a known node as retired, and withdraws its addresses. Its epoch stays, and its next start
+ * ends the mark. OWNER_ALIVE: it holds its lock. ZooKeeper only. */
+void store_retire(struct store *store, const char *node, store_result_cb *done, void *arg);
 
 #endif

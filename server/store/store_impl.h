@@ -46,6 +46,7 @@ enum store_op_kind {
     STORE_OP_UPGRADE, /* a cas; without text if the record only needs its index entries */
     STORE_OP_UPGRADE_END,
     STORE_OP_PUBLISH, /* text: the addresses */
+    STORE_OP_RETIRE,  /* owner: the node */
 };
 
 /* One request. An implementation may use next; it fills the ret fields before store_op_finish. */

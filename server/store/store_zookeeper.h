@@ -18,7 +18,8 @@
  *   nodes/<node>             ephemeral: "<epoch> <url>"
  *   epochs/<node>            persistent: the URL last published; its data version is the epoch
  *   about/<node>             its release, the newest formats that it reads, and the addresses of
- *                            its ClickHouse; set with the epoch, and when the addresses change
+ *                            its ClickHouse; set with the epoch, and when the addresses change.
+ *                            Of a retired node it says only that
  *   txns/<00..ff>/<xid>      the record; bucket: first two hex digits of SHA-256 of the xid
  *   txns/…/<xid>/writes      all its writes, their summary, or "pieces:<bytes>"
  *   txns/…/<xid>/p-<i>       a piece of the writes; ignored unless "writes" says "pieces:"
@@ -331,6 +332,7 @@ char *zk_about_text(const struct zk_store *zk, const char *addresses);
 /* Sets the node's version and addresses from its `about`. */
 void zk_about_read(const char *text, struct store_node *node);
 void zk_publish(struct zk_run *run);
+void zk_retire(struct zk_run *run);
 
 /* ---- store_zookeeper_upgrade.c ---- */
 

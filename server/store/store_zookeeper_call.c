@@ -367,7 +367,7 @@ static void (*const run_table[])(struct zk_run *) = {
     [STORE_OP_ABANDON] = zk_abandon,   [STORE_OP_SINK_FORGET] = zk_sink_change,
     [STORE_OP_SINKS] = zk_sinks,       [STORE_OP_COUNT] = zk_count,
     [STORE_OP_UPGRADE] = zk_cas,       [STORE_OP_UPGRADE_END] = zk_upgrade_end,
-    [STORE_OP_PUBLISH] = zk_publish,
+    [STORE_OP_PUBLISH] = zk_publish,   [STORE_OP_RETIRE] = zk_retire,
 };
 
 void zk_run_start(struct zk_store *zk, struct store_op *op)

@@ -57,6 +57,7 @@ void zk_about_read(const char *text, struct store_node *node)
     node->version = mem_strdup(json_string_value(json_object_get(about, "version")));
     node->addresses = mem_strdup(json_string_value(json_object_get(about, "addresses")));
     node->record_format = (unsigned)json_integer_value(json_object_get(about, "record"));
+    node->retired = json_is_true(json_object_get(about, "retired"));
     json_decref(about);
 }
 
@@ -76,6 +77,44 @@ void zk_publish(struct zk_run *run)
     zk_multi_set(multi, zk_path(run->zk, "about", run->zk->base.config->node), about, strlen(about),
                  -1);
     zk_change_send(zk_call_new(run->zk, run, published), multi, true);
+}
+
+#define OP_RETIRE_LOCK 1 /* behind the check of our epoch */
+
+static void retired(struct zk_call *call)
+{
+    bool runs = call->rc == ZNODEEXISTS && call->failed == OP_RETIRE_LOCK;
+    if (!zk_change_ended(call->run, call))
+        zk_run_finish(call->run, call->rc == ZOK ? 0
+                                 : runs          ? CHXA_E_OWNER_ALIVE
+                                                 : CHXA_E_STORE_UNAVAILABLE);
+}
+
+/* The multi creates and deletes the node's lock, to prove that nobody holds it. */
+static void retire_about_read(struct zk_call *call)
+{
+    static const char about[] = "{\"retired\":true}";
+    struct zk_run *run = call->run;
+    const char *node = run->op->owner;
+    if (call->rc != ZOK && call->rc != ZNONODE) {
+        zk_run_finish(run, CHXA_E_STORE_UNAVAILABLE);
+        return;
+    }
+    struct zk_multi *multi = zk_change_new(run);
+    zk_multi_create(multi, zk_path(run->zk, "nodes", node), "{}", 2, ZOO_EPHEMERAL);
+    zk_multi_delete(multi, zk_path(run->zk, "nodes", node), -1);
+    char *path = zk_path(run->zk, "about", node);
+    if (call->rc == ZOK)
+        zk_multi_set(multi, path, about, strlen(about), -1);
+    else
+        zk_multi_create(multi, path, about, strlen(about), ZOO_PERSISTENT);
+    zk_change_send(zk_call_new(run->zk, run, retired), multi, true);
+}
+
+void zk_retire(struct zk_run *run)
+{
+    zk_call_get(zk_call_new(run->zk, run, retire_about_read),
+                zk_path(run->zk, "about", run->op->owner));
 }
 
 unsigned long zk_tree_format(const struct zk_call *call)

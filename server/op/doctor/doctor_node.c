@@ -315,15 +315,17 @@ static void nodes_listed(void *arg, const struct store_result *result)
     struct visit *visit = arg;
     const struct coord *coord = visit->coord;
     const char *uri = coord->config->store;
-    size_t n_live = 0;
-    for (size_t i = 0; result->code == 0 && i < result->n_nodes; i++)
+    size_t n_live = 0, n_nodes = 0;
+    for (size_t i = 0; result->code == 0 && i < result->n_nodes; i++) {
         n_live += result->nodes[i].live;
+        n_nodes += !result->nodes[i].retired;
+    }
     if (result->code || coord->store_trouble)
         finding_set(visit->finding, DOCTOR_FAILED, "%s: %s", uri,
                     coord->store_trouble ? coord->store_trouble : chxa_error_text(result->code));
-    else if (n_live < result->n_nodes)
+    else if (n_live < n_nodes)
         finding_set(visit->finding, DOCTOR_WARNING, "%s, %zu of %zu nodes are down: see chxa nodes",
-                    uri, result->n_nodes - n_live, result->n_nodes);
+                    uri, n_nodes - n_live, n_nodes);
     else
         finding_set(visit->finding, DOCTOR_OK, "%s, %zu node%s", uri, n_live,
                     n_live == 1 ? "" : "s");

@@ -157,3 +157,41 @@ def test_remove_a_shard(cluster):
     cluster.nodes[2].stop()
     commit(cluster.client, table, [4, 5])
     assert stays.value(f"SELECT k FROM {table} ORDER BY k").split() == list("012345")
+
+
+def test_retire_a_node(shards):
+    client, tool, gone = shards.client, Tool(shards.nodes[0].url), shards.nodes[1]
+
+    def live():
+        return {node["node"]: node["live"] for node in client.request("GET", "/v1/nodes").ok()["nodes"]}
+
+    def retire(query="name=n2"):
+        return client.request("DELETE", f"/v1/nodes?{query}")
+
+    table = shards.make("t", K)
+    shards.clients[1].prepared("x", table, rows([0, 1]))
+    retire().fails("OWNER_ALIVE")
+    for query in ("", "name=a/b", "name=n2&dry_run=yes"):
+        retire(query).fails("INVALID_REQUEST")
+    tool("retire", "--node", "nobody", exit=4)
+    tool("retire", "job", "--node", "n2", exit=2)
+    gone.stop()
+    until(lambda: not live()["n2"])
+    assert "open transactions" in tool("retire", "--node", "n2", exit=5).err
+    tool("abandon", "x", "--reason", "gone", "--force")
+    until(lambda: not shards.engines[0].staged_parts())
+    tool("retire", "--node", "n2", "--dry-run")
+    assert "chxa retire --node n2" in tool("fsck", exit=6).err
+    for _ in range(2):
+        assert tool.json("retire", "--node", "n2")["results"][0]["xid"] == "n2"
+        assert live() == {"n1": True}
+    until(lambda: client.list(unfinished=1, branches=1).ok()["transactions"] == [])
+    tool("fsck")
+
+    gone.start()
+    until(lambda: live() == {"n1": True, "n2": True})
+    until(lambda: all(node["addresses"] for node in client.request("GET", "/v1/nodes").ok()["nodes"]))
+    client.begin("y").ok(201)
+    until(lambda: client.write("y", f"INSERT INTO {table} FORMAT TSV", rows([2, 3]), write_id="w").status == 200)
+    client.commit("y").ok()
+    assert shards.counts("t_local") == [1, 1]
