@@ -923,7 +923,7 @@ static void amend_outcome(struct op *op, struct chxa_record *record)
     commit_outcome_of_branches((const struct commit *)op, record);
 }
 
-static void store_outcome(struct op *op)
+void commit_store_outcome(struct op *op)
 {
     const struct commit *commit = (const struct commit *)op;
     txn_store_amended(op, CHXA_COMMITTED,
@@ -948,26 +948,30 @@ static void recall_work(struct op *op)
         }
         free(numbers);
     }
+    commit_suspect_tables(commit);
 }
 
 static void recalled(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     if (!commit->forgotten) {
-        store_outcome(op);
+        commit_identify_tables(commit);
         return;
     }
     log_warn("the disk has forgotten attached parts: the commit starts over", "xid=%s", op->xid);
     commit_restart(commit);
 }
 
-/* While a commit waits, its disk may be restored. The journal then knows better than we do. */
+/* While a commit waits, its disk may be restored. The journal then knows better than we do. A
+ * table may be restored, too: see commit_identity.c. */
 static void commit_record(struct op *op)
 {
-    if (((struct commit *)op)->next_ms || clock_monotonic_us() - op->started_us > LONG_US)
+    const struct commit *commit = (const struct commit *)op;
+    if (commit->next_ms || clock_monotonic_us() - op->started_us > LONG_US ||
+        commit_saw_other_table(commit))
         op_blocking(op, recall_work, recalled);
     else
-        store_outcome(op);
+        commit_store_outcome(op);
 }
 
 /* ---- clear ---- */

@@ -508,7 +508,7 @@ void commit_resolve(struct op *op)
 
 /* ---- converted ---- */
 
-static void lose(struct commit *commit, struct commit_part *part)
+void commit_lose(struct commit *commit, struct commit_part *part)
 {
     part->fate = FATE_GIVEN_UP;
     part->todo = PART_DONE;
@@ -523,7 +523,7 @@ void commit_take_converted(struct commit *commit, struct commit_table *table)
     for (size_t i = 0; record->converted_to && i < table->n_parts; i++) {
         if (!chxa_record_discards(record, table->parts[i].part.number))
             continue;
-        lose(commit, &table->parts[i]);
+        commit_lose(commit, &table->parts[i]);
         n++;
     }
     table->done = n == table->n_parts;
@@ -588,7 +588,7 @@ void commit_cannot_overwrite(struct commit *commit, struct error *error)
     log_warn("overwrite given up", "xid=%s table=\"%s.%s\" because=\"%s\"", commit->op.xid,
              table->target->database, table->target->table, error_message(error));
     for (size_t i = 0; i < table->n_parts; i++)
-        lose(commit, &table->parts[i]);
+        commit_lose(commit, &table->parts[i]);
     table->done = table->given_up = commit->hazard = true;
     commit_next_table(commit);
 }
@@ -627,7 +627,7 @@ static void discard_looked(struct op *op)
     for (size_t i = 0; i < table->n_parts; i++) {
         struct commit_part *part = &table->parts[i];
         if (is_to_discard(part)) {
-            lose(commit, part);
+            commit_lose(commit, part);
             n++;
         }
         part->hopeless = false;

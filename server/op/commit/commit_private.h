@@ -53,6 +53,7 @@ struct commit_table {
     bool looked;                  /* the parts' locations are up to date */
     bool refused;                 /* the table's schema does not fit the parts */
     bool done;                    /* every part is attached or given up */
+    bool suspect;                 /* at "record": another table may have its name by now */
     bool given_up;                /* an operator has given up its overwrite */
     struct error trouble;         /* why the table is blocked; code 0: it is not */
 };
@@ -137,6 +138,8 @@ bool commit_chunk_has(const struct commit *commit, enum part_todo todo);
 void commit_look_at_definition(struct commit_table *table);
 /* True if ClickHouse's refusal of an ALTER is transient, and says nothing about the parts. */
 bool commit_refusal_passes(int ch_code, const char *message);
+/* Ends the step "record". */
+void commit_store_outcome(struct op *op);
 /* Sets commit->roots, as txn_roots finds them. */
 void commit_find_roots(struct commit *commit, bool with_node);
 
@@ -149,6 +152,15 @@ bool commit_loads_ahead(struct commit *commit);
 /* ---- commit_explain.c ---- */
 
 op_step_run commit_explain;
+
+/* ---- commit_identity.c ---- */
+
+/* True if a check has found another table, or another structure, than the parts were staged for. */
+bool commit_saw_other_table(const struct commit *commit);
+/* Finds the tables that are `suspect`. Worker thread. */
+void commit_suspect_tables(struct commit *commit);
+/* Asks ClickHouse about them, gives up the parts of those that are gone, and calls commit_store_outcome. */
+void commit_identify_tables(struct commit *commit);
 
 /* ---- commit_branches.c ---- */
 
@@ -233,6 +245,8 @@ void commit_forget_troubles(struct commit *commit);
 bool commit_work_failed(struct op *op);
 /* Adds the operator's discard request to the record. */
 txn_amend commit_amend_discarding;
+/* Adds the part to those that the outcome lists as discarded. */
+void commit_lose(struct commit *commit, struct commit_part *part);
 /* Marks the table's converted parts as given up, so that they are never attached. */
 void commit_take_converted(struct commit *commit, struct commit_table *table);
 /* Adds the given-up parts and the heuristic outcome, if any, to the record. */

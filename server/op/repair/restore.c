@@ -217,6 +217,11 @@ static void read_work(struct op *op)
                       "damaged. If revision 8f42924 set the rows aside, see \"Upgrade\" "
                       "in install.md",
                       restore->name);
+    } else if (restore->record.converted_to && saved_has_orphans(&restore->record)) {
+        op->work_code = error_set(&op->work_error, CHXA_E_WRONG_STATE,
+                                  "some rows of %s were converted, and a restore would double "
+                                  "them. Load the rows that its tables lack from their source",
+                                  restore->xid);
     } else if (restore->record.converted_to) {
         op->work_code = error_set(
             &op->work_error, CHXA_E_WRONG_STATE,

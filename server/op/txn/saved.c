@@ -109,6 +109,30 @@ bool restore_has_parts(const char *root, const char *name)
     return has;
 }
 
+bool saved_has_orphans(const struct chxa_record *ended)
+{
+    return ended->reason && strstr(ended->reason, SAVED_ORPHANED);
+}
+
+/* The journal calls the parts attached, but their table is gone. Only a commit that is recorded
+ * may take that back: one that continues would attach them again. */
+static int keep_orphaned(const char *root, const struct chxa_record *ended, struct error *error)
+{
+    if (!saved_has_orphans(ended))
+        return 0;
+    int code = 0;
+    for (size_t i = 0; i < ended->n_writes; i++) {
+        const struct chxa_write *write = &ended->writes[i];
+        for (size_t j = 0; code == 0 && j < write->n_parts; j++) {
+            const struct chxa_part *part = &write->parts[j];
+            if (chxa_record_discards(ended, part->number) &&
+                strcmp(write->target.roots[part->disk], root) == 0)
+                code = staged_note_back(root, ended->xid, part, false, true, error);
+        }
+    }
+    return code;
+}
+
 int restore_put_away(const char *root, const char *xid, const struct chxa_record *ended,
                      bool *ret_kept, struct error *error)
 {
@@ -119,12 +143,15 @@ int restore_put_away(const char *root, const char *xid, const struct chxa_record
     staging_dir_name(xid, name);
     int code = staged_record(root, false, name, &text, &is_there, error);
     bool keep = code || text, has_parts = false;
+    bool is_parsed = text && ended && saved_parse(text, &record) == 0;
+    bool is_same = is_parsed && record.created_ms == ended->created_ms; /* or the xid was reused */
+    if (code == 0 && is_same)
+        code = keep_orphaned(root, ended, error);
     if (code == 0 && ended)
         code = staged_remove_done(root, xid, &has_parts, error);
     /* Usually a finished transaction has no parts left: a crash just kept the folder from being
      * removed. */
-    if (code == 0 && text && ended && saved_parse(text, &record) == 0) {
-        bool is_same = record.created_ms == ended->created_ms; /* false: the xid was reused */
+    if (code == 0 && is_parsed) {
         code = staged_has_any(root, name, &record, &keep, error);
         if (is_same && ended->state == CHXA_ABORTED && !saved_was_given_up(ended))
             keep = false;

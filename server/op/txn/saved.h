@@ -16,6 +16,9 @@
 /* The record's given_reason during and after a restore. */
 #define RESTORING "being restored from lost/"
 #define RESTORED  "restored from lost/"
+/* In the reason of a commit whose discarded parts were attached, to a table that is gone. */
+#define SAVED_ORPHANED "was created again after its parts were attached"
+bool saved_has_orphans(const struct chxa_record *ended);
 
 /* Saves the record, with its new meta, beside the staged rows, in case the store is lost.
  * writes: encoded, or NULL for the record's own. Worker thread. */
