@@ -64,6 +64,13 @@ const char *advice_copy_of(const json_t *record, const char *tail)
     return bytes > behind && strcmp(xid + bytes - behind, tail) == 0 ? xid + bytes - behind : NULL;
 }
 
+bool advice_was_branch(const json_t *record)
+{
+    return strncmp(member_text(record, "xid"), "branch.", strlen("branch.")) == 0 &&
+           *member_text(record, "parent") == '\0' && !advice_copy_of(record, CHXA_TAIL_RESTORED) &&
+           strstr(member_text(record, "given_reason"), "restored from lost/");
+}
+
 const char *advice_load_of(const char *sink)
 {
     size_t bytes = strlen(ADVICE_LOAD_PREFIX);
@@ -95,6 +102,9 @@ static bool is_xa_branch(const char *xid)
 #define GIVE_UP                                                                                    \
     "give up the rows that cannot be committed, and load them again from their source (chxa(1), "  \
     "step 5)"
+#define GIVE_UP_UNSURE                                                                             \
+    "give up the rows that cannot be committed (chxa(1), step 5). Some may be in their tables: "   \
+    "look there, and load only the others from their source"
 #define GIVE_UP_NODE                                                                               \
     "give up what waits for it, and load those rows again from their source (chxa(1), step 6)"
 
@@ -245,6 +255,15 @@ static void advise_prepared(FILE *why, FILE *next, const json_t *record, const j
         advise_copy(why, next, record);
         return;
     }
+    if (advice_was_branch(record)) {
+        fputs("no client knows it: it has one node's rows of a transaction that ended without them",
+              why);
+        fputs("look in its tables: the client may have written all rows again. Roll it back (",
+              next);
+        put_stake(next, record);
+        fputs("), unless just these rows are missing. Only then commit it", next);
+        return;
+    }
     if (advise_other_writer(next, record))
         return;
     put_sink(why, record, sink);
@@ -280,7 +299,8 @@ bool advice_may_be_committed(const json_t *record)
 {
     const char *reason = member_text(record, "reason");
     return (advice_is(record, "Initialized") || advice_is(record, "Prepared")) &&
-           (strstr(reason, ADVICE_FOLDER_GONE) || strstr(reason, ADVICE_FORGOTTEN));
+           (strstr(reason, ADVICE_FOLDER_GONE) || strstr(reason, ADVICE_FORGOTTEN) ||
+            strstr(reason, ADVICE_BRANCH_UNSURE));
 }
 
 /* Undecided, but it may have been committed. */
@@ -288,8 +308,10 @@ static void advise_folder_gone(FILE *why, FILE *next, const json_t *record)
 {
     const char *xid = member_text(record, "xid");
     fputs(member_text(record, "reason"), why);
-    fputs("if its disk is missing, bring that back. Otherwise look for its rows in its tables. ",
-          next);
+    fprintf(next, "if %s, bring that back. Otherwise look for its rows in its tables. ",
+            strstr(member_text(record, "reason"), ADVICE_BRANCH_UNSURE)
+                ? "a branch is in lost/, or its disk is missing"
+                : "its disk is missing");
     if (advice_is(record, "Prepared")) {
         fputs("If they are there, record the commit:\n", next);
         if (!member_true(record, "blocked"))
@@ -318,7 +340,8 @@ static void advise_blocked(FILE *why, FILE *next, const json_t *record)
     }
     fputs("At stake: ", next);
     put_stake(next, record);
-    fputs(". If it cannot be fixed: " GIVE_UP, next);
+    fprintf(next, ". If it cannot be fixed: %s",
+            strstr(reason, "hazard") ? GIVE_UP_UNSURE : GIVE_UP);
 }
 
 /* Decided, or about to be (Prepared, with a reason). The owner is working on it, or the reason says
@@ -388,7 +411,8 @@ static void advise_open(FILE *why, FILE *next, const json_t *record)
 {
     fputs(member_text(record, "reason"), why);
     if (*advice_obstacle(record))
-        fputs("its client rolls it back and writes the rows again; otherwise a time-out ends it",
+        fputs("its client rolls it back and writes the rows again; otherwise a time-out ends it, "
+              "unless the store may have lost its prepare",
               next);
 }
 
@@ -396,6 +420,11 @@ static void advise_open(FILE *why, FILE *next, const json_t *record)
 static void advise_branch(FILE *why, FILE *next, const json_t *record)
 {
     fputs(advice_obstacle(record), why);
+    if (advice_is(record, "Prepared") &&
+        strcmp(member_text(record, "given_reason"), ADVICE_BEFORE_ROOT) == 0)
+        fputs("restore its root, if chxa fsck still lists it. If no node has the root, see "
+              "cluster.md, \"After a restore of the store\". Otherwise ",
+              next);
     fputs("it is one node's part of a larger transaction, and ends as that does:\n", next);
     put_command(next, "show", member_text(record, "parent"), "");
 }

@@ -62,8 +62,15 @@ static int ask_fsck(struct tool *tool, const json_t *node, json_t **ret_answer)
     return rc == TOOL_OK ? rc : ask_failed(tool, member_text(node, "node"), &error);
 }
 
-/* Checks one node, and adds its number of findings to *ret_n. */
-static int check_node(struct tool *tool, const json_t *node, size_t *ret_n)
+static bool is_lost_branch(const json_t *finding)
+{
+    return strcmp(member_text(finding, "kind"), "set_aside") == 0 &&
+           strncmp(folder_of(finding), "t-branch.", strlen("t-branch.")) == 0;
+}
+
+/* Checks one node, and adds its number of findings to *ret_n. Branches in lost/ go to `last`, so
+ * that they are printed behind their roots. */
+static int check_node(struct tool *tool, const json_t *node, json_t *last, size_t *ret_n)
 {
     const char *name = text_safe(member_text(node, "node"));
     json_t *answer;
@@ -78,7 +85,10 @@ static int check_node(struct tool *tool, const json_t *node, size_t *ret_n)
         return rc;
     }
     json_array_foreach (findings, i, finding)
-        put_finding(tool, name, finding);
+        if (is_lost_branch(finding))
+            json_array_append_new(last, json_pack("{s:s,s:O}", "node", name, "finding", finding));
+        else
+            put_finding(tool, name, finding);
     if (json_array_size(findings) == 0)
         printf("%s: nothing out of order: %" PRId64 " transactions, %" PRId64 " staging folders\n",
                name, member_number(answer, "transactions"), member_number(answer, "folders"));
@@ -94,7 +104,8 @@ int tool_cmd_fsck(struct tool *tool)
     if (tool->document)
         json_object_set_new(tool->document, "nodes", json_array());
     size_t i, n_findings = 0, n_nodes = 0;
-    const json_t *node;
+    const json_t *node, *branch;
+    json_t *last = json_array();
     json_array_foreach (json_object_get(answer, "nodes"), i, node) {
         const char *name = member_text(node, "node");
         if (!is_wanted(tool->options, name))
@@ -109,6 +120,9 @@ int tool_cmd_fsck(struct tool *tool)
             rc = tool_exit_worse(rc, TOOL_UNREACHABLE);
         }
     }
+    json_array_foreach (last, i, branch)
+        put_finding(tool, member_text(branch, "node"), json_object_get(branch, "finding"));
+    json_decref(last);
     if (rc == TOOL_OK && n_nodes == 0)
         return tool_usage_error("fsck: there is no node of that name; chxa nodes lists them");
     return tool_exit_worse(rc, n_findings ? TOOL_FINDINGS : TOOL_OK);
@@ -192,6 +206,16 @@ static const char *describe_restored(const json_t *record)
         return tool_printf("is transaction %s, Committing. It finishes by itself", xid);
     if (!advice_is(record, "Prepared"))
         return tool_printf("is transaction %s, %s", xid, advice_state(record));
+    if (*member_text(record, "parent"))
+        return tool_printf("is a branch of transaction %s, Prepared, and ends as that does%s",
+                           member_text(record, "parent"),
+                           strcmp(member_text(record, "given_reason"), ADVICE_BEFORE_ROOT) == 0
+                               ? ". Restore that one too: chxa fsck lists it"
+                               : "");
+    if (advice_was_branch(record))
+        return tool_printf("is transaction %s, Prepared. Its root has ended without it, and the "
+                           "rows may have been written again: see chxa show %s",
+                           xid, xid);
     return tool_printf("is transaction %s, Prepared. %s: chxa commit %s%s", xid,
                        advice_copy_of(record, CHXA_TAIL_RESTORED)
                            ? "No client knows this id. To publish the rows, if they were not "

@@ -249,6 +249,10 @@ def check_store_story(story):
             return
         assert story.rows() == 2 * ROWS
         return
+    if (story.before, story.after) == ("begun", "prepared") and len(world.shards.nodes) > 1:
+        assert "hazard" in error["message"]  # its branch is in lost/, but might have finished
+        world.tool("restore", f"t-{client.get(xid).ok()['branches'][1]['xid']}", "--node", "n2", "--yes")
+        error = story.restart_sink()
     has_ended = story.after in ("committed", "aborted") and story.before != story.after
     if not has_ended:
         assert client.get(xid).ok()["heuristic"] is None and (error is None or story.after == "begun")

@@ -42,7 +42,7 @@ WITHOUT_EFFECT = {
     "convert.begin", "convert.write", "convert.prepare", "convert.undo", "quorum_request.read", "quorum_request.commit",
     "write.profile", "write.shards", "write.turn", "write.forward", "share.choose", "share.grant", "share.turn", "look.branch", "look.obey",
     "write.source", "write.kind", "prepare.compact", "compact.carry", "compact.compare",
-    "prepare.branches", "commit.gather", "convert.create", "commit.carry", "write.overwrite",
+    "prepare.branches", "rollback.branches", "commit.gather", "convert.create", "commit.carry", "write.overwrite",
 }
 # Effects that are not announced (op_sent): a question, or work on a thread that can be killed at its end only.
 WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
@@ -68,7 +68,7 @@ OF_INBOX = ("write.grant", "write.kind", "write.inbox", "write.fill", "write.cou
 # Only a transaction over several shards has these.
 ON_SHARDS = (
     "write.shards", "write.root", "write.turn", "write.forward", "share.", "prepare.keep", "prepare.branches", "commit.ask", "commit.gather",
-    "look.", "convert.branches", "restore.root", "quorum_request.branches",
+    "look.", "convert.branches", "restore.root", "quorum_request.branches", "rollback.branches",
 )
 # Only an overwrite has these: see test_crash_overwrite.py.
 OF_OVERWRITE = (

@@ -321,6 +321,7 @@ ENDING = ("prepare.keep", "prepare.branches", "commit.ask", "commit.decide", "co
 SAMPLE = {
     "owner": {
         "shards": ("write.root", "write.forward", "share.branch", "share.send", *ENDING),
+        "shards-rollback": "rollback.branches",
         "shards-convert": "convert.branches",
         "shards-quorum": "quorum_request.branches",
     },

@@ -50,6 +50,7 @@
 #include "op/commit/commit_state.h"
 #include "op/commit/quorum.h"
 #include "op/shards/branch_round.h"
+#include "op/shards/shards.h"
 #include "op/txn/promise.h"
 #include "op/txn/saved.h"
 #include "op/txn/txn_writes.h"
@@ -374,7 +375,8 @@ void commit_check(struct op *op)
     bool is_first = commit->tables == NULL;
     if (is_first)
         read_tables(commit);
-    if (op->txn->record.parent && !commit->checks && !commit_is_decided(commit)) {
+    if (op->txn->record.parent && !commit->checks && !commit_is_decided(commit) &&
+        !branch_lacks_root(op->txn)) {
         op_goto(op, commit_decide);
         return;
     }
@@ -1004,9 +1006,13 @@ void commit_find_roots(struct commit *commit, bool with_node)
     commit->roots = txn_roots(commit->op.txn, with_node, &commit->n_roots);
 }
 
-/* True for a Committed record that was read back from the store, with a summary of its writes. */
-static bool lacks_disks(const struct chxa_record *record)
+/* True for a Committed record that was read back from the store, with a summary of its writes. And
+ * for a restored root, whose writes may name no disk. */
+static bool lacks_disks(const struct txn *txn)
 {
+    const struct chxa_record *record = &txn->record;
+    if (record->branches && txn->home == NULL)
+        return true;
     for (size_t i = 0; i < record->n_writes; i++)
         if (record->writes[i].parts_dropped)
             return true;
@@ -1019,7 +1025,7 @@ void commit_clear(struct op *op)
     if (promise_delays(op))
         return;
     const struct chxa_record *record = &op->txn->record;
-    commit_find_roots(commit, lacks_disks(record) || record->heuristic == CHXA_HEURISTIC_HAZARD);
+    commit_find_roots(commit, lacks_disks(op->txn) || record->heuristic == CHXA_HEURISTIC_HAZARD);
     if (commit->n_roots == 0) {
         op_next(op);
         return;

@@ -43,6 +43,14 @@ static void new_round(struct commit *commit)
         branch_round_new(commit->op.coord, chxa_branches_elsewhere(&commit->op.txn->record));
 }
 
+static void tell_lost(struct branch_reply *reply)
+{
+    error_set(&reply->error, CHXA_E_BLOCKED,
+              "hazard: the store has lost its branch %s. If chxa fsck lists it in lost/, restore "
+              "it. If not, it may have finished: look for its rows in that shard's tables",
+              reply->xid);
+}
+
 /* ---- ask ---- */
 
 bool commit_needs_clickhouse(const struct commit *commit, const struct txn *txn)
@@ -55,10 +63,12 @@ bool commit_needs_clickhouse(const struct commit *commit, const struct txn *txn)
 bool commit_must_ask(const struct commit *commit)
 {
     const struct txn *txn = commit->op.txn;
-    /* In one phase, the branches were checked a moment ago, but not for the request's quorum. */
+    /* In one phase, the branches were checked a moment ago, but not for the request's quorum. And a
+     * prepare that repeats a lost one passes branches that are missing. */
     return chxa_record_is_root(&txn->record) && !commit_is_decided(commit) && !commit->asked &&
            !commit->trouble.code && !txn->commit->decide_anyway &&
-           (txn->record.state == CHXA_PREPARED || txn->new_quorum > txn->record.quorum);
+           (txn->record.state == CHXA_PREPARED || txn->noted ||
+            txn->new_quorum > txn->record.quorum);
 }
 
 static void send_check(struct commit *commit)
@@ -94,6 +104,8 @@ static int judge_checks(struct branch_round *round, bool *ret_pending)
     *ret_pending = false;
     for (size_t i = 0; round && i < round->n_replies; i++) {
         struct branch_reply *reply = &round->replies[i];
+        if (!branch_reply_pass_committed(reply) && reply->error.code == CHXA_E_TXN_NOT_FOUND)
+            tell_lost(reply);
         *ret_pending = *ret_pending || reply->pending;
         reply->settled = reply->error.code == 0 && !reply->pending;
         if (reply->error.code && code != CHXA_E_SETTING_REFUSED)
@@ -216,10 +228,7 @@ static bool judge_end(const struct commit *commit, struct branch_reply *reply)
     if (commit->op.txn->record.discarding && commit->op.tries < DISCARD_TRIES)
         return false;
     if (reply->missing)
-        error_set(&reply->error, CHXA_E_BLOCKED,
-                  "the store has lost its branch %s. Restore its rows from lost/ at that node, or "
-                  "discard them",
-                  reply->xid);
+        tell_lost(reply);
     else if (reply->blocked && reply->unconverted)
         error_set(&reply->error, CHXA_E_BLOCKED,
                   "its branch %s is blocked: %s. It was not converted: %s", reply->xid,

@@ -193,8 +193,25 @@ static void kept(struct op *op)
     start_targets(prepare);
 }
 
+static void token_stored(struct op *op, int code)
+{
+    if (code == 0)
+        op_retry(op, NULL, 0);
+    else if (code == CHXA_E_STORE_UNKNOWN || code == CHXA_E_STORE_CONFLICT)
+        prepare_failed(op, error_set(&op->error, CHXA_E_STORE_UNAVAILABLE,
+                                     "the store has not confirmed the transaction's branches: try "
+                                     "again"));
+    else
+        prepare_failed(op, code);
+}
+
 static void prepare_keep(struct op *op)
 {
+    if (shares_know_token(op->txn)) { /* the store is from before its first write to shards */
+        txn_store_amended(op, CHXA_INITIALIZED, op->txn->record.reason, false, shares_amend_token,
+                          token_stored);
+        return;
+    }
     if (shares_choose(op->txn, &op->error)) {
         op_end(op, op->error.code);
         return;
@@ -496,6 +513,12 @@ static void sync_work(struct op *op)
         op->work_code = chxa_writes_encode(record->writes, record->n_writes, encoded);
     if (op->work_code)
         error_set(&op->work_error, op->work_code, "%s", chxa_error_text(op->work_code));
+    /* A root may have all its rows at other nodes. Only its record then holds them together. */
+    if (op->work_code == 0 && prepare->round && !prepare->noted &&
+        chxa_record_totals(record).parts == 0) {
+        op->work_code = restore_note(op->txn, NULL, &op->work_error);
+        prepare->noted = op->work_code == 0;
+    }
     if (op->work_code || prepare->n_parts == 0)
         return;
     struct part_place *places = mem_array(prepare->n_parts, sizeof *places);
@@ -561,7 +584,7 @@ static void prepare_branches(struct op *op)
     op_sent(op);
     if (branch_round_awaits(prepare->round, op))
         return;
-    int code = branches_prepared(prepare->round, &prepare->ask_again, &op->error);
+    int code = branches_prepared(prepare->round, prepare->again, &prepare->ask_again, &op->error);
     if (code) {
         prepare_failed(op, code);
     } else if (prepare->ask_again) {

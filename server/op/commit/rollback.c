@@ -6,13 +6,14 @@
  *   before "decide"  the transaction unchanged.
  *   after "decide"   Aborting. It resumes at "clear", which removes any remaining parts.
  *
- * A root tells its branches after the decision (branch.h). A branch may hold promised rows if the
- * store has lost its root or its prepare. Its record then lists them as discarded, and "clear" moves
- * them to lost/. set_back.h has the rules for a transaction that may have been committed.
+ * A root tells its branches after the decision (branch.h). A root or a branch may hold promised rows
+ * if the store has lost its prepare, or the branch's root. Its record then lists them as discarded,
+ * and "clear" moves them to lost/. set_back.h has the rules for a transaction that may have been
+ * committed.
  */
 #include "op/commit/commit.h"
 #include "op/commit/unbind.h"
-#include "op/shards/branch.h"
+#include "op/shards/branch_prepare.h"
 #include "op/shards/shards.h"
 #include "op/txn/known.h"
 #include "op/txn/promise.h"
@@ -31,17 +32,21 @@
 struct rollback {
     struct op op;
     char *reason;
-    char **roots; /* every disk that may have staged parts */
+    enum set_back_asker asker;
+    struct branch_round *round; /* while "branches" reads; else NULL */
+    char **roots;               /* every disk that may have staged parts */
     size_t n_roots;
 };
 
-static op_step_run rollback_drain, rollback_decide, rollback_clear, rollback_record;
+static op_step_run rollback_drain, rollback_branches, rollback_decide, rollback_clear,
+    rollback_record;
 
 static const struct op_step rollback_steps[] = {
-    {"drain", rollback_drain},   /* cancel the writes in flight, wait until they have ended */
-    {"decide", rollback_decide}, /* record Aborting; only Aborted can follow */
-    {"clear", rollback_clear},   /* remove the staging folder */
-    {"record", rollback_record}, /* record Aborted */
+    {"drain", rollback_drain},       /* cancel the writes in flight, wait until they have ended */
+    {"branches", rollback_branches}, /* (a root: check that no branch has committed) */
+    {"decide", rollback_decide},     /* record Aborting; only Aborted can follow */
+    {"clear", rollback_clear},       /* remove the staging folder */
+    {"record", rollback_record},     /* record Aborted */
 };
 
 OP_KIND(rollback);
@@ -63,6 +68,7 @@ void rollback_start(struct txn *txn, const char *reason)
 {
     struct rollback *rollback = mem_alloc(sizeof *rollback);
     rollback->reason = whole_reason(txn, reason);
+    rollback->asker = set_back_asker(txn);
     txn->op = &rollback->op;
     op_start(&rollback->op, &rollback_kind, txn->coord, txn,
              txn->record.state == CHXA_ABORTING ? rollback_clear : rollback_drain);
@@ -78,12 +84,59 @@ static void rollback_drain(struct op *op)
     if (op->txn->writes_in_flight)
         op_retry(op, NULL, DRAIN_POLL_MS);
     else
-        op_next(op);
+        op_goto(op, chxa_record_is_root(&op->txn->record) ? rollback_branches : rollback_decide);
 }
 
 static void rollback_later(struct op *op)
 {
     op_retry(op, NULL, op_backoff_ms(op->tries, op->coord->config->commit_retry_ms, 60000));
+}
+
+/* Returns the error of a record that could not be read, or 0. One that cannot be decoded shows
+ * nothing, now or later. */
+static int judge_branches(struct op *op, struct branch_round *round, enum txn_doubt *ret_doubt)
+{
+    *ret_doubt = DOUBT_NONE;
+    for (size_t i = 0; round && i < round->n_replies; i++) {
+        const struct branch_reply *reply = &round->replies[i];
+        if (reply->error.code == CHXA_E_INVALID_RECORD)
+            continue;
+        if (reply->error.code)
+            return error_set(&op->error, reply->error.code, "%s: %s", reply->name,
+                             error_message(&reply->error));
+        enum txn_doubt doubt = set_back_judge_branch(op->txn, reply->state, reply->reason);
+        if (doubt != DOUBT_NONE && *ret_doubt != DOUBT_DECIDED)
+            *ret_doubt = doubt;
+    }
+    return 0;
+}
+
+static void rollback_branches(struct op *op)
+{
+    struct rollback *rollback = (struct rollback *)op;
+    struct txn *txn = op->txn;
+    if (rollback->round == NULL) {
+        rollback->round = branch_round_new(op->coord, chxa_branches_elsewhere(&txn->record));
+        if (rollback->round)
+            branch_round_read(rollback->round);
+    }
+    if (rollback->round && branch_round_awaits(rollback->round, op))
+        return;
+    enum txn_doubt doubt;
+    int code = judge_branches(op, rollback->round, &doubt);
+    branch_round_free(rollback->round);
+    rollback->round = NULL;
+    if (code == 0)
+        code = set_back_check_root(txn, doubt, rollback->asker, &op->error);
+    if (code == 0) {
+        txn_note(txn, NULL);
+        op_next(op);
+    } else if (txn_insists(op, code)) {
+        txn_note(txn, "%s", error_message(&op->error));
+        rollback_later(op);
+    } else {
+        op_end(op, code);
+    }
 }
 
 static void rollback_decided(struct op *op, int code)
@@ -118,13 +171,16 @@ static void amend_outcome(struct op *op, struct chxa_record *record)
     bool promised =
         txn->record.state == CHXA_PREPARED ? branch_is_orphaned(txn) : txn->noted != NULL;
     set_back_amend(op, record);
-    if (!promised || (record->parent == NULL && !op->coord->history.rebooted))
+    if (!promised || (!shares_matter(txn) && !op->coord->history.rebooted))
         return;
     record_discard_all(record, &txn->record);
     if (record->parent)
         log_error("hazard: the store has lost the root or the prepare of a branch: its rows move "
                   "to lost/",
                   "xid=%s root=%s", op->xid, record->parent);
+    else if (!op->coord->history.rebooted)
+        log_error("hazard: the store may have lost the prepare of a root: its rows move to lost/",
+                  "xid=%s", op->xid);
     else
         log_error("hazard: the store may have lost a prepare, and the machine was restarted: the "
                   "rows move to lost/",
@@ -204,6 +260,7 @@ static void rollback_record(struct op *op)
 
 static void rollback_finished(struct op *op, int code)
 {
+    branch_round_free(((struct rollback *)op)->round);
     txn_op_finished(op->txn, op, TXN_ROLLBACK, code);
 }
 

@@ -266,6 +266,23 @@ static int folder_compare(const void *left, const void *right)
     return order ? order : strcmp(a->name, b->name);
 }
 
+static const char *mend_missing(const struct chxa_record *record)
+{
+    if (record->state == CHXA_COMMITTING)
+        return "put it back. If it is lost for good: " READ_ON "5";
+    if (record->reason && strstr(record->reason, ADVICE_FORGOTTEN))
+        return "it may be in its table already: see operations.md, \"A transaction may have been "
+               "committed\"";
+    if (record->reason && strstr(record->reason, ADVICE_FOLDER_GONE))
+        return "put it back. If you cannot, see operations.md: \"A disk was restored\", or \"A "
+               "transaction may have been committed\" if the store was";
+    if (record->state == CHXA_PREPARED) /* its client may count on the commit */
+        return "put it back. If it is lost for good, the client may still roll back and write the "
+               "rows again. If it commits: " READ_ON "5";
+    return "put it back. If it is lost for good, the client rolls the transaction back and writes "
+           "the rows again";
+}
+
 static void tell_missing(struct fsck *fsck, const struct chxa_record *record,
                          const struct chxa_write *write, const struct chxa_part *part,
                          bool committing)
@@ -284,12 +301,7 @@ static void tell_missing(struct fsck *fsck, const struct chxa_record *record,
                    (unsigned long long)part->number),
         mem_printf("part %s of %s.%s (%llu rows) is missing", part->name, write->target.database,
                    write->target.table, (unsigned long long)part->rows),
-        mem_strdup(committing ? "put it back. If it is lost for good: " READ_ON "5"
-                   : record->reason && strstr(record->reason, ADVICE_FOLDER_GONE)
-                       ? "put it back. If you cannot, see operations.md, \"The store was restored "
-                         "from an old backup\""
-                       : "put it back. If it is lost for good, the client rolls the transaction "
-                         "back and writes the rows again"));
+        mem_strdup(mend_missing(record)));
 }
 
 /* Initialized, Prepared: every part must be staged. */
@@ -488,12 +500,14 @@ static void tell_set_aside(struct fsck *fsck, const struct staging_folder *folde
     const char *node = fsck->op.coord->config->node;
     struct fsck_finding *finding = tell(
         fsck, "set_aside",
-        "rows that an operator gave up or converted, or whose record the store has lost. "
-        "They will not be attached",
+        "rows that an operator gave up or converted, whose record the store has lost, or whose "
+        "commit a restored disk or table has forgotten. They will not be attached",
         NULL, area_path(folder),
-        mem_printf("%zu parts set aside, %llu bytes", folder->n_items,
-                   (unsigned long long)folder->bytes),
-        mem_printf("if these rows were written again, chxa clear %s --node %s removes them for "
+        mem_printf("%zu parts set aside, %llu bytes%s", folder->n_items,
+                   (unsigned long long)folder->bytes,
+                   folder->n_items ? "" : ". It may be the root of branches at other nodes"),
+        mem_printf("look in the tables first: the rows may have been written again, or fetched "
+                   "from a replica. If they are there, chxa clear %s --node %s removes these for "
                    "good. Only if not: chxa restore %s --node %s makes them a prepared "
                    "transaction again",
                    folder->name, node, folder->name, node));

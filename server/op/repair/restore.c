@@ -8,9 +8,9 @@
  * transaction returns as Committing. If the xid is taken (an operator gave up the rows, or the xid
  * was reused), the rows return as <xid>:restored.
  *
- * A root returns with its list of branches. A branch returns as a branch if the store has its root,
- * and that is not rolled back. Rows that return under another xid, or without their root, form an
- * ordinary transaction.
+ * A root returns with its list of branches. A branch returns as a branch, and waits for its root if
+ * the store lacks that (branch.h). Rows that return under another xid, or whose root has ended without
+ * them, form an ordinary transaction.
  *
  * An overwrite returns only as it was prepared: whole, undecided, and on one node.
  *
@@ -32,6 +32,7 @@
 #include "base/mem.h"
 #include "base/record_branch.h"
 #include "base/record_overwrite.h"
+#include "proto/advice.h"
 #include "proto/text.h"
 #include "staging/part_files.h"
 #include "store/store_settle.h"
@@ -56,6 +57,7 @@ struct restore {
     bool left;       /* ClickHouse received some parts, so the commit was decided */
     bool given_up;   /* an operator gave the parts up, and now decides about them again */
     bool has_root;   /* it is a branch, and its root can still commit it */
+    bool is_early;   /* it is a branch, and its root may still be restored */
     bool unprepared; /* no prepare has saved its record: see restore_note_unprepared */
     bool gone;       /* there is no such folder: it may be back already */
 };
@@ -258,6 +260,7 @@ static void root_read(void *arg, const struct store_result *result)
                 restore->record.parent, chxa_error_text(result->code));
         return;
     }
+    restore->is_early = restore_lacks_root(root);
     restore->has_root = root && chxa_record_is_root(root) && restore->record.token &&
                         strcmp(root->token, restore->record.token) == 0 &&
                         (root->state == CHXA_INITIALIZED ||
@@ -301,6 +304,11 @@ static void judge_next(struct restore *restore)
     if (strchr(name, '~'))
         op_fail(op, CHXA_E_WRONG_STATE,
                 "the transaction id is too long to restore its rows under a new one");
+    else if (chxa_record_totals(&restore->record).parts == 0)
+        op_fail(op, CHXA_E_WRONG_STATE,
+                "lost/%s has no rows, and its transaction has ended or its id is taken: clear the "
+                "folder",
+                restore->name);
     else if (restore->given_up && restore->n_staged == 0)
         op_fail(op, CHXA_E_WRONG_STATE, "no part that its record lists is in lost/%s",
                 restore->name);
@@ -317,7 +325,8 @@ static bool is_another(const char *xid)
 /* The folder is gone. Succeeds if it was already restored, as <xid>:restored or as <xid>. */
 static void judge_gone(struct restore *restore, const struct chxa_record *record)
 {
-    if (record && record->given_reason && strcmp(record->given_reason, RESTORED) == 0) {
+    if (record && record->given_reason &&
+        (strcmp(record->given_reason, RESTORED) == 0 || restore_was_before_root(record))) {
         op_end(&restore->op, 0);
     } else if (is_another(restore->xid)) {
         restore->xid[strlen(restore->xid) - strlen(AGAIN)] = '\0';
@@ -337,7 +346,7 @@ static bool is_of_these_rows(const struct restore *restore, const struct chxa_re
         at++;
     bool names = at < n && record_names_part(record, ours[at].number, ours[at].inode);
     free(ours);
-    return names;
+    return n ? names : saved_is_same_root(&restore->record, record);
 }
 
 /* Turns the saved record into the one to create. */
@@ -346,7 +355,7 @@ static void begin_anew(struct restore *restore)
     const struct coord *coord = restore->op.coord;
     struct chxa_record *record = &restore->record;
     if (restore->given_up || strcmp(record->xid, restore->xid) != 0 ||
-        (record->parent && !restore->has_root))
+        (record->parent && !restore->has_root && !restore->is_early))
         saved_stand_alone(record);
     mem_replace(&record->xid, restore->xid);
     mem_replace(&record->owner, coord->config->node);
@@ -525,7 +534,8 @@ static void restore_promise(struct op *op)
     if (restore->given_up)
         keep_staged(restore);
     chxa_record_sum(record, record);
-    mem_replace(&record->given_reason, RESTORED);
+    mem_replace(&record->given_reason,
+                record->parent && restore->is_early ? ADVICE_BEFORE_ROOT : RESTORED);
     free(record->op_id);
     record->op_id = coord_op_id(op->coord);
     char *writes;

@@ -12,10 +12,14 @@
  *   Aborting or Aborted; or does not list it         rolls back
  *   gone, or has another token                       rolls back, and moves prepared rows to lost/
  *
+ * A branch that was restored before its root waits while the store lacks that root. The root may be
+ * lost for good, so an operator may end such a branch by hand until it has seen its root.
+ *
  * Invariants
  *   - The store has the root's token before any branch is begun.
  *   - A prepared root or branch holds exactly the shares that the root's writes name.
- *   - Every listed branch is Prepared before the root is Prepared or Committing.
+ *   - Every listed branch is Prepared before the root is Prepared or Committing, unless the store has
+ *     gone back. The commit is then blocked until the branch is restored.
  *   - The root's owner records Committed only when every listed branch is finished.
  *   - The record of a root stays while a listed branch is unfinished, and that of a branch while its
  *     root is.

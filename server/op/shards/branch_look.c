@@ -7,6 +7,7 @@
  * the next look comes to the same verdict, because a root never returns to an earlier state.
  */
 #include "op/shards/branch_prepare.h"
+#include "op/shards/shards.h"
 #include "op/shards/shards_state.h"
 #include "op/txn/saved.h"
 
@@ -133,6 +134,9 @@ static enum verdict judge(const struct chxa_record *branch, const struct chxa_re
         return VERDICT_COMMIT;
     if (branch->state == CHXA_ABORTING)
         return VERDICT_ROLLBACK;
+    if (restore_lacks_root(root) &&
+        (restore_was_before_root(branch) || restore_is_incomplete(branch)))
+        return VERDICT_WAIT;
     if (!chxa_record_is_root(root) || strcmp(root->token, branch->token) != 0)
         return VERDICT_ORPHAN;
     if (root->state == CHXA_INITIALIZED || restore_is_incomplete(branch))
@@ -180,6 +184,8 @@ static void look_obey(struct op *op)
     struct txn *txn = txn_find(op->coord, op->xid);
     bool is_known = txn && txn->loaded && txn->record.parent && txn_is_open(txn);
     enum verdict verdict = is_known ? judge(&txn->record, root) : VERDICT_WAIT;
+    if (is_known)
+        txn->shards->has_root = !restore_lacks_root(root);
     bool blocked = is_known && txn->record.blocked;
     /* An operator's discard at the root is meant for all of the transaction. */
     bool discards =
@@ -229,6 +235,11 @@ void coord_try_branch(struct coord *coord, const char *xid, uint64_t wait_ms, co
     txn_request(coord, NULL, xid, TXN_PREPARE, NULL, NULL, wait_ms, done, arg)->role = WAITER_TRIES;
 }
 
+bool branch_lacks_root(const struct txn *txn)
+{
+    return restore_was_before_root(&txn->record) && !txn->shards->has_root;
+}
+
 int branch_refuses(const struct waiter *waiter, struct error *error)
 {
     const struct chxa_record *record = &waiter->txn->record;
@@ -238,7 +249,7 @@ int branch_refuses(const struct waiter *waiter, struct error *error)
         return 0;
     if (for_branch && record->parent == NULL)
         return error_set(error, CHXA_E_WRONG_STATE, "transaction %s is not a branch", record->xid);
-    if (!for_branch && record->parent && undecided)
+    if (!for_branch && record->parent && undecided && !branch_lacks_root(waiter->txn))
         return error_set(error, CHXA_E_WRONG_STATE,
                          "%s is not possible: transaction %s is a branch, and ends as its root "
                          "does. Send the request to transaction %s",

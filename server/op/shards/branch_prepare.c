@@ -25,6 +25,36 @@ bool shares_matter(const struct txn *txn)
     return matter;
 }
 
+/* Returns the token in the id of the first share, malloc'd; or NULL. */
+static char *token_in_shares(const struct chxa_record *record)
+{
+    char *token = NULL;
+    for (size_t i = 0; token == NULL && i < record->n_writes; i++) {
+        const char *text = record->writes[i].shares;
+        json_t *shares = text ? json_loads(text, 0, NULL) : NULL;
+        const char *dot = strchr(member_text(json_array_get(shares, 0), "id"), '.');
+        if (dot && strcspn(dot + 1, ".") == CHXA_TOKEN_BYTES)
+            token = mem_strndup(dot + 1, CHXA_TOKEN_BYTES);
+        json_decref(shares);
+    }
+    return token;
+}
+
+bool shares_know_token(const struct txn *txn)
+{
+    const struct chxa_record *record = &txn->record;
+    bool is_lost = record->token == NULL && record->state == CHXA_INITIALIZED;
+    char *token = is_lost ? token_in_shares(record) : NULL;
+    bool knows = token != NULL;
+    free(token);
+    return knows;
+}
+
+void shares_amend_token(struct op *op, struct chxa_record *record)
+{
+    record->token = token_in_shares(&op->txn->record);
+}
+
 json_t *shares_parse(const char *keep)
 {
     json_t *set = json_object();
@@ -199,12 +229,19 @@ static void translate(struct branch_reply *reply)
                   error_message(&reply->error));
 }
 
-int branches_prepared(struct branch_round *round, bool *ret_pending, struct error *error)
+int branches_prepared(struct branch_round *round, bool again, bool *ret_pending,
+                      struct error *error)
 {
     int code = 0;
     *ret_pending = false;
     for (size_t i = 0; i < round->n_replies; i++) {
         struct branch_reply *reply = &round->replies[i];
+        if (reply->settled || branch_reply_pass_committed(reply) ||
+            (again && reply->error.code == CHXA_E_TXN_NOT_FOUND)) {
+            error_clear(&reply->error);
+            reply->settled = true;
+            continue;
+        }
         translate(reply);
         if (reply->error.code && (code == 0 || chxa_error_retryable(code)))
             code = reply->error.code;

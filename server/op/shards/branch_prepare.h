@@ -19,6 +19,10 @@
 
 /* True if the transaction has a token or shares. */
 bool shares_matter(const struct txn *txn);
+/* True for a root whose token the store has lost, while the ids of its shares still have it. */
+bool shares_know_token(const struct txn *txn);
+/* Gives the record that token. */
+txn_amend shares_amend_token;
 /* Turns write ids that are separated by spaces into a set: an object with them as its keys. */
 json_t *shares_parse(const char *keep);
 /* Marks what does not count as dropped: the writes that are not in txn->named, if there is one, and
@@ -36,7 +40,10 @@ int shares_compare(const struct chxa_record *record, const json_t *keep, struct 
 struct branch_round *branches_prepare(struct txn *txn);
 /* Asks those again that are not prepared yet. */
 void branches_prepare_again(struct branch_round *round);
-/* Judges the answers. Returns the error that weighs most, or 0. *ret_pending: some are still at it. */
-int branches_prepared(struct branch_round *round, bool *ret_pending, struct error *error);
+/* Judges the answers. Returns the error that weighs most, or 0. *ret_pending: some are still at it.
+ * again: the store may have lost the root's prepare. A branch that it lacks then counts as prepared:
+ * its rows are in lost/, and the commit waits for them. */
+int branches_prepared(struct branch_round *round, bool again, bool *ret_pending,
+                      struct error *error);
 
 #endif

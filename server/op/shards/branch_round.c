@@ -103,6 +103,9 @@ static void record_read(void *arg, const struct store_result *result)
     struct branch_reply *reply = arg;
     const struct chxa_record *record = result->record;
     reply->missing = result->code == CHXA_E_TXN_NOT_FOUND;
+    if (result->code && !reply->missing && reply->error.code == 0)
+        error_set(&reply->error, result->code, "cannot read its branch from the store: %s",
+                  chxa_error_text(result->code));
     if (record) {
         reply->state = record->state;
         reply->heuristic = record->heuristic;
@@ -180,6 +183,25 @@ void branch_round_send(struct branch_round *round, const struct branch_request *
     for (size_t i = 0; i < round->n_replies; i++)
         if (!round->replies[i].settled)
             send_one(&round->replies[i], request);
+}
+
+void branch_round_read(struct branch_round *round)
+{
+    assert(round->n_running == 0);
+    round->n_running = round->n_replies;
+    for (size_t i = 0; i < round->n_replies; i++) {
+        round->replies[i].running = true;
+        store_get(round->coord->store, round->replies[i].xid, record_read, &round->replies[i]);
+    }
+}
+
+bool branch_reply_pass_committed(struct branch_reply *reply)
+{
+    if (reply->state != CHXA_COMMITTING && reply->state != CHXA_COMMITTED)
+        return false;
+    error_clear(&reply->error);
+    reply->pending = false;
+    return true;
 }
 
 /* ---- whom a round waits for ---- */

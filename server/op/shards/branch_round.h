@@ -65,6 +65,11 @@ void branch_round_free(struct branch_round *round);
 
 /* Sends the request to the branches that are not settled. None may be running. */
 void branch_round_send(struct branch_round *round, const struct branch_request *request);
+/* Reads the records of all branches from the store, and asks no node. None may be running. */
+void branch_round_read(struct branch_round *round);
+/* A branch that has committed refuses a prepare and a check. The store has then forgotten the root's
+ * decision, so this turns the refusal into a yes, and returns true. */
+bool branch_reply_pass_committed(struct branch_reply *reply);
 /* Returns false if all have answered. Otherwise it ends the step, which runs again when they have,
  * or earlier. The operation sleeps meanwhile, so a rollback can overtake it. */
 bool branch_round_awaits(struct branch_round *round, struct op *op);

@@ -21,6 +21,7 @@ struct txn_shards {
     json_t *keep;     /* the last prepare's shares, as in struct waiter; or NULL */
     uint64_t look_ms; /* monotonic: when a branch next looks at its root */
     bool orphaned;    /* its last look found no root */
+    bool has_root;    /* a branch: its last look found its root in the store */
 };
 
 #endif

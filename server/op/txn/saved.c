@@ -5,7 +5,9 @@
 #include "op/txn/saved.h"
 
 #include "base/mem.h"
+#include "base/record_branch.h"
 #include "op/txn/txn_writes.h"
+#include "proto/advice.h"
 #include "staging/part_files.h"
 
 #include <stdlib.h>
@@ -169,6 +171,11 @@ int restore_put_away(const char *root, const char *xid, const struct chxa_record
     return code;
 }
 
+bool saved_is_same_root(const struct chxa_record *a, const struct chxa_record *b)
+{
+    return chxa_record_is_root(a) && chxa_record_is_root(b) && strcmp(a->token, b->token) == 0;
+}
+
 /* The name can mean a different transaction on each disk, so the folder's own record decides. One
  * matching part must be enough, because given-up rows are restored without the parts that are
  * elsewhere. */
@@ -182,9 +189,10 @@ int saved_is_folder_of(const char *root, const char *name, const struct chxa_rec
     struct chxa_part *parts = record_parts(record, NULL, &n);
     int code = staged_record(root, true, name, &text, &is_there, error);
     /* If the store has forgotten a conversion, these rows would come a second time. */
-    *ret_is = code == 0 && text && n && saved_parse(text, &own) == 0 &&
+    *ret_is = code == 0 && text && saved_parse(text, &own) == 0 &&
               (own.converted_to == NULL || record->converted_to) &&
-              record_names_part(&own, parts[0].number, parts[0].inode);
+              (n ? record_names_part(&own, parts[0].number, parts[0].inode)
+                 : saved_is_same_root(&own, record));
     chxa_record_clear(&own);
     free(parts);
     free(text);
@@ -268,6 +276,17 @@ int restore_note_unprepared(const struct coord *coord, const char *root, const c
 bool restore_is_incomplete(const struct chxa_record *record)
 {
     return record->given_reason && strcmp(record->given_reason, RESTORING) == 0;
+}
+
+bool restore_was_before_root(const struct chxa_record *record)
+{
+    return record->given_reason && strcmp(record->given_reason, ADVICE_BEFORE_ROOT) == 0;
+}
+
+bool restore_lacks_root(const struct chxa_record *root)
+{
+    return root == NULL || root->state == CHXA_UNKNOWN ||
+           (root->state == CHXA_INITIALIZED && root->token == NULL);
 }
 
 bool restore_moves(const struct coord *coord, const char *xid)

@@ -49,7 +49,13 @@ int restore_put_back(const char *root, const char *name, const char *text, bool 
 bool restore_moves(const struct coord *coord, const char *xid);
 /* A restore made this record and did not finish: its rows are in lost/. */
 bool restore_is_incomplete(const struct chxa_record *record);
+/* It is a branch that was restored while the store lacked its root. */
+bool restore_was_before_root(const struct chxa_record *record);
+/* The store has no such root, or one from before its first write to shards. root may be NULL. */
+bool restore_lacks_root(const struct chxa_record *root);
 
+/* A root without parts has only its token to be recognized by. */
+bool saved_is_same_root(const struct chxa_record *a, const struct chxa_record *b);
 /* Reads a text of restore_text. 0 or INVALID_RECORD. */
 int saved_parse(const char *text, struct chxa_record *ret_record);
 /* True if an operator gave up parts of the record. */

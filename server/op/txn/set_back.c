@@ -22,6 +22,9 @@ static const char *const reasons[] = {
     [DOUBT_GONE] =
         ADVICE_FOLDER_GONE ". If the store was restored from a backup, it may have been "
                            "committed since: look for its rows in its tables before you end it",
+    [DOUBT_BRANCH] =
+        ADVICE_BRANCH_UNSURE ", for its folder or its record is gone. If chxa fsck lists it in "
+                             "lost/, restore it. If not, look for its rows in its tables",
 };
 
 static bool is_undecided(const struct chxa_record *record)
@@ -153,7 +156,7 @@ static void store_reason(struct txn *txn)
 void set_back_resume(struct txn *txn)
 {
     const struct chxa_record *record = &txn->record;
-    if (set_back_reason(txn) == NULL)
+    if (set_back_reason(txn) == NULL || txn->doubt == DOUBT_BRANCH)
         return;
     if (txn->doubt == DOUBT_DECIDED && record->parent == NULL) {
         log_warn("the store has forgotten a commit: continuing it", "xid=%s", txn_xid(txn));
@@ -172,17 +175,61 @@ void coord_rollback(struct coord *coord, struct access_caller *caller, const cha
         checked;
 }
 
-int set_back_check(const struct waiter *waiter, struct error *error)
+static enum set_back_asker asker_of(const struct waiter *waiter)
 {
-    const struct txn *txn = waiter->txn;
+    return waiter->checked ? ASKER_PERSON : ASKER_CLIENT;
+}
+
+static int check(const struct txn *txn, enum set_back_asker asker, struct error *error)
+{
     const struct chxa_record *record = &txn->record;
     const char *reason = set_back_reason(txn);
-    if (waiter->event != TXN_ROLLBACK || waiter->started || waiter->checked || reason == NULL ||
-        record->parent || (record->state == CHXA_INITIALIZED && record->sink == NULL))
+    if (reason == NULL || record->parent || asker == ASKER_PERSON ||
+        (asker == ASKER_CLIENT && record->state == CHXA_INITIALIZED && record->sink == NULL))
         return 0;
     return error_set(error, CHXA_E_WRONG_STATE,
                      "transaction %s is not rolled back: %s. chxa show %s%s says what to do",
                      txn_xid(txn), reason, chxa_dashes(txn_xid(txn)), txn_xid(txn));
+}
+
+int set_back_check(const struct waiter *waiter, struct error *error)
+{
+    if (waiter->event != TXN_ROLLBACK || waiter->started || waiter->txn->doubt == DOUBT_BRANCH)
+        return 0;
+    return check(waiter->txn, asker_of(waiter), error);
+}
+
+enum set_back_asker set_back_asker(const struct txn *txn)
+{
+    const struct waiter *waiter;
+    TAILQ_FOREACH (waiter, &txn->waiters, link)
+        if (waiter->event == TXN_ROLLBACK && waiter->started)
+            return asker_of(waiter);
+    return ASKER_NODE;
+}
+
+/* No branch of a root that was never prepared has committed, whatever became of it. */
+enum txn_doubt set_back_judge_branch(const struct txn *root, enum chxa_state state,
+                                     const char *reason)
+{
+    if (state == CHXA_COMMITTING || state == CHXA_COMMITTED ||
+        (reason && strstr(reason, ADVICE_FORGOTTEN)))
+        return DOUBT_DECIDED;
+    bool is_gone = state == CHXA_UNKNOWN || (reason && strstr(reason, ADVICE_FOLDER_GONE));
+    return is_gone && (root->record.state == CHXA_PREPARED || root->noted) ? DOUBT_BRANCH
+                                                                           : DOUBT_NONE;
+}
+
+int set_back_check_root(struct txn *root, enum txn_doubt doubt, enum set_back_asker asker,
+                        struct error *error)
+{
+    if (root->doubt != DOUBT_NONE && root->doubt != DOUBT_BRANCH)
+        return 0; /* set_back_check has let it pass */
+    root->doubt = doubt;
+    int code = check(root, asker, error);
+    if (code)
+        set_back_resume(root);
+    return code;
 }
 
 void set_back_amend(struct op *op, struct chxa_record *record)

@@ -10,6 +10,10 @@
  *   has a journal of a commit     was decided (DOUBT_DECIDED)  this node continues the commit
  *   is gone                       may have ended (DOUBT_GONE)  a person must look in its tables
  *
+ * A root's folder may be untouched although its branches have committed. So its rollback first reads
+ * their records. One that shows the decision means DOUBT_DECIDED. One that is missing, or has no
+ * folder, means DOUBT_BRANCH, which each rollback judges anew.
+ *
  * No time-out and no reboot ends such a transaction, and a rollback is refused until a person has
  * checked the tables: a restarted writer rolls back whatever it finds, and repeats the rows. Two kinds
  * need no person. A branch obeys its root. An Initialized transaction without a sink is rolled back
@@ -45,6 +49,16 @@ const char *set_back_reason(const struct txn *txn);
 
 /* WRONG_STATE for a rollback that must not be decided. */
 int set_back_check(const struct waiter *waiter, struct error *error);
+
+/* Who wants the rollback that is starting. */
+enum set_back_asker { ASKER_NODE, ASKER_CLIENT, ASKER_PERSON };
+enum set_back_asker set_back_asker(const struct txn *txn);
+/* What a branch's record says about its undecided root. state: UNKNOWN if there is no record. */
+enum txn_doubt set_back_judge_branch(const struct txn *root, enum chxa_state state,
+                                     const char *reason);
+/* Gives the root the doubt that its branches have raised. WRONG_STATE, as from set_back_check. */
+int set_back_check_root(struct txn *root, enum txn_doubt doubt, enum set_back_asker asker,
+                        struct error *error);
 
 /* Marks a rollback in doubt as `hazard`. */
 txn_amend set_back_amend;

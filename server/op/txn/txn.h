@@ -53,7 +53,7 @@ struct txn {
     enum { REQUEST_NONE, REQUEST_NOTED, REQUEST_UNSURE } request_note;
     bool request_void; /* take the note back when `promise` has ended */
     char *request;     /* the note that recovery has found, or NULL */
-    enum { DOUBT_NONE, DOUBT_DECIDED, DOUBT_GONE } doubt; /* see set_back.h */
+    enum txn_doubt { DOUBT_NONE, DOUBT_DECIDED, DOUBT_GONE, DOUBT_BRANCH } doubt; /* set_back.h */
     bool copied; /* its staged parts are copies, so its tables' folders have new inodes, too */
     bool ended_elsewhere; /* through another node, as a reread showed: recovery cleans its folder */
     struct error load_error;
