@@ -375,9 +375,9 @@ def test_a_full_shard_holds_the_prepare_back(shards):
         "full", COLUMNS, order="ORDER BY k SETTINGS parts_to_delay_insert = 2, parts_to_throw_insert = 2"
     )
     shards.servers[1].query(f"SYSTEM STOP MERGES {shards.table('full_local')}")
+    owner.written("x", table, BOTH)  # later, ClickHouse would refuse even the check of the caller's grant
     for _ in range(2):
         shards.servers[1].query(f"INSERT INTO {shards.table('full_local')} VALUES (1, 'x')")
-    owner.written("x", table, BOTH)
     assert "shard 2 (node n2)" in owner.prepare("x").fails("BUSY").error["message"]
     shards.servers[1].query(f"SYSTEM START MERGES {shards.table('full_local')}")
     shards.servers[1].query(f"OPTIMIZE TABLE {shards.table('full_local')} FINAL")
