@@ -4,7 +4,6 @@
 Both store the same row, or both refuse it. CHXA_SEED chooses other types and values.
 """
 
-import contextlib
 import decimal
 import json
 import random
@@ -155,13 +154,12 @@ def test_values_that_do_not_fit(spark, engine, node):
 
 @pytest.mark.both_pairs
 def test_early_fractions(spark, engine, node):
-    """They are stored right, or refused."""
+    """As RowBinary, and as JSON."""
     target = Target(engine, node, columns="n Int32, u UUID, t Array(DateTime64(3)), z DateTime('Asia/Tokyo')")
     row = "1 n, array(timestamp'1957-11-13 12:35:55.973Z') t, timestamp'2024-01-01 00:00:00Z' z"
     target.save(spark.sql(f"SELECT {row}"))
-    with contextlib.nullcontext() if is_recent(engine) else fails("misreads the fraction"):
-        target.save(spark.sql(f"SELECT {row}, '{ZERO_UUID}' u"))
-    assert target.rows("t, z") == [["['1957-11-13 12:35:55.973']", "2024-01-01 09:00:00"]] * (1 + is_recent(engine))
+    target.save(spark.sql(f"SELECT {row}, '{ZERO_UUID}' u"))
+    assert target.rows("t, z") == [["['1957-11-13 12:35:55.973']", "2024-01-01 09:00:00"]] * 2
 
 
 def test_casts(spark, engine, node):

@@ -34,6 +34,11 @@ def test_rows(program, engine, node):
     assert engine.staged() == []
 
 
+@pytest.mark.slow
+def test_early_times(program, engine, node):
+    call(program, node.url, [engine], "earlyTimes")
+
+
 @pytest.mark.parametrize("engine_name", ["18.16"])
 def test_old_server(program, engine, node):
     call(program, node.url, [engine], "floats")

@@ -153,6 +153,24 @@ def check(engine, node, connect, cases, record, options=None):
     assert [(one, dead.get(n)) for n, one in enumerate(seen) if one != cases[n]] == []
 
 
+@pytest.mark.slow
+def test_fractions_before_1970(engine, node, connect):
+    time = "1957-11-13 12:35:55.973"
+    cases = [
+        ("DateTime64(3)", typed("int64", "org.apache.kafka.connect.data.Timestamp", -382879444027), time),
+        ("DateTime64(3)", typed("string", "io.debezium.time.ZonedTimestamp", "1957-11-13T14:35:55.973+02:00"), time),
+        ("DateTime64(3, 'Asia/Tokyo')", typed("string", None, time), time),
+    ]
+    check(
+        engine,
+        node,
+        connect,
+        cases,
+        lambda n, column, value: with_schema(struct(n=typed("int64", None, n), **{column: value})),
+        {"test.converter": "schema"},
+    )
+
+
 def test_plain_values(engine, node, connect):
     """Also where the sink differs from JSONEachRow: it changes no number, and takes some more that lose nothing."""
     enum = "Enum8('a' = 1, 'b' = 2)"

@@ -210,3 +210,14 @@ def test_same_as_direct(engine, node, sql, tmp_path, version):
     ours, theirs = stored("t"), stored("direct")
     assert {n for n, *_ in ours} == {n for n, *_ in theirs}, output[-6000:]
     assert {place: (cell, theirs[place]) for place, cell in ours.items() if cell != theirs[place]} == {}
+
+
+@pytest.mark.slow
+def test_fractions_before_1970(engine, node, sql):
+    table = engine.make("t", "a DateTime64(3, 'Asia/Tokyo'), b Array(DateTime64(6))", "ENGINE = MergeTree ORDER BY a")
+    status, output = sql([
+        f"CREATE TABLE t (a TIMESTAMP(3) NOT NULL, b ARRAY<TIMESTAMP_LTZ(3)> NOT NULL) {options(engine, node, 't')}",
+        "INSERT INTO t SELECT TIMESTAMP '1957-11-13 12:35:55.973', ARRAY[TO_TIMESTAMP_LTZ(-750, 3)]",
+    ])
+    assert status == 0, output[-6000:]
+    assert engine.rows(f"SELECT * FROM {table}") == [["1957-11-13 12:35:55.973", "['1969-12-31 23:59:59.250000']"]]

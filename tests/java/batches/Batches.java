@@ -264,6 +264,51 @@ public final class Batches {
         }
     }
 
+    /** Their fractions are stored, also where the server would misread their texts. */
+    static void earlyTimes() throws Exception {
+        String text = "1957-11-13 12:35:55.973";
+        Instant time = Instant.parse("1957-11-13T12:35:55.973456789Z");
+        Object[][] samples = {
+            {"DateTime64(3)", time, text},
+            {"DateTime64(0)", time, "1957-11-13 12:35:55"},
+            {"Nullable(DateTime64(9))", Instant.ofEpochSecond(0, -1), "1969-12-31 23:59:59.999999999"},
+            {"Map(DateTime64(3), Array(DateTime64(3)))", Map.of(time, List.of(time)),
+                "{'" + text + "':['" + text + "']}"},
+            {"DateTime64(1, 'Asia/Tokyo')", LocalDateTime.parse("1970-01-01T03:00:00.25"), "1970-01-01 03:00:00.2"},
+            {"DateTime64(3, 'Asia/Tokyo')", text, text},
+            {"DateTime64(3)", "1957-11-13T14:35:55.9734+0200", text},
+            {"DateTime64(3)", "1970-01-01T00:00:00.25+01:00", "1969-12-31 23:00:00.250"},
+            {"DateTime64(3)", "13/11/1957 12:35:55", "1957-11-13 12:35:55.000"},
+            {"DateTime64(4)", "13/11/2024 12:35:55.1957", "2024-11-13 12:35:55.1957"},
+            {"String", text, text},
+        };
+        for (Object[] sample : samples) {
+            commit(batch(table("t " + sample[0], ""), 1, n -> Map.of("t", sample[1])));
+            expect(sample[2], select("t", ""));
+        }
+
+        // The clocks skip the first time, and show the second twice. Whole seconds travel as texts.
+        for (String whole : List.of("1969-04-27T02:30:00", "1969-10-26T01:30:00")) {
+            LocalDateTime clock = LocalDateTime.parse(whole);
+            commit(batch(table("t Array(DateTime64(3, 'America/New_York'))", ""), 1,
+                n -> Map.of("t", List.of(clock, clock.plusNanos(250_000_000), whole + ".25"))));
+            expect("[0,250,0]", select("arrayDifference(arrayMap(x -> toUnixTimestamp64Milli(x), t))", ""));
+        }
+
+        boolean isMisread = chxa.query("SELECT parseDateTime64BestEffort('" + text + "')").contains("54.027");
+        for (Object[] sample : new Object[][] {{"Dynamic", time}, {"Variant(DateTime64(3), String)", time},
+            {"JSON", Map.of("a", text)}, {"DateTime64(3)", "13/11/1957 12:35:55.973"}}) {
+            TableSchema table = table("at DateTime, t " + sample[0], "");
+            if (isMisread) {
+                expectThrown(IllegalArgumentException.class, "misreads",
+                    () -> new JsonRow(table).encode(Map.of("t", sample[1])));
+            } else {
+                commit(batch(table, 1, n -> Map.of("t", sample[1])));
+                expect(true, select("t", "").contains(text));
+            }
+        }
+    }
+
     /** Also where the server's parser rounds twice. */
     static void floats() throws Exception {
         TableSchema table = table("n Int32, d Float64, f Float32, at DateTime('UTC'), t Tuple(a Int8, b Int8)", "");

@@ -54,8 +54,7 @@ public final class Insert {
     /** Rows of {@link JsonRow} for these columns. */
     public static Insert json(TableSchema table, List<String> columns, Map<String, String> parameters) {
         Map<String, String> all = new LinkedHashMap<>(parameters);
-        if (table.columns().values().stream().anyMatch(
-                type -> type.contains("DateTime") || type.contains("DateTime64"))) {
+        if (table.hasTimes()) {
             all.putIfAbsent("date_time_input_format", "best_effort"); // an instant has its zone in its text
         }
         return of(table, columns, "JSONEachRow", all);

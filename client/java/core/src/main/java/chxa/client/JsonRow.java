@@ -25,6 +25,7 @@ import java.util.Map;
  * <li>A null for a column that cannot be NULL is its default. So is a null for an enum within an array or a tuple.
  * <li>A string with a JSON object in it is that object for the type {@code JSON}.
  * <li>A list of maps fills the columns of a flattened {@code Nested}.
+ * <li>A time that the server would misread is a number, or is refused: see {@link EarlyTimes}.
  * </ul>
  *
  * <p>Use by one thread.
@@ -39,6 +40,7 @@ public final class JsonRow {
     private final Map<String, byte[]> keys = new HashMap<>(); // of the columns: "name":
     private final Literals literals;
     private final boolean tuplesAsObjects;
+    private final boolean misreadsEarlyTimes;
     private byte[] bytes = new byte[256];
     private int length;
 
@@ -65,7 +67,8 @@ public final class JsonRow {
         this.table = table;
         columns = table.columns();
         columns.keySet().forEach(name -> keys.put(name, (Json.quote(name) + ":").getBytes(StandardCharsets.UTF_8)));
-        literals = new Literals(table.timeZone(), table.parsesFloatsExactly());
+        literals = new Literals(table);
+        misreadsEarlyTimes = table.hasTimes() && !table.parsesEarlyTimesExactly();
         tuplesAsObjects = table.isServerAtLeast(22, 5);
     }
 
@@ -101,7 +104,12 @@ public final class JsonRow {
                 } else {
                     add(keys.get(name));
                 }
+                int start = length;
                 value(value, type == null ? ANY : type, 0);
+                if (misreadsEarlyTimes && type != null && infersTimes(type)) {
+                    EarlyTimes.refuseIn(new String(bytes, start, length - start, StandardCharsets.ISO_8859_1),
+                        literals.zone(ANY));
+                }
             }
         } catch (IllegalArgumentException | ArithmeticException | DateTimeException e) {
             throw new IllegalArgumentException("column " + name + ": " + e.getMessage(), e);
@@ -114,6 +122,11 @@ public final class JsonRow {
         add('}');
         add('\n');
         return Arrays.copyOf(bytes, length);
+    }
+
+    private static boolean infersTimes(ClickHouseType type) {
+        return type.contains("Dynamic") || type.contains("JSON")
+            || type.contains("Variant") && type.contains("DateTime64");
     }
 
     private static boolean isNullable(ClickHouseType type) {
@@ -186,7 +199,10 @@ public final class JsonRow {
     }
 
     private void text(String text, ClickHouseType type) {
-        if (type.name().equals("JSON") && isObject(text)) {
+        String literal = literals.instead(text, type);
+        if (literal != null) {
+            add(literal);
+        } else if (type.name().equals("JSON") && isObject(text)) {
             add(text);
         } else if (hasSurrogate(text)) {
             escapingLoneSurrogates(text);

@@ -36,6 +36,7 @@ final class Literals {
 
     private final String serverZone;
     private final boolean floatsAreExact;
+    private final boolean earlyTimesAreExact;
     private final Map<String, ZoneId> zones = new HashMap<>();
 
     static {
@@ -45,9 +46,10 @@ final class Literals {
         }
     }
 
-    Literals(String serverZone, boolean floatsAreExact) {
-        this.serverZone = serverZone;
-        this.floatsAreExact = floatsAreExact;
+    Literals(TableSchema table) {
+        serverZone = table.timeZone();
+        floatsAreExact = table.parsesFloatsExactly();
+        earlyTimesAreExact = table.parsesEarlyTimesExactly();
     }
 
     /** The type is not Nullable. */
@@ -127,6 +129,19 @@ final class Literals {
 
     // ---- dates and times ----
 
+    /** What to write in the place of a text that the server would misread; null for all others. */
+    String instead(String text, ClickHouseType type) {
+        return needsTicks(type) && text.contains("19") ? EarlyTimes.ticks(text, zone(type), type) : null;
+    }
+
+    private boolean needsTicks(ClickHouseType type) {
+        return !earlyTimesAreExact && type.name().equals("DateTime64");
+    }
+
+    ZoneId zone(ClickHouseType type) {
+        return zones.computeIfAbsent(type.timeZone(serverZone), name -> ZoneId.of(name, ZoneId.SHORT_IDS));
+    }
+
     private String temporal(Object value, ClickHouseType type) {
         if (value instanceof Instant) {
             return instant((Instant) value, type);
@@ -161,13 +176,18 @@ final class Literals {
             return date(day, type);
         }
         require(!isDateTime(type) || day.getYear() >= 1 && day.getYear() <= 9999, value, type);
-        return quoted(value);
+        String ticks = needsTicks(type) ? EarlyTimes.ticks(value, type) : null;
+        return ticks == null ? quoted(value) : ticks;
     }
 
     /** What a clock in the column's time zone shows, so that ClickHouse prints the same text. */
     private String local(LocalDateTime value, ClickHouseType type) {
         if (isDateTime(type)) {
-            ZoneId zone = zones.computeIfAbsent(type.timeZone(serverZone), name -> ZoneId.of(name, ZoneId.SHORT_IDS));
+            ZoneId zone = zone(type);
+            String ticks = needsTicks(type) ? EarlyTimes.ticks(EarlyTimes.instant(value, zone), type) : null;
+            if (ticks != null) {
+                return ticks;
+            }
             String exact = instant(value.atZone(zone).toInstant(), type);
             // A time that the clocks skip or show twice: Java and ClickHouse have different rules for it.
             return zone.getRules().getTransition(value) == null ? exact

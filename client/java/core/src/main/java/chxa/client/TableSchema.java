@@ -180,12 +180,14 @@ public final class TableSchema {
         return isServerAtLeast(26, 7) && "1".equals(about.text("precise"));
     }
 
-    /**
-     * Whether {@link JsonRow}'s text of a time before 1970 gives that time again. Older servers subtract its fraction
-     * of a second.
-     */
-    public boolean parsesEarlyTimesExactly() {
-        return isServerAtLeast(26, 7);
+    /** See {@link EarlyTimes}. */
+    boolean parsesEarlyTimesExactly() {
+        return isServerAtLeast(26, 3);
+    }
+
+    /** Then {@link Insert#json} asks for {@code best_effort}, which holds for all columns. */
+    boolean hasTimes() {
+        return columns().values().stream().anyMatch(type -> type.contains("DateTime") || type.contains("DateTime64"));
     }
 
     @Override

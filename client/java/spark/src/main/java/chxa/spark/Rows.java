@@ -10,9 +10,6 @@ import chxa.client.SqlType;
 import chxa.client.TableSchema;
 import java.io.IOException;
 import java.time.DateTimeException;
-import java.time.Instant;
-import java.time.LocalDateTime;
-import java.time.ZoneOffset;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
@@ -44,7 +41,6 @@ final class Rows {
         private final SparkValues.Getter getter;
         private final UnaryOperator<Object> convert;
         private final BinaryValues.Encoder encoder; // null: it has none
-        private final boolean mayBeMisread; // as JSON
 
         Field(String column, DataType from, TableSchema table) {
             ClickHouseType type = SqlType.column(table, column);
@@ -52,7 +48,6 @@ final class Rows {
             getter = SparkValues.getter(from);
             convert = SparkValues.of(from).into(type, false);
             encoder = table.nested(column) != null || SparkValues.hasWallClock(from) ? null : BinaryValues.of(type);
-            mayBeMisread = type.contains("DateTime64") && !table.parsesEarlyTimesExactly();
         }
 
         /** Returns the value, and encodes it unless {@code into} is null. */
@@ -61,28 +56,11 @@ final class Rows {
                 Object value = convert.apply(getter.get(row, i));
                 if (into != null) {
                     encoder.encode(value, into);
-                } else if (mayBeMisread) {
-                    refuseEarlyFractions(value);
                 }
                 return value;
             } catch (IllegalArgumentException | ArithmeticException | DateTimeException e) {
                 throw new IllegalArgumentException("column " + column + ": " + e.getMessage(), e);
             }
-        }
-    }
-
-    private static void refuseEarlyFractions(Object value) {
-        if (value instanceof List) {
-            ((List<?>) value).forEach(Rows::refuseEarlyFractions);
-        } else if (value instanceof Map) {
-            ((Map<?, ?>) value).keySet().forEach(Rows::refuseEarlyFractions);
-            ((Map<?, ?>) value).values().forEach(Rows::refuseEarlyFractions);
-        }
-        // In the time zone where it is earliest.
-        Object time = value instanceof LocalDateTime ? ((LocalDateTime) value).toInstant(ZoneOffset.MAX) : value;
-        if (time instanceof Instant && ((Instant) time).isBefore(Instant.EPOCH) && ((Instant) time).getNano() != 0) {
-            throw new IllegalArgumentException("ClickHouse before 26.7 misreads the fraction of " + value
-                + " in JSON. Cut it to whole seconds with date_trunc");
         }
     }
 
