@@ -164,6 +164,8 @@ def test_catalog(spark, target):
     ):
         with fails("do that in ClickHouse"):
             refused()
+    with fails("cannot create a table"):
+        rows.write.format("chxa").options(**target.options).saveAsTable("in_spark")
     with fails("TABLE_OR_VIEW_NOT_FOUND"):
         spark.sql(f"INSERT INTO {table}2 VALUES (1, '')")
     with fails("leave out the option table"):

@@ -84,6 +84,9 @@ def test_replay_replaces_nothing(days, new):
     days.save(new, "overwrite", name="day")
     days.refill()
     days.save(new, "overwrite", name="day")
+    for mode, more in ("overwrite", {"overwrite": "1"}), ("append", {}):
+        with fails("once:day has overwritten all", "another name"):
+            days.save(new, mode, name="day", **more)
     assert days.rows() == OLD
 
 

@@ -27,14 +27,21 @@ public final class ChxaFormat implements TableProvider, DataSourceRegister {
 
     @Override
     public StructType inferSchema(CaseInsensitiveStringMap options) {
-        return SparkTypes.schemaOf(read(new Options(options)));
+        return SparkTypes.schemaOf(read(checked(options)));
     }
 
     @Override
     public Table getTable(StructType schema, Transform[] partitioning, Map<String, String> properties) {
-        Options options = new Options(properties);
+        Options options = checked(properties);
         Options.require(partitioning.length == 0, "leave out partitionBy: ClickHouse's table has its own partitions");
         return new ChxaTable(options, Rows.castTargets(schema, read(options)));
+    }
+
+    /** Spark's own catalog adds the owner. */
+    private static Options checked(Map<String, String> options) {
+        Options.require(!options.containsKey("owner"), "chxa cannot create a table, also not in Spark's catalog. "
+            + "Write into a table of ClickHouse with save(), or through the catalog chxa.spark.ChxaCatalog");
+        return new Options(options);
     }
 
     private static TableSchema read(Options options) {

@@ -108,7 +108,7 @@ final class Job implements BatchWrite, StreamingWrite {
                 open("spark." + UUID.randomUUID(), "", parameters);
             } else {
                 long epoch = sink.takeOver(client);
-                lastBatch = sink.lastBatch(client);
+                lastBatch = sink.lastBatch(client, overwrite);
                 parameters.putAll(Map.of("sink", sink.name, "epoch", Long.toString(epoch)));
                 open(sink.name + ":" + Long.toHexString(UUID.randomUUID().getLeastSignificantBits()),
                     ", \"sink\": " + Json.quote(sink.name) + ", \"epoch\": " + epoch, parameters);
@@ -141,7 +141,8 @@ final class Job implements BatchWrite, StreamingWrite {
             if (options.has("views")) {
                 all.put("views", options.get("views"));
             }
-            NamedWrites first = new NamedWrites(client, id, transaction.ownerUrl(), "overwrite");
+            // It also sends a query, which must not have the header of a stream's client.
+            NamedWrites first = new NamedWrites(options.client().build(), id, transaction.ownerUrl(), "overwrite");
             first.write(new Batch<>(rows.emptyInsert(all)));
             writes.addAll(first.ids());
         }
@@ -198,8 +199,9 @@ final class Job implements BatchWrite, StreamingWrite {
         }
         Transaction ending = transaction;
         LOG.info("preparing {} with {} writes into {}", ending.id(), writes.size(), options.tableName());
+        String meta = sink == null ? meta() : sink.meta(batch, overwrite);
         try {
-            untilDone(() -> NamedWrites.prepare(client, ending, writes, sink == null ? meta() : sink.meta(batch)));
+            untilDone(() -> NamedWrites.prepare(client, ending, writes, meta));
         } catch (ChxaException e) {
             throw failure(e); // Spark calls abort
         }

@@ -10,12 +10,13 @@ import java.nio.charset.StandardCharsets;
 import java.security.MessageDigest;
 import java.security.NoSuchAlgorithmException;
 import java.time.Duration;
+import java.util.Objects;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * The sink of a named job or of a stream. The store remembers its last commit, with the table and the batch's number
- * as the meta, so the driver keeps no state. The names and the meta are stored, and must not change.
+ * The sink of a named job or of a stream. The store remembers its last commit, with the table, the overwrite and the
+ * batch's number as the meta, so the driver keeps no state. The names and the meta are stored, and must not change.
  */
 final class Sink {
     private static final Logger LOG = LoggerFactory.getLogger(Sink.class);
@@ -98,7 +99,7 @@ final class Sink {
      *
      * @throws IllegalArgumentException if the name belongs to another job, whose commit says nothing about this one
      */
-    long lastBatch(ChxaClient client) throws ChxaException {
+    long lastBatch(ChxaClient client, String overwrite) throws ChxaException {
         Json checkpoint = client.sink(name).object("checkpoint");
         if (checkpoint.isEmpty()) {
             return -1;
@@ -110,12 +111,16 @@ final class Sink {
                 name + " has loaded the table " + meta.text("table") + wayOut);
             Options.require(options.has("batch-id") == (meta.get("batch") != null),
                 name + " was used " + (options.has("batch-id") ? "without" : "with") + " batch-id" + wayOut);
+            String earlier = meta.text("overwrite");
+            Options.require(options.has("batch-id") || meta.text("table") == null || Objects.equals(earlier, overwrite),
+                name + (earlier == null ? " has appended" : " has overwritten " + earlier) + wayOut);
         }
         return meta.number("batch");
     }
 
-    String meta(long batch) {
+    String meta(long batch, String overwrite) {
         String number = isStream || options.has("batch-id") ? ", \"batch\": " + batch : "";
-        return "{\"table\": " + Json.quote(options.tableName()) + number + "}";
+        return "{\"table\": " + Json.quote(options.tableName()) + number
+            + (overwrite == null ? "" : ", \"overwrite\": " + Json.quote(overwrite)) + "}";
     }
 }
