@@ -378,6 +378,17 @@ static int entry_prepare(XID *xid, int rmid, long flags)
     return XA_RDONLY;
 }
 
+/* After XAER_RMFAIL the TM would repeat the commit for ever, though its request or the branch's
+ * rows are at fault. Only a rollback that succeeds proves that nothing is committed. */
+static bool is_given_up(const struct call *call)
+{
+    const struct chxa_error *error = call->error;
+    return !error->retryable && error->outcome == CHXA_OUTCOME_KNOWN &&
+           (error->xa_code == XAER_RMERR || error->xa_code == XAER_INVAL) &&
+           chxa_rollback(call->open->client, call->id, call->owner_url, NULL,
+                         call->open->deadline_ms, NULL) == CHXA_OK;
+}
+
 static int entry_commit(XID *xid, int rmid, long flags)
 {
     struct call call;
@@ -401,7 +412,7 @@ static int entry_commit(XID *xid, int rmid, long flags)
      * back the branch. */
     if (!one_phase && call.ended && open->prepared && call.error->state == CHXA_STATE_INITIALIZED)
         return XAER_RMFAIL;
-    return refused(&call);
+    return one_phase && is_given_up(&call) ? XA_RBROLLBACK : refused(&call);
 }
 
 static int entry_rollback(XID *xid, int rmid, long flags)

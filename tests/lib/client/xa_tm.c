@@ -10,6 +10,7 @@
  *   0 recover COUNT FLAGS       "3 gtrid:bqual gtrid:bqual gtrid:bqual"
  *   0 complete FLAGS
  *   0 write TABLE FIRST N       rows FIRST … FIRST+N-1 in the current association
+ *   0 overwrite TABLE VALUE     chxa_overwrite in the current association
  *   0 leave                     ends the thread
  *   0 error                     the last error's name and message
  *
@@ -132,6 +133,19 @@ static void write_rows(const char *table, long first, long n, FILE *out)
     fprintf(out, "%s", code ? chxa_error_name(code) : "OK");
 }
 
+static void overwrite(const char *table, const char *partitions, FILE *out)
+{
+    struct chxa_txn *txn;
+    struct chxa_error error;
+    int code = chxa_xa_txn(1, &txn);
+    if (code) {
+        fprintf(out, "%s", code_name(code));
+        return;
+    }
+    code = chxa_overwrite(txn, table, partitions, NULL, NULL, &error);
+    fprintf(out, "%s", code ? chxa_error_name(code) : "OK");
+}
+
 static int branch_call(char **words, int n)
 {
     if (n != 4)
@@ -179,6 +193,8 @@ static void run(char *line, FILE *out)
             code_name(chxa_xa_switch.xa_complete_entry(&handle, &retval, 1, flags_of(words[1]))));
     } else if (strcmp(words[0], "write") == 0 && n == 4) {
         write_rows(words[1], strtol(words[2], NULL, 10), strtol(words[3], NULL, 10), out);
+    } else if (strcmp(words[0], "overwrite") == 0 && n == 3) {
+        overwrite(words[1], words[2], out);
     } else if (strcmp(words[0], "error") == 0) {
         const struct chxa_error *error = chxa_xa_last_error();
         fprintf(out, "%s %.200s", chxa_error_name(error->code), error->message);
