@@ -17,13 +17,13 @@
 
 const char *load_overwrite_check(const struct tool_options *options, const struct load_plan *plan)
 {
-    struct load_query query;
     if (options->views_skip + options->views_apply + options->views_overwrite > 1)
         return "load: give one of --views-skip, --views-apply and --views-overwrite";
     if (options->views_overwrite && options->overwrite == NULL)
         return "load: --views-overwrite needs --overwrite";
-    if (options->overwrite && !load_query_parse(plan->files[0].query, &query))
-        return "load: --overwrite needs --table, or a plain INSERT … FORMAT";
+    if (options->overwrite && load_query_target(plan->files[0].query) == NULL)
+        return "load: --overwrite needs --table, or a query that begins with INSERT INTO and a "
+               "table's name";
     return NULL;
 }
 
@@ -36,20 +36,36 @@ static const char *views_of(const struct tool_options *options)
     return options->views_apply ? "apply" : NULL;
 }
 
+/* The write must find the table that gets the rows, with the same rights. Other settings may change
+ * when a load is resumed. */
+static int choose_settings(struct load *load, struct chxa_error *error)
+{
+    const struct tool_list *given = &load->tool->options->setting;
+    struct tool_list chosen = {0};
+    for (size_t i = 0; i < given->n; i++) {
+        const char *setting = given->items[i];
+        if (chxa_has_prefix(setting, "database=") || chxa_has_prefix(setting, "role="))
+            tool_list_add(&chosen, setting);
+    }
+    return chxa_txn_set_settings(load->txn, chosen.items, chosen.n, error);
+}
+
 int load_overwrite_write(struct load *load)
 {
     const struct tool_options *options = load->tool->options;
-    struct load_query query;
     struct chxa_error error;
-    if (options->overwrite == NULL || !load_query_parse(load->plan.files[0].query, &query))
+    if (options->overwrite == NULL)
         return TOOL_OK;
-    int code = chxa_overwrite(load->txn, query.target, options->overwrite, views_of(options),
+    const char *target = load_query_target(load->plan.files[0].query);
+    int code = choose_settings(load, &error);
+    if (code == CHXA_OK)
+        code = chxa_overwrite(load->txn, target, options->overwrite, views_of(options),
                               LOAD_OVERWRITE_ID, &error);
     if (code == CHXA_ERR_WRITE_ID_REUSED)
         return load_resume_refuse(
             load, tool_printf("%s was begun with another table, --overwrite or --views-overwrite",
                               load->xid));
-    int rc = code == CHXA_OK ? TOOL_OK : ask_failed(load->tool, query.target, &error);
+    int rc = code == CHXA_OK ? TOOL_OK : ask_failed(load->tool, target, &error);
     if (code == CHXA_ERR_TARGET_HAS_VIEWS && views_of(options) == NULL)
         tool_complain("give --views-overwrite, --views-apply or --views-skip");
     return rc;
@@ -168,27 +184,48 @@ static bool is_replaced(const struct survey *survey, const char *id)
     return survey->ids == NULL || json_object_get(survey->ids, id);
 }
 
-/* A user sees in system.parts the tables on which it has any grant. */
-static void count_old(struct survey *survey, const json_t *record, const json_t *write)
+/* Returns [[partition id, rows], …], or NULL. The format is not one of JSON, because ClickHouse
+ * would put a refusal into it, which libchxa then takes for a passing fault. */
+static const json_t *ask_counts(struct tool *tool, const char *node, const char *select)
+{
+    struct chxa_error error;
+    json_t *answer = NULL;
+    const char *sql =
+        tool_printf("SELECT toJSONString(map('rows', groupArray([chxa_id, toString(chxa_rows)]))) "
+                    "FROM (%s GROUP BY chxa_id) FORMAT TSVRaw",
+                    select);
+    (void)ask(tool, node, "GET", ask_query_add("/", "query", sql), NULL, &answer, &error);
+    return error.code == CHXA_OK ? json_object_get(answer, "rows") : NULL;
+}
+
+/* system.parts also counts rows that a policy hides, but an ordinary user may not read it. */
+static const json_t *ask_old(struct tool *tool, const char *node, const json_t *write)
 {
     const char *database = member_text(write, "database");
     const char *table = member_text(write, "table");
+    const json_t *rows =
+        ask_counts(tool, node,
+                   tool_printf("SELECT partition_id AS chxa_id, sum(rows) AS chxa_rows "
+                               "FROM system.parts WHERE active AND database = %s AND table = %s",
+                               load_quote(database, strlen(database), '\''),
+                               load_quote(table, strlen(table), '\'')));
+    if (rows)
+        return rows;
+    return ask_counts(
+        tool, node,
+        tool_printf("SELECT _partition_id AS chxa_id, count() AS chxa_rows FROM %s.%s",
+                    load_quote(database, strlen(database), '`'),
+                    load_quote(table, strlen(table), '`')));
+}
+
+static void count_old(struct survey *survey, const json_t *record, const json_t *write)
+{
     const char *node = member_text(record, "owner_url");
-    struct chxa_error error;
-    json_t *answer = NULL;
     if (!loses_rows(survey, write))
         return;
-    const char *sql = tool_printf(
-        "SELECT partition_id, toString(sum(rows)) FROM system.parts WHERE active AND "
-        "database = %s AND table = %s GROUP BY partition_id FORMAT JSONCompact",
-        load_quote(database, strlen(database), '\''), load_quote(table, strlen(table), '\''));
-    if ((*node == '\0' && json_array_size(survey->records) > 1) ||
-        ask(survey->load->tool, node, "GET", ask_query_add("/", "query", sql), NULL, &answer,
-            &error) != TOOL_OK) {
-        survey->lacks_old = true;
-        return;
-    }
-    const json_t *rows = json_object_get(answer, "data");
+    bool is_reachable = *node || json_array_size(survey->records) == 1;
+    const json_t *rows = is_reachable ? ask_old(survey->load->tool, node, write) : NULL;
+    survey->lacks_old |= rows == NULL;
     for (size_t i = 0; i < json_array_size(rows); i++) {
         const json_t *row = json_array_get(rows, i);
         if (is_replaced(survey, member_at(row, 0)))

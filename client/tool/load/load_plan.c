@@ -148,7 +148,7 @@ const char *load_plan_make(const struct tool_options *options, const char *const
     if (options->table && *options->table == '\0')
         return "load: --table is empty";
     bool is_select = n_operands == 0 && options->query && chxa_insert_selects(options->query);
-    if (is_select && options->dry_run)
+    if (is_select && options->dry_run && options->overwrite == NULL)
         return "load: --dry-run is for files. To see the rows of an INSERT … SELECT, run its "
                "SELECT";
     if (n_operands == 0) {

@@ -57,8 +57,12 @@ static const char *take_token(const char **at, const char *letters, const char *
     return text;
 }
 
+/* INSERT INTO [TABLE] [db.]table */
 static bool take_target(const char **at, struct load_query *query)
 {
+    if (!take_keyword(at, "INSERT") || !take_keyword(at, "INTO"))
+        return false;
+    take_keyword(at, "TABLE");
     skip_space(at);
     const char *begin = *at;
     query->table = take_token(at, WORD, "`\"");
@@ -110,9 +114,6 @@ bool load_query_parse(const char *text, struct load_query *ret_query)
 {
     struct load_query query = {.format_settings = tool_keep_json(json_object()),
                                .other_settings = ""};
-    if (!take_keyword(&text, "INSERT") || !take_keyword(&text, "INTO"))
-        return false;
-    take_keyword(&text, "TABLE");
     if (!take_target(&text, &query) || (take_mark(&text, '(') && !take_columns(&text, &query)))
         return false;
     if (take_keyword(&text, "SETTINGS") && !take_settings(&text, &query))
@@ -124,6 +125,16 @@ bool load_query_parse(const char *text, struct load_query *ret_query)
         return false;
     *ret_query = query;
     return true;
+}
+
+const char *load_query_target(const char *text)
+{
+    struct load_query query = {0};
+    if (!take_target(&text, &query) || strcasecmp(query.target, "FUNCTION") == 0)
+        return NULL;
+    /* Otherwise the name may go on, as in "db .t", and we would take its beginning for a table. */
+    skip_space(&text);
+    return *text == '(' || strspn(text, WORD) ? query.target : NULL;
 }
 
 static void add_quoted(struct load_bytes *out, const char *text, size_t len, char quote)

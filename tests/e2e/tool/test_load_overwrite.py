@@ -48,6 +48,21 @@ def test_a_day_is_loaded_again(engine, node, client, tmp_path):
 
 
 @pytest.mark.slow
+def test_the_table_is_in_the_database_of_the_settings(engine, node):
+    name = f"{engine.database}_namesake"
+    table = make(engine, name)
+    engine.query(f"CREATE TABLE default.{name} AS {table}")
+    try:
+        engine.query(f"INSERT INTO default.{name} SELECT * FROM {table}")
+        Tool(node.url)("load", "-t", name, "--format", "TSV", "--setting", f"database={engine.database}",
+                       "--overwrite", "1", input=rows(1, 1))
+        assert held(engine, table) == {(1, 1): 3, **old(2, 3)}
+        assert held(engine, f"default.{name}") == old(1, 2, 3)
+    finally:
+        engine.query(f"DROP TABLE default.{name} SYNC")
+
+
+@pytest.mark.slow
 def test_a_distributed_table(shards, tmp_path):
     make_distributed(shards, "t")
     chxa, file = Tool(shards.nodes[0].url), tmp_path / "day.tsv"
