@@ -164,7 +164,7 @@ def test_catalog(spark, target):
     ):
         with fails("do that in ClickHouse"):
             refused()
-    with fails("cannot create a table"):
+    with fails("not a valid Spark SQL Data Source" if spark_session.VERSION < "4" else "cannot create a table"):
         rows.write.format("chxa").options(**target.options).saveAsTable("in_spark")
     with fails("TABLE_OR_VIEW_NOT_FOUND"):
         spark.sql(f"INSERT INTO {table}2 VALUES (1, '')")
@@ -189,16 +189,9 @@ def test_wrong_options(spark, target):
 
 
 def test_compact(spark, target):
-    """A node that does not know it refuses it."""
-    is_known = target.client.begin("probe", compact=True).status == 201
-    target.client.rollback("probe")
-    if is_known:
-        target.save(numbers(spark, 100, 4), compact=True)
-        assert target.engine.value(f"SELECT uniqExact(_part) FROM {target.table}") == "1"
-    else:
-        with fails("INVALID_REQUEST", "compact"):
-            target.save(numbers(spark, 100, 4), compact=True)
-    target.has_exactly(100 if is_known else 0)
+    target.save(numbers(spark, 100, 4), compact=True)
+    assert target.engine.value(f"SELECT uniqExact(_part) FROM {target.table}") == "1"
+    target.has_exactly(100)
 
 
 def test_stream(spark, target, tmp_path):

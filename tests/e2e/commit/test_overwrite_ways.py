@@ -68,8 +68,9 @@ def test_a_table_corrects_itself(pair):
     load = ("load", "--user", "eve", "--views-overwrite", "--txn", "fix", "--query", again("day = 2 AND k = 0"))
     tried = chxa.json(*load, "--overwrite", "2", "--dry-run")["partitions"]
     assert [(one["partition_id"], one["old_rows"], one["new_rows"]) for one in tried] == [("2", 3, 1)] * 2
-    blind = ("load", "--user", "blind", "-t", f"{pair.database}.copy", "--format", "TSV", "--overwrite", "2", "--dry-run")
-    assert [one["old_rows"] for one in chxa.json(*blind, input=days.rows(1, 2))["partitions"]] == [None]
+    blind = ("load", "--user", "blind", "-t", f"{pair.database}.copy", "--format", "TSV", "--overwrite", "2")
+    tried = chxa.json(*blind, "--dry-run", input=days.rows(1, 2))["partitions"]
+    assert [one["old_rows"] for one in tried] == [None]
     assert both() == {(1, 2): 2, (2, 1): 3}
     for _ in range(2):
         chxa(*load, "--overwrite", "2")
