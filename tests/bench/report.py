@@ -241,12 +241,11 @@ def page_section(kind, cases, result, titles, plots):
         lines = [
             f"* {machine['date']}, a {machine['size']} run on {machine['cores']} cores ({machine['model']}), {machine['memory_gb']} GB;"
             f" load average before it {machine['load_average']:.1f}"
+            + (".\n  The machine was busy with other things, so this run's times prove nothing." if machine["load_average"] > machine["cores"] else "")
             for machine in result["machines"]
         ]
         if any(machine.get("lacks_journal") for machine in result["machines"]):
             lines.append("* The disk had ext4 without a journal, which [creates files slowly](tuning.md#memory-files-disk).")
-        if any(machine["load_average"] > machine["cores"] for machine in result["machines"]):
-            lines.append("* The machine was busy with other things besides. What was timed then proves nothing.")
         return "\n".join(lines)
     raise ValueError(f"no section is called {kind}")
 
