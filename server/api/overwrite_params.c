@@ -7,6 +7,7 @@
 #include "api/write_params.h"
 #include "base/mem.h"
 #include "base/record_overwrite.h"
+#include "sql/own_settings.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -14,9 +15,9 @@
 
 /* ---- the statement ---- */
 
-/* Returns false if the setting is not ours. */
-static bool take_setting(const struct insert_setting *setting, struct overwrite_settings *settings)
+static bool take_setting(void *arg, const struct insert_setting *setting)
 {
+    struct overwrite_settings *settings = arg;
     bool is_views = strcmp(setting->name, "chxa_views") == 0;
     if (!is_views && strcmp(setting->name, "chxa_overwrite") != 0)
         return false;
@@ -26,34 +27,11 @@ static bool take_setting(const struct insert_setting *setting, struct overwrite_
     return true;
 }
 
-/* A statement that cannot be parsed stays as it is, and the write says what is wrong with it. */
 void overwrite_settings_take(struct http_request *request, const char *statement,
                              struct overwrite_settings *settings)
 {
-    struct insert_head head = {0};
-    struct error ignored = {0};
-    struct buf rest = {0};
-    size_t from = 0;
-    bool needs_word = false; /* the word SETTINGS has gone with the first of its clause */
-    bool is_parsed = strstr(statement, "chxa_") &&
-                     insert_head_parse_with(statement, strlen(statement), write_params_find,
-                                            request, &head, &ignored) == 0;
-    for (size_t i = 0; is_parsed && i < head.n_settings; i++) {
-        const struct insert_setting *setting = &head.settings[i];
-        bool is_ours = take_setting(setting, settings);
-        needs_word = needs_word && !setting->is_first;
-        if ((is_ours || needs_word) && setting->lead >= from) {
-            buf_append(&rest, statement + from, setting->lead - from);
-            buf_puts(&rest, is_ours ? " " : "SETTINGS ");
-            from = is_ours ? setting->end : setting->begin;
-        }
-        needs_word = is_ours && (needs_word || setting->is_first);
-    }
-    if (from)
-        settings->statement = mem_printf("%s%s", buf_str(&rest), statement + from);
-    buf_clear(&rest);
-    error_clear(&ignored);
-    insert_head_clear(&head);
+    settings->statement =
+        own_settings_take(statement, write_params_find, request, take_setting, settings);
 }
 
 void overwrite_settings_clear(struct overwrite_settings *settings)

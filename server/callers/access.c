@@ -36,6 +36,8 @@
 /* How long a cached success stays valid while ClickHouse is down. Also the lifetime of a
  * wrong-password test (needs_guess). */
 #define LONG_MS 3600000u
+/* The one setting of a session that changes which columns an INSERT may list. */
+#define WIDENS_COLUMNS "insert_allow_materialized_columns"
 
 /* ClickHouse error codes. */
 enum {
@@ -599,7 +601,13 @@ static struct question *question_insert(const struct access_insert *insert)
 bool access_insert(struct access_caller *caller, const struct access_insert *insert,
                    access_cb *done, void *arg)
 {
-    return is_known(caller) || ask(caller, question_insert(insert), done, arg);
+    if (is_known(caller))
+        return true;
+    struct question *question = question_insert(insert);
+    for (size_t i = 0; i < caller->n_settings; i++)
+        if (strcmp(caller->settings[i].name, WIDENS_COLUMNS) == 0)
+            question_add(question, WIDENS_COLUMNS, caller->settings[i].value);
+    return ask(caller, question, done, arg);
 }
 
 bool access_delete(struct access_caller *caller, const char *database, const char *table,

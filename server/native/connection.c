@@ -11,8 +11,10 @@
 #include "base/metrics.h"
 #include "ch/ch_exception.h"
 #include "native/statement.h"
+#include "proto/text.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 /* It comes before the login. */
 #define HELLO_BYTES_MAX ((size_t)64 * 1024)
@@ -21,6 +23,8 @@
 #define ENDING_MS               5000U
 /* Connections beyond the limit that are told so. Further ones are only closed. */
 #define REFUSALS_MAX 64U
+/* After so many sweeps without a byte, a read has ended. */
+#define SILENT_SWEEPS_MAX 50U
 
 static const struct config *config_of(const struct connection *connection)
 {
@@ -45,10 +49,25 @@ void connection_send(struct link *link, struct buf *packets)
     buf_clear(packets);
 }
 
+/* Over HTTP, a message ends in ". (NAME) (version …)". A native client adds the name by itself. */
+static void cut_name(char *message)
+{
+    static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_";
+    char *last = NULL;
+    for (char *at = message; (at = strstr(at, ". ")) != NULL; at++)
+        last = at;
+    if (last == NULL || !chxa_has_prefix(last, ". (") || message[strlen(message) - 1] != ')')
+        return;
+    const char *name = last + strlen(". (");
+    if (chxa_has_prefix(name + strspn(name, letters), ") (version "))
+        *last = '\0';
+}
+
 void connection_send_error(struct connection *connection, const struct error *error)
 {
     struct buf packet = {0};
     struct ch_exception exception = ch_exception_of(error);
+    cut_name(exception.text + exception.text_at);
     server_put_exception(&packet, exception.number, exception.text + exception.text_at);
     connection_send(&connection->client, &packet);
     free(exception.text);
@@ -61,6 +80,7 @@ static void release(struct connection *connection)
     struct native_port *port = connection->port;
     if (--connection->n_holds)
         return;
+    sql_turn_leave(&connection->read.turn);
     if (connection->session_id)
         sql_session_close(port->node.coord, connection->caller, connection->session_id);
     LIST_REMOVE(connection, link);
@@ -289,6 +309,8 @@ static bool read_packet(struct connection *connection)
     if (!is_read(connection, &wire))
         return false;
     connection->since_ms = clock_monotonic_ms();
+    if (kind != CLIENT_CANCEL)
+        sql_turn_leave(&connection->read.turn);
     if (kind != CLIENT_QUERY) {
         pass_on(input, wire.at, &connection->server);
         return true;
@@ -401,6 +423,7 @@ static void client_sent(struct link *link, const char *data, size_t len)
 static void server_sent(struct link *link, const char *data, size_t len)
 {
     struct connection *connection = link->owner;
+    connection->read.n_silent = 0;
     if (passes_answers(connection))
         link_send(&connection->client, data, len);
     else
@@ -456,6 +479,9 @@ void connection_sweep(struct connection *connection, uint64_t now_ms)
     const struct link *client = &connection->client;
     uint64_t stop_ms = connection->port->stop_ms;
     enum connection_state before = connection->state;
+    if (connection->read.turn.is_bound && !link_is_full(client) &&
+        ++connection->read.n_silent >= SILENT_SWEEPS_MAX)
+        sql_turn_leave(&connection->read.turn);
     if (stop_ms && (now_ms >= stop_ms || (connection->statement == NULL && !link_is_full(client))))
         close_now(connection, CHXA_E_NOT_READY, "the node is stopping");
     else if (link_is_full(client) &&

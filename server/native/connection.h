@@ -16,6 +16,7 @@
 #include "native/link.h"
 #include "native/native.h"
 #include "native/server_packet.h"
+#include "op/session/session.h"
 
 #include <sys/queue.h>
 
@@ -50,6 +51,13 @@ struct input {
     size_t wanted; /* the parser needs at least so many */
 };
 
+/* A read in a transaction keeps its turn, which holds off the idle time-out. We do not see its end,
+ * but ClickHouse sends progress until then. */
+struct running_read {
+    struct sql_turn turn;
+    unsigned n_silent; /* sweeps since ClickHouse's last bytes */
+};
+
 struct connection {
     LIST_ENTRY(connection) link;
     struct native_port *port;
@@ -65,6 +73,7 @@ struct connection {
     struct access_caller *caller;       /* as in the Hello */
     char *session_id;                   /* for op/session/; NULL before the first BEGIN */
     struct native_statement *statement; /* or NULL */
+    struct running_read read;
 };
 
 /* ---- connection.c ---- */

@@ -19,6 +19,8 @@
 /* The rows have ended, so ClickHouse answers at once, or takes the Ping for a row. */
 #define PONG_MS 10000U
 
+static const char cancelled[] = "the INSERT was cancelled, and none of its rows were kept";
+
 static bool is_running(const struct exchange *exchange)
 {
     return exchange->state != EXCHANGE_NONE && exchange->state != EXCHANGE_OVER;
@@ -178,8 +180,7 @@ static void confirm(struct native_statement *statement)
     struct exchange *exchange = &statement->exchange;
     bool is_whole = has_all_rows(statement);
     if (!is_whole && exchange->error.code == 0)
-        error_set(&exchange->error, CHXA_E_CANCELLED,
-                  "the INSERT was cancelled, and none of its rows were kept");
+        error_set(&exchange->error, CHXA_E_CANCELLED, "%s", cancelled);
     if (!is_whole && !ends_in_cancel(exchange)) {
         exchange_break(statement, exchange->error.code, "");
         return;
@@ -239,6 +240,11 @@ void statement_advance(struct native_statement *statement)
     struct input *early = &connection->from_client;
     if (early->bytes.len && statement_takes_rows(statement, early->bytes.data, early->bytes.len))
         input_consume(early, early->bytes.len);
+    if (statement->is_filled && statement->write && early->bytes.len &&
+        *early->bytes.data == CLIENT_CANCEL) {
+        input_consume(early, 1);
+        statement_abort(statement, CHXA_E_CANCELLED, cancelled);
+    }
     while (is_running(&statement->exchange) && take_packet(statement))
         continue;
     if (connection->server.is_over)

@@ -71,11 +71,15 @@ static void written(void *arg, const struct coord_reply *reply)
 {
     struct native_statement *statement = arg;
     const struct native_node *node = node_of(statement);
+    const struct error *error = reply->code ? reply->error : NULL;
     statement->write = NULL;
-    if (reply->code && statement->txn == TXN_IMPLICIT) {
-        undo_implicit(statement, reply->error);
-    } else if (reply->code) {
-        statement_fail(statement, reply->error);
+    /* Its last steps cannot be stopped, but its transaction can, if that is ours to end. */
+    if (error == NULL && statement->abort.code && statement->txn != TXN_NAMED)
+        error = &statement->abort;
+    if (error && statement->txn == TXN_IMPLICIT) {
+        undo_implicit(statement, error);
+    } else if (error) {
+        statement_fail(statement, error);
     } else if (statement->txn == TXN_IMPLICIT) {
         coord_commit_quorum(node->coord, statement->caller, statement->xid, 0, 1, NULL, NULL,
                             node->config->wait_ms_default, committed, statement);
@@ -97,7 +101,8 @@ static void filled(struct native_statement *statement)
                                      .summary = "",
                                      .reason = "",
                                      .error = &exchange->error};
-    if (answer.code == 0)
+    statement->is_filled = answer.code == 0;
+    if (statement->is_filled)
         statement_keep_alive(statement);
     coord_write_filled(statement->write, &answer, exchange->written_rows); /* may free it */
 }
@@ -129,7 +134,7 @@ static struct ch_param *parameters_of(const struct native_statement *statement, 
     struct client_setting setting;
     struct wire_text list = statement->query.parameters;
     *ret_n = 0;
-    while (strchr(statement->text, '{') && client_setting_next(&list, &setting)) {
+    while (strchr(statement->options.insert, '{') && client_setting_next(&list, &setting)) {
         char *name = wire_copy(setting.name), *value = client_setting_value(&setting);
         if (name && value && !chxa_has_prefix(name, "chxa_")) {
             params = mem_grow(params, *ret_n, sizeof *params);
@@ -148,10 +153,12 @@ static void start_write(struct native_statement *statement)
     struct coord_writer writer = {0};
     struct coord_write_params params = {
         .xid = statement->xid,
-        .query = statement->text,
+        .query = statement->options.insert,
         .write_id = options->write_id,
         .database = statement->session.database,
         .skip_views = options->views && strcmp(options->views, "skip") == 0,
+        .needs_compact = native_options_compact(options),
+        .overwrite = {options->overwrite, native_options_views(options)},
         .own = {.params = statement->session.settings,
                 .n_params = statement->session.n_settings,
                 .filler = &filler},
@@ -179,7 +186,8 @@ static void begun(void *arg, const struct coord_reply *reply)
 static void begin_implicit(struct native_statement *statement)
 {
     struct coord *coord = node_of(statement)->coord;
-    const struct coord_begin params = {.caller = statement->caller};
+    const struct coord_begin params = {.compact = native_options_compact(&statement->options),
+                                       .caller = statement->caller};
     char *made = coord_op_id(coord);
     snprintf(statement->xid, sizeof statement->xid, "insert:%s", made);
     free(made);
@@ -216,18 +224,20 @@ static int name_target(struct native_statement *statement, struct error *error)
 {
     struct insert_head head = {0};
     struct buf text = {0};
-    size_t n, len = strlen(statement->text);
+    size_t n, len = strlen(statement->options.insert);
     struct ch_param *parameters = parameters_of(statement, &n);
     parameters = mem_grow(parameters, n, sizeof *parameters);
     parameters[n] = (struct ch_param){0};
-    if (!insert_head_parse_with(statement->text, len, find_parameter, parameters, &head, error) &&
+    if (!insert_head_parse_with(statement->options.insert, len, find_parameter, parameters, &head,
+                                error) &&
         !session_check_target(&statement->session, &head, error) &&
-        memchr(statement->text + head.target_begin, '{', head.target_end - head.target_begin)) {
-        insert_head_rewrite(statement->text, len, &head,
+        memchr(statement->options.insert + head.target_begin, '{',
+               head.target_end - head.target_begin)) {
+        insert_head_rewrite(statement->options.insert, len, &head,
                             head.database ? head.database : statement->session.database, head.table,
                             &text);
-        free(statement->text);
-        statement->text = buf_take(&text);
+        free(statement->options.insert);
+        statement->options.insert = buf_take(&text);
     }
     insert_head_clear(&head);
     ch_params_free(parameters, n);
@@ -286,7 +296,7 @@ static void looked(struct native_statement *statement)
     else if (!is_whole)
         error_set(&error, CHXA_E_SETTING_REFUSED,
                   "the connection's settings keep chxad from reading system.settings on it");
-    else if (statement->text == NULL)
+    else if (statement->options.insert == NULL)
         error_set(&error, CHXA_E_INVALID_QUERY,
                   "the statement has a NUL: send the rows apart from it");
     if (error.code || session_read(node_of(statement)->sessions, statement->caller, &none,
@@ -305,6 +315,5 @@ static void look(struct native_statement *statement)
 
 void insert_start(struct native_statement *statement)
 {
-    statement->text = native_insert_text(statement->query.sql);
     look(statement);
 }

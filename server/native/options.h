@@ -7,20 +7,23 @@
 
 #include "base/error.h"
 #include "native/client_packet.h"
+#include "op/coord.h"
 
 /* The chxa_… settings and parameters; NULL: not given. Start with it zeroed. */
 struct native_options {
-    char *txn, *txn_required, *write_id, *views, *epoch;
+    char *txn, *txn_required, *write_id, *views, *epoch, *overwrite, *compact;
     struct buf settings; /* the list of all other settings */
+    /* An INSERT as HTTP would have it: without these options and the name of the file that
+     * clickhouse-client reads, and with a format. NULL: it is no INSERT, or has a NUL. */
+    char *insert;
 };
 
-/* INVALID_REQUEST, INVALID_XID: a name is unknown, has two values, or a bad one. */
+/* Reads the packet's settings and parameters, and an INSERT's SETTINGS clauses.
+ * INVALID_REQUEST, INVALID_XID: a name is unknown, has two values, or a bad one; or a SET has it. */
 int native_options_read(const struct client_query *query, struct native_options *ret_options,
                         struct error *error);
+bool native_options_compact(const struct native_options *options);
+enum coord_views native_options_views(const struct native_options *options);
 void native_options_clear(struct native_options *options);
-
-/* Returns the INSERT as HTTP would have it, malloc'd: clickhouse-client also sends the name of the
- * file that it reads, and may name no format. NULL if the text has a NUL. */
-char *native_insert_text(struct wire_text sql);
 
 #endif

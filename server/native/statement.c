@@ -28,14 +28,17 @@ static void statement_free(struct native_statement *statement)
     error_clear(&statement->exchange.error);
     error_clear(&statement->abort);
     error_clear(&statement->failure);
-    free(statement->text);
     free(statement);
 }
 
-static void pass_on(const struct native_statement *statement)
+static void pass_on(struct native_statement *statement)
 {
     struct connection *connection = statement->connection;
     struct buf packet = {0};
+    if (statement->turn.is_bound) {
+        connection->read = (struct running_read){.turn = statement->turn};
+        statement->turn = (struct sql_turn){0};
+    }
     client_query_put(&packet, connection->revision, &statement->query);
     connection_send(&connection->server, &packet);
 }
@@ -200,6 +203,7 @@ static struct sql_request request_of(const struct native_statement *statement)
         .caller = statement->caller,
         .named = statement->options.txn,
         .requires_txn = true, /* so a BEGIN is never for ClickHouse's own transactions */
+        .compacts = native_options_compact(&statement->options),
         .is_implicit = is_implicit(statement),
     };
     txn_statement_read(sql.data, sql.len, true, &request.statement);

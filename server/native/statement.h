@@ -43,7 +43,7 @@ struct native_statement {
     struct native_options options;
     struct access_caller *caller; /* its own, because it takes the session's roles and settings */
     struct sql_turn turn;
-    struct error abort;   /* why the connection was closed */
+    struct error abort;   /* why it must end early */
     struct error failure; /* the answer, once it is known to be an error */
     bool is_lost;         /* see connection_resume */
     uint64_t alive_ms;    /* when the waiting client gets the next sign of life; 0: it takes none */
@@ -51,17 +51,17 @@ struct native_statement {
     /* an INSERT */
     enum { TXN_BOUND, TXN_NAMED, TXN_IMPLICIT } txn;
     char xid[CHXA_XID_BYTES_MAX + 1];
-    char *text;
     bool lifts; /* the look at the session lifts its limits */
     struct session session;
     struct coord_write *write;
+    bool is_filled; /* the inbox has all rows; staging them may take as long again */
 };
 
 /* ---- statement.c ---- */
 
 /* Takes a whole Query packet. Returns NULL if it was passed on or answered at once. */
 struct native_statement *statement_start(struct connection *connection, struct wire_text packet);
-/* The connection was closed. The statement ends as soon as it can. */
+/* The connection was closed, or the client has cancelled. The statement ends as soon as it can. */
 void statement_abort(struct native_statement *statement, int code, const char *why);
 void statement_sweep(struct native_statement *statement, uint64_t now_ms);
 /* Answers with statement->failure, or with success. Frees the statement. */

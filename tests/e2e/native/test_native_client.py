@@ -3,8 +3,8 @@
 
 import pytest
 
-import servers
 import type_samples
+from all_types import source_of_all_types
 from certificates import Authority
 from native_clients import PLAIN, keys, node, port_of, run_script, start_native  # noqa: F401
 from rest import Client, until
@@ -87,41 +87,12 @@ def test_tls_and_a_named_transaction(engine, start_native, home):
     assert keys(engine, table) == [1]
 
 
-def all_samples(server):
-    plain = [
-        sample
-        for name, alias_to in type_samples.families(server)
-        if not alias_to
-        for sample in type_samples.of_family(name)
-    ]
-    return [*plain, *(outer for sample in plain for outer in type_samples.wrapped(sample))]
-
-
-def fill(engine, name, samples, settings):
-    """Makes a table of those samples that ClickHouse takes. Returns them."""
-    columns = ", ".join(f"c{place} {sample.type}" for place, sample in enumerate(samples))
-    try:
-        engine.query(f"CREATE OR REPLACE TABLE {engine.table(name)} (k UInt8, {columns}) {PLAIN}", settings=settings)
-        for k in range(type_samples.N_VALUES):
-            values = ", ".join(sample.cast(k) for sample in samples)
-            engine.query(f"INSERT INTO {engine.table(name)} SELECT {k}, {values}", settings=settings)
-    except servers.ClickHouseError:
-        return []
-    return samples
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["25.8"])
 @pytest.mark.parametrize("has_view", [False, True])
 def test_every_type(engine, node, home, has_view):
     """A view takes the rows through a plain inbox."""
-    settings = type_samples.permissive(engine.server)
-    samples = [
-        sample
-        for sample in all_samples(engine.server)
-        if sample.family != "Object" and fill(engine, "one", [sample], settings)
-    ]
-    assert len(samples) > 200 and fill(engine, "source", samples, settings)
+    _, settings = source_of_all_types(engine)
     engine.make("seen", "k UInt8", PLAIN)
     flags = [f"--{name}={value}" for name, value in settings.items()]
     succeeds(run_script(port_of(node), engine, home, "SELECT * FROM source INTO OUTFILE 'rows' FORMAT Native", *flags))

@@ -11,6 +11,7 @@ from clickhouse_driver.protocol import ServerPacketTypes
 from native_clients import PLAIN, driver, keys, node, port_of, refusal, start_native  # noqa: F401
 from proxies import Relay
 from rest import Client, until
+from skipping import Skipping
 
 INSERT = "INSERT INTO t VALUES"
 
@@ -70,6 +71,7 @@ def test_the_rest_of_a_failed_script_stores_nothing(engine, node, table):
         session.execute(INSERT, rows(1))
         error = refusal(session, *arguments)
         assert code in (None, error.code) and "chxa_s_by" not in error.message, error
+        assert "(version chxa" not in error.message
         assert "has no transaction" in refusal(session, INSERT, rows(2)).message
         assert "may have succeeded" in refusal(session, "COMMIT").message
     settle(engine, node)
@@ -135,6 +137,81 @@ def test_a_cancel_stops_reads_and_backfills(engine, node, table):
     session.disconnect()
     settle(engine, node)
     assert keys(engine, table) == []
+
+
+ENDLESS = "SELECT 30 + sleepEachRow(0.05) FROM numbers(1000000) SETTINGS max_block_size = 1"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("way", ["sql", "implicit", "named"])
+def test_a_cancel_counts_until_the_rows_are_staged(engine, start_native, table, way):
+    """The client's statement has ended, and chxad's copy of its rows runs into the view."""
+    node, seen = (
+        start_native(implicit_transactions=str(way == "implicit").lower()),
+        engine.make("seen", "k UInt32", PLAIN),
+    )
+    select = f"SELECT k FROM {table} WHERE k NOT IN ({ENDLESS})"
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {seen} AS {select}")
+    client, session = (
+        Client(node.url),
+        driver(port_of(node), engine, settings={"chxa_txn": "named"} if way == "named" else {}),
+    )
+    client.begin("named").ok(201)
+    session.execute("BEGIN TRANSACTION" if way == "sql" else "SELECT 1")
+    session.connection.send_query("INSERT INTO t SELECT 1")
+    session.connection.send_external_tables(None)
+    copies = "SELECT count() FROM system.processes WHERE user = 'chxa' AND query_id LIKE 'chxa:write:%'"
+    until(lambda: engine.value(copies) == "1", node.log_tail)
+    session.connection.send_cancel()
+    assert last_packet(session.connection) == ServerPacketTypes.EXCEPTION
+    session.disconnect()
+    client.commit("named").ok()
+    settle(engine, node)
+    until(lambda: engine.value(copies) == "0")
+    assert keys(engine, table) == keys(engine, seen) == []
+
+
+@pytest.mark.slow
+def test_a_running_read_holds_off_the_idle_timeout(engine, start_native, table):
+    node = start_native(kind=Skipping, idle_timeout_ms=600_000)
+    client, session = Client(node.url), driver(port_of(node), engine)
+
+    def expires(xid):
+        node.skip(601)
+        return client.get(xid).ok()["state"] == "Aborted"
+
+    session.execute("BEGIN TRANSACTION 'reads'")
+    session.execute(INSERT, rows(1))
+    assert next(session.execute_with_progress(ENDLESS))
+    client.begin("idle").ok(201)
+    until(lambda: expires("idle"), node.log_tail)
+    session.cancel()
+    session.execute("COMMIT")
+    assert keys(engine, table) == [1]
+
+    session.execute("BEGIN TRANSACTION 'has-read'")
+    session.execute("SELECT 1")
+    until(lambda: expires("has-read"), node.log_tail, pause=1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_view", [False, True])
+def test_the_session_may_allow_materialized_columns(engine, node, has_view):
+    table = engine.make("t", "k UInt32, m UInt32 MATERIALIZED 5", PLAIN)
+    if has_view:
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} {PLAIN} AS SELECT k FROM {table}")
+    session = driver(port_of(node), engine)
+    for statement in (
+        "SET insert_allow_materialized_columns = 1",
+        "BEGIN",
+        "INSERT INTO t (k, m) VALUES (1, 9)",
+        "COMMIT",
+    ):
+        session.execute(statement)
+    assert engine.rows(f"SELECT k, m FROM {table}") == [["1", "9"]]
+    session = driver(port_of(node), engine)
+    session.execute("BEGIN")
+    assert "MATERIALIZED" in refusal(session, "INSERT INTO t (k, m) VALUES (1, 9)").message
 
 
 @pytest.mark.both_pairs
