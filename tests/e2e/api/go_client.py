@@ -14,10 +14,16 @@ from test_clients import check, run
 GO = ["env", "-u", "GOROOT", f"GOPATH={CACHE}/go", "GOFLAGS=-modcacherw", "CGO_ENABLED=0", f"{CACHE}/go-1.26.8/bin/go"]
 
 
+def go_programs():
+    build = [*GO, "build", "-mod=mod", "-buildvcs=false", "-o"]
+    return install("go", [*build, "client"], [*build, "native_client", "./native"])
+
+
 @pytest.mark.big
+@pytest.mark.own_account  # it creates its table
 @pytest.mark.parametrize("engine_name, store_name", [("26.7", "sqlite")])
 def test_go(engine, node):
-    folder = install("go", [*GO, "build", "-mod=mod", "-buildvcs=false", "-o", "client"])
+    folder = go_programs()
     line = re.search(r"\| Go, clickhouse-go \| `(.*)`", (ROOT / "deploy" / "docs" / "clients.md").read_text())[1]
     assert line.replace('"load-43"', "xid") in (folder / "main.go").read_text()
     seen = run(["./client"], folder, node, engine)

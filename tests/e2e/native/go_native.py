@@ -1,0 +1,87 @@
+# SPDX-License-Identifier: Apache-2.0
+"""clickhouse-go on the native port: a program in a transaction stores what it stores directly.
+
+Like go_client.py, this file runs only in the tier go.
+"""
+
+import json
+import subprocess
+
+import pytest
+
+import type_samples
+from all_types import source_of_all_types
+from go_client import go_programs
+from native_clients import PLAIN, keys, node, port_of, start_native  # noqa: F401
+
+pytestmark = [pytest.mark.big, pytest.mark.parametrize("engine_name", ["25.8"])]
+
+# clickhouse-go knows only this form of Dynamic and JSON.
+FLAT = {"output_format_native_use_flattened_dynamic_and_json_serialization": 1}
+UNWRITABLE = ("AggregateFunction", "Interval")
+# It misreads this one, and then waits for more bytes.
+MISREAD = "LowCardinality(SimpleAggregateFunction(anyLast, Nullable("
+
+
+def run(engine, port, **job):
+    job = {"Address": f"127.0.0.1:{port}", "Database": engine.database, "Compression": "lz4", **job}
+    program = go_programs() / "native_client"
+    done = subprocess.run([program], input=json.dumps(job), capture_output=True, text=True, timeout=1500, check=False)
+    assert done.returncode == 0, done.stderr[-3000:]
+    return json.loads(done.stdout)
+
+
+def test_database_sql(engine, node):
+    table = engine.make("t", "k UInt32, CONSTRAINT lucky CHECK k != 13", PLAIN)
+    seen = run(engine, port_of(node), Do="script")
+    assert "lucky" in seen["bad_row"] and seen["commit_after_error"] is False
+    assert "has no transaction" in seen["outside"]
+    assert keys(engine, table) == [1, 2, 3]
+
+
+def exactly(column, sample):
+    """Go walks through a map in a random order. That orders a Map, and decides which paths of a JSON are dynamic."""
+    binary = f"formatRow('RowBinary', {column})"
+    if sample.family == "Map":
+        return rf"toString(arraySort(extractAll(toString({column}), '\'[^\']*\':(?:\\[[^]]*]|[^,}}]*)')))"
+    if sample.family == "JSON":
+        return f"concat(toString({column}), arrayStringConcat(arraySort(extractAll(hex({binary}), '..'))))"
+    return binary
+
+
+def test_every_type_that_it_can_write(engine, node):
+    """ClickHouse alone decides which those are. A view takes the rows through a plain inbox."""
+    samples, settings = source_of_all_types(engine)
+    columns = {f"c{place}": sample for place, sample in enumerate(samples) if not sample.type.startswith(MISREAD)}
+    source = engine.table("source")
+    job = {"Settings": {name: str(value) for name, value in (settings | FLAT).items()}}
+    engine.query(f"CREATE TABLE {engine.table('nowhere')} AS {source} ENGINE = Null", settings=settings)
+    problems = run(engine, engine.server.tcp_port, Do="try", Table="nowhere", Columns=list(columns), **job)
+    for name, problem in problems.items():
+        print(f"not with clickhouse-go: {columns[name].type}: {problem[:200]}")
+    job["Columns"] = [name for name in columns if name not in problems]
+    written = {columns[name].family for name in job["Columns"] if columns[name].type.startswith(columns[name].family)}
+    print(f"{len(job['Columns'])} of {len(samples)} types")
+    assert written == {sample.family for sample in samples if not sample.family.startswith(UNWRITABLE)}
+    seen = engine.make("seen", "k UInt8", PLAIN)
+
+    def stored(name, port, has_view=False, **how):
+        table = engine.table(name)
+        definitions = ", ".join(f"{column} {columns[column].type}" for column in job["Columns"])
+        engine.query(f"CREATE TABLE {table} (k UInt8, {definitions}) {PLAIN}", settings=settings)
+        if has_view:
+            engine.query(f"CREATE MATERIALIZED VIEW {engine.table(f'{name}_view')} TO {seen} AS SELECT k FROM {table}")
+        run(engine, port, Do="copy", Table=name, **job, **how)
+        assert engine.count(table) == type_samples.N_VALUES
+        shown = ", ".join(f"hex({exactly(column, columns[column])})" for column in job["Columns"])
+        return engine.rows(f"SELECT {shown} FROM {table} ORDER BY k", settings=settings)
+
+    def differences(ours):
+        cells = (zip(job["Columns"], *rows, strict=True) for rows in zip(ours, direct, strict=True))
+        return [(columns[column].type, one, other) for row in cells for column, one, other in row if one != other]
+
+    direct = stored("direct", engine.server.tcp_port)
+    for method in ("none", "lz4", "zstd"):
+        assert differences(stored(method, port_of(node), Compression=method, InTransaction=True)) == [], method
+    assert differences(stored("viewed", port_of(node), has_view=True, InTransaction=True)) == []
+    assert engine.count(seen) == type_samples.N_VALUES
