@@ -18,7 +18,7 @@ from native_clients import client_command, port_of
 VALUES = "number, toDateTime(number), leftPad(hex(sipHash64(number % 5000)), 16), number / 7"
 ROW_BYTES = 37  # in the format Native
 BATCH_ROWS = 1000
-COMPRESSIONS = {"uncompressed": 0, "LZ4": 1}
+COMPRESSIONS = {"uncompressed": "--compression=0", "LZ4": "--compression=1"}
 
 
 class Native:
@@ -88,23 +88,22 @@ class Native:
 
 def large(sides, cell, rows):
     (source, path), table = sides.source(rows), sides.table(syncs=True)
-    for name, is_on in COMPRESSIONS.items():
-        label, flag = f"{rows * ROW_BYTES / 1e9:.2g} GB, {name}", f"--compression={is_on}"
-        ports = sides.ours, sides.direct
-        loads = (lambda port=port, flag=flag: sides.insert(port, table, path, rows, flag) for port in ports)
+    ports, size = (sides.ours, sides.direct), f"{rows * ROW_BYTES / 1e9:.2g} GB"
+    loads = (lambda port=port: sides.insert(port, table, path, rows, "--compression=0") for port in ports)
+    yield cell("native", f"{size}, uncompressed", *loads, unit="s", more=False, reach=1.3)
+    for name, flag in COMPRESSIONS.items():
         reads = (lambda port=port, flag=flag: sides.select(port, source, flag) for port in ports)
-        yield cell("native", label, *loads, unit="s", more=False, reach=1.3)
-        yield cell("native-select", label, *reads, unit="s", more=False, reach=1.1)
+        yield cell("native-select", f"{size}, {name}", *reads, unit="s", more=False, reach=1.1)
 
 
 def small(sides, cell, times):
     (_, path), table = sides.source(BATCH_ROWS), sides.table()
 
     def by_client(port):
-        return lambda: BATCH_ROWS * times / sides.insert(port, table, path, BATCH_ROWS, times=times)
+        return lambda: sides.insert(port, table, path, BATCH_ROWS, times=times)
 
     def by_http(kind):
-        return lambda: BATCH_ROWS * times / sides.post(kind, table, path, times)
+        return lambda: sides.post(kind, table, path, times)
 
     others = {
         "direct native INSERTs": by_client(sides.direct),
@@ -114,11 +113,11 @@ def small(sides, cell, times):
     sides.insert(sides.ours, table, path, BATCH_ROWS)  # whatever is made at a first use is made now
     sides.post("write", table, path, 1)
     for label, theirs in others.items():
-        yield cell("native-small", label, by_client(sides.ours), theirs)
+        yield cell("native-small", label, by_client(sides.ours), theirs, unit="s", more=False)
 
 
 def native(lab, engine, store, size):
-    """On the native port: a load of 1 GB with its commit, a SELECT of 1 GB, and 100 INSERTs of 1000 rows."""
+    """On the native port: a load of 1 GB with its commit, a SELECT of 1 GB, and 30 INSERTs of 1000 rows."""
     if engine != "25":
         return
     sides = Native(lab, store)
@@ -131,4 +130,4 @@ def native(lab, engine, store, size):
 
     yield from large(sides, cell, size.pick(smoke=300_000, short=27_000_000, full=27_000_000))
     yield cell("native-memory", "these loads and SELECTs", peak, unit="MB", more=False, reach=64, processor=False)
-    yield from small(sides, cell, size.pick(smoke=3, short=100, full=100))
+    yield from small(sides, cell, size.pick(smoke=3, short=30, full=30))
