@@ -80,7 +80,7 @@ static void release(struct connection *connection)
     struct native_port *port = connection->port;
     if (--connection->n_holds)
         return;
-    sql_turn_leave(&connection->read.turn);
+    sql_turn_leave(&connection->read);
     if (connection->session_id)
         sql_session_close(port->node.coord, connection->caller, connection->session_id);
     LIST_REMOVE(connection, link);
@@ -310,7 +310,7 @@ static bool read_packet(struct connection *connection)
         return false;
     connection->since_ms = clock_monotonic_ms();
     if (kind != CLIENT_CANCEL)
-        sql_turn_leave(&connection->read.turn);
+        sql_turn_leave(&connection->read);
     if (kind != CLIENT_QUERY) {
         pass_on(input, wire.at, &connection->server);
         return true;
@@ -396,6 +396,7 @@ void connection_advance(struct connection *connection)
     }
     if (connection->client.is_over)
         close_now(connection, CHXA_E_BODY_TRUNCATED, "the client has closed its connection");
+    link_pass(&connection->server, passes_answers(connection) ? &connection->client : NULL);
     link_read(&connection->client, wants_client(connection));
     link_read(&connection->server,
               !link_is_full(&connection->client) &&
@@ -423,7 +424,6 @@ static void client_sent(struct link *link, const char *data, size_t len)
 static void server_sent(struct link *link, const char *data, size_t len)
 {
     struct connection *connection = link->owner;
-    connection->read.n_silent = 0;
     if (passes_answers(connection))
         link_send(&connection->client, data, len);
     else
@@ -440,8 +440,8 @@ void connection_accept(struct native_port *port)
     connection->since_ms = clock_monotonic_ms();
     connection->n_holds = 2;
     LIST_INSERT_HEAD(&port->connections, connection, link);
-    link_init(&connection->client, loop, port->read_buffer, &of_client, connection);
-    link_init(&connection->server, loop, port->read_buffer, &of_server, connection);
+    link_init(&connection->client, loop, port->buffers, &of_client, connection);
+    link_init(&connection->server, loop, port->buffers, &of_server, connection);
     if (!link_accept(&connection->client, (uv_stream_t *)&port->listener, port->tls) ||
         port->n_connections > port->node.config->http_connections_max + REFUSALS_MAX) {
         close_now(connection, CHXA_E_BUSY, "");
@@ -479,9 +479,9 @@ void connection_sweep(struct connection *connection, uint64_t now_ms)
     const struct link *client = &connection->client;
     uint64_t stop_ms = connection->port->stop_ms;
     enum connection_state before = connection->state;
-    if (connection->read.turn.is_bound && !link_is_full(client) &&
-        ++connection->read.n_silent >= SILENT_SWEEPS_MAX)
-        sql_turn_leave(&connection->read.turn);
+    if (connection->read.is_bound && !link_is_full(client) &&
+        ++connection->server.n_quiet >= SILENT_SWEEPS_MAX)
+        sql_turn_leave(&connection->read);
     if (stop_ms && (now_ms >= stop_ms || (connection->statement == NULL && !link_is_full(client))))
         close_now(connection, CHXA_E_NOT_READY, "the node is stopping");
     else if (link_is_full(client) &&

@@ -26,7 +26,8 @@ struct native_port {
     uv_timer_t timer; /* for the deadlines of all connections */
     struct sockaddr_storage clickhouse;
     struct tls *tls; /* or NULL */
-    char *address, *read_buffer;
+    char *address;
+    struct link_buffers *buffers;
     LIST_HEAD(, connection) connections;
     size_t n_connections;
     uint64_t stop_ms; /* monotonic; 0: it is not stopping */
@@ -51,13 +52,6 @@ struct input {
     size_t wanted; /* the parser needs at least so many */
 };
 
-/* A read in a transaction keeps its turn, which holds off the idle time-out. We do not see its end,
- * but ClickHouse sends progress until then. */
-struct running_read {
-    struct sql_turn turn;
-    unsigned n_silent; /* sweeps since ClickHouse's last bytes */
-};
-
 struct connection {
     LIST_ENTRY(connection) link;
     struct native_port *port;
@@ -73,7 +67,9 @@ struct connection {
     struct access_caller *caller;       /* as in the Hello */
     char *session_id;                   /* for op/session/; NULL before the first BEGIN */
     struct native_statement *statement; /* or NULL */
-    struct running_read read;
+    /* A read in a transaction keeps its turn, which holds off the idle time-out. We do not see its end,
+     * but ClickHouse sends progress until then. */
+    struct sql_turn read;
 };
 
 /* ---- connection.c ---- */

@@ -7,8 +7,11 @@
 #include "base/clock.h"
 #include "base/mem.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 /* The kernel probes an idle peer after so long, so that a dead machine's connection ends. */
 #define PROBE_SECONDS 60U
@@ -32,14 +35,24 @@ static void set_over(struct link *link, int status)
     link->failure = status == UV_EOF ? 0 : status;
 }
 
-void link_init(struct link *link, uv_loop_t *loop, char *read_buffer,
+struct link_buffers *link_buffers_new(void)
+{
+    struct link_buffers *buffers = mem_alloc(sizeof *buffers);
+    if (pipe2(buffers->pipe, O_NONBLOCK | O_CLOEXEC) < 0)
+        buffers->pipe[0] = buffers->pipe[1] = -1;
+    else /* a smaller pipe only takes more calls */
+        fcntl(buffers->pipe[0], F_SETPIPE_SZ, (int)LINK_READ_BYTES);
+    return buffers;
+}
+
+void link_init(struct link *link, uv_loop_t *loop, struct link_buffers *buffers,
                const struct link_handler *handler, void *owner)
 {
     uv_tcp_init(loop, &link->tcp);
     link->tcp.data = link;
     link->handler = handler;
     link->owner = owner;
-    link->read_buffer = read_buffer;
+    link->buffers = buffers;
 }
 
 /* ---- connecting ---- */
@@ -149,11 +162,45 @@ void link_end(struct link *link)
 
 /* ---- reading ---- */
 
+void link_pass(struct link *link, struct link *onward)
+{
+    link->onward = onward;
+}
+
+static bool can_splice(const struct link *link)
+{
+    const struct link *onward = link->onward;
+    return onward && link->buffers->pipe[0] >= 0 && link->ssl == NULL && onward->ssl == NULL &&
+           onward->is_connected && !onward->is_closing && !link_is_full(onward);
+}
+
+/* Returns what libuv's read would. The pipe is empty again afterwards. */
+static ssize_t splice_onward(struct link *link)
+{
+    struct link_buffers *buffers = link->buffers;
+    uv_os_fd_t from = -1, to = -1;
+    uv_fileno((uv_handle_t *)&link->tcp, &from);
+    uv_fileno((uv_handle_t *)&link->onward->tcp, &to);
+    ssize_t n = splice(from, NULL, buffers->pipe[1], NULL, LINK_READ_BYTES, SPLICE_F_NONBLOCK);
+    if (n < 0)
+        return errno == EAGAIN || errno == EINTR ? 0 : uv_translate_sys_error(errno);
+    if (n == 0)
+        return UV_EOF;
+    ssize_t sent = splice(buffers->pipe[0], NULL, to, NULL, (size_t)n, SPLICE_F_NONBLOCK);
+    size_t left = (size_t)(sent > 0 ? n - sent : n);
+    if (left && read(buffers->pipe[0], buffers->read, left) != (ssize_t)left)
+        abort(); /* the rest would go to another client */
+    send_raw(link->onward, buffers->read, left);
+    return n;
+}
+
+/* Without a buffer, libuv reads nothing, and reports UV_ENOBUFS. */
 static void allocate(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
 {
     const struct link *link = handle->data;
     (void)suggested;
-    *ret_buf = (uv_buf_t){.base = link->read_buffer, .len = LINK_READ_BYTES};
+    *ret_buf =
+        (uv_buf_t){.base = link->buffers->read, .len = can_splice(link) ? 0 : LINK_READ_BYTES};
 }
 
 static void was_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
@@ -161,14 +208,18 @@ static void was_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
     struct link *link = stream->data;
     const char *data = buf->base;
     size_t len = n > 0 ? (size_t)n : 0;
+    if (n == UV_ENOBUFS && can_splice(link))
+        n = splice_onward(link);
     int status = n < 0 ? (int)n : 0;
     if (len && link->ssl) {
         enum tls_input input = tls_decrypt(link->tls, link->ssl, data, len, &data, &len);
         send_tls_output(link);
         status = input == TLS_MORE ? 0 : input == TLS_ENDED ? UV_EOF : UV_EPROTO;
     }
-    if (n > 0)
+    if (n > 0) {
         link->read_ms = clock_monotonic_ms();
+        link->n_quiet = 0;
+    }
     if (len)
         link->handler->got(link, data, len);
     if (status < 0)

@@ -20,6 +20,12 @@
 
 struct link;
 
+/* What all links of a port use, within one call. */
+struct link_buffers {
+    char read[LINK_READ_BYTES];
+    int pipe[2]; /* -1: there is none, so links copy */
+};
+
 struct link_handler {
     void (*got)(struct link *link, const char *data, size_t len);
     /* It has connected, a write is done, or is_over was set. */
@@ -31,25 +37,33 @@ struct link {
     uv_tcp_t tcp;
     const struct link_handler *handler;
     void *owner;
-    char *read_buffer; /* LINK_READ_BYTES, shared by all links */
-    struct tls *tls;   /* or NULL */
+    struct link_buffers *buffers;
+    struct link *onward; /* see link_pass */
+    struct tls *tls;     /* or NULL */
     struct ssl_st *ssl;
     uv_connect_t connect;
     uv_shutdown_t shutdown;
     size_t n_writes;
+    unsigned n_quiet;           /* its owner counts it up, and a read resets it */
     uint64_t read_ms, wrote_ms; /* monotonic: the last progress, or the start of the wait for it */
     bool is_connected, is_reading, is_closing;
     bool is_over; /* nothing more can be read */
     int failure;  /* libuv's code, if that is not for an ordinary end */
 };
 
+/* They are never freed. */
+struct link_buffers *link_buffers_new(void);
+
 /* The link must be zeroed, and must be closed in any case. */
-void link_init(struct link *link, uv_loop_t *loop, char *read_buffer,
+void link_init(struct link *link, uv_loop_t *loop, struct link_buffers *buffers,
                const struct link_handler *handler, void *owner);
 bool link_accept(struct link *link, uv_stream_t *listener, struct tls *tls);
 void link_connect(struct link *link, const struct sockaddr_storage *address);
 
 void link_read(struct link *link, bool wanted);
+/* What it reads may go straight to the other link, without `got`, which saves two copies. NULL: no
+ * longer. */
+void link_pass(struct link *link, struct link *onward);
 /* Copies what it cannot write at once. A failure shows when the link is read. */
 void link_send(struct link *link, const void *data, size_t len);
 bool link_is_full(const struct link *link);

@@ -64,7 +64,7 @@ int native_start(uv_loop_t *loop, const struct native_node *node, struct native_
     port->node = *node;
     port->clickhouse = clickhouse;
     port->tls = tls;
-    port->read_buffer = mem_alloc(LINK_READ_BYTES);
+    port->buffers = link_buffers_new();
     LIST_INIT(&port->connections);
     uv_tcp_init(loop, &port->listener);
     uv_timer_init(loop, &port->timer);

@@ -36,7 +36,8 @@ static void pass_on(struct native_statement *statement)
     struct connection *connection = statement->connection;
     struct buf packet = {0};
     if (statement->turn.is_bound) {
-        connection->read = (struct running_read){.turn = statement->turn};
+        connection->read = statement->turn;
+        connection->server.n_quiet = 0;
         statement->turn = (struct sql_turn){0};
     }
     client_query_put(&packet, connection->revision, &statement->query);

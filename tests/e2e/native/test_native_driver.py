@@ -139,6 +139,18 @@ def test_a_cancel_stops_reads_and_backfills(engine, node, table):
     assert keys(engine, table) == []
 
 
+@pytest.mark.slow
+def test_slow_readers_get_their_own_bytes(engine, node):
+    """Their sockets are full most of the time, and all results pass through one pipe."""
+    select = "SELECT repeat(concat('{}', toString(number)), 500) FROM numbers(20000) SETTINGS max_block_size = 100"
+    leaver = driver(port_of(node), engine)
+    assert next(leaver.execute_iter(select.format("c")))
+    leaver.disconnect()
+    readers = [driver(port_of(node), engine).execute_iter(select.format(letter)) for letter in "ab"]
+    for k, *found in zip(range(20000), *readers, strict=True):
+        assert found == [(f"{letter}{k}" * 500,) for letter in "ab"]
+
+
 ENDLESS = "SELECT 30 + sleepEachRow(0.05) FROM numbers(1000000) SETTINGS max_block_size = 1"
 
 
