@@ -87,7 +87,7 @@ def send_packed(node, xid, name, statement, data, in_url):
 
 @pytest.mark.parametrize("in_url", [True, False], ids=["url", "body"])
 @pytest.mark.parametrize("name", PACKINGS)
-@pytest.mark.sample(7)
+@pytest.mark.sample(4)
 def test_packed(engine, node, client, table, xid, name, in_url):
     client.begin(xid).ok(201)
     send_packed(node, xid, name, f"INSERT INTO {table} FORMAT TSV", rows(0, 30_000), in_url).ok()
@@ -98,6 +98,7 @@ def test_packed(engine, node, client, table, xid, name, in_url):
 
 @pytest.mark.parametrize("in_url", [True, False], ids=["url", "body"])
 @pytest.mark.parametrize("method", NATIVE)
+@pytest.mark.sample(3)
 def test_native_blocks(engine, lab, node, client, table, xid, method, in_url):
     statement = f"INSERT INTO {table} FORMAT TSV"
     text = b"" if in_url else statement.encode() + b"\n"
@@ -115,7 +116,7 @@ def test_native_blocks(engine, lab, node, client, table, xid, method, in_url):
 
 
 @pytest.mark.parametrize("name", [name for name in PACKINGS if name != "clear"])
-@pytest.mark.sample(4)
+@pytest.mark.sample(2)
 def test_packed_and_cut_short(engine, node, client, table, xid, name):
     """HTTP says it is whole; its compression says it is not."""
     client.begin(xid).ok(201)
@@ -138,6 +139,7 @@ def test_an_unknown_packing_is_refused(node, client, table, xid):
         assert reply.status == 415 and reply.exception == 89
 
 
+@pytest.mark.slow
 def test_a_bomb_costs_no_memory(engine, node, client, table, xid):
     """200 MB of a few hundred kB: staged, in bounded memory."""
     client.begin(xid).ok(201)
@@ -390,6 +392,7 @@ def test_statements_are_proxied(engine, node):
 
 
 @pytest.mark.memory
+@pytest.mark.slow
 def test_a_big_answer_streams(engine, node):
     n = 30_000_000
     before = node.memory_peak_bytes()
@@ -398,6 +401,7 @@ def test_a_big_answer_streams(engine, node):
     assert node.memory_peak_bytes() - before < 8 << 20
 
 
+@pytest.mark.slow
 def test_a_big_body_streams(engine, node, table):
     before = node.memory_peak_bytes()
     chunk = rows(0, 20_000)
@@ -591,6 +595,7 @@ def test_the_default_database_is_a_part_of_the_statement(engine, node, client, t
     assert ask(node.url, database="system", **insert).status == 409
 
 
+@pytest.mark.slow
 def test_many_clients_at_once(engine, implicit, table):
     def one(i):
         ask(implicit.url, query=f"INSERT INTO {table} FORMAT TSV", query_id=f"q{i}", body=rows(i * 10, 10)).ok()

@@ -70,6 +70,7 @@ def test_java_client_v2(engine, node, java, only_26):
     assert seen["bad_row"] == "ServerException 27" and seen["no_transaction"] == "ServerException 649"
 
 
+@pytest.mark.slow
 def test_java_jdbc_v2(engine, node, java, only_26):
     seen = run(["java", "-cp", "target/classes:target/dependency/*", "JdbcV2"], java, node, engine)
     check(seen, 2011, engine)

@@ -200,6 +200,7 @@ def test_an_operator_ends_a_transaction(engine, client, page, browser):
 
 
 @each
+@pytest.mark.slow
 def test_alike_transactions_are_ended_together(engine, client, page, browser):
     table = engine.make("clicks", COLUMNS, DEFINITION)
     ids = [prepared(client, f"job-{number}", table, sink=f"job.{number}", epoch=1) for number in range(5)]
@@ -286,6 +287,7 @@ def test_a_link_runs_no_script_here(node, browser):
 # ---- several nodes, and one that is not well ----
 
 
+@pytest.mark.slow
 def test_a_node_that_is_down(start_pair, browser):
     (engine, _), (one, two) = start_pair()
     table = engine.make("clicks", COLUMNS, DEFINITION)

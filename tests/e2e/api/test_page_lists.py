@@ -10,6 +10,7 @@ SHOWN = 50
 
 
 @each
+@pytest.mark.slow
 def test_recent_commits_and_sinks(table, client, page, browser):  # noqa: F811
     assert "Nothing was committed lately." in page("/ui/?show=commits")
     assert "No sink is in use." in page("/ui/?show=sinks")
@@ -43,6 +44,7 @@ def test_recent_commits_and_sinks(table, client, page, browser):  # noqa: F811
 @pytest.mark.parametrize(
     "engine_name, store_name", [("26.7", "sqlite"), pytest.param("25.8", "zookeeper", marks=pytest.mark.slow)]
 )
+@pytest.mark.slow
 def test_named_loads_stand_apart(table, client, page, browser):  # noqa: F811
     assert "No load has a name." in page("/ui/?show=loads")
     name = "scheduled__2026-06-11T04:40:00+00:00 <b>"

@@ -204,6 +204,7 @@ class TestClients:
         assert answer.status == 400 and b"https://" in answer.body
 
 
+@pytest.mark.slow
 def test_redirects(start_pair, authority, xid):
     (engine, _), (first, second) = start_pair(**with_certificate(authority.issue()))
     table = engine.make("t", COLUMNS, DEFINITION)
@@ -350,6 +351,7 @@ def test_a_cut_answer_is_not_whole(engine, table, start_node, authority):
 
 @pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 @pytest.mark.parametrize("way, step", [("up", 500), ("down", 300)])
+@pytest.mark.slow
 def test_clickhouse_cut_anywhere(secure, start_node, authority, xid, way, step):
     """The connection to ClickHouse breaks once, after 0, 1 step, 2 steps … bytes: every row is there once."""
     engine, url = secure

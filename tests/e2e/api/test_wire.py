@@ -281,6 +281,7 @@ def test_long_urls(node):
     assert ask(node.url, query="SELECT 1" + " " * 2_000_000).status == 414
 
 
+@pytest.mark.slow
 def test_fifty_fast_clients_and_a_slow_clickhouse(engine, node, client, table, xid):
     """Back-pressure from end to end: what cannot be taken is not read."""
     client.begin(xid).ok(201)

@@ -253,6 +253,7 @@ def written(client, xid, statement, bodies):
 @pytest.mark.parametrize("store_name", ["sqlite"])
 @pytest.mark.parametrize("kind", PIECES)
 @pytest.mark.own_account  # only it may end VALUES within a comment
+@pytest.mark.sample(4)
 def test_rows_are_those_of_the_bodies_alone(engine, client, xid, kind):
     """Bodies that ClickHouse accepts one by one are the same rows when they are batched, or, seldom, refused."""
     alone, target = [engine.make(name, "a String, b String", "ENGINE = MergeTree ORDER BY a") for name in ("alone", "target")]

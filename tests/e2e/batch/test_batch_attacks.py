@@ -81,7 +81,7 @@ def test_the_clickhouse_endpoint(engine, node, client, xid, table, insert):
 
 
 @pytest.mark.parametrize("most", [{"batches_max": 2}, {"clickhouse_connections_max": 2, "scratch_tables_max": 1}], ids=min)
-@pytest.mark.sample(1)
+@pytest.mark.slow
 def test_little_room(engine, start_node, store_name, xid, most):
     """INSERTs that stay open must not keep the others out."""
     node = start_node(engine, store_name, batch_idle_ms=50, batch_age_ms=300, **most)
@@ -103,6 +103,7 @@ def test_little_room(engine, start_node, store_name, xid, most):
         assert keys(engine, table) == ["240", "240"]
 
 
+@pytest.mark.slow
 def test_little_memory(engine, start_node, store_name, xid):
     """Bodies that wait for an INSERT leave it the memory to begin with."""
     node = start_node(engine, store_name, body_memory_bytes_max=16 << 20, batch_idle_ms=2000)

@@ -323,6 +323,7 @@ def test_stream_over_a_restart(opened, node, engine, table, xid):
 
 @pytest.mark.parametrize("store_name", ["sqlite"])
 @pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
+@pytest.mark.slow
 def test_under_valgrind(node, engine, table, xid):
     """No error and no leak with a real server either."""
     call = Driver(*memcheck())
@@ -347,6 +348,7 @@ def test_under_valgrind(node, engine, table, xid):
 
 
 @pytest.mark.parametrize("way, step", [("up", 333), ("down", 222)])
+@pytest.mark.sample(1)
 def test_cut_anywhere(driver, engine_name, engine, table, start_node, xid, way, step):
     """The connection breaks once, after 0, 1 step, 2 steps … bytes: every life ends well, and every row is there once."""
     proxy, call = CuttingProxy(), driver

@@ -71,6 +71,7 @@ class Events(Job):
                 file.write(event(self.rows))
 
 
+@pytest.mark.slow
 def test_transactions_count_once(folder, engine, events, start_node):
     """The same with a sink that is killed again and again, at any place of its code."""
     job = Events(folder, engine, events, start_node(engine, "sqlite"), VICTIM)

@@ -125,7 +125,7 @@ def job(request, folder, engine, start_node):
     return Job(folder, request.param, engine, table, start_node(engine, "sqlite"))
 
 
-@pytest.mark.sample(1)
+@pytest.mark.slow
 def test_killed_at_each_call(job):
     """An ordinary run visits every fifth place."""
     killed, place = True, 0
@@ -158,7 +158,7 @@ def test_killed_at_any_time(job):
     job.check_end()
 
 
-@pytest.mark.sample(1)
+@pytest.mark.slow
 def test_two_at_once(job):
     """One of them goes on, or neither; the next start does the rest."""
     for _ in range(2):

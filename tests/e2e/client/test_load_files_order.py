@@ -31,6 +31,7 @@ def commit_offsets(job, number, offsets, rows):
     return xid
 
 
+@pytest.mark.sample(1)
 def test_late_files_are_loaded(job):
     arrive(job, 8, 9)
     arrive(job, 0, name=".part-{}.tmp")
@@ -45,6 +46,7 @@ def test_late_files_are_loaded(job):
     assert load(job) == ([], [2, 8, 9, 10, 11, 12, 100])
 
 
+@pytest.mark.slow
 def test_more_names_than_the_offsets_hold(job):
     name, numbers = "x" * 240 + "-{}", list(range(2, 42))
     arrive(job, *numbers, name=name)
@@ -57,7 +59,7 @@ def test_more_names_than_the_offsets_hold(job):
 
 
 @pytest.mark.parametrize("records_are_kept", [True, False])
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_offsets_of_version_0_1(job, records_are_kept):
     arrive(job, 10, 8, 9)
     time.sleep(0.02)

@@ -451,6 +451,7 @@ def test_an_operator_committed_it(tm, table, engine, client):
     assert engine.count(table) == 3
 
 
+@pytest.mark.slow
 def test_under_valgrind(engine, store_name, start_node, table, only_26):
     """No error, and nothing lost, from open to close: also of threads and branches that are left in the middle."""
     node = start_node(engine, store_name)

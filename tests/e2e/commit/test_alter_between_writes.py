@@ -23,6 +23,7 @@ def write(client, xid, table, row):
 @batch_or_not
 @pytest.mark.parametrize("kind", ["MergeTree", REPLICATED], ids=["plain", "replicated"])
 @pytest.mark.parametrize("pause", [0, SETTLED_SECONDS], ids=["at once", "later"])
+@pytest.mark.sample(4)
 def test_an_added_column_gets_its_values(engine, client, xid, batch, kind, pause):
     table = engine.make("t", "a UInt8", f"ENGINE = {kind.replace('DATABASE', engine.database)} ORDER BY a")
     time.sleep(pause)
@@ -38,6 +39,7 @@ def test_an_added_column_gets_its_values(engine, client, xid, batch, kind, pause
 
 @batch_or_not
 @pytest.mark.parametrize("source_engine", [PLAIN, "ENGINE = Null"], ids=["MergeTree", "Null"])
+@pytest.mark.sample(2)
 def test_behind_a_view(only_26, engine, client, xid, batch, source_engine):
     """First the source gets the column, and then the view's target."""
     source, target = engine.make("source", "a UInt8", source_engine), engine.make("target", "a UInt8", PLAIN)

@@ -191,7 +191,7 @@ class Write:
 
 
 @pytest.mark.parametrize("name", ALTERS)
-@pytest.mark.sample(20)
+@pytest.mark.sample(8)
 def test_alter(place, name):
     alter = ALTERS[name]
     if alter.is_new and place.engine.is_old:

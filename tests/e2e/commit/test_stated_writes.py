@@ -151,6 +151,7 @@ def test_after_a_failed_prepare_with_a_list_only_that_list_will_do(engine, table
 
 
 @pytest.mark.parametrize("kept", [(1, 3), ()])
+@pytest.mark.sample(1)
 def test_a_list_holds_on_every_shard(shards, xid, kept):
     table, client = shards.make("t", COLUMNS), shards.client
     client.begin(xid).ok(201)

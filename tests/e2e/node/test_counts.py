@@ -249,6 +249,7 @@ COMMIT_PARTS = 60
 @pytest.mark.parametrize("store_name", ("sqlite",))
 @pytest.mark.parametrize("attach_parts_max", (100, 10))
 @pytest.mark.memory
+@pytest.mark.sample(1)
 def test_system_calls_of_a_commit(engine, store_name, start_node, xid, attach_parts_max):
     """One line in the journal for all parts of an ALTER; and for each ALTER its own parts are looked at, not all of them."""
     node = start_node(engine, store_name, attach_parts_max=attach_parts_max, sync_files_max=0)

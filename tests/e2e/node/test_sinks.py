@@ -204,6 +204,7 @@ def test_forget_while_transactions_begin(table, client, sink):
         client.rollback(f"b{number}").ok()
 
 
+@pytest.mark.slow
 def test_forget_and_die(engine, start_node, store_name, sink):
     """Killed while it forgets sinks: each is forgotten or not, and the same request again does it."""
     node = start_node(engine, store_name)

@@ -97,6 +97,7 @@ def test_the_tables_of_a_commit_are_checked_together(engine, start_node, gate_at
 
 
 @one_engine
+@pytest.mark.slow
 def test_waiting_commits_share_their_looks(engine, start_node):
     class Counter(Relay):
         listings = 0

@@ -28,6 +28,7 @@ def begin_checkpointed(client, xid, sink="job"):
 
 @pytest.mark.parametrize("checkpointed", [False, True])
 @pytest.mark.parametrize("end", ["commit", "rollback"])
+@pytest.mark.sample(2)
 def test_a_finished_record_is_small(end, checkpointed, engine, node, client):
     columns = ", ".join(f"a_rather_long_name_{i} Nullable(String)" for i in range(105))
     table = engine.make("wide", f"n UInt64, {columns}", "ENGINE = MergeTree PARTITION BY n ORDER BY n")
@@ -106,6 +107,7 @@ def test_nothing_stays_of_an_expired_record(engine, table, start_node):
 
 
 @zookeeper
+@pytest.mark.slow
 def test_upkeep_reads_only_what_it_needs(engine, start_node):
     """A record that is read counts as a request in ZooKeeper's statistics of the node's session."""
     node = start_node(engine, "zookeeper", sink_retention_ms=1000)

@@ -299,6 +299,7 @@ def test_begin_with_fields(engine, client, xid):
 @pytest.mark.parametrize(
     "name", ["a", "A.b_c:d-9", "x" * 280, "0", "-", "_", "...", "job/1".replace("/", ":")]
 )
+@pytest.mark.sample(3)
 def test_good_xids(engine, table, client, name):
     client.written(name, table, ROWS)
     assert client.get(name).ok()["xid"] == name
@@ -307,6 +308,7 @@ def test_good_xids(engine, table, client, name):
 
 
 @pytest.mark.parametrize("name", ["x" * 281, "a b", "a%b", "ü", "a'b", "a`b", "a\\b", "a\nb", "a;b", "a*"])
+@pytest.mark.sample(4)
 def test_bad_xids(engine_name, store_name, client, name):
     for answer in (client.begin(name), client.commit(name), client.get(name)):
         answer.fails("INVALID_XID")

@@ -63,6 +63,7 @@ def test_closed_to_others(engine, start_node, auth, xid, tmp_path):
 
 
 @pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
+@pytest.mark.slow
 def test_a_tree_that_was_open(lab, engine, start_node, auth, xid):
     """As deploy/docs/install.md closes it: by ZooKeeper's own command."""
     table = engine.make("t", "n UInt64", "ENGINE = MergeTree ORDER BY n")

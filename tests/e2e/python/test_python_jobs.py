@@ -17,6 +17,7 @@ from tool import Tool
 errors = chxa.errors
 
 
+@pytest.mark.slow
 def test_names_of_schedulers_stay_apart(shop, client):
     stored = {  # they are in users' stores
         "a_b": "once:a_b",

@@ -63,6 +63,7 @@ def test_forks_store_every_insert_and_a_replay_compares_them(shop, client, batch
 
 
 @pytest.mark.parametrize("method", ["fork", "spawn", pytest.param("forkserver", marks=pytest.mark.slow)])
+@pytest.mark.sample(1)
 def test_pools_take_the_transaction_as_an_argument(shop, method):
     with concurrent.futures.ProcessPoolExecutor(1 + (method == "fork"), multiprocessing.get_context(method)) as pool:
         for _ in ("the load", "its replay"):

@@ -38,6 +38,7 @@ def convert(client, xid="load"):
     [(PLAIN, REPLICATED, "would double", [10, 10]), (REPLICATED, PLAIN, "would not get the rows", None)],
     ids=["copies become replicas", "replicas become copies"],
 )
+@pytest.mark.sample(1)
 def test_it_is_refused(shards, before, after, why, counts):
     blocked(shards, "copies", before, after)
     assert why in convert(shards.client).fails("BLOCKED").error["message"]

@@ -49,6 +49,7 @@ def converted(engine, client, xid, table, columns):
 @pytest.mark.parametrize(
     "command", [WIDEN, "MODIFY COLUMN m UInt64 MATERIALIZED length(raw) + 0"], ids=["same", "new expression"]
 )
+@pytest.mark.sample(2)
 def test_a_value_from_an_ephemeral_column(only_26, engine, client, xid, kind, command):
     columns = "b Int32, raw String EPHEMERAL, m UInt64 MATERIALIZED length(raw), twice UInt64 MATERIALIZED m * 2"
     table = prepare_twins(engine, client, xid, kind, columns, {"b": "7", "raw": "hello"})
@@ -102,7 +103,7 @@ RENAMES = {  # the ALTERs, what is said, and the ALTERs that undo them
 
 @each_kind
 @pytest.mark.parametrize("name", RENAMES)
-@pytest.mark.sample(4)
+@pytest.mark.sample(2)
 def test_renamed_columns_must_get_their_names_back(only_26, engine, client, xid, kind, name):
     commands, reason, undo = RENAMES[name]
     values = {"a": "10", "b": "20", "c": "30", "n.x": "[1]", "n.y": "[2]"}
@@ -158,7 +159,7 @@ REPLACING = {
 
 @pytest.mark.parametrize("kind", REPLACING)
 @pytest.mark.parametrize("most", [50, 70000], ids=["small", "several blocks"])
-@pytest.mark.sample(4)
+@pytest.mark.sample(2)
 def test_the_last_row_of_a_key_wins(engine, client, xid, kind, most):
     """Each write has fewer keys than the one before, and each key twice."""
     if kind == "old syntax" and not engine.is_old:

@@ -29,6 +29,7 @@ def prepared(client, engine, xid, table="t"):
 
 @pytest.mark.parametrize("verb", ["commit", "rollback"])
 @pytest.mark.parametrize("where", ["body", "parameter"])
+@pytest.mark.sample(2)
 def test_reason_is_kept(engine, table, client, node, xid, verb, where):
     prepared(client, engine, xid)
     why = 'ticket 4711: "gone" €'

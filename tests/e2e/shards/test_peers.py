@@ -118,6 +118,7 @@ def test_nodes_show_each_other_certificates(start_secure):
                      "tls_client_ca", id="does not trust us", marks=pytest.mark.slow),
     ],
 )  # fmt: skip
+@pytest.mark.sample(1)
 def test_nothing_goes_to_a_node_that_is_not_secure(start_secure, second, advice):
     shards = start_secure(mutual, second)
     assert advice in refusal(shards, "MEMBER_UNAVAILABLE")

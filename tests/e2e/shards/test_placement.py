@@ -40,6 +40,7 @@ def numbers_of(kind, seed):
 
 
 @pytest.mark.all_pairs
+@pytest.mark.slow
 def test_the_only_shard_is_this_server(engine, client):
     twins = Twins(
         [engine],
@@ -69,6 +70,7 @@ def test_the_only_shard_is_this_server(engine, client):
 # ---- keys and weights ----
 
 
+@pytest.mark.slow
 def test_keys_of_every_integer_type(twins):
     for kind in INTEGERS:
         assert all(twins(columns=f"k {kind}, s String").load(body=numbers_of(kind, 1)).same())

@@ -115,6 +115,7 @@ def test_a_missing_shard_is_named_and_fails_only_the_writes_that_need_it(shards,
     assert_settled(shards)
 
 
+@pytest.mark.slow
 def test_members_forward_what_their_views_make_under_the_same_root(start_shards, xid):
     """With the lowest limits, so that each hop has one turn."""
     shards = start_shards(clickhouse_connections_max=2, scratch_tables_max=8, clickhouse_timeout_ms=30000)

@@ -50,6 +50,7 @@ def load(client, xid, table, first=0):
         client.write(xid, f"INSERT INTO {table} FORMAT TSV", b"%d\n" % key).ok()
 
 
+@pytest.mark.slow
 def test_another_disk(engine, start_node, xid):
     """Its parts are found in new transactions. One that was open may have missed some: engines that merge rows within an INSERT
     do not tell how many there must be."""

@@ -12,6 +12,7 @@ COLUMNS, DEFINITION = "key UInt32, name String", "ENGINE = MergeTree ORDER BY ke
 ROWS = b"1\ta\n2\tb\n"
 
 
+@pytest.mark.slow
 def test_others_are_dropped(only_18, engine, client, xid):
     """18.16 answers questions for one table with "Table x doesn't exist" when x, any other, is dropped meanwhile."""
     for number in range(100):  # the more there are, the longer it looks at them, and the more often that happens

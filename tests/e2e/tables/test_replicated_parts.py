@@ -65,7 +65,7 @@ def check(engine, table):
 
 @pytest.mark.parametrize("settings", ("", WIDE), ids=("compact", "wide"))
 @pytest.mark.parametrize("alters", ALTERS)
-@pytest.mark.sample(5)
+@pytest.mark.sample(3)
 def test_altered_before_the_write(engine, client, xid, alters, settings):
     """Old ALTERs are none of the new rows' business; not when they are merged either."""
     if engine.is_old and (settings or "RENAME" in "".join(ALTERS[alters])):
@@ -144,6 +144,7 @@ def test_converted(engine, client, xid):
     engine.clean_staged()
 
 
+@pytest.mark.slow
 def test_not_read_from_zookeeper_yet(folder, start_node, xid):
     """ClickHouse was started without its ZooKeeper: it does not know which ALTERs a table has seen, but the commit does."""
     zookeeper = servers.ZooKeeper(folder / "zookeeper-away").start()

@@ -66,6 +66,7 @@ def twins(engine, client, xid, columns, definition, statement, bodies, select="*
 
 
 @pytest.mark.parametrize("kind", ENGINES)
+@pytest.mark.sample(4)
 def test_engines(engine, client, xid, kind):
     definition = f"ENGINE = {ENGINES[kind]} PARTITION BY toYYYYMM(day) ORDER BY (key, day)"
     half = DAYS.index(b"\n", len(DAYS) // 2) + 1
@@ -91,7 +92,7 @@ def test_aggregating(engine, client, xid):
 
 
 @pytest.mark.parametrize("key", PARTITIONS)
-@pytest.mark.sample(4)
+@pytest.mark.sample(2)
 def test_partition_keys(engine, client, xid, key):
     definition = f"ENGINE = MergeTree {PARTITIONS[key]} ORDER BY (key, day)"
     twins(

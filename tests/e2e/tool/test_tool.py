@@ -441,6 +441,7 @@ def test_a_job_is_one_row(tool, make):
 
 
 @pytest.mark.own_account  # nobody asks the stopped ClickHouse for a login
+@pytest.mark.slow
 def test_list_has_the_reason_that_show_has(start_pair):
     """What a commit waits for is known to its owner only: every node's list says it, in the words of show and of the log."""
     (one, _), (first, second) = start_pair()

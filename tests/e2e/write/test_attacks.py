@@ -101,6 +101,7 @@ class Proxy(Relay):
 
 
 @pytest.mark.parametrize("stolen", ["first", "middle", "last", "all"])
+@pytest.mark.sample(2)
 def test_part_deleted_from_detached_before_its_attach(engine, table, store_name, start_node, xid, stolen):
     """Somebody tidies up detached/ in the middle of a commit: rows are lost, and Committed would be a lie."""
     detached = engine.paths("t")[0] / "detached"

@@ -32,6 +32,7 @@ def pieces(total):
 
 
 @pytest.mark.memory
+@pytest.mark.slow
 def test_sixty_four_bodies_wait_for_memory(engine, start_node, store_name, xid):
     """Half of them at each interface, all at once, in memory for seventeen."""
     most = 16 * MB

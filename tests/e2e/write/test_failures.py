@@ -159,7 +159,7 @@ CUTS = {
 
 
 @pytest.mark.parametrize("cut", CUTS)
-@pytest.mark.sample(4)
+@pytest.mark.sample(2)
 def test_body_cut_short_then_half_closed(writes, cut):
     """The client shuts its side down and still listens: it is told that nothing was kept."""
     headers, body = CUTS[cut]

@@ -42,7 +42,7 @@ def load(engine, client, xid, table, statement, opener, rows):
 
 
 @pytest.mark.parametrize("form", ["CSV", "TabSeparated", "JSONEachRow", "RowBinary", "Native", "TSVWithNames"])
-@pytest.mark.sample(3)
+@pytest.mark.sample(1)
 def test_flights(engine, client, xid, flights, form):
     for name in ("flights", "expected"):
         engine.make(name, FLIGHTS_COLUMNS, FLIGHTS_TABLE)

@@ -11,7 +11,7 @@ from rest import Client, until
 
 
 @pytest.mark.parametrize("user", ["empty", "extreme", "short", "cached", "paged", "careful", "stable", "verbose"])
-@pytest.mark.sample(3)
+@pytest.mark.sample(2)
 def test_the_profile_of_the_node(engine, start_node, xid, user):
     if engine.is_old and user in NEWER:
         pytest.skip("18.16 lacks these settings")

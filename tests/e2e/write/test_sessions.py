@@ -126,6 +126,7 @@ def test_a_session_cannot_read_with_the_nodes_account(only_26, engine, node):
         refused(insert("writes", engine, node, statement, b"1\n", **caller), "additional_table_filters", "views=skip")
 
 
+@pytest.mark.slow
 def test_an_empty_session_costs_two_looks_a_second(engine, node, xid):
     table = engine.make("t", "k UInt8, s String", PLAIN)
     client = Client(node.url)
