@@ -77,17 +77,18 @@ shard_xml() { say "<shard><replica><host>127.0.0.1</host><port>${tcp_ports[$1]}<
 
 # start_shard NUMBER: its ClickHouse, then its chxad
 start_shard() {
-    local folder=$cluster/shard$1 more
+    local folder=$cluster/shard$1 more options=()
     more="<tcp_port>${tcp_ports[$1]}</tcp_port>
   <remote_servers><two_shards>$(shard_xml 1)$(shard_xml 2)</two_shards></remote_servers>"
     mkdir -p "$folder/$private"
     spawn_clickhouse "$folder" "${http_ports[$1]}" "$more"
     wait_until "$folder" clickhouse ask_shard "$1" 'SELECT 1'
+    [[ $private != "$whole" ]] || options=(--native_listen 127.0.0.1:0 --clickhouse_native "127.0.0.1:${tcp_ports[$1]}")
     # A copy, so that a rebuild does not touch what runs.
     install -m 755 "$build/chxad" "$folder/chxad"
     start_process "$folder" "$me" chxad "$folder/chxad" --node "n$1" --listen "127.0.0.1:${chxad_ports[$1]}" \
         --store "zookeeper:127.0.0.1:$zookeeper_port/chxa-$private" --session_timeout_ms 4000 \
-        --clickhouse "http://127.0.0.1:${http_ports[$1]}"
+        --clickhouse "http://127.0.0.1:${http_ports[$1]}" "${options[@]}"
     wait_until "$folder" chxad curl --silent --fail --max-time 5 "http://127.0.0.1:${chxad_ports[$1]}/readyz"
 }
 
@@ -199,8 +200,9 @@ start_cluster() {
             "  chxad n$shard http://127.0.0.1:${chxad_ports[shard]}"
     done
     advise_on_version "$(ask_shard 1 'SELECT version()')"
-    say "Use:   export CHXA=$chxad CHXA_URL=$chxad PATH=$build:\$PATH"
+    say "Use:   export CHXA=$chxad CHXA_URL=$chxad PATH=$cluster/bin:$build:\$PATH"
     say "       chxa list --all --branches"
+    offer_client "$cluster/shard1" "$cluster/bin"
     say "       The cluster's name in ClickHouse is two_shards. deploy/docs/cluster.md says more."
     say "Stop:  deploy/quickstart stop"
 }
