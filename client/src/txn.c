@@ -34,6 +34,8 @@ static void make_begin(const struct chxa_start_options *options, struct cx_buf *
         cx_buf_printf(body, ",\"sink\":\"%s\",\"epoch\":%" PRIu64, options->sink, options->epoch);
     if (options->quorum)
         cx_buf_printf(body, ",\"quorum\":%u", options->quorum);
+    if (options->compact)
+        cx_buf_puts(body, ",\"compact\":true");
     if (options->meta) {
         cx_buf_puts(body, ",\"meta\":");
         cx_buf_puts(body, options->meta);

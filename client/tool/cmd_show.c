@@ -193,6 +193,8 @@ static void put_record(const struct tool *tool, const json_t *record)
     if (member_true(record, "batch") && advice_is(record, "Initialized"))
         put_field(tool, "batches",
                   "small writes; their rows are counted when their INSERT has ended");
+    if (member_true(record, "compact"))
+        put_field(tool, "compact", "each partition appears in one step");
     int64_t quorum = member_number(record, "quorum");
     if (quorum > 0)
         put_field(tool, "quorum",

@@ -285,6 +285,9 @@ struct chxa_start_options {
     unsigned quorum;
     bool gather; /* the same as batch (old_names.h) */
     size_t size; /* ignored (old_names.h) */
+    /* if not 0, the prepare merges the staged rows, so that each partition appears in one step
+     * (visibility.md). A node of an earlier release refuses it */
+    size_t compact;
 };
 
 /*

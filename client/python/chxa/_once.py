@@ -93,6 +93,7 @@ def transaction(
     compare: bool = True,
     quorum: int = 0,
     batch: bool = False,
+    compact: bool = False,
     timeout_seconds: float | None = None,
 ) -> Transaction:
     """Begins the load called `name`, for a `with` block. Of all runs with this name, one commits its rows.
@@ -113,5 +114,5 @@ def transaction(
     if first and first["sink"] != sink and first["state"] != "Aborted":
         raise errors.WrongState(f"another client has a transaction {xid}, which is {first['state']}: use another name")
     txn = _Attempt(node, f"{xid}:{epoch}" if first else xid, sink, epoch, quorum, name)
-    txn._begin(None, batch, timeout_seconds, {})
+    txn._begin(None, batch, compact, timeout_seconds, {})
     return txn

@@ -95,7 +95,7 @@ class Sink:
         self._last: SinkTransaction | None = None
 
     def transaction(
-        self, offsets: Any = None, *, batch: bool = False, timeout_seconds: float | None = None
+        self, offsets: Any = None, *, batch: bool = False, compact: bool = False, timeout_seconds: float | None = None
     ) -> SinkTransaction:
         """Begins the next transaction. `offsets` is any JSON value; None keeps the sink's."""
         if self._last is not None and self._last._phase not in (Phase.COMMITTED, Phase.ROLLED_BACK):
@@ -108,6 +108,6 @@ class Sink:
             copy.deepcopy(self.offsets) if offsets is None else offsets,
         )
         # Its record may go early: the checkpoint tells whether it was committed.
-        txn._begin(txn.offsets, batch, timeout_seconds, {"X-Chxa-Retention": "checkpoint"})
+        txn._begin(txn.offsets, batch, compact, timeout_seconds, {"X-Chxa-Retention": "checkpoint"})
         self._last = txn
         return txn

@@ -84,10 +84,13 @@ class Transaction(Writer):
         self._pid, self._forks_before, self._ticket_given = os.getpid(), _forks, False
         self._forked_workers: dict[int, Worker] = {}  # by pid
 
-    def _begin(self, meta: Any, batch: bool, timeout_seconds: float | None, headers: Mapping[str, str]) -> None:
+    def _begin(
+        self, meta: Any, batch: bool, compact: bool, timeout_seconds: float | None, headers: Mapping[str, str]
+    ) -> None:
         body: Json = {"sink": self._sink, "epoch": self._epoch, "meta": json.loads(json.dumps(meta))}
         optional = {
             "batch": batch,
+            "compact": bool(compact),
             "quorum": self._quorum,
             "timeout_ms": timeout_seconds and round(1000 * timeout_seconds),
         }

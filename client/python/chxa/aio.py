@@ -174,10 +174,12 @@ class Sink:
         return self._sink.offsets
 
     def transaction(
-        self, offsets: Any = None, *, batch: bool = False, timeout_seconds: float | None = None
+        self, offsets: Any = None, *, batch: bool = False, compact: bool = False, timeout_seconds: float | None = None
     ) -> _Beginning[SinkTransaction]:
         async def begin() -> SinkTransaction:
-            txn = await _in_thread(self._sink.transaction, offsets, batch=batch, timeout_seconds=timeout_seconds)
+            txn = await _in_thread(
+                self._sink.transaction, offsets, batch=batch, compact=compact, timeout_seconds=timeout_seconds
+            )
             return SinkTransaction(txn)
 
         return _Beginning(begin)
@@ -190,6 +192,7 @@ def transaction(
     compare: bool = True,
     quorum: int = 0,
     batch: bool = False,
+    compact: bool = False,
     timeout_seconds: float | None = None,
 ) -> _Beginning[Transaction]:
     """As chxa.transaction, for `async with` or `await`."""
@@ -197,7 +200,14 @@ def transaction(
 
     async def begin() -> Transaction:
         txn = await _in_thread(
-            _once.transaction, node, name, compare=compare, quorum=quorum, batch=batch, timeout_seconds=timeout_seconds
+            _once.transaction,
+            node,
+            name,
+            compare=compare,
+            quorum=quorum,
+            batch=batch,
+            compact=compact,
+            timeout_seconds=timeout_seconds,
         )
         return Transaction(txn)
 

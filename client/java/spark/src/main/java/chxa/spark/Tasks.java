@@ -100,9 +100,9 @@ final class Tasks implements DataWriterFactory, StreamingDataWriterFactory {
             } catch (ChxaException e) {
                 boolean isAboutParts = e.code() == ErrorCode.TOO_MANY_PARTS || e.clickHouseCode() == TOO_MANY_PARTS;
                 throw new IOException("cannot write to " + options.tableName() + ": " + e.getMessage() + (isAboutParts
-                    ? ". Each write makes a part in each of its partitions. Use fewer tasks (coalesce) or a larger "
-                        + "write-bytes, or sort the rows by the table's partition key (repartitionByRange, "
-                        + "sortWithinPartitions)"
+                    ? ". Each write makes a part in each of its partitions. Use fewer tasks (coalesce), a larger "
+                        + "write-bytes or the option compact, or sort the rows by the table's partition key "
+                        + "(repartitionByRange, sortWithinPartitions)"
                     : ""), e);
             }
             batch.clear();
