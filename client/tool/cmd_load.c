@@ -88,7 +88,8 @@ static int begin(struct load *load)
                                              .sink = options->sink,
                                              .epoch = options->epoch.value,
                                              .meta = options->meta,
-                                             .quorum = (unsigned)options->quorum.value};
+                                             .quorum = (unsigned)options->quorum.value,
+                                             .compact = options->compact};
     struct chxa_error error;
     waiting_begin();
     int code = chxa_start(load->tool->client, load->xid, &start, &load->txn, &error);

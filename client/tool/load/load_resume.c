@@ -134,6 +134,9 @@ static const char *judge(struct load *load, const json_t *record)
         return tool_printf("belongs to sink '%s'", member_text(record, "sink"));
     if (strncmp(load->state, "Abort", 5) == 0)
         return load->past;
+    if (load->tool->options->compact && !member_true(record, "compact") &&
+        (*load->past == '\0' || advice_is(record, "Prepared")))
+        return "was begun without --compact";
     bool overwrites = member_true(record, "overwrites");
     bool is_new = *load->past == '\0' && json_array_size(json_object_get(record, "writes")) == 0;
     if (overwrites != (load->tool->options->overwrite != NULL) && !is_new)
