@@ -265,12 +265,13 @@ def test_the_old_syntax_is_refused(engine, client):
 @pytest.mark.usefixtures("only_26")
 def test_the_recipe_of_the_manual_for_all_tables_at_once(engine, node):
     script = (ROOT / "deploy" / "docs" / "visibility.md").read_text().split("```sql")[1].split("```")[0]
-    *statements, listing, reading, _ = (statement.strip() for statement in script.split(";"))
+    *statements, publishing, listing, reading, _ = (statement.strip() for statement in script.split(";"))
     for statement in statements[:3]:
         engine.query(statement.replace("TABLE ", f"TABLE {engine.database}."))
     session = Session(node, database=engine.database)
-    assert session.run(*statements[3:], reading).body == b"0\t0\n"
-    assert session.run(listing, reading).body == b"1\t1240\n"
+    for before, seen in ((statements[3:], b"0\t0\n"), ([publishing], b"1\t1240\n")):
+        listed = session.run(*before, listing).body.decode().strip()
+        assert session.send(reading, param_listed=listed).ok().body == seen
 
 
 def test_sessions_in_sql(engine, node, client):
