@@ -114,6 +114,8 @@ void api_write(struct api_call *call)
             "share_batched",
             &error);
     in->params.overwrite = overwrite;
+    const char *compact = http_request_header(request, "X-Chxa-Compact");
+    in->params.needs_compact = compact && strcmp(compact, "0") != 0;
     if (code == 0)
         code = read_share(request, &in->params.share, &error);
     if (code == 0 && epoch)

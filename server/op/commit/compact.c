@@ -288,7 +288,13 @@ static void merged(void *arg, const struct ch_answer *answer)
     struct compact *compact = arg;
     compact->op.txn->merge = NULL;
     txn_note(compact->op.txn, NULL);
-    answered(compact, answer);
+    if (answer->code && strstr(error_message(answer->error), "different projection sets"))
+        fail(
+            compact, CHXA_E_SCHEMA_CHANGED,
+            "a projection was added between the writes, and ClickHouse merges only parts that have "
+            "the same ones: roll back and write the rows again");
+    else
+        answered(compact, answer);
 }
 
 /* It takes as long as the rows need. A rollback cancels the request, and "drop" then ends the merge. */

@@ -67,6 +67,7 @@ def test_it_is_turned_on_only_at_the_begin(engine, client):
         client.begin("wrong", compact=wrong).fails("INVALID_REQUEST")
     xid = begin(client, compact=False)
     client.begin(xid, compact=True).fails("WRONG_STATE")
+    client.write(xid, insert(table), rows(1, 1), headers={"X-Chxa-Compact": "1"}).fails("INVALID_REQUEST")
     for _ in range(2):
         client.write(xid, insert(table), rows(1, 1)).ok()
     assert "compact" not in client.commit(xid).ok().json
@@ -252,6 +253,24 @@ def test_a_merge_that_fails_and_one_that_a_rollback_ends(engine, client):
     assert client.rollback(xid).ok()["state"] == "Aborted"
     assert (carriers(), engine.count(slow)) == ("0", 0)
     assert_clean(engine, client)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name,store_name", [("25.8", "sqlite")])
+def test_an_index_or_a_projection_between_the_writes(engine, client):
+    table = make(engine, "t", days=(1,))
+
+    def around(addition):
+        xid = written(client, table, [rows(1, 1)])
+        engine.query(f"ALTER TABLE {table} ADD {addition}")
+        client.write(xid, insert(table), rows(1, 1)).ok()
+        return xid
+
+    client.commit(around("INDEX i run TYPE minmax")).ok()
+    xid = around("PROJECTION p (SELECT k, count() GROUP BY k)")
+    assert "a projection was added" in client.commit(xid).fails("SCHEMA_CHANGED").error["message"]
+    client.rollback(xid).ok()
+    assert held(engine, table) == {**old(1), (1, 1): 6}
 
 
 @pytest.mark.slow
