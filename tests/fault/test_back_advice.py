@@ -7,7 +7,7 @@ import pytest
 
 from life import Life
 from rest import until
-from test_back import ROWS, Story, follow_advice, make_world  # noqa: F401
+from test_back import ROWS, Story, follow_advice, make_world, restore_lost  # noqa: F401
 from test_resolve import convert
 
 pytestmark = pytest.mark.slow
@@ -181,6 +181,30 @@ def test_roots_that_were_open_in_the_backup(make_world):  # noqa: F811
     decided.is_whole()
     bereft.refuses_rollback()
     bereft.is_rolled_back_by_a_person()
+
+
+def test_a_root_whose_branch_has_finished_cannot_be_prepared_again(make_world):  # noqa: F811
+    world = make_world("25.8", "zookeeper", 2)
+    client = world.client
+    (story,) = spread(world, "half")
+    story.go_to("written")
+    world.back_up_store()
+    story.go_to("half")
+    until(lambda: story.look() == "Committed")
+    world.restart_nodes(world.replace_store, restart=True)
+    story.free()
+    until(lambda: "may have been committed" in (client.get(story.xid).json.get("reason") or ""))
+    assert story.rows() == 3 * ROWS // 2
+
+    def mends():
+        found = client.request("GET", "/v1/fsck").json.get("findings", [])
+        return [each["mend"] for each in found if each["kind"] == "missing_part"]
+
+    assert all("in its table already" in mend for mend in until(mends))
+    story.is_rolled_back_by_a_person()
+    until((world.shards.engines[0].roots()[0] / "chxa" / "lost" / f"t-{story.xid}").exists)
+    restore_lost(world, 0)
+    assert story.rows() == 2 * ROWS
 
 
 @pytest.mark.parametrize("engine_name,store_name", [("25.8", "sqlite"), ("18.16", "sqlite")])

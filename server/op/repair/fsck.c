@@ -17,6 +17,7 @@
 #include "op/repair/repair_state.h"
 #include "op/shards/peers.h"
 #include "op/txn/saved.h"
+#include "op/txn/set_back.h"
 #include "proto/advice.h"
 #include "proto/member.h"
 #include "proto/text.h"
@@ -505,11 +506,13 @@ static void tell_set_aside(struct fsck *fsck, const struct staging_folder *folde
         NULL, area_path(folder),
         mem_printf("%zu parts set aside, %llu bytes%s", folder->n_items,
                    (unsigned long long)folder->bytes,
-                   folder->n_items ? "" : ". It may be the root of branches at other nodes"),
+                   folder->n_items ? ""
+                                   : ". It may be the root of branches at other nodes: restore it "
+                                     "if you restore them"),
         mem_printf("look in the tables first: the rows may have been written again, or fetched "
-                   "from a replica. If they are there, chxa clear %s --node %s removes these for "
-                   "good. Only if not: chxa restore %s --node %s makes them a prepared "
-                   "transaction again",
+                   "from a replica. If all are there, in each of their tables, chxa clear %s "
+                   "--node %s removes these for good. Only if not: chxa restore %s --node %s makes "
+                   "them a transaction again",
                    folder->name, node, folder->name, node));
     if (finding == NULL)
         return;
@@ -617,12 +620,22 @@ static void fail_with(struct op *op, int code)
     op_fail(op, code, "%s", chxa_error_text(code));
 }
 
+/* The store has no word of a forgotten commit while its transaction cannot be prepared again. */
+static void note_doubt(struct coord *coord, struct chxa_record *record)
+{
+    const struct txn *txn = txn_find(coord, record->xid);
+    if (record->state == CHXA_INITIALIZED && txn && txn->doubt == DOUBT_DECIDED &&
+        set_back_reason(txn))
+        mem_replace(&record->reason, set_back_reason(txn));
+}
+
 static void one_loaded(void *arg, const struct store_result *result)
 {
     struct fsck *fsck = arg;
     struct op *op = &fsck->op;
     const char *xid = fsck->xids[fsck->next_xid++];
     if (result->code == 0) {
+        note_doubt(op->coord, result->record);
         fsck->records[fsck->n_records] = *result->record;
         fsck->records[fsck->n_records++].version = result->version;
         *result->record = (struct chxa_record){0};
