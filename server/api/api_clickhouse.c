@@ -747,6 +747,17 @@ static int read_names(struct proxy *proxy, struct error *error)
     return 0;
 }
 
+/* The INSERT's SETTINGS clause may ask for it, as the request may. */
+static int take_compact(struct proxy *proxy, struct error *error)
+{
+    const char *value = proxy->said.compact;
+    bool compacts = value && chxa_has_word("1 true", value, strncasecmp);
+    if (value && !compacts && !chxa_has_word("0 false", value, strncasecmp))
+        return error_set(error, CHXA_E_INVALID_REQUEST, "chxa_compact must be 0 or 1");
+    proxy->compacts |= compacts;
+    return 0;
+}
+
 /* Validates the INSERT before anything is begun. */
 static int check_insert(struct proxy *proxy, const char *statement, struct error *error)
 {
@@ -765,6 +776,8 @@ static int check_insert(struct proxy *proxy, const char *statement, struct error
                                      &overwrite, error);
     if (proxy->said.statement)
         statement = proxy->said.statement;
+    if (code == 0)
+        code = take_compact(proxy, error);
     if (code == 0)
         code = write_request_name(&proxy->in, proxy->xid, statement,
                                   *proxy->write_id ? proxy->write_id : NULL, views, param_names.own,

@@ -15,13 +15,20 @@
 
 /* ---- the statement ---- */
 
+static char **place_of(struct overwrite_settings *settings, const char *name)
+{
+    return strcmp(name, "chxa_overwrite") == 0 ? &settings->value
+           : strcmp(name, "chxa_views") == 0   ? &settings->views
+           : strcmp(name, "chxa_compact") == 0 ? &settings->compact
+                                               : NULL;
+}
+
 static bool take_setting(void *arg, const struct insert_setting *setting)
 {
     struct overwrite_settings *settings = arg;
-    bool is_views = strcmp(setting->name, "chxa_views") == 0;
-    if (!is_views && strcmp(setting->name, "chxa_overwrite") != 0)
+    char **place = place_of(settings, setting->name);
+    if (place == NULL)
         return false;
-    char **place = is_views ? &settings->views : &settings->value;
     settings->differ |= *place && strcmp(*place, setting->value) != 0;
     mem_replace(place, setting->value);
     return true;
@@ -39,6 +46,7 @@ void overwrite_settings_clear(struct overwrite_settings *settings)
     free(settings->statement);
     free(settings->value);
     free(settings->views);
+    free(settings->compact);
     *settings = (struct overwrite_settings){0};
 }
 
@@ -66,8 +74,9 @@ int overwrite_params_read(const struct http_request *request, const char *param,
     const char *value = settings ? settings->value : NULL;
     const char *set_views = settings ? settings->views : NULL;
     if (settings && (settings->differ || (set_views && *views && strcmp(set_views, *views) != 0)))
-        return error_set(error, CHXA_E_INVALID_REQUEST,
-                         "chxa_overwrite or chxa_views is given twice, with different values");
+        return error_set(
+            error, CHXA_E_INVALID_REQUEST,
+            "chxa_overwrite, chxa_views or chxa_compact is given twice, with different values");
     if (set_views)
         *views = set_views;
     bool overwrites_views = *views && strcmp(*views, "overwrite") == 0;

@@ -201,7 +201,10 @@ static void admit(struct coord_write *write, struct txn *txn)
                 txn->op->kind->name, op->xid);
     } else if (write->needs_compact && !txn->record.compact) {
         op_fail(op, CHXA_E_INVALID_REQUEST,
-                "transaction %s was begun without compact, and a write cannot turn it on", op->xid);
+                "transaction %s was begun without compact, and a write cannot turn it on. Ask for "
+                "it at the begin: BEGIN TRANSACTION SETTINGS chxa_compact = 1, or "
+                "--param_chxa_compact=1 for clickhouse-client",
+                op->xid);
     } else if (txn->has_dropped) {
         op_fail(op, CHXA_E_WRONG_STATE,
                 "cannot write: a prepare of transaction %s has listed its writes", op->xid);

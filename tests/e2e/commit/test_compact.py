@@ -10,6 +10,7 @@ import pytest
 
 from clickhouse_http import ask
 from days import COLUMNS, LAYOUT, begin, deleter, held, insert, make, old, rows
+from replicas import INSERT, Pair
 from rest import Client, until
 from servers import ROOT
 from sql_session import Session
@@ -180,6 +181,19 @@ def test_an_overwrite_empties_a_partition_whose_rows_cancel(engine, node):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("begun_with,written_with", [({"quorum": 2}, {}), ({}, {"insert_quorum": 2})])
+def test_a_quorum_waits_for_the_merged_parts(engine, client, begun_with, written_with):
+    """Only the first write asks for the quorum, and the merge leaves it no part."""
+    pair, xid = Pair(engine), begin(client, compact=True, **begun_with)
+    client.write(xid, INSERT.format(pair.here), b"2024-01-01,1\n", **written_with).ok()
+    client.write(xid, INSERT.format(pair.here), b"2024-01-02,2\n2024-02-01,3\n").ok()
+    pair.holds_up(client, xid, rows=3)
+    parts = engine.rows(f"SELECT groupArray(k) FROM {pair.there} GROUP BY _part ORDER BY _part")
+    assert parts == [["[1,2]"], ["[3]"]]
+    assert_clean(engine, client)
+
+
+@pytest.mark.slow
 def test_many_parts_and_batches(engine, store_name, start_node):
     client = Client(start_node(engine, store_name, parts_per_partition_max=3, attach_parts_max=2).url)
     table = make(engine, "t", "ReplacingMergeTree", days=(1,))
@@ -309,9 +323,14 @@ def test_sessions_in_sql(engine, node, client):
     for wrong in ("chxa_compact = 2", "chxa_compact", "max_threads = 1", "chxa_compact = 1, max_threads = 1", ""):
         assert session.send(f"BEGIN SETTINGS {wrong}").status >= 400
         session.run("ROLLBACK")
-    refused = session.begin().send(f"INSERT INTO {table} VALUES (1, 1, 1)", chxa_compact=1)
-    assert b"begun without compact" in refused.body
-    session.run("ROLLBACK")
+    for clause, parameters, words in (
+        ("", {"chxa_compact": 1}, b"BEGIN TRANSACTION SETTINGS chxa_compact = 1"),
+        ("SETTINGS chxa_compact = 1", {}, b"BEGIN TRANSACTION SETTINGS chxa_compact = 1"),
+        ("SETTINGS chxa_compact = 2", {}, b"must be 0 or 1"),
+        ("SETTINGS chxa_compact = 1, chxa_compact = 0", {}, b"given twice"),
+    ):
+        assert words in session.begin().send(f"INSERT INTO {table} {clause} VALUES (1, 1, 1)", **parameters).body
+        session.run("ROLLBACK")
     for value in ("1", "yes"):  # no transaction
         assert session.send(f"INSERT INTO {table} VALUES (1, 1, 1)", chxa_compact=value).status == 400
     assert held(engine, table) == {**old(1), (1, 1): 8}
@@ -324,6 +343,11 @@ def test_an_implicit_transaction(engine, store_name, start_node):
     copy = make(engine, "copy", days=(1,))
     for name in ("v", "w"):
         engine.query(f"CREATE MATERIALIZED VIEW {engine.table(name)} TO {copy} AS SELECT * FROM {table}")
-    for headers, sizes in (({}, [3, 3]), ({"X-Chxa-Compact": "1"}, [6])):
-        reply = ask(node.url, body=rows(1, 1), headers=headers, query=insert(table)).ok()
+    for headers, clause, sizes in (
+        ({}, "", [3, 3]),
+        ({"X-Chxa-Compact": "1"}, "", [6]),
+        ({}, "SETTINGS chxa_compact = true", [6]),
+        ({}, "SETTINGS chxa_compact = 0", [3, 3]),
+    ):
+        reply = ask(node.url, body=rows(1, 1), headers=headers, query=insert(f"{table} {clause}")).ok()
         assert parts_of(Client(node.url), reply.headers["X-Chxa-Transaction"])["copy", "1"] == sizes
