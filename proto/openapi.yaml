@@ -393,6 +393,41 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/Outcome"}}}
         default: {$ref: "#/components/responses/Failed"}
 
+  /v1/branches/{xid}/parts:
+    parameters:
+      - {$ref: "#/components/parameters/Xid"}
+    put:
+      tags: [branches]
+      operationId: sendParts
+      summary: A node sends the staged parts of one table into a branch at another replica; operators only
+      description: >-
+        The parts become one write. No view runs. TARGET_UNSUPPORTED: the table here is not another replica of the
+        sender's. MEMBER_UNAVAILABLE: it lacks an ALTER so far. SCHEMA_CHANGED: the parts do not fit it. PARTS_LOST: a
+        part differs from its checksums. A request that fails leaves nothing.
+      parameters:
+        - name: write_id
+          in: query
+          required: true
+          description: "`share.<token>.<name>`. It can succeed only once."
+          schema: {type: string}
+      requestBody:
+        required: true
+        description: A stream of parts, in format 1. server/staging/stream/part_stream.h describes it.
+        content: {application/octet-stream: {schema: {type: string, format: binary}}}
+      responses:
+        "200":
+          description: The parts are staged.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [parts, rows, bytes]
+                properties:
+                  parts: {type: integer}
+                  rows: {type: integer}
+                  bytes: {type: integer}
+        default: {$ref: "#/components/responses/Failed"}
+
   /v1/branches/{xid}/prepare:
     parameters:
       - {$ref: "#/components/parameters/Xid"}

@@ -243,6 +243,18 @@ int write_request_name(struct write_request *in, const char *xid, const char *qu
     return write_params_read(&in->taken, in->call, query, own, in->is_implicit, error);
 }
 
+void write_request_name_parts(struct write_request *in, const char *xid, const char *write_id)
+{
+    in->params = (struct coord_write_params){
+        .xid = xid,
+        .query = "",
+        .write_id = write_id,
+        .share = {.hop = 1},
+        .is_parts = true,
+        .flow = flow,
+    };
+}
+
 bool write_request_read_session(struct write_request *in, session_cb *done, void *arg)
 {
     return write_params_read_session(&in->taken.head, in->taken.database, in->call, done, arg);

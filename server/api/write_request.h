@@ -58,6 +58,8 @@ void write_request_count(struct write_request *in);
 int write_request_name(struct write_request *in, const char *xid, const char *query,
                        const char *write_id, const char *views, const char *own,
                        struct error *error);
+/* The same for a stream of parts. write_request_start comes next. */
+void write_request_name_parts(struct write_request *in, const char *xid, const char *write_id);
 /* Sets coord_write_params.writer; call it after write_request_name. sink may be NULL, and must live
  * until the start. 0 or INVALID_REQUEST. */
 int write_request_writer(struct write_request *in, const char *sink, const char *epoch,

@@ -317,6 +317,8 @@ struct coord_write_params {
     struct access_caller *caller; /* referenced until the write ends */
     bool batches;                 /* set by batch.c only: this is the INSERT of a batch */
     struct coord_share share;
+    bool
+        is_parts; /* a share whose body is a stream of parts (op/write/write_parts.h); query is "" */
     bool is_trial; /* the doctor's: a failure is not logged, and no scratch table stays */
     /* Flow control. true: send (more of) the body; false: pause. */
     void (*flow)(void *arg, bool want);

@@ -15,12 +15,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define HEAD           "checksums format version: "
-#define HEAD_PLAIN     HEAD "3\n"
-#define HEAD_BLOCKS    HEAD "4\n"
-#define HEAD_LEN       (sizeof HEAD_BLOCKS - 1)
-#define FILE_BYTES_MAX ((size_t)64 * 1024 * 1024)
-#define ENTRY_BYTES    19u /* smallest entry: empty name, size, hash, not compressed */
+#define HEAD        "checksums format version: "
+#define HEAD_PLAIN  HEAD "3\n"
+#define HEAD_BLOCKS HEAD "4\n"
+#define HEAD_LEN    (sizeof HEAD_BLOCKS - 1)
+#define ENTRY_BYTES 19u /* smallest entry: empty name, size, hash, not compressed */
 
 /* ---- numbers ---- */
 
@@ -95,7 +94,7 @@ static bool unpack(const char *data, size_t len, struct buf *content)
     do {
         if (body_decoder_take(decoder, piece, sizeof piece, &got, &damage) == 0)
             buf_append(content, piece, got);
-    } while (damage.code == 0 && got && content->len <= FILE_BYTES_MAX);
+    } while (damage.code == 0 && got && content->len <= PART_CHECKSUMS_BYTES_MAX);
     if (damage.code == 0 && got == 0)
         body_decoder_end(decoder, false, &damage);
     bool whole = damage.code == 0 && got == 0;
@@ -133,7 +132,7 @@ int part_checksums_read(int dir, struct part_checksums *ret_checksums)
     struct buf raw = {0};
     bool sound = false;
     *ret_checksums = (struct part_checksums){0};
-    int result = dirs_read_file(dir, CHECKSUMS_FILE, FILE_BYTES_MAX, &raw);
+    int result = dirs_read_file(dir, CHECKSUMS_FILE, PART_CHECKSUMS_BYTES_MAX, &raw);
     if (result != 0)
         return result == -EFBIG ? -EBADMSG : result;
     if (raw.len >= HEAD_LEN) {

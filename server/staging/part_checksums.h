@@ -24,6 +24,8 @@
 #define PART_PIECE_BYTES 2048u
 #define PART_HASH_BYTES  32u /* in hex */
 
+#define PART_CHECKSUMS_BYTES_MAX ((size_t)64 * 1024 * 1024)
+
 struct part_checksum {
     const char *name; /* points into content; not NUL-terminated */
     size_t name_len;

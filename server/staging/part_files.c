@@ -224,6 +224,20 @@ static int staged_fill(int staged, int from, const char *mark, int64_t metadata_
     return result ? result : -EIO;
 }
 
+bool part_name_give(const char *name, const struct part_name *parsed, bool old_syntax,
+                    struct chxa_part *part)
+{
+    char *given = mem_printf("%.*s_%" PRIu64 "_%" PRIu64 "_0", (int)parsed->partition_len, name,
+                             part->number, part->number);
+    if (strlen(given) > PART_NAME_BYTES_MAX) {
+        free(given);
+        return false;
+    }
+    part->name = given;
+    part->partition_id = mem_strndup(name, old_syntax ? MONTH_DIGITS : parsed->partition_len);
+    return true;
+}
+
 int part_link(const char *table_path, const char *entry_name, bool old_syntax, const char *root,
               uint32_t disk, const char *xid, uint64_t number, const char *mark,
               int64_t metadata_version, struct chxa_part *ret_part, struct error *error)
@@ -241,16 +255,12 @@ int part_link(const char *table_path, const char *entry_name, bool old_syntax, c
     free(shown);
     if (result != 0 || part.rows == 0)
         goto out;
-    /* The name it is attached under. */
-    part.name = mem_printf("%.*s_%" PRIu64 "_%" PRIu64 "_0", (int)name.partition_len, entry_name,
-                           number, number);
-    if (strlen(part.name) > PART_NAME_BYTES_MAX) {
+    if (!part_name_give(entry_name, &name, old_syntax, &part)) {
         result = error_set(error, CHXA_E_TARGET_UNSUPPORTED,
                            "the partition id %.*s is too long to name a part of it",
                            (int)name.partition_len, entry_name);
         goto out;
     }
-    part.partition_id = mem_strndup(entry_name, old_syntax ? MONTH_DIGITS : name.partition_len);
     result = dirs_open_staged(root, xid, true, &staged, error);
     if (result != 0)
         goto out;

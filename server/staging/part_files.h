@@ -42,6 +42,10 @@ struct part_name {
 };
 /* False when it is not a part's name (tmp_*, detached, delete_tmp_*, format_version.txt …). */
 bool part_name_parse(const char *name, bool old_syntax, struct part_name *ret_name);
+/* Gives a part that has its number the name that it is attached under, and its partition id. `name`
+ * is its present one. False, with nothing changed, if the new name would be too long. Pure. */
+bool part_name_give(const char *name, const struct part_name *parsed, bool old_syntax,
+                    struct chxa_part *part);
 
 /* ---- staging ---- */
 

@@ -14,8 +14,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define VERSION_FILE "metadata_version.txt"
-
 /* Writes a file with the same permissions as the part's other files. 0 or negative errno. */
 static int put_file(int dir, const char *name, const char *data, size_t len, bool durable)
 {
@@ -63,9 +61,9 @@ static int put_version(int dir, int64_t metadata_version, bool durable)
 {
     struct buf before = {0};
     char *version = mem_printf("%" PRId64, metadata_version);
-    bool same = dirs_read_file(dir, VERSION_FILE, 64, &before) == 0 &&
+    bool same = dirs_read_file(dir, PART_VERSION_FILE, 64, &before) == 0 &&
                 strcmp(buf_str(&before), version) == 0;
-    int result = same ? 0 : put_file(dir, VERSION_FILE, version, strlen(version), durable);
+    int result = same ? 0 : put_file(dir, PART_VERSION_FILE, version, strlen(version), durable);
     buf_clear(&before);
     free(version);
     return result;

@@ -21,7 +21,8 @@
 
 /* ClickHouse 18.16 discards a part that contains an unknown file, listed or not, but it accepts
  * minmax_*.idx. The name cannot clash with a column's file, where "-" would be %2D. */
-#define PART_MARK_FILE "minmax_chxa-id.idx"
+#define PART_MARK_FILE    "minmax_chxa-id.idx"
+#define PART_VERSION_FILE "metadata_version.txt"
 
 /* Adds a file to the open part and lists it in checksums.txt. Idempotent, even after a crash.
  * Returns 0, -EEXIST (listed with other content), -EBADMSG (checksums.txt is damaged), or another

@@ -220,6 +220,33 @@ char *table_schema_take_folder(const char *staged, const char *now)
     return text;
 }
 
+char *table_schema_at_replica(const char *staged, const char *now)
+{
+    static const char *const own[] = {"uuid", "folder", "tiered"};
+    json_t *before = json_loads(staged, 0, NULL), *after = json_loads(now, 0, NULL);
+    json_t *pieces = json_object_get(before, "pieces"), *piece;
+    const char *name;
+    void *next;
+    for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
+        if (json_object_set(before, own[i], json_object_get(after, own[i])) != 0)
+            json_object_del(before, own[i]);
+    json_object_foreach_safe(pieces, next, name, piece)
+    {
+        if (chxa_has_prefix(name, PIECE_SETTING))
+            json_object_del(pieces, name);
+    }
+    json_t *own_pieces = json_object_get(after, "pieces");
+    json_object_foreach (own_pieces, name, piece)
+        if (chxa_has_prefix(name, PIECE_SETTING))
+            json_object_set(pieces, name, piece);
+    char *text = json_is_object(before)
+                     ? mem_made(json_dumps(before, JSON_COMPACT | JSON_SORT_KEYS))
+                     : mem_strdup(staged);
+    json_decref(before);
+    json_decref(after);
+    return text;
+}
+
 char *table_schema_add_route(const char *schema, const char *fingerprint)
 {
     return mem_printf("{\"route\":\"%s\",%s", fingerprint, schema + 1);

@@ -43,6 +43,9 @@ char *table_schema_add_folder(const char *schema, uint64_t inode);
 /* Returns a malloc'd copy of `staged` with the folder of `now`: a copy of a folder has another
  * inode. */
 char *table_schema_take_folder(const char *staged, const char *now);
+/* Returns a malloc'd copy of another replica's `staged`, with what replicas do not share taken from
+ * `now`: the UUID, the folder, the disks and the settings. */
+char *table_schema_at_replica(const char *staged, const char *now);
 /* Returns a malloc'd copy of a Distributed table's schema with its route's fingerprint added. */
 char *table_schema_add_route(const char *schema, const char *fingerprint);
 /* Returns the columns, with their defaults, and the constraints, as in a CREATE TABLE; malloc'd.

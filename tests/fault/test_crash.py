@@ -62,7 +62,9 @@ ASK_ONCE = {"write.target", "write.profile", "prepare.check", "prepare.limits", 
 # Retention runs beside all, and begins anew after each start: in test_retention.c.
 # The migrations have their faults in tests/upgrade.
 # Transactions in SQL have theirs in test_crash_sql.py.
-ELSEWHERE = ("retention.", "upgrade_node.", "upgrade_store.", "statement.", "bindings.")
+# Only a copy has the steps of a stream of parts.
+OF_STREAM = ("copy_send.", "write.head", "write.replica", "write.unpack", "write.enter")
+ELSEWHERE = ("retention.", "upgrade_node.", "upgrade_store.", "statement.", "bindings.", *OF_STREAM)
 # Only an ordinary user has these: test_crash_inbox.py.
 OF_INBOX = ("write.grant", "write.kind", "write.inbox", "write.fill", "write.count")
 # Only a transaction over several shards has these.

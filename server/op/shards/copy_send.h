@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Sends a transaction's staged parts, as files, into a branch at the node of another replica.
- * Private to server/op. staging/part_stream.h has the format, op/write/write_parts.c the other end.
+ * Private to server/op. staging/stream/part_stream.h has the format, op/write/write_parts.c the other end.
  *
  * There is one request for each table that has parts, and it becomes one write in the branch. A
  * failed request is not repeated: the branch may or may not have that write.

@@ -22,6 +22,9 @@
  * (write_inbox.h), which is then staged, or copied like a client's body. A crash leaves only the
  * inbox, which is dropped at startup.
  *
+ * Another node may send finished parts in the place of rows (write_parts.h). For recovery, "unpack" is
+ * like "link".
+ *
  * With `batch`, a small body is buffered and joined with others (batch.h). A body that is too large
  * or cannot be joined waits for the batches that it meets, then runs as its own INSERT.
  */
@@ -43,8 +46,12 @@
 #include <stdlib.h>
 
 static const struct op_step write_steps[] = {
-    {"fence", write_fence},     /* (with an epoch: check that it is still the sink's newest) */
-    {"admit", write_admit},     /* check that the transaction is ours and accepts writes */
+    {"fence", write_fence},         /* (with an epoch: check that it is still the sink's newest) */
+    {"admit", write_admit},         /* check that the transaction is ours and accepts writes */
+    {"head", write_parts_head},     /* (parts: read the head of the stream) */
+    {"replica", write_parts_table}, /* (… check that our table is another replica; to journal) */
+    {"unpack", write_parts_unpack}, /* (… after announce: check the files, and stage them) */
+    {"enter", write_parts_record},  /* (… append a line to the journal, and end) */
     {"compare", write_compare}, /* (known write_id: check that statement and body are the same) */
     {"access", write_access},   /* check that the caller may insert into the table */
     {"target", write_target},   /* load the table's definition, unless it is as last seen */
@@ -103,6 +110,7 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->share = params->share;
     write->share.view = mem_strdup(params->share.view);
     write->is_trial = params->is_trial;
+    write->parts = params->is_parts ? write_parts_new() : NULL;
     write->settings = ch_params_copy(params->settings, params->n_settings);
     write->n_settings = params->n_settings;
     write->own.params = ch_params_copy(params->own.params, params->own.n_params);
@@ -209,6 +217,10 @@ static void reply_what(const struct coord_write *write, struct chxa_write *shown
                        struct coord_reply *reply)
 {
     const struct txn *txn = write->op.txn;
+    if (write->parts) {
+        reply->share = write_parts_answer(write->parts);
+        return;
+    }
     if (write->share.hop) {
         reply->share = write->replaying
                            ? json_object()
@@ -276,6 +288,7 @@ static void write_release(struct op *op)
     ch_params_free(write->own.params, write->own.n_params);
     forward_free(write->forward);
     write_inbox_free(write->inbox);
+    write_parts_free(op->coord, write->parts);
     write_values_free(write->values);
     mem_free_text(write->share.view);
     mem_free_text(write->overwrite.value);

@@ -129,10 +129,12 @@ static void refuse_for_state(struct op *op, const struct txn *txn, int code)
 static void parse(struct coord_write *write)
 {
     struct op *op = &write->op;
-    if (insert_head_parse(write->query, strlen(write->query), &write->head, &op->error) != 0)
+    if (write->parts)
+        op_goto(op, write_parts_head);
+    else if (insert_head_parse(write->query, strlen(write->query), &write->head, &op->error) != 0)
         op_end(op, op->error.code);
     else
-        op_next(op);
+        op_goto(op, write_compare);
 }
 
 /* The transaction takes writes, and this caller's. */
@@ -184,12 +186,12 @@ static void admit(struct coord_write *write, struct txn *txn)
                 op->xid, (unsigned long long)txn->record.sink_epoch,
                 txn->record.sink ? txn->record.sink : "none", (unsigned long long)write->epoch,
                 write->sink);
-    } else if (repeats_kept(txn, write->write_id)) {
+    } else if (write->parts == NULL && repeats_kept(txn, write->write_id)) {
         join(write, txn);
         if (write->own.filler) /* see repeats_into_inbox */
             parse(write);
         else
-            op_next(op);
+            op_goto(op, write_compare);
     } else if (cell.verdict != TXN_GO) {
         refuse_for_state(op, txn, cell.error);
     } else if (txn->op && find_known(txn, write->write_id).body_hash) {

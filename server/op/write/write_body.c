@@ -98,6 +98,10 @@ void coord_write_data(struct coord_write *write, const void *data, size_t len)
 {
     if (write->abort.code || write->op.over)
         return;
+    if (write->parts) {
+        write_parts_put(write, data, len);
+        return;
+    }
     hash_update(write->hash, data, len);
     write->write.body_bytes += len;
     if (write->collects || (write->kept.len && write->upload == NULL)) {
@@ -131,7 +135,9 @@ void coord_write_end(struct coord_write *write)
     if (write->abort.code || write->op.over)
         return;
     write->body_ended = true;
-    if (write->replaying || write->collects)
+    if (write->parts)
+        write_parts_wake(write);
+    else if (write->replaying || write->collects)
         go_on(write);
     else if (write->upload)
         upload(write, "", 0, true);
@@ -142,7 +148,9 @@ void coord_write_fail(struct coord_write *write, int code, const char *message)
     if (write->abort.code || (write->body_ended && !write->is_long) || write->op.over)
         return;
     error_set(&write->abort, code, "%s", message);
-    if (write->is_filling)
+    if (write->parts)
+        write_parts_wake(write);
+    else if (write->is_filling)
         write->own.filler->stop(write->arg, &write->abort);
     else if (write->upload && write->watch)
         write_watch_stop(write->watch);

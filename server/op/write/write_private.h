@@ -12,6 +12,7 @@
 #include "op/txn/write_count.h"
 #include "op/write/batch.h"
 #include "op/write/write_inbox.h"
+#include "op/write/write_parts.h"
 #include "op/write/write_settings.h"
 #include "op/write/write_values.h"
 #include "op/write/write_watch.h"
@@ -71,6 +72,7 @@ struct coord_write {
     bool is_long;                /* its statement reads, so only the transaction limits its time */
     struct write_watch *watch;   /* once such a statement is sent; else NULL */
     struct write_inbox *inbox;   /* or NULL */
+    struct write_parts *parts;   /* NULL: the body has rows */
     struct write_values *values; /* guards the uploaded rows; or NULL */
     bool body_ended, held_back;
     bool is_over; /* already failed; now checking whether the writer is fenced */

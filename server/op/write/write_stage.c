@@ -34,6 +34,8 @@ static void journal_made(struct op *op)
 
 static op_step_run *after_announce(const struct coord_write *write)
 {
+    if (write->parts)
+        return write_parts_unpack;
     return write->forward ? root_announce : write_inbox;
 }
 
