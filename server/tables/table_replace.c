@@ -16,6 +16,8 @@
 #define COVERING_VERSION "26.6"
 /* The partitions of a lightweight UPDATE. ClickHouse removes them with the parts that they change. */
 #define PATCH_PREFIX "patch-"
+/* An id is "all", or is made of numbers, or is a hash. This one explains itself in ClickHouse's logs. */
+#define NO_PARTITION "chxa-removes-old-parts"
 
 int table_replace_check(const struct ch_caps *caps, const struct ch_table *table,
                         struct error *error)
@@ -169,4 +171,19 @@ enum replaced_parts table_replaced_judge(const char *answer, const struct part_l
     }
     json_decref(active);
     return found;
+}
+
+void table_sweep_put_check(const struct ch_table *table, const char *part, struct buf *sql)
+{
+    sql_put(sql,
+            "SELECT count() > 0 AND (SELECT count() FROM system.merges WHERE database = %q AND "
+            "table = %q) = 0 FROM system.parts WHERE database = %q AND table = %q AND name = %q "
+            "AND NOT active AND refcount = 1 FORMAT TabSeparated",
+            table->database, table->table, table->database, table->table, part);
+}
+
+void table_sweep_put_sql(const struct ch_table *table, struct buf *sql)
+{
+    sql_put(sql, "ALTER TABLE %t DETACH PARTITION ID %q", table->database, table->table,
+            NO_PARTITION);
 }

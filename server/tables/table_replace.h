@@ -51,4 +51,13 @@ void table_replaced_put_sql(const struct ch_table *table, struct buf *sql);
 enum replaced_parts table_replaced_judge(const char *answer, const struct part_list *folders,
                                          const json_t *ids, uint64_t above, const char **ret_name);
 
+/*
+ * ClickHouse looks for parts to remove about once a second; 26.3 only after 30 seconds or more. A
+ * DETACH PARTITION removes them at once, also if it names a partition that cannot exist. But it
+ * cancels the table's running merges, so the query asks first: its answer is "1" if none is running
+ * and nobody holds the replaced part.
+ */
+void table_sweep_put_check(const struct ch_table *table, const char *part, struct buf *sql);
+void table_sweep_put_sql(const struct ch_table *table, struct buf *sql);
+
 #endif

@@ -39,7 +39,7 @@
 #include <string.h>
 
 #define PARTITIONS_PER_ALTER 100U /* so that its answer comes in time */
-#define OUTLIVE_FIRST_MS     20U
+#define OUTLIVE_FIRST_MS     5U
 #define OUTLIVE_MAX_MS       250U
 
 struct commit_overwrite {
@@ -499,6 +499,38 @@ void commit_replace(struct op *op)
 
 /* ---- outlive ---- */
 
+/* The sweep is a hint, which changes no rows. Whatever became of it, only the folders count. */
+static void swept(void *arg, const struct ch_answer *answer)
+{
+    struct op *op = arg;
+    if (answer->code)
+        log_debug("replaced parts were not swept", "xid=%s error=\"%s\"", op->xid,
+                  error_message(answer->error));
+    op_retry(op, NULL, op_backoff_ms(op->tries, OUTLIVE_FIRST_MS, OUTLIVE_MAX_MS));
+}
+
+static void sweep_checked(void *arg, const struct ch_answer *answer)
+{
+    struct op *op = arg;
+    if (answer->code || answer->body[0] != '1') {
+        swept(op, answer);
+        return;
+    }
+    struct buf sql = {0};
+    table_sweep_put_sql(&commit_table((struct commit *)op)->now, &sql);
+    const struct ch_statement statement = {.sql = buf_str(&sql),
+                                           .timeout_ms = op->coord->config->clickhouse_timeout_ms};
+    ch_query(op->coord->client, &statement, swept, op);
+    buf_clear(&sql);
+}
+
+static void sweep(struct op *op, const char *part)
+{
+    struct buf sql = {0};
+    table_sweep_put_check(&commit_table((struct commit *)op)->now, part, &sql);
+    ask(op, &sql, sweep_checked);
+}
+
 static void active_known(void *arg, const struct ch_answer *answer)
 {
     struct commit *commit = arg;
@@ -517,9 +549,9 @@ static void active_known(void *arg, const struct ch_answer *answer)
     case REPLACED_LINGER:
         txn_note(op->txn,
                  "waiting until ClickHouse removes the replaced parts of %s.%s, such as %s, which "
-                 "a restart would bring back. A running SELECT holds them",
+                 "a restart would bring back. A running SELECT or merge delays that",
                  table->target->database, table->target->table, part);
-        op_retry(op, NULL, op_backoff_ms(op->tries, OUTLIVE_FIRST_MS, OUTLIVE_MAX_MS));
+        sweep(op, part);
         break;
     case REPLACED_BACK:
         log_warn("replaced parts are back after a restart of ClickHouse; replacing them again",

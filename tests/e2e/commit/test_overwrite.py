@@ -235,6 +235,37 @@ def test_a_blocked_overwrite_is_neither_converted_nor_discarded(engine, client):
 
 
 @pytest.mark.slow
+@pytest.mark.versions
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("key", ["day", "toString(day)", "tuple()"])
+def test_it_does_not_wait_for_the_tables_next_cleanup(engine, client, key):
+    layout = f"PARTITION BY {key} ORDER BY k SETTINGS merge_tree_clear_old_parts_interval_seconds = 100000"
+    table = make(engine, "t", layout=layout)
+    engine.query(f"SYSTEM STOP MERGES {table}")
+    client.commit(staged(client, table, "all", rows(1, 1))).ok()
+    assert (held(engine, table), engine.detached("t")) == ({(1, 1): 3}, [])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name,store_name", [("25.8", "sqlite")])
+def test_it_cancels_no_merge_to_be_rid_of_old_parts(engine, client):
+    settings = "merge_max_block_size = 1, max_bytes_to_merge_at_max_space_in_pool = 1"
+    table = make(engine, "t", layout=f"{LAYOUT} SETTINGS {settings}")
+    for _ in range(2):
+        engine.query(insert(table), rows(0, 9, n=20_000))
+    engine.query(f"ALTER TABLE {table} ADD INDEX i arraySum(range(k % 2 + 3000000)) TYPE minmax")  # for each block
+    merges = f"SELECT count() FROM system.merges WHERE database = '{engine.database}' AND partition_id = '9'"
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        merge = pool.submit(engine.query, f"OPTIMIZE TABLE {table} PARTITION 9 FINAL")
+        try:
+            until(lambda: engine.value(merges) == "1" or merge.done())
+            client.commit(staged(client, table, "1", rows(1, 1))).ok()
+            assert not merge.done(), merge.exception()
+        finally:
+            engine.query(f"SYSTEM STOP MERGES {table}")
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name,store_name", [("25.8", "sqlite")])
 def test_an_old_part_that_a_reader_holds(engine, client):
     """Before 26.6 it would come back with a restart. Other commits into the table wait meanwhile."""
