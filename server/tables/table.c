@@ -106,6 +106,7 @@ void ch_table_clear(struct ch_table *table)
     for (size_t i = 0; i < table->n_disks; i++) {
         free(table->disks[i].table_path);
         free(table->disks[i].root);
+        free(table->disks[i].name);
     }
     free(table->disks);
     mem_free_texts(table->columns, table->n_columns);
@@ -135,8 +136,9 @@ void ch_table_copy(const struct ch_table *from, struct ch_table *ret)
     copy.moved_to = mem_strdup(from->moved_to);
     copy.disks = mem_array(from->n_disks, sizeof *copy.disks);
     for (size_t i = 0; i < from->n_disks; i++)
-        copy.disks[i] = (struct ch_disk){mem_strdup(from->disks[i].table_path),
-                                         mem_strdup(from->disks[i].root)};
+        copy.disks[i] =
+            (struct ch_disk){mem_strdup(from->disks[i].table_path), mem_strdup(from->disks[i].root),
+                             mem_strdup(from->disks[i].name)};
     copy.cold_paths = mem_array(from->n_cold, sizeof *copy.cold_paths);
     for (size_t i = 0; i < from->n_cold; i++)
         copy.cold_paths[i] = mem_strdup(from->cold_paths[i]);

@@ -77,6 +77,7 @@ struct ch_caps {
 struct ch_disk {      /* where staged parts of tables on this disk live */
     char *table_path; /* absolute path of the table's directory on the disk, no trailing slash */
     char *root;       /* absolute path of the disk's root, no trailing slash */
+    char *name;       /* in system.disks; NULL if the server has no such table */
 };
 
 /* The engine that keeps no rows, and only hands them to materialized views. Such a table has no

@@ -147,7 +147,7 @@ static int read_only_disk(const char *path, struct ch_table *table, struct error
     char *root = *path == '/' ? root_of_path(path) : NULL;
     if (root == NULL)
         return table_disks_refuse(table, path, "its disk's root is not known", error);
-    table->disks[table->n_disks++] = (struct ch_disk){ch_path_clean(path), root};
+    table->disks[table->n_disks++] = (struct ch_disk){ch_path_clean(path), root, NULL};
     return 0;
 }
 
@@ -174,7 +174,8 @@ int table_disks_read(const struct ch_caps *caps, const struct table_disks_told *
             continue;
         }
         table->disks[table->n_disks++] =
-            (struct ch_disk){ch_path_clean(path), ch_path_clean(member_at(disk, DISK_PATH))};
+            (struct ch_disk){ch_path_clean(path), ch_path_clean(member_at(disk, DISK_PATH)),
+                             mem_strdup(member_at(disk, DISK_NAME))};
         uint64_t bytes_free = strtoull(member_at(disk, DISK_FREE), NULL, 10);
         if (places[i].is_hot && (table->hot_disk == NULL || bytes_free > most_free)) {
             mem_replace(&table->hot_disk, member_at(disk, DISK_NAME));

@@ -154,6 +154,49 @@ def test_old_rows_move(engine, node, client, xid, policy, ttl, kind):
     assert_as_direct(engine, node, "t")
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("policy", "kind"),
+    [("tiered", "ReplacingMergeTree"), ("three", "ReplicatedReplacingMergeTree('/compact/{}', 'r')")],
+)
+def test_compact(engine, node, client, xid, policy, kind):
+    """The merge does not put old rows on the cold volume, where they could not be staged."""
+    table, direct = (make(engine, name, policy, kind=kind) for name in ("t", "direct"))
+    engine.query(insert(direct), OLD + NEW)
+    client.begin(xid, compact=True).ok(201)
+    for _ in range(2):
+        client.write(xid, insert(table), OLD + NEW).ok()
+    assert client.commit(xid).ok()["parts"] == 3
+    assert_as_direct(engine, node, "t")
+
+
+@pytest.mark.slow
+def test_compact_when_another_disk_has_the_most_room(engine, node, xid):
+    table, config = make(engine, "t", "wide", ""), engine.server.folder / "config.xml"
+    text, reserve = config.read_text(), f"<keep_free_space_bytes>{500 << 20}</keep_free_space_bytes>"
+
+    def restart(fuller):
+        assert node.stop() == 0
+        engine.server.kill()
+        config.write_text(text.replace(f"<{fuller}>", f"<{fuller}>{reserve}"))
+        engine.server.spawn()
+        engine.server.wait_up()
+        return Client(node.start().url)
+
+    client = restart(fuller="first")
+    for each, n_writes in ((xid, 2), (f"{xid}.split", 1)):
+        client.begin(each, compact=True).ok(201)
+        for _ in range(n_writes):
+            client.write(each, insert(table), NEW).ok()
+    client = restart(fuller="second")
+    client.write(f"{xid}.split", insert(table), NEW).ok()
+    assert client.commit(xid).ok()["parts"] == 1
+    client.prepare(f"{xid}.split").fails("TARGET_UNSUPPORTED")
+    client.rollback(f"{xid}.split").ok()
+    assert engine.count(table) == 2
+    restart(fuller="none")
+
+
 def test_behind_a_view(engine, node, client, xid):
     source = make(engine, "source", "hot", "")
     table, direct = make(engine, "t"), make(engine, "direct")
