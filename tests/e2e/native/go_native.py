@@ -10,7 +10,7 @@ import subprocess
 import pytest
 
 import type_samples
-from all_types import source_of_all_types
+from all_types import cells, exactly, source_of_all_types
 from go_client import go_programs
 from native_clients import PLAIN, keys, node, port_of, start_native  # noqa: F401
 
@@ -39,14 +39,11 @@ def test_database_sql(engine, node):
     assert keys(engine, table) == [1, 2, 3]
 
 
-def exactly(column, sample):
-    """Go walks through a map in a random order. That orders a Map, and decides which paths of a JSON are dynamic."""
-    binary = f"formatRow('RowBinary', {column})"
+def in_any_order(column, sample):
+    """Go walks through a map in a random order."""
     if sample.family == "Map":
         return rf"toString(arraySort(extractAll(toString({column}), '\'[^\']*\':(?:\\[[^]]*]|[^,}}]*)')))"
-    if sample.family == "JSON":
-        return f"concat(toString({column}), arrayStringConcat(arraySort(extractAll(hex({binary}), '..'))))"
-    return binary
+    return exactly(column, sample)
 
 
 def test_every_type_that_it_can_write(engine, node):
@@ -72,16 +69,10 @@ def test_every_type_that_it_can_write(engine, node):
         if has_view:
             engine.query(f"CREATE MATERIALIZED VIEW {engine.table(f'{name}_view')} TO {seen} AS SELECT k FROM {table}")
         run(engine, port, Do="copy", Table=name, **job, **how)
-        assert engine.count(table) == type_samples.N_VALUES
-        shown = ", ".join(f"hex({exactly(column, columns[column])})" for column in job["Columns"])
-        return engine.rows(f"SELECT {shown} FROM {table} ORDER BY k", settings=settings)
-
-    def differences(ours):
-        cells = (zip(job["Columns"], *rows, strict=True) for rows in zip(ours, direct, strict=True))
-        return [(columns[column].type, one, other) for row in cells for column, one, other in row if one != other]
+        return cells(engine, table, {column: columns[column] for column in job["Columns"]}, settings, in_any_order)
 
     direct = stored("direct", engine.server.tcp_port)
     for method in ("none", "lz4", "zstd"):
-        assert differences(stored(method, port_of(node), Compression=method, InTransaction=True)) == [], method
-    assert differences(stored("viewed", port_of(node), has_view=True, InTransaction=True)) == []
+        assert stored(method, port_of(node), Compression=method, InTransaction=True) == direct, method
+    assert stored("viewed", port_of(node), has_view=True, InTransaction=True) == direct
     assert engine.count(seen) == type_samples.N_VALUES

@@ -3,8 +3,7 @@
 
 import pytest
 
-import type_samples
-from all_types import source_of_all_types
+from all_types import cells, source_of_all_types
 from certificates import Authority
 from native_clients import PLAIN, keys, node, port_of, run_script, start_native  # noqa: F401
 from rest import Client, until
@@ -68,6 +67,7 @@ def test_a_script_that_fails_stores_nothing(engine, node, home):
     errors = run_script(port_of(node), engine, home, script, *flags).stderr
     until(lambda: not Client(node.url).list(unfinished=1).ok()["transactions"], node.log_tail)
     assert keys(engine, table) == [4], errors
+    assert "(INVALID_TRANSACTION)" in errors and "(version chxa" not in errors, "the client adds an error's name itself"
 
 
 def test_tls_and_a_named_transaction(engine, start_native, home):
@@ -92,7 +92,8 @@ def test_tls_and_a_named_transaction(engine, start_native, home):
 @pytest.mark.parametrize("has_view", [False, True])
 def test_every_type(engine, node, home, has_view):
     """A view takes the rows through a plain inbox."""
-    _, settings = source_of_all_types(engine)
+    samples, settings = source_of_all_types(engine)
+    columns = {f"c{place}": sample for place, sample in enumerate(samples)}
     engine.make("seen", "k UInt8", PLAIN)
     flags = [f"--{name}={value}" for name, value in settings.items()]
     succeeds(run_script(port_of(node), engine, home, "SELECT * FROM source INTO OUTFILE 'rows' FORMAT Native", *flags))
@@ -109,5 +110,5 @@ def test_every_type(engine, node, home, has_view):
         succeeds(
             run_script(port, engine, home, form.format(f"INSERT INTO {name} FROM INFILE 'rows' FORMAT Native"), *flags)
         )
-        found[name] = engine.server.query(f"SELECT * FROM {table} ORDER BY k FORMAT RowBinary", raw=True)
-    assert found["ours"] == found["direct"] and engine.count(table) == type_samples.N_VALUES
+        found[name] = cells(engine, table, columns, settings)
+    assert found["ours"] == found["direct"]
