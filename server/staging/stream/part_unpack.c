@@ -334,7 +334,8 @@ static int begin_file(struct part_unpack *unpack, const char *name, struct error
 {
     struct folder *folder = current_folder(unpack);
     struct file *file = &unpack->file;
-    const struct part_checksum *voucher = frame_voucher(&folder->checksums, name);
+    const struct part_checksum *voucher =
+        folder->came ? frame_voucher(&folder->checksums, name) : NULL;
     const char *suffix = strrchr(name, '.');
     if (folder->came == NULL && strcmp(name, CHECKSUMS_FILE) != 0)
         return malformed("a folder does not begin with " CHECKSUMS_FILE, error);

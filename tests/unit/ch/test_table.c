@@ -378,11 +378,34 @@ START_TEST(another_folder_is_another_table)
     }
 }
 
+START_TEST(another_replica_has_its_own_identity_and_settings)
+{
+    char *why = NULL;
+    schema_reset();
+    schema.engine = "ReplacingMergeTree(v) PARTITION BY d ORDER BY k SETTINGS a = 1, b = 1";
+    char *staged = table_schema_encode(&schema);
+    schema.engine = "ReplacingMergeTree(v) PARTITION BY d ORDER BY k SETTINGS b = 2, c = 2";
+    schema.uuid = "";
+    schema.tiered = true;
+    char *plain = table_schema_encode(&schema), *now = table_schema_add_folder(plain, 8);
+    char *own = table_schema_at_replica(staged, now);
+    ck_assert(table_schema_compatible(own, now, &why) && table_schema_compatible(now, own, &why));
+    ck_assert(table_schema_is_tiered(own) && !table_schema_same_table(staged, now));
+    schema.partition_key = "k";
+    char *altered = table_schema_encode(&schema);
+    char *kept = table_schema_at_replica(staged, altered);
+    ck_assert(!table_schema_compatible(kept, altered, &why) && strstr(why, "partition key"));
+    char *const texts[] = {why, staged, plain, now, own, altered, kept};
+    for (int i = 0; i < ROWS(texts); i++)
+        free(texts[i]);
+}
+
 int main(void)
 {
     return suite_main(0, NULL, NULL, {test_plain, ROWS(plains)}, {test_old_syntax, 1},
                       {test_settings, ROWS(settings_cases)}, {test_ddl, 1}, {test_compatible, 1},
                       {test_incompatible, 1}, {what_is_not_listed_blocks, 1},
                       {a_schema_of_a_released_revision, 1}, {test_odd_names, 1}, {types_by_name, 1},
-                      {another_folder_is_another_table, 1});
+                      {another_folder_is_another_table, 1},
+                      {another_replica_has_its_own_identity_and_settings, 1});
 }

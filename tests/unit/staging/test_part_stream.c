@@ -12,7 +12,6 @@
 #include "staging/stream/part_frame.h"
 #include "unit/staging/part_lab.h"
 
-#include <inttypes.h>
 #include <signal.h>
 #include <sys/resource.h>
 
@@ -81,7 +80,9 @@ static void add_projection(const char *part, const char *name)
     make_folder(folder, 100);
     int dir = dirs_open(folder);
     ck_assert_int_eq(part_mark_hash(dir, hex), 0);
-    ck_assert_int_eq(sscanf(hex, "%16" SCNx64 "%16" SCNx64, &hash.high, &hash.low), 2);
+    hash.low = strtoull(hex + 16, NULL, 16);
+    hex[16] = '\0';
+    hash.high = strtoull(hex, NULL, 16);
     list(part, name, 101, hash);
     close(dir);
     free(folder);
