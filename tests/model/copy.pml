@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Copies, and the nodes that stand in for an owner, for the model checker spin. tests/model/run checks it.
+ * Copies, and the nodes that stand in for an owner (server/op/copies/copies.h), for the model checker spin.
+ * tests/model/run checks it.
  *
  * A root and one branch each hold parts. Each of these holders has two machines: its owner's, and its copy's. A machine
  * is a node, its disk and a replica. An owner may freeze between any two steps, lose its lock, go on without knowing
@@ -29,7 +30,7 @@
  *   EARLY_PICK       a branch's copy is picked while the root is only Prepared
  *   ONLY_GATHER      only the root's living owner stands in for a branch
  *   SKIP_BRANCH      a stand-in records Committed without waiting for the branch
- *   TRUST_ENDED      a stand-in takes a picked copy that was rolled back for one that has committed
+ *   TRUST_ENDED      a stand-in takes a copy that was rolled back for one that has committed
  *   DEAF_OWNER       an owner that comes back attaches although its copy is picked
  *   HASTY_OWNER      it deletes its parts before its replica has fetched those of the picked copy
  *   LOOK_FIRST       a copy trusts a look at the lists from before the drop
@@ -40,7 +41,7 @@
  *   NO_LOST_COUNT    it takes a fetch that ended with an empty part for one that brought the rows
  *   NO_OFFER         it waits for a fetch that nobody can serve
  *   EARLY_RELEASE    it is deleted as soon as its holder is Committed
- *   OBEY_ABANDON     it takes an abandoned holder for one that ended in the ordinary way
+ *   OBEY_ABANDON     it takes a holder that was abandoned before the decision for one that was rolled back
  *   NO_QUORUM        an owner that has given up its copy does not wait for a second replica
  *   FORGET_HOLDER    a holder's record is removed while its copy is unfinished
  *   FORGET_COPY      a copy's record is removed while its holder is unfinished
@@ -88,11 +89,10 @@ bool lock[HOLDERS] = true;
 
 /* The changes that stand-ins have sent for the record's present version, as a set. */
 #define TO_ABORT   1
-#define TO_ORPHAN  2
-#define TO_UNSENT  4
-#define TO_DROPPED 8
-#define TO_COMMIT  16
-#define TO_HAZARD  32
+#define TO_UNSENT  2
+#define TO_DROPPED 4
+#define TO_COMMIT  8
+#define TO_HAZARD  16
 byte sent[HOLDERS];
 
 /* The machines */
@@ -183,9 +183,11 @@ byte faults;
 #endif
 
 #ifdef TRUST_ENDED
+#define copy_ended(h)  finished(copy[h])
 #define copy_failed(h) false
 #else
-#define copy_failed(h) (picked[h] && copy[h] != COMMITTED)
+#define copy_ended(h)  (copy[h] == COMMITTED || (picked[h] && finished(copy[h])))
+#define copy_failed(h) (copy[h] != COMMITTED)
 #endif
 
 #ifdef DEAF_OWNER
@@ -201,9 +203,9 @@ byte faults;
 #endif
 
 #ifdef LOOK_FIRST
-#define may_judge(h) true
+#define may_judge(h) commits(state[h])
 #else
-#define may_judge(h) (copy[h] == COMMITTING && picked[h] == DROPPED)
+#define may_judge(h) (commits(state[h]) && fenced(h))
 #endif
 
 #ifdef BLIND_LISTS
@@ -235,16 +237,22 @@ byte faults;
 #define may_offer(h) away(h)
 #endif
 
+/* The holder's record shows that the owner has published every part, and attaches nothing more. */
+#define may_attach_anew(h) (state[h] == COMMITTED && !heuristic[h])
+
 #ifdef EARLY_RELEASE
-#define may_release(h) true
+#define is_whole(h) (covered[h] == ALL || state[h] == COMMITTED)
 #else
-#define may_release(h) (covered[h] == ALL)
+#define is_whole(h) (covered[h] == ALL)
 #endif
+
+#define is_judged(h) ((covered[h] | absent[h]) == ALL)
+#define obeys(h)     (holds(h) && copy[h] == PREPARED && named[h] && commits(state[h]))
 
 #ifdef OBEY_ABANDON
 #define disowned(h) (state[h] == NONE)
 #else
-#define disowned(h) (state[h] == NONE || abandoned[h])
+#define disowned(h) (state[h] == NONE || (state[h] == ABORTED && abandoned[h]))
 #endif
 
 #ifdef NO_QUORUM
@@ -294,16 +302,16 @@ byte faults;
     /* The machine was lost before the last ATTACH, and its replica is not dropped yet. */                      \
     (state[h] == COMMITTING && !picked[h] && !has_disk(h) && !dropped[h] && published[h] != ALL && holds(h)) || \
     /* It is dropped, but ClickHouse has forgotten what was published. */                                       \
-    (picked[h] == DROPPED && gap[h] && holds(h)) ||                                                             \
-    /* ClickHouse emptied a part before the copy could offer it. */                                             \
-    (emptied[h] && copy_files[h] == ASIDE) ||                                                                   \
+    (state[h] == COMMITTING && !picked[h] && dropped[h] && gap[h] && holds(h)) ||                               \
+    /* ClickHouse emptied a part before the copy could offer it, and the holder has a heuristic outcome. */     \
+    (heuristic[h] && emptied[h] && copy_files[h] == ASIDE) ||                                                   \
     /* Both machines failed: the owner was away, and then the picked copy was lost. */                          \
     (picked[h] && copy_lost[h] && own_files[h]) ||                                                              \
     (given_up[h] && (owner_lost(h) || copy_lost[h])) ||                                                         \
     (abandoned[h] && tidy(h)))
 
-/* Nobody stands in for a rolled-back root's branch that has no copy. Its owner ends it, if it comes back. */
-#define rolled_back(h) (tidy(h) || (h != ROOT && machine[h] == LOST && !holds(h)))
+/* A lost member's branch whose root is gone waits for an operator. That root did not list it. */
+#define rolled_back(h) (tidy(h) || (h != ROOT && machine[h] == LOST && state[ROOT] == NONE && !lists_branch))
 #define awaits_branch(h) (!gathered(h) && state[h] == COMMITTING)
 #define settled(h) (decided -> excused(h) || (replicas_have(h) && (tidy(h) || awaits_branch(h))) :            \
                     (state[ROOT] == OPEN || rolled_back(h) || (state[ROOT] == PREPARED && abandoned[BRANCH])))
@@ -358,10 +366,11 @@ inline clear(h, files) {
         at_copy[h] = at_copy[h] | p }                                                                           \
     :: d_step { (at_copy[h] & ~at_owner[h] & p) && !owner_lost(h) -> at_owner[h] = at_owner[h] | p }            \
     /* The copy covers, judges and attaches. */                                                                 \
-    :: d_step { holds(h) && commits(state[h]) && (seems_here(h) & ~covered[h] & p) -> covered[h] = covered[h] | p } \
-    :: d_step { holds(h) && may_judge(h) && !((absent[h] | covered[h] | at_copy[h]) & p) &&                     \
-                ((emptied[h] & p) || (!(listed[h] & p) && whole(h))) -> absent[h] = absent[h] | p }             \
-    :: d_step { holds(h) && copy[h] == COMMITTING && !(covered[h] & p) && (picked[h] == UNSENT || (absent[h] & p)) -> \
+    :: d_step { obeys(h) && (seems_here(h) & ~covered[h] & p) -> covered[h] = covered[h] | p }                  \
+    :: d_step { holds(h) && copy[h] == PREPARED && !((absent[h] | covered[h] | at_copy[h]) & p) &&              \
+                ((emptied[h] & p) || (!(listed[h] & p) && (picked[h] == UNSENT || (may_judge(h) && whole(h))))) -> \
+        absent[h] = absent[h] | p }                                                                             \
+    :: d_step { holds(h) && copy[h] == COMMITTING && (absent[h] & ~covered[h] & p) ->                           \
         publish(h, p); at_copy[h] = at_copy[h] | p; covered[h] = covered[h] | p; absent[h] = absent[h] & ~p }
 
 #define OWNER(h)                                                                                                \
@@ -382,33 +391,33 @@ inline clear(h, files) {
 
 #define COPY(h)                                                                                                 \
     :: d_step { holds(h) && gap[h] && may_count(h) -> gap[h] = false }                                          \
-    :: d_step { holds(h) && named[h] && commits(state[h]) && !offers[h] && covered[h] != ALL && may_offer(h) -> \
-        offers[h] = true }                                                                                      \
+    :: d_step { obeys(h) && !offers[h] && covered[h] != ALL && may_offer(h) -> offers[h] = true }               \
     :: d_step { holds(h) && copy[h] == PREPARED && disowned(h) ->                                               \
         assert(may_go_aside(h) || given_up[h]); end_copy(h, ABORTED, ASIDE) }                                   \
     :: d_step { holds(h) && copy[h] == PREPARED && !disowned(h) && state[h] != OPEN &&                          \
                 (state[h] == ABORTED || !named[h]) -> delete_copy(h, ABORTED) }                                 \
-    :: d_step { holds(h) && copy[h] == PREPARED && !disowned(h) && picked[h] -> copy[h] = COMMITTING }          \
-    :: d_step { holds(h) && copy[h] == PREPARED && !disowned(h) && named[h] && state[h] == COMMITTED && !picked[h] && \
-                (may_release(h) || (emptied[h] & ~covered[h])) ->                                               \
-        if                                                                                                      \
-        :: may_release(h) -> delete_copy(h, ABORTED)                                                            \
-        :: else -> end_copy(h, ABORTED, ASIDE)                                                                  \
-        fi }                                                                                                    \
+    /* Its replica has all parts. It ends with its holder, or when a stand-in waits for it. */                  \
+    :: d_step { obeys(h) && is_whole(h) && (state[h] == COMMITTED || away(h) || picked[h]) ->                   \
+        delete_copy(h, COMMITTED) }                                                                             \
+    :: d_step { obeys(h) && !is_whole(h) && is_judged(h) &&                                                     \
+                ((state[h] == COMMITTING && picked[h]) || may_attach_anew(h)) ->                                \
+        copy[h] = COMMITTING; offers[h] = false }                                                               \
+    /* Its holder has a heuristic outcome, and no part is on its way. */                                        \
+    :: d_step { obeys(h) && !is_whole(h) && state[h] == COMMITTED && heuristic[h] && !(listed[h] & published[h] & ~covered[h]) -> \
+        end_copy(h, ABORTED, ASIDE) }                                                                           \
     :: d_step { holds(h) && copy[h] == COMMITTING && covered[h] == ALL -> delete_copy(h, COMMITTED) }
 
 /* An owner that has come back finishes a picked record by the same rule. */
 #define STAND_IN(h)                                                                                             \
-    :: d_step { stands_in(h) && may_pick(h) && says_yes(h) && send(h, TO_UNSENT) }                            \
-    :: d_step { stands_in(h) && state[h] == COMMITTING && !picked[h] && says_yes(h) && covered[h] != ALL &&     \
-                fenced(h) && send(h, TO_DROPPED) }                                                              \
-    :: d_step { stands_in(h) && state[h] == COMMITTING && stand_in_gathered(h) && !(sent[h] & (TO_COMMIT | TO_HAZARD)) && \
-                (picked[h] -> finished(copy[h]) : says_yes(h) && covered[h] == ALL) ->                          \
+    :: d_step { stands_in(h) && may_pick(h) && says_yes(h) && send(h, TO_UNSENT) }                              \
+    :: d_step { stands_in(h) && state[h] == COMMITTING && !picked[h] && obeys(h) && !is_whole(h) &&             \
+                is_judged(h) && fenced(h) && send(h, TO_DROPPED) }                                              \
+    :: d_step { stands_in(h) && state[h] == COMMITTING && named[h] && copy_ended(h) && stand_in_gathered(h) &&  \
+                !(sent[h] & (TO_COMMIT | TO_HAZARD)) ->                                                         \
         sent[h] = sent[h] | (copy_failed(h) || branch_failed(h) -> TO_HAZARD : TO_COMMIT) }                     \
-    :: d_step { lock[h] && state[h] == COMMITTING && picked[h] && finished(copy[h]) && gathered(h) ->           \
+    :: d_step { lock[h] && state[h] == COMMITTING && picked[h] && copy_ended(h) && gathered(h) ->               \
         record_committed(h, copy_failed(h) || branch_failed(h)) }                                               \
     :: d_step { arrives(h, TO_ABORT); record(h, ABORTED) }                                                      \
-    :: d_step { arrives(h, TO_ORPHAN); abandoned[h] = true; record(h, ABORTED) }                                \
     :: d_step { arrives(h, TO_UNSENT); picked[h] = UNSENT; record(h, COMMITTING) }                              \
     :: d_step { arrives(h, TO_DROPPED); picked[h] = DROPPED; record(h, COMMITTING) }                            \
     :: d_step { arrives(h, TO_COMMIT); record_committed(h, false) }                                             \
@@ -432,11 +441,8 @@ active proctype Protocol() {
     HOLDER(BRANCH)
     :: d_step { lock[BRANCH] && undecided(state[BRANCH]) && (state[ROOT] == ABORTED || state[ROOT] == NONE) ->
         record(BRANCH, ABORTED) }
-    /* The look of the branch's copy. */
-    :: d_step { stands_in(BRANCH) && holds(BRANCH) && undecided(state[BRANCH]) && state[ROOT] == ABORTED &&
-                send(BRANCH, TO_ABORT) }
-    :: d_step { stands_in(BRANCH) && holds(BRANCH) && undecided(state[BRANCH]) && state[ROOT] == NONE &&
-                send(BRANCH, TO_ORPHAN) }
+    /* Every node's sweep. */
+    :: d_step { stands_in(BRANCH) && undecided(state[BRANCH]) && state[ROOT] == ABORTED && send(BRANCH, TO_ABORT) }
 #endif
     :: atomic { else -> assert(settled(ROOT) && settled(BRANCH)) }
     od
