@@ -384,6 +384,11 @@ paths:
                 quorum: {type: integer, minimum: 0, maximum: 1000}
                 checkpointed: {type: boolean, description: "The root's record expires early, and so does this one."}
                 compact: {type: boolean, description: "As in the root. Sent only if true."}
+                copies: {type: integer, minimum: 1, maximum: 2, description: "As in the root. Sent only if it has any."}
+                copies_min: {type: integer, minimum: 1, maximum: 2}
+                copy_of:
+                  allOf: [{$ref: "#/components/schemas/Id"}]
+                  description: It is a copy of this root or branch, and its own id is `copy.<token>.<anything>`.
       responses:
         "200":
           description: It was begun before.
@@ -500,12 +505,43 @@ paths:
     post:
       tags: [branches]
       operationId: lookAtRoot
-      summary: A node makes a branch read its root's record, and commit or roll back if that says so; operators only
+      summary: A node makes a branch read its root's record, or a copy its holder's, and commit or roll back if that says so; operators only
       responses:
         "200":
           description: It has finished, or its root is undecided. `state` says which.
           content: {application/json: {schema: {$ref: "#/components/schemas/Outcome"}}}
         "202": {$ref: "#/components/responses/Pending"}
+        default: {$ref: "#/components/responses/Failed"}
+
+  /v1/replicas:
+    post:
+      tags: [branches]
+      operationId: hasReplicas
+      summary: A node asks whether this one can take a copy of parts for these tables; operators only
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [tables]
+              properties:
+                tables:
+                  type: array
+                  minItems: 1
+                  items:
+                    type: object
+                    required: [database, table, path, replica]
+                    properties:
+                      database: {type: string}
+                      table: {type: string}
+                      path: {type: string, description: The table's path in ZooKeeper.}
+                      replica: {type: string, description: The name of the asking node's replica.}
+      responses:
+        "200":
+          description: Its ClickHouse has another, writable replica of each. If not, the error is TARGET_UNSUPPORTED.
+          content: {application/json: {schema: {type: object}}}
         default: {$ref: "#/components/responses/Failed"}
 
   /v1/sinks:
@@ -905,6 +941,19 @@ components:
           description: >-
             The prepare, or the one-phase commit, merges the staged parts of each partition into one. Each partition
             of each table then appears in one step on each server.
+        copies:
+          type: integer
+          minimum: 1
+          maximum: 2
+          description: >-
+            With 2, the prepare also stores the parts at the node of another replica, and any node can end the
+            transaction if its owner is lost. The default is the node's setting.
+        copies_min:
+          type: integer
+          minimum: 1
+          maximum: 2
+          description: >-
+            With 1, it is also prepared while no second node is there. The default is the node's setting, or else `copies`.
         quorum:
           type: integer
           minimum: 0
@@ -1100,6 +1149,29 @@ components:
         compact:
           type: boolean
           description: As in Begin. A merged part is listed with the last write into its partition. Missing if false.
+        copies: {type: integer, description: "As in Begin. Missing if it has none, like the next two."}
+        copies_min: {type: integer}
+        copy:
+          type: object
+          nullable: true
+          description: >-
+            The copy of the parts at its own node; each branch has another. Null before the prepare, without such parts,
+            and if it goes on with one copy.
+          required: [id, node]
+          properties:
+            id: {$ref: "#/components/schemas/Id"}
+            node: {type: string}
+        picked:
+          type: string
+          enum: [unsent, dropped]
+          description: >-
+            The copy attaches the parts: the owner had sent none, or its replica was dropped. Missing otherwise.
+        ended_by_node: {type: string, description: "The node that stood in for the owner. Missing if none did."}
+        copy_of: {type: string, description: "In a copy: the id of the root or branch whose parts it has."}
+        cover:
+          type: string
+          enum: [dropped, stuck]
+          description: Only in a copy's answer to a node. It can be picked, or it waits for an operator.
         overwrites:
           type: boolean
           description: Its commit replaces partitions, so it is not empty even without parts. Missing if false.

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * /v1/branches/{xid}: what a root's node asks of the nodes that hold its branches (op/shards/branch.h).
+ * /v1/branches/{xid}: what a root's node asks of the nodes that hold its branches (op/shards/branch.h),
+ * and a holder's node of the one that has its copy (op/copies/copies.h).
  */
 #include "api/api_private.h"
 #include "base/record_branch.h"
@@ -35,6 +36,9 @@ static const char *check_begin(const struct api_call *call, const struct coord_b
 {
     const json_t *checkpointed = json_object_get(call->body, "checkpointed");
     const json_t *compact = json_object_get(call->body, "compact");
+    if (json_object_get(call->body, "copy_of") &&
+        (!chxa_xid_valid(begin->copy_of) || !begin->token))
+        return "a copy needs its holder's id in copy_of, and an id that begins with copy.<token>.";
     if (begin->token == NULL)
         return "the id of a branch is branch.<token>.<this node>, with a token of 32 hex digits";
     if (!chxa_xid_valid(begin->parent) || strcmp(begin->parent, call->xid) == 0)
@@ -56,9 +60,12 @@ static const char *check_begin(const struct api_call *call, const struct coord_b
 
 void api_branch_begin(struct api_call *call)
 {
-    char *token = chxa_branch_token(call->xid, call->api->config->node);
-    const struct coord_begin begin = {
+    const char *copy_of = json_string_value(json_object_get(call->body, "copy_of"));
+    char *token = copy_of ? chxa_copy_token(call->xid)
+                          : chxa_branch_token(call->xid, call->api->config->node);
+    struct coord_begin begin = {
         .token = token,
+        .copy_of = copy_of,
         .parent = member_text(call->body, "parent"),
         .parent_owner = member_text(call->body, "parent_owner"),
         .user = json_string_value(json_object_get(call->body, "user")),
@@ -68,6 +75,7 @@ void api_branch_begin(struct api_call *call)
         .checkpointed = member_true(call->body, "checkpointed"),
     };
     const char *wrong = check_begin(call, &begin);
+    wrong = wrong ? wrong : api_read_copies(call->body, &begin);
     if (wrong)
         api_answer_error(call, CHXA_E_INVALID_REQUEST, "%s", wrong);
     else
@@ -100,5 +108,25 @@ void api_branch_try(struct api_call *call)
 
 void api_branch_look(struct api_call *call)
 {
-    coord_look(call->api->coord, call->xid, call->wait_ms, answered, call);
+    char *token = chxa_copy_token(call->xid);
+    (token ? coord_look_copy : coord_look)(call->api->coord, call->xid, call->wait_ms, answered,
+                                           call);
+    free(token);
+}
+
+static void replicas_known(void *arg, const struct coord_reply *reply)
+{
+    if (reply->code)
+        api_answer_error(arg, reply->code, "%s", error_message(reply->error));
+    else
+        api_answer_json(arg, 200, json_object());
+}
+
+void api_replicas(struct api_call *call)
+{
+    const json_t *tables = json_object_get(call->body, "tables");
+    if (json_array_size(tables) == 0)
+        api_answer_error(call, CHXA_E_INVALID_REQUEST, "tables must list at least one table");
+    else
+        coord_has_replicas(call->api->coord, tables, replicas_known, call);
 }

@@ -106,13 +106,26 @@ static void retire_stored(void *arg, const struct store_result *result)
     }
 }
 
+/* The other nodes end a retired node's copies, unless one has begun to attach. */
+static bool has_open(const struct store_result *result)
+{
+    for (size_t i = 0; i < result->n_records; i++)
+        if (result->records[i].copy_of == NULL || result->records[i].state == CHXA_COMMITTING)
+            return true;
+    return false;
+}
+
+static void retire_list(struct api_call *call, const char *after);
+
 static void retire_open_listed(void *arg, const struct store_result *result)
 {
     struct api_call *call = arg;
     const char *name = retire_name(call), *dry_run = http_request_param(call->request, "dry_run");
     if (result->code)
         api_answer_code(call, result->code);
-    else if (result->n_records || result->next)
+    else if (!has_open(result) && result->next)
+        retire_list(call, result->next);
+    else if (has_open(result))
         api_answer_error(call, CHXA_E_WRONG_STATE,
                          "node %s has open transactions: start it, or abandon them. chxa list "
                          "--branches --owner %s shows them",
@@ -123,23 +136,29 @@ static void retire_open_listed(void *arg, const struct store_result *result)
         store_retire(coord_store(call->api->coord), name, retire_stored, call);
 }
 
+static void retire_list(struct api_call *call, const char *after)
+{
+    const struct store_filter filter = {
+        .owner = retire_name(call), .unfinished = true, .after = after, .limit = 100};
+    store_list(coord_store(call->api->coord), &filter, retire_open_listed, call);
+}
+
 static void retire_nodes_listed(void *arg, const struct store_result *result)
 {
     struct api_call *call = arg;
-    const struct store_filter filter = {
-        .owner = retire_name(call), .unfinished = true, .xids_only = true, .limit = 1};
     const struct store_node *node = NULL;
     for (size_t i = 0; result->code == 0 && i < result->n_nodes; i++)
-        if (strcmp(result->nodes[i].name, filter.owner) == 0)
+        if (strcmp(result->nodes[i].name, retire_name(call)) == 0)
             node = &result->nodes[i];
     if (result->code)
         api_answer_code(call, result->code);
     else if (node == NULL)
-        api_answer_error(call, CHXA_E_ROUTE_NOT_FOUND, "there is no node named %s", filter.owner);
+        api_answer_error(call, CHXA_E_ROUTE_NOT_FOUND, "there is no node named %s",
+                         retire_name(call));
     else if (node->live)
         refuse_running(call);
     else
-        store_list(coord_store(call->api->coord), &filter, retire_open_listed, call);
+        retire_list(call, NULL);
 }
 
 void api_retire_node(struct api_call *call)

@@ -17,6 +17,19 @@ static void begun(void *arg, const struct coord_reply *reply)
     api_answer_reply(call, reply, false);
 }
 
+const char *api_read_copies(const json_t *body, struct coord_begin *begin)
+{
+    const json_t *copies = json_object_get(body, "copies");
+    const json_t *least = json_object_get(body, "copies_min");
+    begin->copies = (uint64_t)json_integer_value(copies);
+    begin->copies_min = (uint64_t)json_integer_value(least);
+    if (copies && (begin->copies < 1 || begin->copies > COORD_COPIES_MAX))
+        return "copies must be 1 or 2. For more replicas, add a quorum";
+    if (least && (begin->copies_min < 1 || begin->copies_min > COORD_COPIES_MAX))
+        return "copies_min must be 1 or 2";
+    return NULL;
+}
+
 void api_begin(struct api_call *call)
 {
     const json_t *timeout_ms = json_object_get(call->body, "timeout_ms");
@@ -26,7 +39,7 @@ void api_begin(struct api_call *call)
     const json_t *compact = json_object_get(call->body, "compact");
     const json_t *quorum = json_object_get(call->body, "quorum");
     const char *retention = http_request_header(call->request, "X-Chxa-Retention");
-    const struct coord_begin begin = {
+    struct coord_begin begin = {
         .timeout_ms = json_integer_value(timeout_ms),
         .sink = json_string_value(sink),
         .epoch = (uint64_t)json_integer_value(epoch),
@@ -37,7 +50,7 @@ void api_begin(struct api_call *call)
         .meta = call->meta,
         .caller = call->caller,
     };
-    const char *wrong = NULL;
+    const char *wrong = api_read_copies(call->body, &begin);
     if (timeout_ms && begin.timeout_ms < 1)
         wrong = "timeout_ms must be a whole number above 0";
     else if (sink && !json_is_null(sink) && !chxa_xid_valid(begin.sink))

@@ -175,8 +175,8 @@ static void note_table(void *arg, int code, struct error *error, const struct ta
         return;
     char *meta = mem_made(json_dumps(walk->note, JSON_COMPACT));
     coord_begin(walk->call->api->coord, noting->xid,
-                &(struct coord_begin){.caller = walk->call->caller, .meta = meta}, note_begun,
-                noting);
+                &(struct coord_begin){.caller = walk->call->caller, .meta = meta, .copies = 1},
+                note_begun, noting);
     free(meta);
 }
 

@@ -844,6 +844,28 @@ static void put_discarded(json_t *json, const struct chxa_record *record)
     put_total(json, "discarded_rows", sum.discarded_rows);
 }
 
+static void put_text(json_t *json, const char *name, const char *text)
+{
+    if (text)
+        json_object_set_new(json, name, json_string(text));
+}
+
+/* A transaction without copies, whose owner has ended it, has none of these fields. */
+static void put_copies(json_t *json, const struct chxa_record *record)
+{
+    put_text(json, "picked", record->picked);
+    put_text(json, "ended_by_node", record->ended_by_node);
+    put_text(json, "copy_of", record->copy_of);
+    put_text(json, "cover", record->cover);
+    if (record->copies == 0)
+        return;
+    json_t *copy = chxa_copy_read(record);
+    json_object_del(copy, "tables");
+    put_total(json, "copies", record->copies);
+    put_total(json, "copies_min", record->copies_min);
+    json_object_set_new(json, "copy", copy ? copy : json_null());
+}
+
 json_t *chxa_record_to_json(const struct chxa_record *record, enum chxa_shown shown)
 {
     bool good = record_is_good(record);
@@ -863,6 +885,7 @@ json_t *chxa_record_to_json(const struct chxa_record *record, enum chxa_shown sh
         json_object_set_new(json, "overwrites", json_true());
     if (record->compact)
         json_object_set_new(json, "compact", json_true());
+    put_copies(json, record);
     json_object_set_new(json, "meta", meta ? meta : json_null());
     json_object_set_new(json, "branches",
                         chxa_record_is_root(record) ? chxa_branches_of(record) : json_null());

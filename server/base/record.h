@@ -97,7 +97,8 @@ void chxa_record_clear(struct chxa_record *record);
 /* True if a node of 0.2.0 must not work on the record. */
 static inline bool chxa_record_is_newest(const struct chxa_record *record)
 {
-    return record->stopped_entries || record->overwrites || record->compact;
+    return record->stopped_entries || record->overwrites || record->compact || record->copies ||
+           record->copy_of;
 }
 
 /* A deep copy, without the writes. */

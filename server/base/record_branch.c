@@ -11,6 +11,7 @@
 #include <string.h>
 
 #define BRANCH "branch."
+#define COPY   "copy."
 #define SHARE  "share."
 
 /* Returns what follows "<kind><token>." in the text, or NULL. */
@@ -147,4 +148,55 @@ bool chxa_branches_list(const struct chxa_record *root, const char *xid)
         listed = strcmp(member_text(json_array_get(branches, i), "xid"), xid) == 0;
     json_decref(branches);
     return listed;
+}
+
+/* ---- copies ---- */
+
+char *chxa_copy_xid(const struct chxa_record *holder, uint64_t number)
+{
+    return mem_printf(COPY "%s.%s.%llu", holder->token, holder->owner, (unsigned long long)number);
+}
+
+char *chxa_copy_token(const char *xid)
+{
+    return after_token(xid, COPY) ? mem_strndup(xid + strlen(COPY), CHXA_TOKEN_BYTES) : NULL;
+}
+
+json_t *chxa_copy_read(const struct chxa_record *holder)
+{
+    return holder->copy ? json_loads(holder->copy, 0, NULL) : NULL;
+}
+
+const json_t *chxa_copy_table(const json_t *copy, const struct chxa_target *target)
+{
+    const json_t *tables = json_object_get(copy, "tables");
+    for (size_t i = 0; i < json_array_size(tables); i++) {
+        const json_t *table = json_array_get(tables, i);
+        if (strcmp(member_text(table, "database"), target->database) == 0 &&
+            strcmp(member_text(table, "table"), target->table) == 0)
+            return table;
+    }
+    return NULL;
+}
+
+bool chxa_picked_unsent(const struct chxa_record *holder)
+{
+    return holder->picked && strcmp(holder->picked, CHXA_PICKED_UNSENT) == 0;
+}
+
+bool chxa_copy_is(const struct chxa_record *holder, const char *xid)
+{
+    json_t *copy = chxa_copy_read(holder);
+    bool is = strcmp(member_text(copy, "id"), xid) == 0;
+    json_decref(copy);
+    return is;
+}
+
+void chxa_copy_append(const struct chxa_record *holder, json_t *branches)
+{
+    json_t *copy = chxa_copy_read(holder);
+    if (copy)
+        json_array_append_new(branches, json_pack("{s:s,s:s,s:b}", "xid", member_text(copy, "id"),
+                                                  "node", member_text(copy, "node"), "copy", true));
+    json_decref(copy);
 }

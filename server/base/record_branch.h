@@ -7,6 +7,9 @@
  *           its `parent`.
  *   share   Rows for one shard: an ordinary write into the root or a branch, whose write_id begins
  *           with chxa_share_prefix. It counts only if a client's write in the root names it.
+ *   holder  A root or a branch that has parts.
+ *   copy    The same parts at the node of another replica (op/copies/copies.h): a branch whose
+ *           `copy_of` is the holder's xid. No root lists it.
  *
  * A client's write names all its shares in `shares`, those at the root's own node too:
  *   [{"node": "n2", "id": "share.<token>.…", "shard": 2, "rows": 10, "bytes": 990, "parts": 1}]
@@ -14,6 +17,12 @@
  * "overwrites", which is "written" or "" (op/shards/share_overwrite.h).
  * The root's `branches` sums them by node. The entry of the root's own node has the root's xid:
  *   [{"xid": "branch.<token>.n2", "node": "n2", "shards": [2], "rows": 10, "bytes": 990, …}]
+ *
+ * A holder names its copy in `copy`, with what each table was like at the prepare:
+ *   {"id": "copy.<token>.n1.7", "node": "n2", "tables": [{"database": "d", "table": "t",
+ *    "version": 3, "replica": "r1", "born": 812, "lost": 0, "log": 17, "ids": 30}]}
+ * `version` is its metadata version, `born` the zxid that created the holder's replica, and `lost`
+ * its lost_part_count. `log` and `ids` are a struct replica_counts.
  *
  * Pure; any thread. The caller frees every result.
  */
@@ -49,5 +58,28 @@ json_t *chxa_branches_of(const struct chxa_record *root);
 json_t *chxa_branches_elsewhere(const struct chxa_record *root);
 /* True if the root's stored `branches` has this xid. */
 bool chxa_branches_list(const struct chxa_record *root, const char *xid);
+
+/* ---- copies ---- */
+
+#define CHXA_PICKED_UNSENT  "unsent"  /* the owner cannot have attached a part */
+#define CHXA_PICKED_DROPPED "dropped" /* it can attach none any more: its replica is gone */
+
+#define CHXA_COVER_DROPPED "dropped" /* the copy can be picked for that reason */
+#define CHXA_COVER_STUCK   "stuck"   /* it waits for an operator, as its reason says */
+
+/* "copy.<token>.<the holder's node>.<number>" */
+char *chxa_copy_xid(const struct chxa_record *holder, uint64_t number);
+/* The token in it. NULL if the xid is not that of a copy. */
+char *chxa_copy_token(const char *xid);
+
+/* The holder's `copy`, or NULL. */
+json_t *chxa_copy_read(const struct chxa_record *holder);
+/* The table's entry in that, borrowed; or NULL. */
+const json_t *chxa_copy_table(const json_t *copy, const struct chxa_target *target);
+bool chxa_picked_unsent(const struct chxa_record *holder);
+/* True if the holder names this copy. */
+bool chxa_copy_is(const struct chxa_record *holder, const char *xid);
+/* Appends the holder's copy, if it has one, to entries as in `branches`. */
+void chxa_copy_append(const struct chxa_record *holder, json_t *branches);
 
 #endif

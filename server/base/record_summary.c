@@ -19,7 +19,8 @@ bool chxa_record_ended_normally(const struct chxa_record *record)
 {
     return chxa_state_kind(record->state) == CHXA_KIND_FINAL &&
            record->heuristic == CHXA_HEURISTIC_NONE && record->n_discarded == 0 &&
-           record->abandoned_by == NULL && record->converted_to == NULL;
+           record->abandoned_by == NULL && record->ended_by_node == NULL &&
+           record->converted_to == NULL;
 }
 
 /* ---- parts ---- */

@@ -82,6 +82,7 @@ struct coord_reply {
 typedef void coord_cb(void *arg, const struct coord_reply *reply);
 
 #define COORD_QUORUM_MAX 1000u
+#define COORD_COPIES_MAX 2u
 
 struct coord_begin {
     int64_t timeout_ms; /* 0: the node's setting */
@@ -92,10 +93,11 @@ struct coord_begin {
     bool compact;      /* each partition appears in one step, see op/commit/compact.h */
     bool checkpointed; /* the sink's checkpoint answers for it: see retention.c */
     uint64_t quorum;   /* replicas that must have the rows before the commit succeeds; 0: none */
+    uint64_t copies, copies_min; /* see op/copies/copies.h; 0: the node's settings */
     struct access_caller *caller;
     const char *user; /* the transaction's user if there is no caller; or NULL */
     /* A branch, as in base/record.def; else NULL */
-    const char *token, *parent, *parent_owner;
+    const char *token, *parent, *parent_owner, *copy_of;
 };
 void coord_begin(struct coord *coord, const char *xid, const struct coord_begin *params,
                  coord_cb *done, void *arg);
@@ -172,6 +174,12 @@ void coord_try_branch(struct coord *coord, const char *xid, uint64_t wait_ms, co
                       void *arg);
 /* Makes a branch read its root and obey it. Replies with the branch's record, in any state. */
 void coord_look(struct coord *coord, const char *xid, uint64_t wait_ms, coord_cb *done, void *arg);
+/* The same for a copy and its holder. With wait_ms, a stand-in waits for its end. */
+void coord_look_copy(struct coord *coord, const char *xid, uint64_t wait_ms, coord_cb *done,
+                     void *arg);
+/* Succeeds if ClickHouse has other replicas of all these tables: [{"database", "table", "path",
+ * "replica"}]. Else TARGET_UNSUPPORTED. The reply has no record. */
+void coord_has_replicas(struct coord *coord, const json_t *tables, coord_cb *done, void *arg);
 
 /* ---- fsck ---- */
 

@@ -248,7 +248,8 @@ struct zk_run {
 
     char *owner_url;     /* abandon: the data of the owner's epoch znode */
     int32_t owner_epoch; /* abandon: its version; -1: there is none */
-    bool owner_about;    /* abandon: the owner has an `about` */
+    char *owner_about;   /* abandon: the data of the owner's `about`; NULL: there is none */
+    int32_t about_version;
 
     int sink_op; /* the sink's operation in the multi; 0: none */
     void (*sink_then)(struct zk_run *run);

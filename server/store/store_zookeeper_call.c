@@ -29,6 +29,7 @@ void zk_run_release(struct zk_run *run)
     zk_list_free(run->list);
     zk_old_writes_free(run->old_writes);
     free(run->owner_url);
+    free(run->owner_about);
     free(run);
 }
 

@@ -244,7 +244,7 @@ void zk_cas(struct zk_run *run)
 /* ---- abandon ----
  * A cas that also creates and deletes the owner's lock, to prove that nobody holds it. It also sets
  * the owner's epoch znode, which raises the epoch, and its `about`, so that this does not look like
- * the start of an older release. */
+ * the start of an older release. Both keep their data. */
 
 #define OP_LOCK        2
 #define OP_OWNER_EPOCH 4
@@ -284,17 +284,22 @@ static void abandon_send(struct zk_run *run)
     else
         zk_multi_set(multi, epoch, run->owner_url, strlen(run->owner_url), run->owner_epoch);
     if (run->owner_about)
-        zk_multi_set(multi, zk_path(zk, "about", op->owner), "{}", 2, -1);
+        zk_multi_set(multi, zk_path(zk, "about", op->owner), run->owner_about,
+                     strlen(run->owner_about), run->about_version);
     else
         zk_multi_create(multi, zk_path(zk, "about", op->owner), "{}", 2, ZOO_PERSISTENT);
-    zk_index_drop(run, multi, true);
-    zk_index_add(run, multi);
+    if (!store_state_unfinished(op->state)) {
+        zk_index_drop(run, multi, true);
+        zk_index_add(run, multi);
+    }
     multi_send_with_sink(run, multi, abandon_sent);
 }
 
 static void abandon_about_read(struct zk_call *call)
 {
-    call->run->owner_about = call->rc == ZOK; /* if that is wrong, the multi says so */
+    /* If that is wrong, the multi says so. */
+    mem_replace(&call->run->owner_about, call->rc == ZOK ? call->data : NULL);
+    call->run->about_version = call->version;
 }
 
 static void abandon_epoch_read(struct zk_call *call)

@@ -73,6 +73,11 @@ static void counted(void *arg, int code, struct error *error, struct replica_cou
                          "of them, or make it a plain MergeTree",
                          (unsigned long long)asking->insert.listed, table->database, table->table,
                          (unsigned long long)count.total);
+    if (code == 0 && count.total < asking->insert.copies)
+        code = error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                         "%s.%s cannot have copies: it has one replica. Add another, or begin the "
+                         "transaction with copies_min = 1",
+                         table->database, table->table);
     if (code == 0)
         code = insert_quorum_check(table, quorum, count.total, error);
     if (code == 0 && quorum > 1 && count.active < quorum)
@@ -95,7 +100,7 @@ static void count_next(struct asking *asking)
     while (asking->at < insert->n_tables && !insert->tables[asking->at].replicated)
         asking->at++;
     if (asking->at < insert->n_tables &&
-        (asking->number > 1 || asking->majority || insert->listed > 1))
+        (asking->number > 1 || asking->majority || insert->listed > 1 || insert->copies > 1))
         replica_count_load(asking->client, &insert->tables[asking->at], asking->timeout_ms, counted,
                            asking);
     else

@@ -21,6 +21,7 @@ struct insert_quorum {
     size_t n_tables;
     uint64_t at_least; /* the transaction's own quorum */
     uint64_t listed;   /* a share: so many servers must get its rows through replication */
+    uint64_t copies;   /* the transaction's copies_min */
     const char *quorum,
         *parallel; /* the INSERT's insert_quorum and insert_quorum_parallel, or NULL */
 };
@@ -28,7 +29,7 @@ struct insert_quorum {
 /*
  * quorums: the number of replicas for each table, 0 for none; valid during the call. Errors:
  *   SETTING_REFUSED  a table has too few replicas, or the quorum is not parallel
- *   TARGET_UNSUPPORTED  a table has fewer replicas than `listed`
+ *   TARGET_UNSUPPORTED  a table has fewer replicas than `listed` or `copies`
  *   BUSY             too few replicas are active now
  *   CLICKHOUSE_REJECTED, CLICKHOUSE_UNAVAILABLE
  */

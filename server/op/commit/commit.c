@@ -21,7 +21,7 @@
  *
  * A root (branch.h) also asks its branches before the decision, and waits for them after it. A branch
  * runs the first pass when it is asked. It commits only after its root's decision, so it then skips
- * that pass.
+ * that pass, unless it may have to pick its copy (commit_copy.c).
  *
  * After a crash in  recovery finds
  *   check … decide  the old state, or Committing with all parts staged.
@@ -49,6 +49,8 @@
 #include "op/commit/commit.h"
 #include "op/commit/commit_state.h"
 #include "op/commit/quorum.h"
+#include "op/copies/copies.h"
+#include "op/copies/cover.h"
 #include "op/shards/branch_round.h"
 #include "op/shards/shards.h"
 #include "op/txn/promise.h"
@@ -74,6 +76,8 @@ static const struct op_step commit_steps[] = {
     {"explain", commit_explain}, /* after the last table: look for parts that the record lacks */
     {"ask", commit_ask},         /* (a root: have each branch run this pass) */
     {"decide", commit_decide},   /* record Committing; start pass two */
+    {"vet", commit_vet},         /* (with a copy: check that it can tell what is attached) */
+    {"part", commit_part},       /* - if not, remove the copy from the record */
     {"mend", commit_mend},       /* - after a crash: rename attaching_N and ignored_N back to N */
     {"clone", commit_clone},     /* clone the parts; ClickHouse gets the clones */
     {"move", commit_move},       /* rename the clones into the table's detached/ */
@@ -94,6 +98,8 @@ static const struct op_step commit_steps[] = {
     {"outlive", commit_outlive}, /* (… after "unload": wait until no old row can come back) */
     {"flush", commit_flush},     /* (… fsync the new parts and the table's folders) */
     {"seal", commit_seal},       /* (… journal the table as done) */
+    {"yield", commit_yield},     /* - with a copy: let that attach the parts */
+    {"outlast", commit_outlast}, /* - after a takeover: wait until the staged parts are spare */
     {"block", commit_block},     /* - record the reason, answer the waiters, retry later */
     {"resolve", commit_resolve}, /* - record the operator's request to discard */
     {"discard", commit_discard}, /* - give up the unattachable parts; continue with the rest */
@@ -172,6 +178,7 @@ static void read_tables(struct commit *commit)
     struct txn *txn = commit->op.txn;
     size_t n_targets;
     const struct chxa_target **targets = txn_targets(txn, &n_targets);
+    n_targets = copy_is_spent(txn) ? 0 : n_targets;
     commit->tables = mem_array(n_targets, sizeof *commit->tables);
     commit->chunk = mem_array(chxa_record_totals(&txn->record).parts, sizeof *commit->chunk);
     for (size_t i = 0; i < n_targets; i++) {
@@ -190,8 +197,9 @@ static void read_tables(struct commit *commit)
         free(parts);
         table->now.metadata_version = TABLE_VERSION_UNREAD;
         table->unsure = txn->record.state != CHXA_PREPARED && txn->record.state != CHXA_INITIALIZED;
-        /* A store that was set back may have forgotten the decision. */
-        table->unsent = !table->unsure && !txn->coord->set_back &&
+        /* A store that was set back may have forgotten the decision. Of a copy's parts, only the
+         * journal knows which its replica has. */
+        table->unsent = !table->unsure && !txn->coord->set_back && !txn->record.copy_of &&
                         txn->record.created_ms >= txn->coord->history_ms && !txn->doubt;
         if (table->overwrite == NULL)
             commit_take_converted(commit, table);
@@ -238,7 +246,7 @@ void commit_take_turn(struct commit *commit)
     else if (!commit_is_decided(commit))
         op_goto(op, commit_decide);
     else if (commit->obey)
-        op_goto(op, commit_clear);
+        op_goto(op, op->txn->record.ended_by_node ? commit_outlast : commit_clear);
     else if (op->txn->record.branches && !commit->gathered)
         op_goto(op, commit_gather);
     else
@@ -292,7 +300,7 @@ static void table_found(struct commit *commit, const struct ch_table *found)
     table->n_paths = table->target->n_roots;
     ch_table_clear(&table->now);
     ch_table_copy(found, &table->now);
-    table->altered = false;
+    table->altered = table->vetted = false;
     table->catches_up = found->metadata_version != TABLE_VERSION_NONE &&
                         ch_version_compare(commit->op.coord->caps.version, "26.2") >= 0;
 }
@@ -327,6 +335,7 @@ static void commit_checked(void *arg, int code, struct error *error, struct ch_t
         commit_wait_for_clickhouse(commit, error);
         return;
     }
+    commit->away_ms = 0;
     if (code == CHXA_E_TARGET_NOT_FOUND || code == CHXA_E_TARGET_UNSUPPORTED) {
         table_lost(commit, error);
         return;
@@ -357,6 +366,8 @@ static void commit_checked(void *arg, int code, struct error *error, struct ch_t
     commit->overtaken = false;
     if (!commit_is_decided(commit) && (table->refused || is_set_read_only(found, &op->error)))
         commit_trouble(commit, &op->error);
+    else if (commit->obey && op->txn->record.ended_by_node) /* its replica may be dropped */
+        op_goto(op, commit_look);
     else if (table->now.replicated && !table->refused && is_new && commit_is_decided(commit))
         op_goto(op, commit_check);
     else if (table->now.replicated)
@@ -372,11 +383,15 @@ void commit_check(struct op *op)
         op_retry(op, NULL, RESTORE_POLL_MS);
         return;
     }
+    if (op->txn->record.picked && !commit->obey) {
+        op_goto(op, commit_yield);
+        return;
+    }
     bool is_first = commit->tables == NULL;
     if (is_first)
         read_tables(commit);
     if (op->txn->record.parent && !commit->checks && !commit_is_decided(commit) &&
-        !branch_lacks_root(op->txn)) {
+        !branch_lacks_root(op->txn) && op->txn->record.copy == NULL) {
         op_goto(op, commit_decide);
         return;
     }
@@ -560,6 +575,8 @@ void commit_plan(struct commit *commit)
             table->parts[i].hopeless = table->parts[i].todo == PART_VANISHED;
         commit_tell_vanished(commit, n_vanished, first);
         op_goto(op, commit_retreat);
+    } else if (commit->n_chunk && commit_must_vet(commit)) {
+        op_goto(op, commit_vet);
     } else if (commit->n_chunk) {
         op_goto(op, commit_chunk_has(commit, PART_RENAME) ? commit_mend
                     : commit_chunk_has(commit, PART_MOVE) ? commit_clone
@@ -775,12 +792,15 @@ static void commit_attach(struct op *op)
     /* ClickHouse parses the parts' types, so it needs all that a CREATE needs. */
     const struct ch_caps *caps = &op->coord->caps;
     size_t n_params = caps->n_create_params;
-    struct ch_param *params = mem_array(n_params + 1, sizeof *params);
+    struct ch_param *params = mem_array(n_params + 2, sizeof *params);
     for (size_t i = 0; i < n_params; i++)
         params[i] = caps->create_params[i];
     /* The journal relies on the parts' ids, also if the account's profile has changed. */
     if (table->now.replicated && caps->deduplicates)
         params[n_params++] = (struct ch_param){"insert_deduplicate", "1"};
+    /* A retry could publish the part under a new replica of the same name, after a takeover. */
+    if (op->txn->record.copy)
+        params[n_params++] = (struct ch_param){"insert_keeper_max_retries", "0"};
     struct ch_statement statement = {
         .sql = buf_str(&sql),
         .query_id = query_id,
@@ -921,6 +941,7 @@ static void commit_recorded(struct op *op, int code)
 
 static void amend_outcome(struct op *op, struct chxa_record *record)
 {
+    mem_replace(&record->ended_by_node, NULL); /* a stand-in may have decided it */
     commit_outcome(op, record);
     commit_outcome_of_branches((const struct commit *)op, record);
 }
@@ -982,7 +1003,8 @@ static void clear_work(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     const struct chxa_record *record = &op->txn->record;
-    op->work_code = commit->obey || commit->n_lost || record->n_discarded || record->heuristic
+    bool keeps = commit->obey || commit->n_lost || record->n_discarded || record->heuristic;
+    op->work_code = keeps && !commit->is_spare
                         ? commit_set_aside(commit, &op->work_error)
                         : staged_remove(op->xid, commit->roots, commit->n_roots, &op->work_error);
 }
@@ -1052,6 +1074,7 @@ static void commit_release(struct op *op)
     error_clear(&commit->rejection);
     error_clear(&commit->doubt);
     json_decref(commit->carriers);
+    cover_free(commit->cover);
     free(commit->unexplained);
     free(commit->remark);
     free(commit->lost);

@@ -10,7 +10,7 @@
 /* one_phase: check and make durable, without recording Prepared; then commit. */
 void prepare_start(struct txn *txn, bool one_phase);
 /* recovering: the record already says Committing, so check the disk first. Or it says Committed
- * because an operator abandoned it: then attach nothing, and set the remaining parts aside. */
+ * because another node has ended it: then attach nothing, and dispose of the remaining parts. */
 void commit_start(struct txn *txn, bool recovering);
 /* Runs the checks of a prepared branch's commit, and ends like a prepare. */
 void commit_start_check(struct txn *txn);

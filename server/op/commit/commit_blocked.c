@@ -37,7 +37,7 @@
 #define CONVERT_POLL_MS 100u
 #define QUIET_POLL_MS   50u
 #define RETRY_MAX_MS    60000u
-#define ROOT_MAX_MS     3000u /* a root does not hear of it when its branch is mended */
+#define ROOT_MAX_MS     3000u /* nobody tells a root of a mended branch, or a holder of its copy */
 #define FOLLOW_WAIT_MS  10000u
 #define ASLEEP_MS       1000u /* a stall of the loop; well below any session timeout */
 #define REASONS_MAX     3u    /* tables named in one reason */
@@ -80,8 +80,9 @@ void commit_restart(struct commit *commit)
     const struct chxa_record *record = &op->txn->record;
     commit_forget_tables(commit);
     commit->epoch = store_epoch(op->coord->store);
-    commit->obey = record->state == CHXA_COMMITTED && record->abandoned_by;
-    if (commit->obey)
+    commit->obey =
+        record->state == CHXA_COMMITTED && (record->abandoned_by || record->ended_by_node);
+    if (commit->obey && record->abandoned_by)
         log_warn("an operator ended the transaction while this node was down",
                  "xid=%s through=%s reason=\"%s\"", txn_xid(op->txn), record->abandoned_by,
                  record->given_reason ? record->given_reason : "");
@@ -142,7 +143,7 @@ void commit_wait(struct commit *commit, op_step_run *step)
 {
     struct op *op = &commit->op;
     uint64_t now = clock_monotonic_ms();
-    uint64_t max_ms = commit->only_branches ? ROOT_MAX_MS : RETRY_MAX_MS;
+    uint64_t max_ms = commit->only_branches || op->txn->record.copy ? ROOT_MAX_MS : RETRY_MAX_MS;
     if (commit->blocks == 0 || now >= commit->next_ms)
         commit->next_ms =
             now + op_backoff_ms(++commit->blocks, op->coord->config->commit_retry_ms, max_ms);
@@ -159,9 +160,14 @@ void commit_wait_for_clickhouse(struct commit *commit, const struct error *error
         op_fail(&commit->op, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s", error_message(error));
         return;
     }
+    uint64_t now_ms = clock_monotonic_ms();
+    commit->away_ms = commit->away_ms ? commit->away_ms : now_ms;
+    bool is_long = now_ms - commit->away_ms >= commit->op.coord->config->session_timeout_ms;
     look_again(commit);
-    txn_note(commit->op.txn, "waiting for ClickHouse: %s", error_message(error));
-    commit_wait(commit, commit_quiet);
+    if (!is_long || commit->op.txn->record.copy == NULL || commit->op.txn->note == NULL)
+        txn_note(commit->op.txn, "waiting for ClickHouse: %s", error_message(error));
+    if (!is_long || !commit_yields(commit, commit_quiet))
+        commit_wait(commit, commit_quiet);
 }
 
 /* ---- quiet ---- */
@@ -195,6 +201,10 @@ void commit_quiet(struct op *op)
     }
     if (!commit->checks && !commit_may_act(commit))
         return;
+    if (op->txn->record.picked && !commit->obey) {
+        op_goto(op, commit_yield);
+        return;
+    }
     if (!commit_is_decided(commit) && !commit_needs_clickhouse(commit, op->txn)) {
         op_next(op);
         return;
@@ -433,6 +443,8 @@ static void refuse_one_phase(struct commit *commit)
     for (size_t i = commit->n_tables; i > 0; i--)
         if (commit->tables[i - 1].trouble.code)
             trouble = &commit->tables[i - 1].trouble;
+    if (op->txn->record.copy && commit_is_unable(commit)) /* its root then asks the copy */
+        trouble->code = CHXA_E_MEMBER_UNAVAILABLE;
     if (trouble->code == CHXA_E_TARGET_NOT_FOUND)
         trouble->code = CHXA_E_SCHEMA_CHANGED;
     error_move(&op->error, trouble);
@@ -449,6 +461,8 @@ void commit_block(struct op *op)
         refuse_one_phase(commit);
         return;
     }
+    if (commit_is_unable(commit) && commit_yields(commit, commit_block))
+        return;
     char *reason = whole_reason(commit);
     if (commit->obey) {
         log_warn("cannot move the rows that an operator gave up to lost/ yet",

@@ -17,7 +17,6 @@
 #include "op/commit/commit_state.h"
 #include "op/shards/branch_round.h"
 
-#include "base/buf.h"
 #include "base/mem.h"
 
 #include <stdlib.h>
@@ -79,6 +78,7 @@ static void send_check(struct commit *commit)
         .action = "check",
         .wait_ms = quorum > 1 ? commit->check_wait_ms : BRANCH_COMMIT_WAIT_MS,
         .quorum = quorum,
+        .tries_copies = txn->record.copies > 0,
     };
     if (commit->round)
         branch_round_send(commit->round, &request);
@@ -271,40 +271,7 @@ void commit_gather(struct op *op)
 
 /* ---- the outcome ---- */
 
-static enum chxa_heuristic outcome_of(const struct branch_reply *reply)
-{
-    return reply->missing                 ? CHXA_HEURISTIC_HAZARD
-           : reply->state == CHXA_ABORTED ? CHXA_HEURISTIC_ROLLED_BACK
-                                          : reply->heuristic;
-}
-
-static enum chxa_heuristic combine(enum chxa_heuristic a, enum chxa_heuristic b)
-{
-    if (a == CHXA_HEURISTIC_HAZARD || b == CHXA_HEURISTIC_HAZARD)
-        return CHXA_HEURISTIC_HAZARD;
-    return a == b ? a : CHXA_HEURISTIC_MIXED;
-}
-
 void commit_outcome_of_branches(const struct commit *commit, struct chxa_record *record)
 {
-    const struct branch_round *round = commit->round;
-    bool counts = record->total_parts > 0 || record->heuristic; /* the root has an outcome itself */
-    struct buf reason = {0};
-    for (size_t i = 0; round && i < round->n_replies; i++) {
-        const struct branch_reply *reply = &round->replies[i];
-        enum chxa_heuristic outcome = outcome_of(reply);
-        record->heuristic = counts ? combine(record->heuristic, outcome) : outcome;
-        counts = true;
-        const char *before = reason.len ? "; " : "";
-        if (outcome)
-            buf_printf(&reason, "%s%s: its branch %s ended %s", before, reply->name, reply->xid,
-                       chxa_heuristic_name(outcome));
-        else if (reply->reason)
-            buf_printf(&reason, "%s%s: %s", before, reply->name, reply->reason);
-    }
-    if (reason.len && record->reason)
-        buf_printf(&reason, "; %s", record->reason);
-    if (reason.len)
-        mem_replace(&record->reason, buf_str(&reason));
-    buf_clear(&reason);
+    branch_round_outcome(commit->round, record->total_parts > 0 || record->heuristic, record);
 }

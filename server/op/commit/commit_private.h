@@ -48,6 +48,7 @@ struct commit_table {
     struct part_list listed; /* a read-only replica's parts, while ZooKeeper is asked */
     char *hashes;            /* at "confirm", see commit_moved.h */
     struct replica_counts counts; /* ZooKeeper's list lengths before this attempt's ALTERs */
+    bool vetted;                  /* since the last check: see commit_copy.c */
     bool unsure;                  /* one of our ALTERs may still be running: start at "quiet" */
     bool unsent;                  /* no part has left the staging area, whatever the disk says */
     bool looked;                  /* the parts' locations are up to date */
@@ -60,7 +61,8 @@ struct commit_table {
 
 struct commit {
     struct op op;
-    bool obey;      /* abandoned while this node was down: attach nothing, set the parts aside */
+    bool obey;      /* another node has ended it: attach nothing, and set the parts aside */
+    bool is_spare;  /* … or delete them, because a copy has taken their place */
     bool one_phase; /* it has started from Initialized */
     bool checks;    /* for a branch's root: run the first pass only, and change nothing */
     uint64_t epoch; /* the node's epoch when the record was read; reread it if that changes */
@@ -92,6 +94,10 @@ struct commit {
     size_t n_roots;
     json_t *carriers; /* the names of those that may exist, as keys; or NULL */
     bool was_held;    /* it has waited for another commit since its tables were checked */
+    /* A holder's copy (commit_copy.c) */
+    op_step_run *or_else; /* where to continue if "yield" changes nothing; or NULL */
+    uint64_t away_ms;     /* monotonic: since when it waits for ClickHouse; or 0 */
+    struct cover *cover;  /* for "outlast"; or NULL */
     /* A root's branches (commit_branches.c) */
     struct branch_round *round;                        /* the last requests to them; or NULL */
     enum { SENT_NOTHING, SENT_CHECK, SENT_LOOK } sent; /* … if their answers are not judged yet */
@@ -174,6 +180,17 @@ bool commit_must_ask(const struct commit *commit);
 void commit_tell_branches(struct commit *commit);
 /* Adds the outcomes of the gathered branches to the root's own. */
 void commit_outcome_of_branches(const struct commit *commit, struct chxa_record *record);
+
+/* ---- commit_copy.c ---- */
+
+op_step_run commit_vet, commit_part, commit_yield, commit_outlast;
+/* True if the step "vet" is due before the current table gets a part. */
+bool commit_must_vet(const struct commit *commit);
+/* True if tables are blocked for reasons that another replica may not have. */
+bool commit_is_unable(const struct commit *commit);
+/* Returns true if it has ended the step with "yield". or_else: commit_block, whose next call
+ * returns false; or commit_quiet, after a pause. */
+bool commit_yields(struct commit *commit, op_step_run *or_else);
 
 /* ---- commit_settle.c ---- */
 

@@ -14,13 +14,14 @@
  *                    After a store was restored from a backup, see leave_to_operator.
  *   after "record"   Prepared.
  *
- * branch_prepare.h describes the steps of a root or a branch. With `compact`, a first pass over the
+ * branch_prepare.h describes the steps of a root or a branch, and copy_make.h the copy. With `compact`, a first pass over the
  * tables merges their parts (compact.h), because "sync" saves the final list of writes.
  */
 #include "op/commit/commit.h"
 #include "op/commit/commit_state.h"
 #include "op/commit/compact.h"
 #include "op/commit/unbind.h"
+#include "op/copies/copy_make.h"
 #include "op/shards/branch_prepare.h"
 #include "op/txn/known.h"
 #include "op/txn/saved.h"
@@ -56,11 +57,12 @@ struct prepare {
     size_t n_paths;
     struct branch_round *round; /* a root's requests to its branches; or NULL */
     bool ask_again;             /* their answers are judged, and some were not yes */
-    bool noted;                 /* the record and its writes are saved beside the staged rows */
+    json_t *copied; /* with `copies`: the tables that have parts, until they are copied */
+    bool noted;     /* the record and its writes are saved beside the staged rows */
 };
 
 static op_step_run prepare_drain, prepare_keep, prepare_branches, prepare_check, prepare_compact,
-    prepare_limits, prepare_sync, prepare_record;
+    prepare_limits, prepare_sync, prepare_copy, prepare_record;
 
 static const struct op_step prepare_steps[] = {
     {"drain", prepare_drain}, /* refuse new writes, end batches, wait (bounded) for the rest */
@@ -70,6 +72,7 @@ static const struct op_step prepare_steps[] = {
      prepare_compact},          /* (per target: merge the parts of each partition; back to check) */
     {"limits", prepare_limits}, /* per target: wait or refuse if it is full, or ATTACH would fail */
     {"sync", prepare_sync},     /* per target: find and fsync every staged part; back to check */
+    {"copy", prepare_copy},     /* (with copies: prepare the same parts at another node) */
     {"branches", prepare_branches}, /* (a root: wait until its branches are prepared) */
     {"record", prepare_record},     /* record Prepared (a one-phase commit decides next instead) */
 };
@@ -558,9 +561,16 @@ static void prepare_synced(struct op *op)
         prepare_failed(op, op->work_code);
         return;
     }
+    if (op->txn->record.copies && prepare->n_parts) {
+        prepare->copied = prepare->copied ? prepare->copied : mem_made(json_array());
+        copy_make_add(prepare->copied, &prepare->table);
+    }
     target_done(prepare);
     if (++prepare->at < prepare->n_targets)
         op_goto(op, prepare_check);
+    else if (prepare->copied &&
+             !branch_round_has_failed(prepare->round)) /* else it may be in vain */
+        op_next(op);
     else
         op_goto(op, prepare->round ? prepare_branches : prepare_record);
 }
@@ -569,6 +579,28 @@ static void prepare_sync(struct op *op)
 {
     op_blocking(op, sync_work, prepare_synced);
     op_sent(op);
+}
+
+static void copied(void *arg, int code, struct error *error)
+{
+    struct prepare *prepare = arg;
+    struct op *op = &prepare->op;
+    if (op->txn->give_way) {
+        txn_give_way(op);
+    } else if (code) {
+        error_move(&op->error, error);
+        prepare_failed(op, code);
+    } else {
+        json_decref(prepare->copied);
+        prepare->copied = NULL;
+        txn_note(op->txn, NULL);
+        op_goto(op, prepare->round ? prepare_branches : prepare_record);
+    }
+}
+
+static void prepare_copy(struct op *op)
+{
+    copy_make(op->txn, ((struct prepare *)op)->copied, copied, op);
 }
 
 static void prepare_branches(struct op *op)
@@ -584,14 +616,15 @@ static void prepare_branches(struct op *op)
     op_sent(op);
     if (branch_round_awaits(prepare->round, op))
         return;
-    int code = branches_prepared(prepare->round, prepare->again, &prepare->ask_again, &op->error);
+    int code =
+        branches_prepared(op->txn, prepare->round, prepare->again, &prepare->ask_again, &op->error);
     if (code) {
         prepare_failed(op, code);
     } else if (prepare->ask_again) {
         op_retry(op, NULL, DRAIN_POLL_MS);
     } else {
         txn_note(op->txn, NULL);
-        op_next(op);
+        op_goto(op, prepare->copied ? prepare_copy : prepare_record);
     }
 }
 
@@ -629,6 +662,7 @@ static void prepare_release(struct op *op)
 {
     struct prepare *prepare = (struct prepare *)op;
     target_done(prepare);
+    json_decref(prepare->copied);
     free(prepare->targets);
     free(prepare);
 }

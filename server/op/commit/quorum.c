@@ -34,6 +34,8 @@ struct quorum_wait {
 uint64_t quorum_of(const struct chxa_record *record, const struct chxa_target *target)
 {
     uint64_t quorum = record->quorum;
+    if (record->copy == NULL && record->copies_min > quorum)
+        quorum = record->copies_min;
     for (size_t i = 0; i < record->n_writes; i++)
         if (record->writes[i].quorum > quorum && target_equal(&record->writes[i].target, target))
             quorum = record->writes[i].quorum;

@@ -3,7 +3,7 @@
  * Quorums: a commit succeeds only when enough replicas have its rows. Private to server/op.
  *
  * A table's quorum is the largest of the record's (from the begin or a commit request) and those of
- * its writes (insert_quorum). The commit waits for it before it records Committed. So Committed
+ * its writes (insert_quorum). A holder that has lost its copy also needs copies_min. The commit waits for it before it records Committed. So Committed
  * implies the quorum for everybody who reads the record or its sink's last commit, and whatever
  * resumes a Committing transaction also resumes the wait.
  */

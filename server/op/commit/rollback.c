@@ -174,7 +174,10 @@ static void amend_outcome(struct op *op, struct chxa_record *record)
     if (!promised || (!shares_matter(txn) && !op->coord->history.rebooted))
         return;
     record_discard_all(record, &txn->record);
-    if (record->parent)
+    if (record->copy_of)
+        log_error("hazard: the rows of a copy move to lost/", "xid=%s reason=\"%s\"", op->xid,
+                  txn->given_reason ? txn->given_reason : "");
+    else if (record->parent)
         log_error("hazard: the store has lost the root or the prepare of a branch: its rows move "
                   "to lost/",
                   "xid=%s root=%s", op->xid, record->parent);

@@ -196,7 +196,8 @@ void doctor_write(const struct doctor_request *request, const char *xid, const c
                   doctor_trial_cb *done, void *arg)
 {
     struct trial *trial = trial_new(request, xid, done, arg);
-    const struct coord_begin params = {.timeout_ms = TRANSACTION_MS, .caller = request->caller};
+    const struct coord_begin params = {
+        .timeout_ms = TRANSACTION_MS, .copies = 1, .caller = request->caller};
     trial->rows = rows;
     coord_begin(request->coord, xid, &params, begun, trial);
 }

@@ -3,6 +3,7 @@
  * Begin: Unknown → Initialized. The only step creates the record. A crash before it leaves nothing.
  * A crash after it leaves an empty Initialized transaction, which times out.
  */
+#include "op/copies/copies.h"
 #include "op/node/node.h"
 #include "op/shards/branch.h"
 #include "op/shards/shards.h"
@@ -61,6 +62,7 @@ static void begin_recorded(void *arg, const struct store_result *result)
         txn_take_record(txn, &begin->record);
         batch_begin(txn);
         branch_begun(txn);
+        copies_begun(txn);
         if (txn->record.sink)
             txn_fence_older(op->coord, txn->record.sink, txn->record.sink_epoch);
         metrics_transition(CHXA_INITIALIZED);
@@ -103,7 +105,7 @@ static void begin_record(struct op *op)
 {
     struct begin *begin = (struct begin *)op;
     struct coord *coord = op->coord;
-    if (check_formats(begin, &op->error)) {
+    if (copies_begin(coord, &begin->record, &op->error) || check_formats(begin, &op->error)) {
         op->txn->loaded = false; /* the record was never read */
         op_end(op, op->error.code);
         return;

@@ -10,6 +10,7 @@
 #include "base/metrics.h"
 #include "base/record_branch.h"
 #include "op/commit/commit.h"
+#include "op/copies/copies.h"
 #include "op/node/node.h"
 #include "op/node/node_state.h"
 #include "op/repair/repair.h"
@@ -134,6 +135,11 @@ static const char *expired(const struct txn *txn, uint64_t now_ms)
     return NULL;
 }
 
+static void looked(void *arg, const struct coord_reply *reply)
+{
+    (void)arg, (void)reply; /* after a failure, the next look tries again */
+}
+
 static void sweep(uv_timer_t *timer)
 {
     struct coord *coord = timer->data;
@@ -150,11 +156,14 @@ static void sweep(uv_timer_t *timer)
         return;
     retention_start(coord);
     bindings_sweep(coord, now_ms);
+    copies_sweep(coord, now_ms);
     struct txn *txn, *next;
     for (txn = TAILQ_FIRST(&coord->txns); txn; txn = next) {
         next = TAILQ_NEXT(txn, link);
-        if (txn->record.parent && !txn->newer && txn_is_ours(txn))
-            branch_sweep(txn, now_ms);
+        if (txn->record.parent && !txn->newer && txn_is_ours(txn) &&
+            branch_look_is_due(txn, now_ms))
+            (txn->record.copy_of ? coord_look_copy : coord_look)(coord, txn_xid(txn), 0, looked,
+                                                                 NULL);
         if (txn->op || txn->newer || !txn->loaded || !txn_is_ours(txn))
             continue;
         if (txn->stale) {
@@ -189,6 +198,7 @@ static void collect_metrics(void *arg)
     if (coord->node->seen_ms)
         metrics_set(METRIC_clickhouse_up, coord->node->clickhouse_down == NULL, NULL);
     branch_collect_metrics(coord);
+    copies_collect_metrics(coord);
     metrics_set(METRIC_batches, (double)batch_count_open(coord), NULL);
     metrics_set(METRIC_staged_parts, (double)stats.staged_parts, NULL);
     metrics_set(METRIC_staged_bytes, (double)stats.staged_bytes, NULL);
@@ -219,6 +229,7 @@ struct coord *coord_new(uv_loop_t *loop, const struct config *config, const char
     repair_open(coord);
     commits_open(coord);
     write_open(coord);
+    copies_open(coord);
     shards_open(coord);
     TAILQ_INIT(&coord->txns);
     TAILQ_INIT(&coord->pumps);

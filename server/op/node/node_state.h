@@ -30,7 +30,7 @@ struct coord_node {
 };
 
 struct txn_node {
-    bool obey; /* another node recorded Committed: set the staged parts aside, attach nothing */
+    bool obey; /* another node recorded Committed: dispose of the staged parts, attach nothing */
 };
 
 #endif

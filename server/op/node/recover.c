@@ -728,11 +728,13 @@ static void recover_folders(struct op *op)
     op_blocking(op, folders_work, folders_listed);
 }
 
-/* Handles a commit that was abandoned while this node was down. It may have left parts in
- * detached/, so the commit operation collects them (commit_blocked.c) and sets the folder aside. */
+/* Handles a commit that an operator or a stand-in ended while this node was down. It may have left
+ * parts in detached/, so the commit operation collects them (commit_blocked.c) and disposes of the
+ * folder. */
 static bool must_obey(struct recover *recover, struct chxa_record *record)
 {
-    if (record->abandoned_by == NULL || record->state != CHXA_COMMITTED || record->n_writes == 0)
+    if ((record->abandoned_by == NULL && record->ended_by_node == NULL) ||
+        record->state != CHXA_COMMITTED || record->n_writes == 0)
         return false;
     struct txn *txn = txn_ensure(recover->op.coord, record->xid);
     if (txn->op || txn->loading)

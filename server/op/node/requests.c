@@ -7,6 +7,8 @@
  * an undecided operation.
  */
 #include "op/commit/commit.h"
+#include "op/copies/copies.h"
+#include "op/copies/stand_in.h"
 #include "op/node/node.h"
 #include "op/node/node_state.h"
 #include "op/repair/repair.h"
@@ -20,6 +22,7 @@
 #include "op/txn/upward.h"
 #include "op/write/batch.h"
 #include "op/write/write.h"
+#include "proto/member.h"
 #include "store/store_settle.h"
 
 #include "base/clock.h"
@@ -30,17 +33,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void refuse(struct waiter *waiter, struct txn_cell cell)
+static void refuse(struct waiter *waiter)
 {
-    struct txn *txn = waiter->txn;
-    char *state = txn_state_text(txn);
-    if (cell.error == CHXA_E_TXN_NOT_FOUND)
-        waiter_answer_error(waiter, cell.error, "transaction %s does not exist", txn_xid(txn));
-    else
-        waiter_answer_error(waiter, cell.error, "%s is not possible: transaction %s is %s%s",
-                            txn_event_name(waiter->event), txn_xid(txn), state,
-                            waiter->event == TXN_BEGIN ? "; use a new id for new rows" : "");
-    free(state);
+    struct error error = {0};
+    record_refuses(&waiter->txn->record, waiter->event, &error);
+    waiter_answer_error(waiter, error.code, "%s", error_message(&error));
+    error_clear(&error);
 }
 
 /* Checks for lost writes up front, so that even a request that does not wait gets the error. */
@@ -104,6 +102,24 @@ static void start_operation(struct waiter *waiter)
     }
 }
 
+/* Hands the request to a stand-in, if the owner is gone. */
+static bool stands_in(struct waiter *waiter)
+{
+    struct txn *txn = waiter->txn;
+    if (waiter->resolve || waiter->told ||
+        !stand_in_is_due(txn->coord, &txn->record, waiter->event))
+        return false;
+    const struct stand_in_request request = {.xid = txn_xid(txn),
+                                             .event = waiter->event,
+                                             .caller = waiter->caller,
+                                             .reason = waiter->given_reason,
+                                             .quorum = waiter->quorum,
+                                             .wait_ms = uv_timer_get_due_in(&waiter->timer)};
+    stand_in(txn->coord, &request, waiter->done, waiter->arg);
+    waiter_hand_over(waiter);
+    return true;
+}
+
 /* Refuses requests for another node's open transaction. Finished ones never change, so any node can
  * answer for them. */
 static bool answer_foreign(struct waiter *waiter)
@@ -112,8 +128,12 @@ static bool answer_foreign(struct waiter *waiter)
     if (txn->record.state == CHXA_UNKNOWN || txn_is_ours(txn) || waiter->event == TXN_BEGIN ||
         chxa_state_kind(txn->record.state) == CHXA_KIND_FINAL)
         return false;
-    waiter_answer_error(waiter, CHXA_E_NOT_OWNER, "transaction %s is owned by node %s at %s",
-                        txn_xid(txn), txn->record.owner, txn->record.owner_url);
+    if (stands_in(waiter))
+        return true;
+    struct error error = {0};
+    record_is_elsewhere(&txn->record, &error);
+    waiter_answer_error(waiter, error.code, "%s", error_message(&error));
+    error_clear(&error);
     return true;
 }
 
@@ -224,6 +244,18 @@ static bool refuse_other_compact(struct waiter *waiter)
     return true;
 }
 
+static bool refuse_other_copies(struct waiter *waiter)
+{
+    const struct chxa_record *record = &waiter->txn->record, *asked = &waiter->begin;
+    if ((asked->copies <= 1 || asked->copies <= record->copies) &&
+        (asked->copies_min <= 1 || asked->copies_min <= record->copies_min))
+        return false;
+    waiter_answer_error(waiter, CHXA_E_WRONG_STATE,
+                        "begin is not possible: transaction %s was begun with fewer copies",
+                        record->xid);
+    return true;
+}
+
 static void answer_waive(struct waiter *waiter)
 {
     struct txn *txn = waiter->txn;
@@ -236,6 +268,15 @@ static void answer_waive(struct waiter *waiter)
     commit_waive(txn, waiter->given_reason);
     waiter->joined = true;
     op_wake(txn->op);
+}
+
+static void refuse_picked(struct waiter *waiter)
+{
+    json_t *copy = chxa_copy_read(&waiter->txn->record);
+    waiter_answer_error(waiter, CHXA_E_WRONG_STATE,
+                        "node %s attaches the rows of transaction %s: resolve %s there",
+                        member_text(copy, "node"), txn_xid(waiter->txn), member_text(copy, "id"));
+    json_decref(copy);
 }
 
 /* Applies an operator's action to a decided or blocked commit. */
@@ -252,6 +293,8 @@ static void answer_resolve(struct waiter *waiter)
                             txn_xid(txn));
     } else if (record->state == CHXA_COMMITTED) {
         waiter_answer_record(waiter, true, false);
+    } else if (record->picked && waiter->resolve != COORD_RESOLVE_RETRY) {
+        refuse_picked(waiter);
     } else if (waiter->resolve == COORD_RESOLVE_WAIVE) {
         answer_waive(waiter);
     } else if (record->state != CHXA_COMMITTING && !waits) {
@@ -351,12 +394,14 @@ static bool answer_waiter(struct waiter *waiter)
     if ((waiter->role == WAITER_TRIES && txn->op && txn->op == txn->convert) ||
         (waiter->role == WAITER_CHECKS && commit_only_checks(txn)))
         waiter->started = true; /* its root asks again after a 202 */
-    if (waiter->joined && txn->op)
+    /* After a takeover, the operation only cleans up, which may take long. */
+    bool is_busy = txn->op && !(txn->record.state == CHXA_COMMITTED && txn->record.ended_by_node);
+    if (waiter->joined && is_busy)
         return true;
     if (txn->op && txn->commit_waits && txn->record.state == CHXA_PREPARED) {
         if (answer_beside_blocked(waiter))
             return true;
-    } else if (txn->op) {
+    } else if (is_busy) {
         enum chxa_state_kind kind = chxa_state_kind(txn->record.state);
         bool decided = kind == CHXA_KIND_IN_DOUBT && txn->record.state != CHXA_PREPARED;
         if (!decided || waiter->started)
@@ -376,7 +421,7 @@ static bool answer_waiter(struct waiter *waiter)
     struct txn_cell cell = txn_next(txn->record.state, waiter->event);
     if (waiter->event == TXN_BEGIN && cell.verdict == TXN_REPLAY && !waiter->started &&
         (refuse_other_writer(waiter) || refuse_other_quorum(waiter) ||
-         refuse_other_compact(waiter)))
+         refuse_other_compact(waiter) || refuse_other_copies(waiter) || stands_in(waiter)))
         return true;
     if ((waiter->role == WAITER_CHECKS || waiter->role == WAITER_TRIES) &&
         cell.verdict == TXN_REPLAY && !waiter->started)
@@ -396,7 +441,7 @@ static bool answer_waiter(struct waiter *waiter)
             op_wake(txn->op);
         return true;
     case TXN_REFUSE:
-        refuse(waiter, cell);
+        refuse(waiter);
         return true;
     }
     abort();
@@ -501,12 +546,14 @@ void requests_txn_new(struct txn *txn)
     repair_txn_new(txn);
     commits_txn_new(txn);
     write_txn_new(txn);
+    copies_txn_new(txn);
     shards_txn_new(txn);
 }
 
 void requests_txn_free(struct txn *txn)
 {
     shards_txn_free(txn);
+    copies_txn_free(txn);
     write_txn_free(txn);
     commits_txn_free(txn);
     repair_txn_free(txn);

@@ -12,7 +12,7 @@
  * ZooKeeper reads every record, so the rounds are rare, and there is no first pass.
  *
  * A node also removes the records of stopped nodes, using its own retention_ms. It keeps those that
- * were abandoned, converted or partly discarded: the owner may still have their parts, and needs
+ * were abandoned, ended by a stand-in, converted or partly discarded: the owner may still have their parts, and needs
  * the records to set them aside when it returns.
  *
  * The record of a root or a branch stays while the other is unfinished (branch.h).
@@ -150,7 +150,8 @@ static bool is_to_go(const struct retention *retention, const struct chxa_record
     if (strcmp(record->owner, retention->op.coord->config->node) == 0)
         return true;
     return !runs(retention, record->owner) && record->abandoned_by == NULL &&
-           record->converted_to == NULL && record->n_discarded == 0;
+           record->ended_by_node == NULL && record->converted_to == NULL &&
+           record->n_discarded == 0;
 }
 
 static void listed(void *arg, const struct store_result *result)

@@ -9,7 +9,8 @@
  * An unlisted transaction is rolled back only if an older epoch began it. A repeated or late
  * request must not touch transactions that the same writer has begun since. A writer that does not
  * know all of the sink's prepared transactions (a rescaled job) also lists the ones to roll back,
- * and the rest stay. Another node's transactions get NOT_OWNER, with the owner's current URL.
+ * and the rest stay. Another node's transactions get NOT_OWNER, with the owner's current URL, unless
+ * that node is gone and this one can stand in (op/copies/stand_in.h).
  */
 #include "op/node/node.h"
 #include "op/txn/txn.h"

@@ -240,7 +240,7 @@ static void convert_begin(struct op *op)
     char *meta = mem_printf("{\"converts\": \"%s\"}", op->xid);
     const struct chxa_record *record = &op->txn->record;
     const struct coord_begin params = {
-        .meta = meta, .compact = record->compact, .user = record->user};
+        .meta = meta, .compact = record->compact, .copies = 1, .user = record->user};
     coord_begin(op->coord, convert->other, &params, other_begun, convert);
     op_sent(op);
     free(meta);
@@ -558,7 +558,8 @@ static void convert_write(struct op *op)
     sql_put(&sql, "INSERT INTO %t (%s) SELECT %s FROM %t", target->database, target->table,
             convert->columns, convert->columns, op->coord->config->database, convert->name);
     char *write_id = mem_printf("target-%zu-%zu", convert->at, convert->first);
-    char *quorum = mem_printf("%llu", (unsigned long long)quorum_of(&op->txn->record, target));
+    uint64_t replicas = quorum_of(&op->txn->record, target), copies = op->txn->record.copies_min;
+    char *quorum = mem_printf("%llu", (unsigned long long)(copies > replicas ? copies : replicas));
     const struct ch_param settings[] = {{"insert_quorum", quorum},
                                         {"insert_allow_materialized_columns", "1"},
                                         {"max_threads", "1"}}; /* keeps a part's rows in order */

@@ -22,7 +22,7 @@
  *     gone back. The commit is then blocked until the branch is restored.
  *   - The root's owner records Committed only when every listed branch is finished.
  *   - The record of a root stays while a listed branch is unfinished, and that of a branch while its
- *     root is.
+ *     root is. That of a holder stays while its copy is.
  *
  * Threads: the loop's.
  */
@@ -58,14 +58,19 @@ char *branch_xid(const struct txn *txn, const char *node);
  */
 typedef void branch_begun_cb(void *arg, int code, struct error *error);
 bool branch_begin(struct txn *txn, const char *node, branch_begun_cb *done, void *arg);
+/* The fields that every begin of a branch of the same root has. */
+json_t *branch_begin_body(const struct chxa_record *record);
 /* NOT_READY while a node of an older release may run: it would take a branch for an ordinary
  * transaction. */
 int branch_gate(const struct coord *coord, struct error *error);
 
 /* ---- a branch (branch_look.c) ---- */
 
-/* Lets the branch look at its root, if that is due. */
-void branch_sweep(struct txn *txn, uint64_t now_ms);
+/* The table above. root: its state is UNKNOWN if there is none. */
+enum branch_verdict { BRANCH_WAITS, BRANCH_COMMITS, BRANCH_ROLLS_BACK, BRANCH_IS_ORPHAN };
+enum branch_verdict branch_judge(const struct chxa_record *branch, const struct chxa_record *root);
+/* True if the branch should look at its root now. The next look is due BRANCH_LOOK_MS later. */
+bool branch_look_is_due(struct txn *txn, uint64_t now_ms);
 /* WRONG_STATE if the request would end a branch without its root, or takes another transaction for
  * a branch. PARTS_LOST if the branch was prepared with other shares. */
 int branch_refuses(const struct waiter *waiter, struct error *error);

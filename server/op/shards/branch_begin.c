@@ -136,17 +136,26 @@ static void begun(void *arg, const struct peer_answer *answer)
     beginning_ends(&beginning->timer);
 }
 
+json_t *branch_begin_body(const struct chxa_record *record)
+{
+    return mem_made(json_pack("{s:s,s:s,s:s*,s:I,s:I,s:b}", "parent", root_xid(record),
+                              "parent_owner", root_owner(record), "user", record->user,
+                              "timeout_ms", (json_int_t)record->timeout_ms, "quorum",
+                              (json_int_t)record->quorum, "checkpointed", record->checkpointed));
+}
+
 static void send_begin(struct beginning *beginning)
 {
     const struct chxa_record *record = &beginning->txn->record;
     struct coord *coord = beginning->txn->coord;
     char *path = mem_printf("/v1/branches/%s", beginning->xid);
-    json_t *body = json_pack("{s:s,s:s,s:s*,s:I,s:I,s:b}", "parent", root_xid(record),
-                             "parent_owner", root_owner(record), "user", record->user, "timeout_ms",
-                             (json_int_t)record->timeout_ms, "quorum", (json_int_t)record->quorum,
-                             "checkpointed", record->checkpointed);
-    if (record->compact) /* older nodes refuse the field */
+    json_t *body = branch_begin_body(record);
+    if (record->compact) /* older nodes refuse the fields */
         json_object_set_new(body, "compact", json_true());
+    if (record->copies) {
+        json_object_set_new(body, "copies", json_integer((json_int_t)record->copies));
+        json_object_set_new(body, "copies_min", json_integer((json_int_t)record->copies_min));
+    }
     struct peer_request request = {
         .node = beginning->node,
         .method = "PUT",

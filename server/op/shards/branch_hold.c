@@ -30,8 +30,10 @@ static void other_read(void *arg, const struct store_result *result)
              chxa_state_kind(other->state) != CHXA_KIND_FINAL)
         error_set(&hold->error, CHXA_E_WRONG_STATE,
                   "its %s %s at node %s is %s, and needs this record until it has finished",
-                  other->parent ? "branch" : "root", other->xid, other->owner,
-                  chxa_state_name(other->state));
+                  other->copy_of  ? "copy"
+                  : other->parent ? "branch"
+                                  : "root",
+                  other->xid, other->owner, chxa_state_name(other->state));
     if (--hold->n_running > 0)
         return;
     hold->done(hold->arg, hold->error.code, &hold->error);
@@ -43,11 +45,13 @@ static void other_read(void *arg, const struct store_result *result)
 /* The transactions that may still need the record. */
 static json_t *others_of(const struct chxa_record *record)
 {
-    if (record->parent)
-        return json_pack("[{s:s}]", "xid", record->parent);
-    if (record->state == CHXA_COMMITTED && record->abandoned_by == NULL)
-        return NULL; /* its owner has waited for the branches */
-    return chxa_branches_elsewhere(record);
+    /* The owner of a committed root has waited for the branches. */
+    bool has_gathered = record->state == CHXA_COMMITTED && record->abandoned_by == NULL;
+    json_t *others = record->parent ? json_pack("[{s:s}]", "xid", record->parent)
+                     : has_gathered ? json_array()
+                                    : chxa_branches_elsewhere(record);
+    chxa_copy_append(record, others);
+    return others;
 }
 
 bool branch_may_hold(struct coord *coord, const struct chxa_record *record, branch_hold_cb *done,

@@ -18,8 +18,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum verdict { VERDICT_WAIT, VERDICT_COMMIT, VERDICT_ROLLBACK, VERDICT_ORPHAN };
-
 struct look {
     struct op op;
     coord_cb *done;
@@ -49,19 +47,14 @@ void coord_look(struct coord *coord, const char *xid, uint64_t wait_ms, coord_cb
     op_start(&look->op, &look_kind, coord, NULL, NULL);
 }
 
-static void ignored(void *arg, const struct coord_reply *reply)
-{
-    (void)arg, (void)reply; /* after a failure, the next look tries again */
-}
-
-void branch_sweep(struct txn *txn, uint64_t now_ms)
+bool branch_look_is_due(struct txn *txn, uint64_t now_ms)
 {
     const struct chxa_record *record = &txn->record;
     bool undecided = record->state == CHXA_INITIALIZED || record->state == CHXA_PREPARED;
     if (!(undecided || (record->blocked && !record->discarding)) || now_ms < txn->shards->look_ms)
-        return;
+        return false;
     txn->shards->look_ms = now_ms + BRANCH_LOOK_MS;
-    coord_look(txn->coord, record->xid, 0, ignored, NULL);
+    return true;
 }
 
 void branches_tell(const struct txn *txn)
@@ -128,26 +121,26 @@ static void look_root(struct op *op)
 
 /* ---- obey ---- */
 
-static enum verdict judge(const struct chxa_record *branch, const struct chxa_record *root)
+enum branch_verdict branch_judge(const struct chxa_record *branch, const struct chxa_record *root)
 {
     if (branch->state == CHXA_COMMITTING)
-        return VERDICT_COMMIT;
+        return BRANCH_COMMITS;
     if (branch->state == CHXA_ABORTING)
-        return VERDICT_ROLLBACK;
+        return BRANCH_ROLLS_BACK;
     if (restore_lacks_root(root) &&
         (restore_was_before_root(branch) || restore_is_incomplete(branch)))
-        return VERDICT_WAIT;
+        return BRANCH_WAITS;
     if (!chxa_record_is_root(root) || strcmp(root->token, branch->token) != 0)
-        return VERDICT_ORPHAN;
+        return BRANCH_IS_ORPHAN;
     if (root->state == CHXA_INITIALIZED || restore_is_incomplete(branch))
-        return VERDICT_WAIT;
+        return BRANCH_WAITS;
     if (root->state == CHXA_ABORTING || root->state == CHXA_ABORTED ||
         !chxa_branches_list(root, branch->xid))
-        return VERDICT_ROLLBACK;
+        return BRANCH_ROLLS_BACK;
     /* A listed branch was prepared. One that is not has been begun again since, and is empty. */
     if (branch->state == CHXA_INITIALIZED)
-        return VERDICT_ROLLBACK;
-    return root->state == CHXA_PREPARED ? VERDICT_WAIT : VERDICT_COMMIT;
+        return BRANCH_ROLLS_BACK;
+    return root->state == CHXA_PREPARED ? BRANCH_WAITS : BRANCH_COMMITS;
 }
 
 static void obeyed(void *arg, const struct coord_reply *reply)
@@ -158,11 +151,11 @@ static void obeyed(void *arg, const struct coord_reply *reply)
     op_next(&look->op);
 }
 
-static void obey(struct look *look, struct txn *txn, enum verdict verdict)
+static void obey(struct look *look, struct txn *txn, enum branch_verdict verdict)
 {
     const struct chxa_record *root = &look->root;
-    bool commits = verdict == VERDICT_COMMIT;
-    txn->shards->orphaned = verdict == VERDICT_ORPHAN;
+    bool commits = verdict == BRANCH_COMMITS;
+    txn->shards->orphaned = verdict == BRANCH_IS_ORPHAN;
     char *reason = txn->shards->orphaned
                        ? mem_printf("the store has no root %s any more", look->parent)
                    : commits ? mem_printf("its root %s is committed", look->parent)
@@ -183,7 +176,7 @@ static void look_obey(struct op *op)
     const struct chxa_record *root = &look->root;
     struct txn *txn = txn_find(op->coord, op->xid);
     bool is_known = txn && txn->loaded && txn->record.parent && txn_is_open(txn);
-    enum verdict verdict = is_known ? judge(&txn->record, root) : VERDICT_WAIT;
+    enum branch_verdict verdict = is_known ? branch_judge(&txn->record, root) : BRANCH_WAITS;
     if (is_known)
         txn->shards->has_root = !restore_lacks_root(root);
     bool blocked = is_known && txn->record.blocked;
@@ -191,7 +184,7 @@ static void look_obey(struct op *op)
     bool discards =
         blocked && !txn->record.discarding && root->discarding && chxa_branches_list(root, op->xid);
     /* A blocked commit keeps its own pace, unless somebody waits for it. */
-    if (verdict == VERDICT_WAIT || (blocked && !discards && look->wait_ms == 0)) {
+    if (verdict == BRANCH_WAITS || (blocked && !discards && look->wait_ms == 0)) {
         coord_get(op->coord, op->xid, answer, look);
         return;
     }

@@ -6,6 +6,7 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
+#include "op/shards/peers.h"
 #include "op/shards/shards_state.h"
 #include "op/shards/share_overwrite.h"
 #include "op/txn/stated.h"
@@ -229,8 +230,17 @@ static void translate(struct branch_reply *reply)
                   error_message(&reply->error));
 }
 
-int branches_prepared(struct branch_round *round, bool again, bool *ret_pending,
-                      struct error *error)
+/* With copies, no client waits for a machine that may never return. */
+static void give_up_on_node(const struct branch_round *round, struct branch_reply *reply)
+{
+    if (reply->error.code && peers_is_gone(round->coord->peers, reply->node))
+        error_set(&reply->error, CHXA_E_PARTS_LOST,
+                  "it is gone, with rows that were not prepared: roll back and write the rows "
+                  "again");
+}
+
+int branches_prepared(const struct txn *txn, struct branch_round *round, bool again,
+                      bool *ret_pending, struct error *error)
 {
     int code = 0;
     *ret_pending = false;
@@ -243,6 +253,8 @@ int branches_prepared(struct branch_round *round, bool again, bool *ret_pending,
             continue;
         }
         translate(reply);
+        if (txn->record.copies && !again)
+            give_up_on_node(round, reply);
         if (reply->error.code && (code == 0 || chxa_error_retryable(code)))
             code = reply->error.code;
         reply->settled = reply->error.code == 0 && !reply->pending && reply->state == CHXA_PREPARED;

@@ -43,7 +43,7 @@ void branches_prepare_again(struct branch_round *round);
 /* Judges the answers. Returns the error that weighs most, or 0. *ret_pending: some are still at it.
  * again: the store may have lost the root's prepare. A branch that it lacks then counts as prepared:
  * its rows are in lost/, and the commit waits for them. */
-int branches_prepared(struct branch_round *round, bool again, bool *ret_pending,
-                      struct error *error);
+int branches_prepared(const struct txn *txn, struct branch_round *round, bool again,
+                      bool *ret_pending, struct error *error);
 
 #endif

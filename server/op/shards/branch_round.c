@@ -30,7 +30,9 @@ static char *name_of(const json_t *branch)
                    : n > 1 ? "shards "
                            : "shard ",
                    (long long)json_integer_value(json_array_get(shards, i)));
-    buf_printf(&name, n ? " (node %s)" : "node %s", member_text(branch, "node"));
+    if (member_true(branch, "copy"))
+        buf_puts(&name, "its copy");
+    buf_printf(&name, name.len ? " (node %s)" : "node %s", member_text(branch, "node"));
     return buf_take(&name);
 }
 
@@ -52,7 +54,8 @@ struct branch_round *branch_round_new(struct coord *coord, json_t *branches)
         round->replies[i] = (struct branch_reply){.round = round,
                                                   .xid = mem_strdup(member_text(branch, "xid")),
                                                   .node = mem_strdup(member_text(branch, "node")),
-                                                  .name = name_of(branch)};
+                                                  .name = name_of(branch),
+                                                  .is_copy = member_true(branch, "copy")};
     }
     json_decref(branches);
     return round;
@@ -68,6 +71,7 @@ static void destroy(struct branch_round *round)
         free(reply->keep);
         free(reply->unconverted);
         free(reply->reason);
+        free(reply->cover);
         error_clear(&reply->error);
     }
     free(round->replies);
@@ -127,6 +131,71 @@ static void take_body(struct branch_reply *reply, const json_t *body)
     /* Without a reason of its own, a record shows the given one. */
     bool is_own = *reason && strcmp(reason, member_text(body, "given_reason")) != 0;
     mem_replace(&reply->reason, is_own ? reason : NULL);
+    mem_replace(&reply->cover, json_string_value(json_object_get(body, "cover")));
+}
+
+static void ask(struct branch_reply *reply, const char *xid, const char *node,
+                const struct branch_request *request, peer_answer_cb *done)
+{
+    char *path = mem_printf("/v1/%s/%s/%s", request->ordinary ? "transactions" : "branches", xid,
+                            request->action);
+    char *wait_ms = mem_printf("%llu", (unsigned long long)request->wait_ms);
+    char *quorum = mem_printf("%llu", (unsigned long long)request->quorum);
+    json_t *keep = reply->keep ? json_pack("{s:s}", "keep", reply->keep) : NULL;
+    const struct ch_param params[] = {{"wait_ms", wait_ms}, {"quorum", quorum}};
+    struct peer_request sent = {
+        .node = node,
+        .method = "POST",
+        .path = path,
+        .params = params,
+        .n_params = request->quorum > 1 ? 2 : 1,
+        .body = keep ? keep : request->body,
+        .timeout_ms = request->wait_ms + BRANCH_GRACE_MS,
+    };
+    peers_ask(reply->round->coord->peers, &sent, done, reply);
+    json_decref(keep);
+    free(quorum);
+    free(wait_ms);
+    free(path);
+}
+
+static void copy_answered(void *arg, const struct peer_answer *answer)
+{
+    struct branch_reply *reply = arg;
+    branch_count_request(reply->round->action, answer->code);
+    reply->pending = answer->http_status == 202;
+    if (answer->code)
+        error_set(&reply->error, reply->error.code, "%s; and its copy: %s",
+                  error_message(&reply->error), error_message(answer->error));
+    else
+        error_clear(&reply->error);
+    replied(reply);
+}
+
+/* After the decision, that node or a stand-in picks the copy (op/copies/stand_in.h). */
+static void holder_read(void *arg, const struct store_result *result)
+{
+    struct branch_reply *reply = arg;
+    const struct branch_round *round = reply->round;
+    const struct chxa_record *record = result->record;
+    bool is_prepared = record && record->state == CHXA_PREPARED && record->copies;
+    json_t *copy = is_prepared && !round->freed ? chxa_copy_read(record) : NULL;
+    if (is_prepared && record->total_parts == 0)
+        error_clear(&reply->error);
+    if (copy && !round->coord->halted)
+        ask(reply, member_text(copy, "id"), member_text(copy, "node"),
+            &(struct branch_request){
+                .action = round->action, .wait_ms = round->wait_ms, .quorum = round->quorum},
+            copy_answered);
+    else
+        replied(reply);
+    json_decref(copy);
+}
+
+/* True if the error is about that node, and not about the transaction or its tables. */
+static bool is_local_trouble(int code)
+{
+    return chxa_error_retryable(code) || code == CHXA_E_PARTS_LOST || code == CHXA_E_IO_FAILED;
 }
 
 static void answered(void *arg, const struct peer_answer *answer)
@@ -143,35 +212,12 @@ static void answered(void *arg, const struct peer_answer *answer)
     if (answer->code && round->reads && !round->freed && !round->coord->halted) {
         reply->state = CHXA_UNKNOWN; /* an error has the state, but not the outcome */
         store_get(round->coord->store, reply->xid, record_read, reply);
+    } else if (answer->code && round->tries_copies && is_local_trouble(answer->code) &&
+               !reply->is_copy && !round->freed && !round->coord->halted) {
+        store_get(round->coord->store, reply->xid, holder_read, reply);
     } else {
         replied(reply);
     }
-}
-
-static void send_one(struct branch_reply *reply, const struct branch_request *request)
-{
-    char *path = mem_printf("/v1/%s/%s/%s", request->ordinary ? "transactions" : "branches",
-                            reply->xid, request->action);
-    char *wait_ms = mem_printf("%llu", (unsigned long long)request->wait_ms);
-    char *quorum = mem_printf("%llu", (unsigned long long)request->quorum);
-    json_t *keep = reply->keep ? json_pack("{s:s}", "keep", reply->keep) : NULL;
-    const struct ch_param params[] = {{"wait_ms", wait_ms}, {"quorum", quorum}};
-    struct peer_request sent = {
-        .node = reply->node,
-        .method = "POST",
-        .path = path,
-        .params = params,
-        .n_params = request->quorum > 1 ? 2 : 1,
-        .body = keep ? keep : request->body,
-        .timeout_ms = request->wait_ms + BRANCH_GRACE_MS,
-    };
-    reply->running = true;
-    reply->round->n_running++;
-    peers_ask(reply->round->coord->peers, &sent, answered, reply);
-    json_decref(keep);
-    free(quorum);
-    free(wait_ms);
-    free(path);
 }
 
 void branch_round_send(struct branch_round *round, const struct branch_request *request)
@@ -179,10 +225,18 @@ void branch_round_send(struct branch_round *round, const struct branch_request *
     assert(round->n_running == 0);
     round->action = request->action;
     round->reads = request->reads;
+    round->tries_copies = request->tries_copies;
+    round->wait_ms = request->wait_ms;
+    round->quorum = request->quorum;
     round->sleeper = NULL;
-    for (size_t i = 0; i < round->n_replies; i++)
-        if (!round->replies[i].settled)
-            send_one(&round->replies[i], request);
+    for (size_t i = 0; i < round->n_replies; i++) {
+        struct branch_reply *reply = &round->replies[i];
+        if (reply->settled)
+            continue;
+        reply->running = true;
+        round->n_running++;
+        ask(reply, reply->xid, reply->node, request, answered);
+    }
 }
 
 void branch_round_read(struct branch_round *round)
@@ -202,6 +256,53 @@ bool branch_reply_pass_committed(struct branch_reply *reply)
     error_clear(&reply->error);
     reply->pending = false;
     return true;
+}
+
+bool branch_round_has_failed(const struct branch_round *round)
+{
+    for (size_t i = 0; round && i < round->n_replies; i++)
+        if (!round->replies[i].running && round->replies[i].error.code)
+            return true;
+    return false;
+}
+
+/* ---- the outcome ---- */
+
+static enum chxa_heuristic outcome_of(const struct branch_reply *reply)
+{
+    return reply->missing                 ? CHXA_HEURISTIC_HAZARD
+           : reply->state == CHXA_ABORTED ? CHXA_HEURISTIC_ROLLED_BACK
+                                          : reply->heuristic;
+}
+
+static enum chxa_heuristic combine(enum chxa_heuristic a, enum chxa_heuristic b)
+{
+    if (a == CHXA_HEURISTIC_HAZARD || b == CHXA_HEURISTIC_HAZARD)
+        return CHXA_HEURISTIC_HAZARD;
+    return a == b ? a : CHXA_HEURISTIC_MIXED;
+}
+
+void branch_round_outcome(const struct branch_round *round, bool counts, struct chxa_record *record)
+{
+    struct buf reason = {0};
+    for (size_t i = 0; round && i < round->n_replies; i++) {
+        const struct branch_reply *reply = &round->replies[i];
+        enum chxa_heuristic outcome = outcome_of(reply);
+        record->heuristic = counts ? combine(record->heuristic, outcome) : outcome;
+        counts = true;
+        const char *before = reason.len ? "; " : "";
+        if (outcome)
+            buf_printf(&reason, "%s%s: %s%s ended %s", before, reply->name,
+                       reply->is_copy ? "" : "its branch ", reply->xid,
+                       chxa_heuristic_name(outcome));
+        else if (reply->reason)
+            buf_printf(&reason, "%s%s: %s", before, reply->name, reply->reason);
+    }
+    if (reason.len && record->reason)
+        buf_printf(&reason, "; %s", record->reason);
+    if (reason.len)
+        mem_replace(&record->reason, buf_str(&reason));
+    buf_clear(&reason);
 }
 
 /* ---- whom a round waits for ---- */

@@ -21,6 +21,7 @@ struct branch_reply {
     char *xid, *node;
     char *name; /* for messages: "shard 2 (node n2)" */
     char *keep; /* sent as the field "keep"; owned; or NULL */
+    bool is_copy;
     bool settled;
     char *unconverted; /* why it could not convert its rows when it was asked to; or NULL */
     /* The answer to the last request */
@@ -33,6 +34,7 @@ struct branch_reply {
     enum chxa_heuristic heuristic;
     bool blocked;
     char *reason;
+    char *cover; /* of a copy; or NULL */
 };
 
 struct branch_round {
@@ -44,7 +46,8 @@ struct branch_round {
     TAILQ_ENTRY(branch_round) link;
     struct coord *coord;
     const char *action;
-    bool reads, freed;
+    uint64_t wait_ms, quorum;
+    bool reads, tries_copies, freed;
     struct op *sleeper;
     uint64_t started_ms;
 };
@@ -56,6 +59,7 @@ struct branch_request {
     uint64_t quorum;    /* or 0 */
     const json_t *body; /* or NULL */
     bool reads;         /* after an error, read the branch's record from the store */
+    bool tries_copies;  /* a check: if a node cannot attach its parts, its copy may say yes */
 };
 
 /* branches: entries as in a root's `branches`; the round takes the reference. NULL if it is empty. */
@@ -70,6 +74,11 @@ void branch_round_read(struct branch_round *round);
 /* A branch that has committed refuses a prepare and a check. The store has then forgotten the root's
  * decision, so this turns the refusal into a yes, and returns true. */
 bool branch_reply_pass_committed(struct branch_reply *reply);
+/* Adds the outcomes of the finished branches to the record's own. counts: it has one. */
+void branch_round_outcome(const struct branch_round *round, bool counts,
+                          struct chxa_record *record);
+/* True if some answer so far is an error. NULL is fine. */
+bool branch_round_has_failed(const struct branch_round *round);
 /* Returns false if all have answered. Otherwise it ends the step, which runs again when they have,
  * or earlier. The operation sleeps meanwhile, so a rollback can overtake it. */
 bool branch_round_awaits(struct branch_round *round, struct op *op);

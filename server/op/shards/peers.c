@@ -194,6 +194,17 @@ bool peers_is_live(const struct peers *peers, const char *node)
     return found && found->live;
 }
 
+const struct store_node *peers_find(const struct peers *peers, const char *node)
+{
+    return strcmp(node, peers->config->node) == 0 ? NULL : node_named(peers, node);
+}
+
+bool peers_is_gone(const struct peers *peers, const char *node)
+{
+    const struct store_node *found = peers_find(peers, node);
+    return found && !found->live;
+}
+
 /* Finds another node at the address, a live one if possible. *ret_node is NULL if there is none. */
 static int find_at(const struct peers *peers, const char *address,
                    const struct store_node **ret_node, struct error *error)

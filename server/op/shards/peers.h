@@ -54,6 +54,10 @@ int peers_choose(struct peers *peers, const char *const *addresses, size_t n_add
 bool peers_stands_at(struct peers *peers, const char *node, const char *address);
 /* True if the node holds its lock. A killed node does so until its session expires. */
 bool peers_is_live(const struct peers *peers, const char *node);
+/* The other node as the store last showed it, valid until the next turn. NULL with SQLite. */
+const struct store_node *peers_find(const struct peers *peers, const char *node);
+/* True if it is another node of a ZooKeeper store, and holds no lock. */
+bool peers_is_gone(const struct peers *peers, const char *node);
 
 /* ---- requests ---- */
 

@@ -13,6 +13,8 @@ void shares_keep(struct txn *txn, json_t *keep);
 void branch_begun(struct txn *txn);
 /* True if the branch's last look found no root. */
 bool branch_is_orphaned(const struct txn *txn);
+/* The rollback of a copy then moves its rows to lost/, too. */
+void branch_set_orphaned(struct txn *txn);
 /* True for a branch that was restored before its root, and has not seen it since. */
 bool branch_lacks_root(const struct txn *txn);
 

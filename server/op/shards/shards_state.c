@@ -51,3 +51,8 @@ bool branch_is_orphaned(const struct txn *txn)
 {
     return txn->shards->orphaned;
 }
+
+void branch_set_orphaned(struct txn *txn)
+{
+    txn->shards->orphaned = true;
+}

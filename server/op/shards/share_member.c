@@ -125,6 +125,11 @@ int member_choose(struct txn *txn, const struct cluster_route *route,
     if (kept == NULL)
         return choose_anew(txn, shard, failed, ret_node, error);
     bool is_own = strcmp(kept, txn->coord->config->node) == 0;
+    if (txn->record.copies && peers_is_gone(txn->coord->peers, kept))
+        return error_set(error, CHXA_E_ROLLBACK_ONLY,
+                         "node %s has the transaction's earlier rows, and is gone: roll back and "
+                         "write them again",
+                         kept);
     if (json_object_get(failed, kept) || !(is_own || peers_is_live(txn->coord->peers, kept)))
         return error_set(error, CHXA_E_MEMBER_UNAVAILABLE,
                          "node %s has the transaction's earlier rows, and is not running: start "

@@ -66,6 +66,7 @@ struct coord {
     struct coord_repair *repair;
     struct coord_commits *commits;
     struct coord_writes *writes;
+    struct coord_copies *copies;
     struct coord_shards *shards;
 };
 

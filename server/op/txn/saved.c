@@ -220,6 +220,8 @@ void saved_stand_alone(struct chxa_record *record)
     mem_replace(&record->parent, NULL);
     mem_replace(&record->parent_owner, NULL);
     mem_replace(&record->branches, NULL);
+    mem_replace(&record->copy_of, NULL);
+    record->copies = record->copies_min = 0;
     for (size_t i = 0; i < record->n_writes; i++) {
         struct chxa_write *write = &record->writes[i];
         if (write->shares && write->n_parts == 0)

@@ -37,6 +37,14 @@ const char *set_back_reason(const struct txn *txn)
     return is_undecided(&txn->record) ? reasons[txn->doubt] : NULL;
 }
 
+bool set_back_is_noted(const struct chxa_record *record)
+{
+    for (size_t i = DOUBT_DECIDED; record->reason && i <= DOUBT_BRANCH; i++)
+        if (strstr(record->reason, reasons[i]))
+            return true;
+    return false;
+}
+
 /* Since the first recovery, all our open transactions are in memory, except those whose begin or
  * restore has just made them, or has failed. */
 static bool has_come_back(const struct txn *txn, const struct chxa_record *record)
@@ -71,11 +79,13 @@ void set_back_notice(struct txn *txn, const struct chxa_record *record)
 
 /* ---- recovery ---- */
 
-/* A restored transaction has the journal of the one whose rows it got. */
+/* A restored transaction has the journal of the one whose rows it got. A copy notes its holder's
+ * commit there. */
 void set_back_decided(struct txn *txn)
 {
     if (txn->loaded && txn_is_ours(txn) && is_undecided(&txn->record) && !txn->deciding &&
-        txn->record.given_reason == NULL && (txn->op == NULL || txn->commit_waits))
+        txn->record.given_reason == NULL && txn->record.copy_of == NULL &&
+        (txn->op == NULL || txn->commit_waits))
         txn->doubt = DOUBT_DECIDED;
 }
 
@@ -93,6 +103,8 @@ static bool had_folder(const struct txn *txn, int64_t touched_ms)
     const struct chxa_record *record = &txn->record;
     if (record->reason && strstr(record->reason, ADVICE_FOLDER_GONE))
         return true;
+    if (!txn->coord->history.ours && (record->copies || record->copy_of))
+        return false; /* a new disk: that is the loss which copies are for */
     if (record->state == CHXA_PREPARED)
         return record->branches || record->overwrites || chxa_record_totals(record).parts;
     return record->has_writes && !txn->coord->history.rebooted &&

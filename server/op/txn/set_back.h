@@ -47,6 +47,9 @@ void set_back_resume(struct txn *txn);
 /* Why the transaction may have been committed; NULL if it is decided, or there is no doubt. */
 const char *set_back_reason(const struct txn *txn);
 
+/* True if the record's owner has stored such a reason. */
+bool set_back_is_noted(const struct chxa_record *record);
+
 /* WRONG_STATE for a rollback that must not be decided. */
 int set_back_check(const struct waiter *waiter, struct error *error);
 

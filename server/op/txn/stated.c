@@ -91,8 +91,9 @@ int stated_check(const struct waiter *waiter, struct error *error)
     bool promises = (waiter->event == TXN_PREPARE || waiter->event == TXN_COMMIT) &&
                     waiter->role == WAITER_ORDINARY && !waiter->resolve;
     bool is_undecided = state == CHXA_INITIALIZED || (state == CHXA_PREPARED && !txn->deciding);
+    bool has_writes = txn_is_ours(txn) || state == CHXA_PREPARED;
     /* If the writes are unread or known to be lost, batch_check has the better answer. */
-    if (!promises || waiter->started || waiter->joined || !is_undecided || !txn_is_ours(txn) ||
+    if (!promises || waiter->started || waiter->joined || !is_undecided || !has_writes ||
         txn->unread || txn->lost || txn->newer)
         return 0;
     if (waiter->stated.names)

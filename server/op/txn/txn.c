@@ -88,6 +88,7 @@ void txn_free(struct txn *txn)
     free(txn->note);
     free(txn->progress);
     free(txn->new_meta);
+    free(txn->new_copy);
     json_decref(txn->named);
     free(txn->given_reason);
     access_release(txn->ender);
@@ -157,7 +158,8 @@ void txn_take_record(struct txn *txn, struct chxa_record *record)
     assert(strcmp(record->xid, txn->record.xid) == 0);
     /* Recovery skips transactions that are open in memory, so it may have missed these parts. */
     if (txn->read_epoch && txn_is_open(txn) && txn_is_ours(txn) &&
-        (record->state == CHXA_UNKNOWN || record->abandoned_by))
+        (record->state == CHXA_UNKNOWN || record->abandoned_by ||
+         (record->ended_by_node && chxa_state_kind(record->state) == CHXA_KIND_FINAL)))
         txn->ended_elsewhere = true;
     set_back_notice(txn, record);
     /* The store does not have the writes yet. They are in memory or in the journal. */
@@ -240,13 +242,35 @@ char *txn_reason(const struct txn *txn)
     return reason;
 }
 
-char *txn_state_text(const struct txn *txn)
+static char *state_text(const struct chxa_record *record)
 {
-    const struct chxa_record *record = &txn->record;
     const char *name = chxa_state_name(record->state);
     const char *reason = record->reason ? record->reason : record->given_reason;
     bool rolled_back = record->state == CHXA_ABORTING || record->state == CHXA_ABORTED;
     return rolled_back && reason ? mem_printf("%s (%s)", name, reason) : mem_strdup(name);
+}
+
+char *txn_state_text(const struct txn *txn)
+{
+    return state_text(&txn->record);
+}
+
+int record_refuses(const struct chxa_record *record, enum txn_event event, struct error *error)
+{
+    if (record->state == CHXA_UNKNOWN)
+        return error_set(error, CHXA_E_TXN_NOT_FOUND, "transaction %s does not exist", record->xid);
+    char *state = state_text(record);
+    error_set(error, CHXA_E_WRONG_STATE, "%s is not possible: transaction %s is %s%s",
+              txn_event_name(event), record->xid, state,
+              event == TXN_BEGIN ? "; use a new id for new rows" : "");
+    free(state);
+    return error->code;
+}
+
+int record_is_elsewhere(const struct chxa_record *record, struct error *error)
+{
+    return error_set(error, CHXA_E_NOT_OWNER, "transaction %s is owned by node %s at %s",
+                     record->xid, record->owner, record->owner_url);
 }
 
 void coord_tell_reason(struct coord *coord, struct chxa_record *record)
@@ -335,6 +359,7 @@ void txn_op_finished(struct txn *txn, struct op *op, enum txn_event event, int c
     /* Clients that got 202 see the failure when they poll. */
     mem_replace(&txn->note, code && txn->promised ? error_message(&op->error) : NULL);
     mem_replace(&txn->new_meta, NULL);
+    mem_replace(&txn->new_copy, NULL);
     mem_replace(&txn->given_reason, NULL);
     txn->new_quorum = 0;
     requests_op_ended(txn);

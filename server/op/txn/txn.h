@@ -88,6 +88,7 @@ struct txn {
     struct access_caller *ender; /* that request's caller; a counted reference */
     uint64_t read_epoch;         /* the node's epoch when the record was last read; 0: never */
     char *new_meta; /* that request's meta; stored with Initialized → Prepared or Committing */
+    char *new_copy; /* the `copy` that its prepare has made; stored likewise */
     uint64_t new_quorum; /* that request's quorum; stored with the next change */
     uint64_t last_seq;   /* highest sequence number of a write */
     size_t n_parts;      /* total over all writes */
@@ -101,6 +102,7 @@ struct txn {
     struct txn_repair *repair;
     struct txn_commit *commit;
     struct txn_write *write;
+    struct txn_copies *copies;
     struct txn_shards *shards;
 };
 
@@ -147,6 +149,10 @@ void txn_note(struct txn *txn, const char *format, ...) __attribute__((format(pr
 char *txn_reason(const struct txn *txn);
 /* Returns the state for a refusal's message, with the reason of a rollback. The caller frees it. */
 char *txn_state_text(const struct txn *txn);
+/* Sets the error for a request that the record's state does not allow. */
+int record_refuses(const struct chxa_record *record, enum txn_event event, struct error *error);
+/* Sets NOT_OWNER. */
+int record_is_elsewhere(const struct chxa_record *record, struct error *error);
 /* True if the operation must retry: the error is retryable, the node is not stopping, and a client
  * got 202 or the commit is blocked. */
 bool txn_insists(const struct op *op, int code);

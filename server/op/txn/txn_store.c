@@ -110,12 +110,16 @@ void txn_store_amended(struct op *op, enum chxa_state state, const char *reason,
         record->quorum = txn->new_quorum;
     if (amend)
         amend(op, record);
+    /* The copy has the parts as they were staged, and would attach all of them. */
+    if (record->picked == NULL && (record->discarding || record->converted_to))
+        mem_replace(&record->copy, NULL);
     free(record->op_id);
     record->op_id = coord_op_id(coord);
     bool ends_writes = txn->record.state == CHXA_INITIALIZED && state != CHXA_INITIALIZED;
     if (ends_writes) {
         record->has_writes = txn->encoded != NULL;
         chxa_record_sum(record, &txn->record);
+        mem_replace(&record->copy, txn->new_copy);
     }
     /* A prepared transaction is a promise, so a newer writer does not fence it. */
     bool is_fenced = txn->record.state == CHXA_INITIALIZED && state != CHXA_ABORTING;

@@ -36,6 +36,12 @@ static void waiter_answer(struct waiter *waiter, struct coord_reply *reply)
     uv_close((uv_handle_t *)&waiter->timer, waiter_closed);
 }
 
+void waiter_hand_over(struct waiter *waiter)
+{
+    waiter->told = true;
+    waiter_answer(waiter, &(struct coord_reply){0});
+}
+
 void waiter_answer_error(struct waiter *waiter, int code, const char *format, ...)
 {
     struct txn *txn = waiter->txn;
@@ -240,6 +246,9 @@ void coord_begin(struct coord *coord, const char *xid, const struct coord_begin 
         .compact = params->compact,
         .checkpointed = params->checkpointed,
         .quorum = params->quorum,
+        .copies = params->copies,
+        .copies_min = params->copies_min,
+        .copy_of = mem_strdup(params->copy_of),
         .token = mem_strdup(params->token),
         .parent = mem_strdup(params->parent),
         .parent_owner = mem_strdup(params->parent_owner),

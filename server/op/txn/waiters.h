@@ -64,6 +64,8 @@ void waiter_answer_record(struct waiter *waiter, bool replay, bool pending);
 /* Answers with an error, and frees the waiter. */
 void waiter_answer_error(struct waiter *waiter, int code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* Frees the waiter. Its request is now somebody else's to answer. */
+void waiter_hand_over(struct waiter *waiter);
 /* Sends the error to the waiters that started or joined that event. The operation continues. */
 void txn_answer_error(struct txn *txn, enum txn_event event, const struct error *error);
 /* Sends the error to the waiters of a failed conversion. txn->convert must still be set. */

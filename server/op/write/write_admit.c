@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "op/copies/stand_in.h"
 #include "op/shards/share_take.h"
 #include "op/txn/known.h"
 #include "op/write/write_state.h"
@@ -163,6 +164,20 @@ static void admit_open(struct coord_write *write, struct txn *txn)
     }
 }
 
+static void stood_in(void *arg, const struct coord_reply *reply)
+{
+    struct coord_write *write = arg;
+    struct txn *txn = txn_find(write->op.coord, write->op.xid);
+    if (txn)
+        txn->stale = true;
+    if (write_gave_up(write))
+        return;
+    if (reply->code && reply->code != CHXA_E_WRONG_STATE)
+        op_fail(&write->op, reply->code, "%s", error_message(reply->error));
+    else
+        op_retry(&write->op, NULL, 0); /* with the record as it is now */
+}
+
 /* The transaction is in memory and loaded. */
 static void admit(struct coord_write *write, struct txn *txn)
 {
@@ -177,6 +192,10 @@ static void admit(struct coord_write *write, struct txn *txn)
         op_end(op, op->error.code);
     } else if (!is_share && !access_owns(write->caller, user)) {
         op_fail(op, CHXA_E_ACCESS_DENIED, TXN_OTHER_USER, op->xid, user, write->caller->user);
+    } else if (op->tries == 1 && txn->record.state == CHXA_INITIALIZED &&
+               stand_in_is_due(coord, &txn->record, TXN_WRITE)) {
+        stand_in(coord, &(struct stand_in_request){.xid = op->xid, .event = TXN_WRITE}, stood_in,
+                 write);
     } else if (!txn_is_ours(txn) && chxa_state_kind(txn->record.state) != CHXA_KIND_FINAL) {
         op_fail(op, CHXA_E_NOT_OWNER, "transaction %s is owned by node %s at %s: write there",
                 op->xid, txn->record.owner, txn->record.owner_url);

@@ -5,6 +5,7 @@
 #include "op/write/write_private.h"
 
 #include "base/mem.h"
+#include "op/copies/copies.h"
 #include "op/txn/txn_writes.h"
 #include "scratch/mirror.h"
 #include "scratch/outbox.h"
@@ -295,6 +296,7 @@ static struct insert_quorum quorum_asked(const struct coord_write *write)
         .n_tables = write->graph->n_tables,
         .at_least = write->op.txn->record.quorum,
         .listed = write->share.copies,
+        .copies = write->op.txn->record.copies_min,
         .quorum = write_setting(&insert, NULL, "insert_quorum"),
         .parallel = write_setting(&insert, NULL, "insert_quorum_parallel"),
     };
@@ -341,6 +343,7 @@ void write_quorum(struct op *op)
     int code = outbox_check_copies(write->graph, write->share.copies, &op->error);
     for (size_t i = 0; code == 0 && i < asked.n_tables; i++) {
         code = ch_table_check_writable(&asked.tables[i], &op->error);
+        code = code ? code : copies_check_table(op->txn, &asked.tables[i], &op->error);
         if (asked.tables[i].replicated)
             asks = !write->batches;
         else if (code == 0 && asked.tables[i].route == NULL) /* else the members check it */

@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Who may have copies, the state of this folder, and its metrics. See copies.h.
+ */
+#include "op/copies/copies.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "base/metrics.h"
+#include "op/copies/copies_state.h"
+#include "op/copies/cover.h"
+#include "op/shards/branch.h"
+#include "op/shards/peers.h"
+#include "proto/member.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define WAY_OUT "begin the transaction with copies = 1"
+
+/* ---- who may have copies ---- */
+
+static int check_node(const struct coord *coord, struct error *error)
+{
+    if (strcmp(store_kind(coord->store), "sqlite") == 0)
+        return error_set(error, CHXA_E_INVALID_REQUEST,
+                         "copies need a second node, and a node with the SQLite store works alone: "
+                         "give the nodes one ZooKeeper store, or " WAY_OUT);
+    if (!coord->caps.may_drop_repeats)
+        return error_set(error, CHXA_E_INVALID_REQUEST,
+                         "copies need ClickHouse 23.8 or newer, and this is %s: " WAY_OUT,
+                         coord->caps.version);
+    if (!store_writes_newest_records(coord->store))
+        return error_set(error, CHXA_E_NOT_READY,
+                         "copies must wait until the store is upgraded: stop or upgrade the nodes "
+                         "of older releases, see upgrade.md");
+    return 0;
+}
+
+int copies_begin(const struct coord *coord, struct chxa_record *record, struct error *error)
+{
+    const struct config *config = coord->config;
+    uint64_t copies = record->copies ? record->copies : record->parent ? 1 : config->copies;
+    uint64_t least = record->copies_min ? record->copies_min : config->copies_min;
+    if (record->copies_min > copies)
+        return error_set(error, CHXA_E_INVALID_REQUEST, "copies_min cannot be above copies (%llu)",
+                         (unsigned long long)copies);
+    record->copies = record->copies_min = 0;
+    if (copies == 1)
+        return record->copy_of ? check_node(coord, error) : 0;
+    record->copies = copies;
+    record->copies_min = least ? least : copies;
+    root_amend_token(NULL, record);
+    return check_node(coord, error);
+}
+
+void copies_begun(struct txn *txn)
+{
+    txn->copies->is_new = true;
+}
+
+int copies_check_table(const struct txn *txn, const struct ch_table *table, struct error *error)
+{
+    if (txn->record.copies == 0 || table->n_disks == 0 || (table->replicated && !table->old_syntax))
+        return 0;
+    return error_set(error, CHXA_E_TARGET_UNSUPPORTED, "%s.%s cannot have copies: %s, or " WAY_OUT,
+                     table->database, table->table,
+                     table->replicated ? "it has the old MergeTree syntax. Create it anew"
+                                       : "it is not replicated. Make it a Replicated…MergeTree");
+}
+
+bool copy_is_spent(const struct txn *txn)
+{
+    return txn->copies->spent;
+}
+
+/* ---- metrics ---- */
+
+static bool has_running_copy(const struct txn *txn)
+{
+    json_t *copy = chxa_copy_read(&txn->record);
+    bool has = copy && peers_is_live(txn->coord->peers, member_text(copy, "node"));
+    json_decref(copy);
+    return has;
+}
+
+static uint64_t count_own_rows(const struct chxa_record *record)
+{
+    uint64_t rows = 0;
+    for (size_t i = 0; i < record->n_writes; i++)
+        for (size_t j = 0; record->writes[i].view == NULL && j < record->writes[i].n_parts; j++)
+            rows += record->writes[i].parts[j].rows;
+    return rows;
+}
+
+void copies_collect_metrics(const struct coord *coord)
+{
+    uint64_t rows = 0, now_ms = clock_monotonic_ms(), oldest_ms = now_ms;
+    const struct txn *txn;
+    TAILQ_FOREACH (txn, &coord->txns, link) {
+        const struct chxa_record *record = &txn->record;
+        if (!txn_is_ours(txn) ||
+            (record->state != CHXA_PREPARED && record->state != CHXA_COMMITTING))
+            continue;
+        if (record->copy_of == NULL && !has_running_copy(txn))
+            rows += count_own_rows(record);
+        if (txn->copies->uncovered_ms && txn->copies->uncovered_ms < oldest_ms)
+            oldest_ms = txn->copies->uncovered_ms;
+    }
+    metrics_set(METRIC_prepared_rows_one_copy, (double)rows, NULL);
+    metrics_set(METRIC_copy_oldest_uncovered_seconds, (double)(now_ms - oldest_ms) / 1000.0, NULL);
+}
+
+/* ---- state ---- */
+
+void copies_open(struct coord *coord)
+{
+    coord->copies = mem_alloc(sizeof *coord->copies);
+    coord->copies->places = mem_made(json_object());
+    coord->copies->due = mem_made(json_object());
+}
+
+void copies_txn_new(struct txn *txn)
+{
+    txn->copies = mem_alloc(sizeof *txn->copies);
+}
+
+void copies_txn_free(struct txn *txn)
+{
+    cover_free(txn->copies->cover);
+    free(txn->copies);
+}

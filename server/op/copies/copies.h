@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * copies/ lets promised rows outlive their machine. tests/model/copy.pml is the model.
+ *
+ * A holder's prepare streams its parts to the node of another replica (copy_make.h). That copy is a
+ * branch with a record and a folder of its own, and it obeys the holder's record (copy_look.c).
+ * While the holder's owner has no lock, any node may drive that record (stand_in.h).
+ *
+ *   the holder is                                  the copy
+ *   Initialized; or Prepared, and names it         waits
+ *   Committing or Committed, and names it          waits until its replica has the parts (cover.h)
+ *   the same, and has picked it                    also attaches those that were not published
+ *   Aborting or Aborted; or does not name it       rolls back
+ *   gone, abandoned, or has another token          rolls back, and moves prepared rows to lost/
+ *
+ * Invariants
+ *   - No record changes its owner.
+ *   - Owner and copy never both attach. The copy is picked only with the decision, or once the
+ *     owner's replica is dropped: nothing else stops an ATTACH that is under way.
+ *   - The owner attaches only the copied bytes, and only to the replica that the record notes.
+ *     Otherwise it first removes the copy from the record (op/commit/commit_copy.c).
+ *   - A copy is Committed only when its replica has all the rows, durably.
+ *
+ * Threads: the loop's.
+ */
+#ifndef CHXA_OP_COPIES_COPIES_H
+#define CHXA_OP_COPIES_COPIES_H
+
+#include "op/txn/txn.h"
+
+/* Gives a record that is being begun the node's settings, and a token if it has copies.
+ * INVALID_REQUEST or NOT_READY: this node cannot make them. */
+int copies_begin(const struct coord *coord, struct chxa_record *record, struct error *error);
+/* Call it after the begin. */
+void copies_begun(struct txn *txn);
+/* TARGET_UNSUPPORTED if the transaction has copies, and the table's parts can have none. */
+int copies_check_table(const struct txn *txn, const struct ch_table *table, struct error *error);
+/* True for a copy whose commit has nothing to attach or to wait for. */
+bool copy_is_spent(const struct txn *txn);
+
+/* Call it four times a second, while the node is ready: stands in where no request does. */
+void copies_sweep(struct coord *coord, uint64_t now_ms);
+void copies_collect_metrics(const struct coord *coord);
+
+void copies_open(struct coord *coord);
+void copies_txn_new(struct txn *txn);
+void copies_txn_free(struct txn *txn);
+
+#endif

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What only copies/ knows of the node and of a transaction.
+ */
+#ifndef CHXA_OP_COPIES_COPIES_STATE_H
+#define CHXA_OP_COPIES_COPIES_STATE_H
+
+#include "op/txn/txn.h"
+
+struct coord_copies {
+    json_t *places; /* {tables: the node that took their last copy} */
+    json_t *due;    /* {node without a lock: when its records are listed next, monotonic} */
+    bool changing;  /* a stand-in is changing a record; all such changes set the owner's epoch */
+};
+
+/* Of a copy. */
+struct txn_copies {
+    struct cover *cover; /* NULL before the first look, and while a look has it */
+    bool looking;
+    bool is_new;           /* this process has begun it, so no earlier one has made offers */
+    bool spent;            /* see copy_is_spent */
+    const char *found;     /* by the last look: CHXA_COVER_…, or NULL */
+    uint64_t uncovered_ms; /* monotonic: since when its replica lacks decided rows; or 0 */
+};
+
+/* Has the sweep look at that node's records soon (stand_in_sweep.c). */
+void copies_sweep_soon(struct coord *coord, const char *node);
+
+#endif

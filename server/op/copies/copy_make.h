@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The part of a holder's prepare that makes its copy (copies.h).
+ *
+ * Each attempt begins a new copy. One that no record names rolls back by itself, once its holder is
+ * no longer Initialized. That is also all that a crash leaves behind.
+ *
+ * Threads: the loop's. The callback comes exactly once, on a later turn.
+ */
+#ifndef CHXA_OP_COPIES_COPY_MAKE_H
+#define CHXA_OP_COPIES_COPY_MAKE_H
+
+#include "op/txn/txn.h"
+
+/* Appends a table that has parts, as the prepare has checked it, to the array `tables`. */
+void copy_make_add(json_t *tables, const struct ch_table *table);
+
+/*
+ * Sets txn->new_copy. It stays NULL if no node takes the copy, and copies_min allows that. The
+ * writes must not change until done. Errors, which may be moved out: MEMBER_UNAVAILABLE; those of
+ * ClickHouse; the copy's own, such as IO_FAILED; PARTS_LOST; CANCELLED for txn->give_way.
+ */
+typedef void copy_made_cb(void *arg, int code, struct error *error);
+void copy_make(struct txn *txn, json_t *tables, copy_made_cb *done, void *arg);
+
+#endif

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds out whether this node's replica has the rows of staged parts that another node, the source,
+ * was to attach. A copy asks that about its holder's owner. So does an owner about its picked copy,
+ * before it deletes its own parts.
+ *
+ * The replica has a part, which is then covered, if
+ *   - system.parts shows its hash; or
+ *   - it was published, the replica has since worked off the fetches of its partition, and
+ *     ClickHouse has not emptied any part of the table. It then came inside a merged part.
+ *
+ * While the source cannot serve a fetch, the parts are offered: clones wait in detached/, and
+ * ClickHouse takes those that were published. That cannot double a row. But a replica that takes an
+ * offer after a RENAME COLUMN has defaults in that column, so offers are not the usual way, and end
+ * when the table no longer fits.
+ *
+ * Threads: the loop's. A callback comes exactly once, on a later turn.
+ */
+#ifndef CHXA_OP_COPIES_COVER_H
+#define CHXA_OP_COPIES_COVER_H
+
+#include "op/txn/txn.h"
+
+enum cover_verdict {
+    COVER_WAITS,   /* for the holder, the source or ClickHouse */
+    COVER_STUCK,   /* for an operator */
+    COVER_DROPPED, /* the rest is not published, and the source's replica is gone: pick the copy */
+    COVER_READY,   /* this node is to attach the rest. The journal has the others as done */
+    COVER_WHOLE,   /* the journal has all parts as done */
+    COVER_USELESS, /* the rest of the files, or their table, is gone */
+    COVER_LOST,    /* the tables may lack the rest, and nobody may attach it: set it aside */
+};
+
+struct cover;
+
+/* Copies what it needs of the transaction. may_have_offers: an earlier process may have made some. */
+struct cover *cover_new(const struct txn *txn, bool may_have_offers);
+/* No pass may be running. NULL is fine. */
+void cover_free(struct cover *cover);
+
+/* reason: NULL if there is nothing to say; valid during the call. From COVER_READY on, no offer is
+ * left. */
+typedef void cover_cb(void *arg, enum cover_verdict verdict, const char *reason);
+
+/* Makes a pass, or repeats the last verdict if none is due. holder: as the store has just shown it;
+ * valid until done. asked: somebody waits for the result. */
+void cover_pass(struct cover *cover, const struct chxa_record *holder, bool asked, cover_cb *done,
+                void *arg);
+/* Removes the offers. The verdict is COVER_USELESS, or COVER_WAITS after a failure. */
+void cover_withdraw(struct cover *cover, cover_cb *done, void *arg);
+
+#endif

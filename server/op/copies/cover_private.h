@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The state of a cover. Private to cover.c (the steps of a pass), cover_files.c (their work on the
+ * disk) and cover_verdict.c.
+ */
+#ifndef CHXA_OP_COPIES_COVER_PRIVATE_H
+#define CHXA_OP_COPIES_COVER_PRIVATE_H
+
+#include "op/copies/cover.h"
+#include "op/copies/replica_view.h"
+
+enum standing {
+    STANDING_OPEN,
+    STANDING_PUBLISHED, /* ZooKeeper or the holder's record has shown that */
+    STANDING_AWAITED,   /* … before its table's round began */
+    STANDING_FETCHED,   /* … and that round is over */
+    STANDING_UNKNOWN,   /* in this pass: the lists have a gap, or some part was emptied */
+    STANDING_ABSENT,    /* in this pass: it was never published */
+    STANDING_EMPTIED,   /* ClickHouse has lost it, or an operator says that it is not there */
+    STANDING_FOUND,     /* the replica has it, but the journal does not say so yet */
+    STANDING_COVERED,
+    STANDING_SPOILED, /* its offer was taken, perhaps after the table stopped fitting */
+    STANDING_MISSING, /* its files are gone or damaged */
+    STANDING_COUNT
+};
+
+struct cover_part {
+    struct chxa_part part;
+    char hash[PART_HASH_BYTES + 1];
+    enum standing standing;
+    char *folder;   /* where it was found; NULL: in some merged part */
+    bool published; /* it has had that standing, which the lists may have forgotten */
+    bool offered;   /* by this process */
+    bool anew;      /* the journal has it as emptied */
+};
+
+struct cover_table {
+    struct chxa_target target;
+    struct cover_part *parts;
+    size_t n_parts;
+    bool may_have_offers;
+    /* The lists had none of its open parts at these counts. */
+    struct replica_counts counts;
+    uint64_t counted_ms; /* monotonic; 0: not by this process */
+    /* Counts that take their place once they are known to be as good. */
+    struct replica_counts next_counts;
+    uint64_t next_counted_ms;
+    /* A round waits for the queue to get the log up to log_last, and then to lose the fetches up to
+     * last_fetch. */
+    uint64_t log_last, last_fetch;
+    /* As this pass has found it */
+    struct replica *replica; /* or NULL */
+    char **paths;            /* by root; or NULL */
+    bool gone, fits;
+    bool dropped; /* the replica that the holder notes is gone */
+    bool served;  /* the source can serve a fetch */
+    bool losses;  /* ClickHouse has emptied some part since the prepare */
+};
+
+struct cover {
+    struct coord *coord;
+    char *xid;
+    bool at_owner; /* the source is the copy */
+    bool is_read;
+    struct cover_table *tables;
+    size_t n_tables;
+    uint64_t journaled_ms; /* monotonic: when the journal last got counts */
+    /* The last pass */
+    int64_t version;              /* of the holder's record */
+    uint64_t since_ms, passed_ms; /* monotonic: the first pass after the decision, and the last */
+    enum cover_verdict verdict;
+    char *reason;
+};
+
+static inline bool cover_lacks(const struct cover_part *part)
+{
+    return part->standing <= STANDING_UNKNOWN;
+}
+
+size_t cover_count(const struct cover_table *table, enum standing standing);
+
+/* ---- cover_files.c; worker thread ---- */
+
+/* Reads the journal, and the hashes of the parts. */
+int cover_read_files(struct cover *cover, struct error *error);
+/* With `offers`, offers the parts that the replica lacks, as of that metadata version. Withdraws all
+ * other offers. */
+int cover_offer_files(const struct cover *cover, struct cover_table *table, bool offers,
+                      int64_t version, struct error *error);
+/* Syncs the parts that were found, and journals them and the emptied ones. With `counts`, it also
+ * journals those. */
+int cover_note_files(struct cover *cover, bool counts, struct error *error);
+
+/* ---- cover_verdict.c ---- */
+
+/* True if the holder's record shows that all its parts were published. */
+bool cover_is_published(const struct chxa_record *holder);
+/* Sets the verdict and its reason, at the end of a pass. copy: the holder's. Pure. */
+void cover_judge(struct cover *cover, const struct chxa_record *holder, const json_t *copy);
+
+#endif

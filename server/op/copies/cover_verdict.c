@@ -1,0 +1,194 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What the standings of a cover's parts add up to, and the words for it. See cover_private.h.
+ */
+#include "op/copies/cover_private.h"
+
+#include "base/buf.h"
+#include "base/mem.h"
+#include "base/record_branch.h"
+#include "proto/member.h"
+#include "sql/sql.h"
+#include "staging/part_files.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define STATEMENTS_MAX 10u /* in one reason; the next one has the rest */
+
+size_t cover_count(const struct cover_table *table, enum standing standing)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < table->n_parts; i++)
+        n += table->parts[i].standing == standing;
+    return n;
+}
+
+bool cover_is_published(const struct chxa_record *holder)
+{
+    return holder->state == CHXA_COMMITTED && holder->heuristic == CHXA_HEURISTIC_NONE &&
+           holder->abandoned_by == NULL;
+}
+
+/* The first table with a part of that standing, or NULL. */
+static const struct cover_table *table_with(const struct cover *cover, enum standing standing)
+{
+    for (size_t i = 0; i < cover->n_tables; i++)
+        if (cover_count(&cover->tables[i], standing))
+            return &cover->tables[i];
+    return NULL;
+}
+
+/* The parts that ClickHouse may still bring. */
+static size_t count_awaited(const struct cover_table *table)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < table->n_parts; i++)
+        n += table->parts[i].standing < STANDING_UNKNOWN;
+    return n;
+}
+
+/* The parts that somebody may have to attach. */
+static size_t count_rest(const struct cover_table *table)
+{
+    return cover_count(table, STANDING_UNKNOWN) + cover_count(table, STANDING_ABSENT) +
+           cover_count(table, STANDING_EMPTIED) + cover_count(table, STANDING_MISSING);
+}
+
+/* Takes ownership of the reason. */
+static void give(struct cover *cover, enum cover_verdict verdict, char *reason)
+{
+    cover->verdict = verdict;
+    free(cover->reason);
+    cover->reason = reason;
+}
+
+/* Returns true if it has given a verdict, as the next two do. */
+static bool awaits_clickhouse(struct cover *cover, const char *source)
+{
+    const struct cover_table *table = NULL;
+    for (size_t i = cover->n_tables; i > 0; i--)
+        if (count_awaited(&cover->tables[i - 1]))
+            table = &cover->tables[i - 1];
+    if (table == NULL)
+        return false;
+    const char *database = table->target.database, *name = table->target.table;
+    if (table->served)
+        give(cover, COVER_WAITS, NULL);
+    else if (table->gone)
+        give(cover, COVER_STUCK,
+             mem_printf("%s.%s was dropped or renamed. Give it its name back, or start node %s "
+                        "again",
+                        database, name, source));
+    else if (!table->fits)
+        give(cover, COVER_STUCK,
+             mem_printf("%s.%s was altered, and only the replica of node %s has %zu of its parts. "
+                        "Start that machine again; or, if it is gone for good, drop its replica "
+                        "and convert the rows",
+                        database, name, source, count_awaited(table)));
+    else
+        give(cover, COVER_WAITS,
+             mem_printf("waiting until ClickHouse takes %zu parts of %s.%s from this copy. That "
+                        "needs up to a minute: do not drop the replica of node %s before",
+                        count_awaited(table), database, name, source));
+    return true;
+}
+
+/* The owner's ATTACH may still arrive, unless its replica is dropped. */
+static bool awaits_fence(struct cover *cover, const struct chxa_record *holder, const json_t *copy)
+{
+    struct buf statements = {0};
+    size_t n = 0;
+    bool served = true;
+    for (size_t i = 0; i < cover->n_tables; i++) {
+        const struct cover_table *table = &cover->tables[i];
+        if (table->dropped || count_rest(table) == 0 || n++ >= STATEMENTS_MAX)
+            continue;
+        served = served && table->served;
+        sql_put(&statements, "%sSYSTEM DROP REPLICA %q FROM TABLE %t", n > 1 ? "; " : "",
+                member_text(chxa_copy_table(copy, &table->target), "replica"),
+                table->target.database, table->target.table);
+    }
+    if (n && served)
+        give(cover, COVER_WAITS, NULL);
+    else if (n)
+        give(cover, COVER_STUCK,
+             mem_printf("no row is lost, but node %s may still attach some. Start it again, with "
+                        "its ClickHouse. Or, if that machine is gone for good, switch it off, and "
+                        "send the ClickHouse of node %s: %s",
+                        holder->owner, cover->coord->config->node, buf_str(&statements)));
+    buf_clear(&statements);
+    return n > 0;
+}
+
+static bool awaits_person(struct cover *cover)
+{
+    const struct cover_table *table = table_with(cover, STANDING_UNKNOWN);
+    if (table == NULL)
+        return false;
+    const struct cover_part *first = table->parts;
+    while (first->standing != STANDING_UNKNOWN)
+        first++;
+    unsigned long long number = first->part.number;
+    char name[STAGING_DIR_BYTES_MAX + 1];
+    staging_dir_name(cover->xid, name);
+    give(cover, COVER_STUCK,
+         mem_printf("hazard: it is no longer known whether %s.%s has %zu parts; the first is %s "
+                    "(%llu rows). Look for its rows in the table, and add a line to the file "
+                    "%s/chxa/%s/journal. If they are there: 'done %llu ;'. If not: 'anew %llu ;'",
+                    table->target.database, table->target.table,
+                    cover_count(table, STANDING_UNKNOWN), first->part.name,
+                    (unsigned long long)first->part.rows, table->target.roots[first->part.disk],
+                    name, number, number));
+    return true;
+}
+
+/* The source has finished, and attaches nothing more. */
+static void judge_finished(struct cover *cover, const struct chxa_record *holder)
+{
+    bool may_attach = cover_is_published(holder) && !cover->at_owner;
+    bool lacks = table_with(cover, STANDING_UNKNOWN) || table_with(cover, STANDING_ABSENT) ||
+                 table_with(cover, STANDING_EMPTIED);
+    if (!lacks)
+        give(cover, COVER_USELESS, mem_strdup("its files are gone, or their table"));
+    else if (!may_attach)
+        give(cover, COVER_LOST,
+             mem_printf("transaction %s has ended, and its tables may lack rows", holder->xid));
+    else if (!awaits_person(cover))
+        give(cover, COVER_READY, NULL);
+}
+
+static void judge_committing(struct cover *cover, const struct chxa_record *holder,
+                             const json_t *copy)
+{
+    if (holder->picked == NULL && table_with(cover, STANDING_MISSING))
+        give(cover, COVER_STUCK,
+             mem_printf("hazard: the files of this copy are gone. Start node %s again, or abandon "
+                        "transaction %s",
+                        holder->owner, holder->xid));
+    else if ((chxa_picked_unsent(holder) || !awaits_fence(cover, holder, copy)) &&
+             !awaits_person(cover))
+        give(cover, holder->picked ? COVER_READY : COVER_DROPPED, NULL);
+}
+
+void cover_judge(struct cover *cover, const struct chxa_record *holder, const json_t *copy)
+{
+    const char *source = cover->at_owner ? member_text(copy, "node") : holder->owner;
+    const struct cover_table *spoiled = table_with(cover, STANDING_SPOILED);
+    bool is_whole = true;
+    for (size_t i = 0; i < cover->n_tables; i++)
+        is_whole = is_whole && count_rest(&cover->tables[i]) == 0;
+    if (awaits_clickhouse(cover, source))
+        return;
+    if (spoiled)
+        give(cover, COVER_LOST,
+             mem_printf("%s.%s was altered while ClickHouse took rows from this copy: compare "
+                        "them with their source",
+                        spoiled->target.database, spoiled->target.table));
+    else if (is_whole)
+        give(cover, COVER_WHOLE, NULL);
+    else if (holder->state == CHXA_COMMITTED)
+        judge_finished(cover, holder);
+    else
+        judge_committing(cover, holder, copy);
+}

@@ -1,0 +1,165 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See replica_view.h.
+ */
+#include "op/copies/replica_view.h"
+
+#include "base/mem.h"
+#include "proto/member.h"
+#include "sql/sql.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* With more partitions, a filter would make the query too long. */
+#define FILTER_PARTITIONS_MAX 1000u
+
+struct question {
+    void (*done)(void); /* one of the callbacks; cast back where it is called */
+    void *arg;
+};
+
+const char *replica_name(const struct replica *replica)
+{
+    const char *slash = strrchr(replica->own_path, '/');
+    return slash ? slash + 1 : replica->own_path;
+}
+
+static void ask(const struct coord *coord, struct buf *sql, ch_answer_cb *answered,
+                struct question question)
+{
+    struct question *kept = mem_alloc(sizeof *kept);
+    *kept = question;
+    buf_puts(sql, " FORMAT JSONCompact");
+    const struct ch_statement statement = {.sql = buf_str(sql),
+                                           .timeout_ms = coord->config->clickhouse_timeout_ms};
+    ch_query(coord->client, &statement, answered, kept);
+    buf_clear(sql);
+}
+
+/* Returns the answer's rows, or NULL with the error set. The caller releases them. */
+static json_t *rows_of(const struct ch_answer *answer, size_t at_least)
+{
+    json_t *root = answer->code ? NULL : json_loadb(answer->body, answer->body_bytes, 0, NULL);
+    json_t *rows = json_object_get(root, "data");
+    rows = json_is_array(rows) && json_array_size(rows) >= at_least ? json_incref(rows) : NULL;
+    json_decref(root);
+    if (rows == NULL && answer->code == 0)
+        error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "ClickHouse does not report the state of a replicated table");
+    return rows;
+}
+
+static uint64_t number_at(const json_t *rows, size_t column)
+{
+    return strtoull(member_at(json_array_get(rows, 0), column), NULL, 10);
+}
+
+/* ---- the view ---- */
+
+enum { VIEW_REPLICAS, VIEW_BORN, VIEW_ACTIVE, VIEW_READONLY, VIEW_LOST, VIEW_LAST, VIEW_NEXT };
+
+static void view_known(void *arg, const struct ch_answer *answer)
+{
+    struct question *question = arg;
+    json_t *rows = rows_of(answer, 1);
+    const struct replica_view view = {
+        .born = number_at(rows, VIEW_BORN),
+        .active = number_at(rows, VIEW_ACTIVE) != 0,
+        .readonly = number_at(rows, VIEW_READONLY) != 0,
+        .lost = number_at(rows, VIEW_LOST),
+        .log_last = number_at(rows, VIEW_LAST),
+        .log_next = number_at(rows, VIEW_NEXT),
+    };
+    if (rows && view.born == 0 && number_at(rows, VIEW_REPLICAS) == 0) /* that proves nothing */
+        error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "ZooKeeper shows no replica of a replicated table");
+    ((replica_view_cb *)question->done)(question->arg, answer->error->code, answer->error, &view);
+    json_decref(rows);
+    free(question);
+}
+
+void replica_view_load(const struct coord *coord, const struct replica *replica, const char *about,
+                       replica_view_cb *done, void *arg)
+{
+    char *replicas = mem_printf("%s/replicas", replica->path);
+    struct buf sql = {0};
+    sql_put(&sql, "WITH (SELECT (count(), maxIf(czxid, name = %q))", about);
+    replica_put_from(replica->zookeeper, replicas, &sql);
+    sql_put(&sql,
+            ") AS listed SELECT toString(listed.1), toString(listed.2),"
+            " toString(replica_is_active[%q]),"
+            " toString(is_readonly OR is_session_expired OR zookeeper_exception != ''),"
+            " toString(lost_part_count), toString(log_max_index), toString(log_pointer)"
+            " FROM system.replicas WHERE database = %q AND table = %q",
+            about, replica->database, replica->table);
+    ask(coord, &sql, view_known, (struct question){(void (*)(void))done, arg});
+    free(replicas);
+}
+
+/* ---- fetches ---- */
+
+static void fetches_known(void *arg, const struct ch_answer *answer)
+{
+    struct question *question = arg;
+    json_t *rows = rows_of(answer, 1);
+    ((replica_fetches_cb *)question->done)(question->arg, answer->error->code, answer->error,
+                                           number_at(rows, 0), number_at(rows, 1));
+    json_decref(rows);
+    free(question);
+}
+
+/* It reads the queue in ZooKeeper, which gets an entry together with the log's pointer. The one in
+ * system.replication_queue gets it a moment later. */
+void replica_fetches_load(const struct coord *coord, const struct replica *replica,
+                          json_t *partitions, replica_fetches_cb *done, void *arg)
+{
+    char *queue = mem_printf("%s/queue", replica->own_path);
+    struct buf sql = {0};
+    buf_puts(&sql, "WITH toUInt64OrZero(extract(name, '[0-9]+$')) + 1 AS number,"
+                   " extract(value, '\\n(?:attach|get)\\n([^_\\n]+)_') AS fetched"
+                   " SELECT toString(min(number)), toString(max(number))");
+    replica_put_from(replica->zookeeper, queue, &sql);
+    buf_puts(&sql, " AND fetched != ''");
+    if (json_object_size(partitions) <= FILTER_PARTITIONS_MAX) {
+        buf_puts(&sql, " AND fetched IN (''");
+        for (void *at = json_object_iter(partitions); at;
+             at = json_object_iter_next(partitions, at))
+            sql_put(&sql, ", %q", json_object_iter_key(at));
+        buf_puts(&sql, ")");
+    }
+    ask(coord, &sql, fetches_known, (struct question){(void (*)(void))done, arg});
+    free(queue);
+}
+
+/* ---- folders ---- */
+
+static void folders_known(void *arg, const struct ch_answer *answer)
+{
+    struct question *question = arg;
+    json_t *rows = rows_of(answer, 0), *folders = mem_made(json_object());
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        json_object_set(folders, member_at(row, 0), json_array_get(row, 1));
+    }
+    ((replica_folders_cb *)question->done)(question->arg, answer->error->code, answer->error,
+                                           folders);
+    json_decref(folders);
+    json_decref(rows);
+    free(question);
+}
+
+/* system.parts has the merged parts too, as long as no column is `_state`. */
+void replica_folders_load(const struct coord *coord, const struct chxa_target *target,
+                          const char *const *hashes, size_t n, replica_folders_cb *done, void *arg)
+{
+    struct buf sql = {0};
+    sql_put(&sql,
+            "SELECT hash_of_all_files, path FROM system.parts WHERE database = %q AND table = %q"
+            " AND position(path, '/detached/') = 0 AND hash_of_all_files IN (",
+            target->database, target->table);
+    for (size_t i = 0; i < n; i++)
+        sql_put(&sql, i ? ", %q" : "%q", hashes[i]);
+    buf_puts(&sql, ")");
+    ask(coord, &sql, folders_known, (struct question){(void (*)(void))done, arg});
+}
