@@ -36,7 +36,7 @@ from rest import Client  # noqa: E402
 from soak_alters import Alters  # noqa: E402
 from soak_sinks import ABORT, COLUMNS, COMMIT, DAYS, Ledger, NamedSink, Sink, WRONG_ROW  # noqa: E402
 from soak_strays import Strays  # noqa: E402
-from tables import Engine  # noqa: E402
+from tables import Engine, is_ours  # noqa: E402
 
 PAIRS = [("18.16", "zookeeper"), ("26.7", "sqlite"), ("26.7", "zookeeper"), ("18.16", "sqlite")]
 ROUND_SECONDS = 120
@@ -534,7 +534,7 @@ class Check:
     def detached(self, name):
         """Plain tables have nothing; a replica sets its own unexpected parts aside, but none of ours."""
         for entry in self.world.engine.detached(name):
-            if name.removesuffix("_sums") not in self.world.replicated or "1000000" in entry:
+            if name.removesuffix("_sums") not in self.world.replicated or is_ours(entry):
                 self.ledger.fault(f"{name}/detached/{entry}")
             else:
                 self.ledger.count("parts that ClickHouse set aside")

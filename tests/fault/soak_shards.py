@@ -42,6 +42,7 @@ from shards import ClickHouses, Shards  # noqa: E402
 from soak import HEAL_SECONDS, wait_for  # noqa: E402
 from soak_sinks import COLUMNS, Ledger, NamedSink, Sink  # noqa: E402
 from soak_strays import Strays  # noqa: E402
+from tables import is_ours  # noqa: E402
 
 SINKS = 6
 # A transaction needs several servers at once. With more trouble than this, few would get far.
@@ -373,7 +374,7 @@ class Check(soak.Check):
         for engine in self.world.shards.engines:
             for (name,) in engine.rows("SELECT name FROM system.tables WHERE database = 'soak' AND name LIKE '%local'"):
                 for entry in engine.detached(name):
-                    if name == "copies_local" or "1000000" in entry:
+                    if name == "copies_local" or is_ours(entry):
                         self.ledger.fault(f"{engine.server.replica}: {name}/detached/{entry}")
 
 

@@ -19,6 +19,7 @@ import pytest
 from kill_lab import Lab, OPTIONS
 import servers
 from rest import Client, until
+from tables import is_ours
 
 ROUNDS = int(os.environ.get("CHXA_KILL_ROUNDS", "4"))
 SEED = os.environ.get("CHXA_KILL_SEED") or str(random.SystemRandom().randrange(10**6))
@@ -92,7 +93,7 @@ class Killed(Lab):
                 time.sleep(0.1)
             got = engine.value(question)
             assert got == want, f"seed {SEED}: {engine.server.folder.name} has {got!r}\n{self.chxad.log_tail(40)}"
-        ours = [entry for entry in self.engines[0].detached(name) if not self.second or "1000000" in entry]
+        ours = [entry for entry in self.engines[0].detached(name) if not self.second or is_ours(entry)]
         assert ours == [], f"seed {SEED}"
         until(lambda: not self.engines[0].staged(), seconds=10)
         assert self.engines[0].staged() == [], f"seed {SEED}"

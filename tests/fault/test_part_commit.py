@@ -12,6 +12,7 @@ import pytest
 from kill_lab import Lab
 from proxy import PART_COMMIT
 from rest import until
+from tables import is_ours
 
 _numbers = itertools.count(1)
 
@@ -67,7 +68,7 @@ class Story:
             rows = lambda: sorted(lab.insist(lambda: engine.rows(f"SELECT d, p, a, v FROM {self.table}")))
             until(lambda: rows() == sorted(self.want), lambda: f"{engine.server.folder.name}: {rows()}\n{lab.chxad.log_tail(40)}", 60)
         assert not [part for part in lab.engines[0].staged() if self.name in part]
-        assert not [part for part in lab.engines[0].detached(self.name) if "1000000" in part]  # one of ours
+        assert not [part for part in lab.engines[0].detached(self.name) if is_ours(part)]
         lab.drop(self.table)
 
 
