@@ -277,8 +277,11 @@ def test_replica_killed_between_rename_and_zookeeper(kill_lab):
         ignored += any(entry.startswith("ignored_") for entry in kill_lab.engines[0].detached(name))
         kill_lab.chxad.thaw()
 
-    rounds(kill_lab, strike)
-    print(f"{ignored} of {ROUNDS} rounds left a part in detached/ignored_…")
+    for _ in range(4):  # on a busy machine, all rounds may miss the window
+        rounds(kill_lab, strike)
+        if ignored or ROUNDS < 4:
+            break
+    print(f"{ignored} rounds left a part in detached/ignored_…")
     # The window is most of an ATTACH's time: a run that never meets it does not test it.
     assert ignored > 0 or ROUNDS < 4
 
