@@ -338,7 +338,8 @@ static void allowed(void *arg, int code, struct error *error)
         return;
     }
     bool between_nodes = call->operates && call->caller->is_node &&
-                         strncmp(call->route->pattern, "/v1/branches/", 13) == 0;
+                         (strncmp(call->route->pattern, "/v1/branches/", 13) == 0 ||
+                          call->route->handler == api_replicas);
     if (call->operates && !between_nodes)
         log_info("request of an operator", "user=\"%s\" address=%s method=%s path=\"%s\"",
                  call->caller->user ? call->caller->user : "", call->caller->address,

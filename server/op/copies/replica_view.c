@@ -103,8 +103,9 @@ static void fetches_known(void *arg, const struct ch_answer *answer)
 {
     struct question *question = arg;
     json_t *rows = rows_of(answer, 1);
+    uint64_t any = number_at(rows, 2) > 0;
     ((replica_fetches_cb *)question->done)(question->arg, answer->error->code, answer->error,
-                                           number_at(rows, 0), number_at(rows, 1));
+                                           number_at(rows, 0) + any, number_at(rows, 1) + any);
     json_decref(rows);
     free(question);
 }
@@ -116,9 +117,9 @@ void replica_fetches_load(const struct coord *coord, const struct replica *repli
 {
     char *queue = mem_printf("%s/queue", replica->own_path);
     struct buf sql = {0};
-    buf_puts(&sql, "WITH toUInt64OrZero(extract(name, '[0-9]+$')) + 1 AS number,"
+    buf_puts(&sql, "WITH toUInt64OrZero(extract(name, '[0-9]+$')) AS number,"
                    " extract(value, '\\n(?:attach|get)\\n([^_\\n]+)_') AS fetched"
-                   " SELECT toString(min(number)), toString(max(number))");
+                   " SELECT toString(min(number)), toString(max(number)), toString(count())");
     replica_put_from(replica->zookeeper, queue, &sql);
     buf_puts(&sql, " AND fetched != ''");
     if (json_object_size(partitions) <= FILTER_PARTITIONS_MAX) {
