@@ -6,6 +6,13 @@
 # The limits end a program that hangs. They are wide, for a busy machine or a sanitizer makes it many times slower.
 set(test_seconds 900)
 
+# There are over a hundred programs here, and gold links each in a third of the time.
+include(CheckLinkerFlag)
+check_linker_flag(C -fuse-ld=gold has_gold)
+if(has_gold AND NOT CHXA_ASAN AND NOT CHXA_UBSAN AND NOT CHXA_TSAN AND NOT CHXA_FUZZ)
+  add_link_options(-fuse-ld=gold)
+endif()
+
 # tests/fuzz/fuzz_<thing>.c: each replays its corpus, tests/fuzz/corpus/<thing>; with CHXA_FUZZ it is libFuzzer's and looks for
 # more (tests/run fuzz).
 file(GLOB fuzz_targets CONFIGURE_DEPENDS fuzz/fuzz_*.c)
