@@ -58,5 +58,6 @@ def run_front(engine):
 
 
 if __name__ == "__main__":
+    sys.setdlopenflags(os.RTLD_LAZY)  # to bind all of its functions at once takes a third of a server's start
     run = {"server": run_server, "local": run_local, "front": run_front, "client": run_client}[sys.argv[2]]
     os._exit(run(load(sys.argv[1])))  # no destructors of a library that still has threads

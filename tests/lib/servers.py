@@ -548,7 +548,8 @@ class ZooKeeper(Server):
             **ENVIRONMENT,
             "JMXDISABLE": "true",
             "ZOO_LOG_DIR": str(self.folder),
-            "JVMFLAGS": "-Xmx512m -XX:TieredStopAtLevel=1",
+            # With few processors, it is cheaper to read and write in the thread that polls the sockets.
+            "JVMFLAGS": "-Xmx512m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Dzookeeper.nio.numWorkerThreads=0",
         }
 
     def command(self):
