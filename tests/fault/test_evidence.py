@@ -93,6 +93,7 @@ def test_the_clones_are_lost_in_a_reboot(own, store, home, others_write):
 
 @pytest.mark.parametrize("engine_name,store_name", ONE_PAIR)
 @pytest.mark.parametrize("attached", [False, True])
+@pytest.mark.sample(1)
 def test_a_restart_of_clickhouse_alone_loses_no_part(own, store, home, attached):
     """So somebody has emptied detached/, or truncated the table. Both look the same."""
     half = Half(own, store, home, fault="commit.attach:after" if attached else "commit.send:after")

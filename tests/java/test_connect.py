@@ -67,6 +67,7 @@ def unfinished(node):
     return {record["xid"] for record in Client(node.url).list(unfinished=1).ok()["transactions"]}
 
 
+@pytest.mark.slow
 def test_faults(engine, node, feed, start_worker):
     """The worker is killed while rows are staged, and after a commit; chxad is killed and comes back."""
     table = engine.make("t", "n Int64, s String", "ENGINE = MergeTree ORDER BY n")

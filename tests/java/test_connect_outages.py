@@ -15,7 +15,8 @@ from tables import Engine
 SIX = [f"t-{p}" for p in range(6)]
 
 
-@pytest.mark.parametrize("count", [64, pytest.param(500, marks=[pytest.mark.slow, pytest.mark.big])])
+@pytest.mark.parametrize("count", [64, pytest.param(500, marks=pytest.mark.big)])
+@pytest.mark.slow
 def test_many_busy_partitions(engine, node, connect, count):
     """The JVM has a heap of 512 MB."""
     table = engine.make("t", "p Int32, n Int64, s String", BY_N)

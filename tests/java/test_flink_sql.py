@@ -80,8 +80,9 @@ def test_readme(engine, node, sql):
         engine.query(f"TRUNCATE TABLE {engine.table('orders')}")
 
 
-@pytest.mark.parametrize("version", [pytest.param(OLDEST, marks=pytest.mark.slow), NEWEST])
+@pytest.mark.parametrize("version", [OLDEST, NEWEST])
 @pytest.mark.versions(since="26.7")  # 25.8 reads no Time beside a DateTime
+@pytest.mark.slow
 def test_types(engine, node, sql, version):
     columns = ", ".join(f"c{i} {row[0]}" for i, row in enumerate(TYPES))
     settings = {"enable_time_time64_type": 1, "allow_suspicious_low_cardinality_types": 1}

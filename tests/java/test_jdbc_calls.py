@@ -41,10 +41,11 @@ def test_bound_values(calls, node):
     assert int(re.search(r"^stored: (\d+)", output, re.M)[1]) >= 60
 
 
-MORE_SEEDS = [pytest.param((first, 4, 300), marks=pytest.mark.slow) for first in (3, 7, 11)]
+MORE_SEEDS = [(first, 4, 300) for first in (3, 7, 11)]
 
 
 @pytest.mark.parametrize("seeds", [(0, 3, 150), *MORE_SEEDS], ids=str)
+@pytest.mark.slow
 def test_random_calls(calls, node, seeds):
     output = calls(node.url, "Compare", *seeds)
     assert int(re.search(r"^rows: (\d+)", output, re.M)[1]) >= 10 * seeds[1]

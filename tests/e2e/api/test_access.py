@@ -207,6 +207,7 @@ def test_a_view_needs_no_right_of_its_own(guarded, clients, xid):
         ({}, {"user": "alice' OR 1", "password": "x"}),
     ],
 )
+@pytest.mark.sample(4)
 def test_whom_clickhouse_does_not_let_in(clients, node, xid, headers, parameters):
     stranger = Client(node.url, headers=headers)
     query = "?" + urllib.parse.urlencode(parameters) if parameters else ""

@@ -18,7 +18,9 @@ COLUMNS = "day Date, key UInt32"
 DEFINITION = "ENGINE = MergeTree PARTITION BY day ORDER BY key"
 ROWS = b"2024-01-01\t1\n2024-01-02\t2\n"
 
-each = pytest.mark.parametrize("engine_name, store_name", [("26.7", "sqlite"), ("25.8", "zookeeper"), ("18.16", "zookeeper")])
+each = pytest.mark.parametrize(
+    "engine_name, store_name", [pytest.param("26.7", "sqlite", marks=pytest.mark.slow), ("25.8", "zookeeper"), ("18.16", "zookeeper")]
+)
 once = pytest.mark.parametrize("engine_name, store_name", [("26.7", "sqlite")])
 
 

@@ -253,7 +253,7 @@ def written(client, xid, statement, bodies):
 @pytest.mark.parametrize("store_name", ["sqlite"])
 @pytest.mark.parametrize("kind", PIECES)
 @pytest.mark.own_account  # only it may end VALUES within a comment
-@pytest.mark.sample(4)
+@pytest.mark.sample(2)
 def test_rows_are_those_of_the_bodies_alone(engine, client, xid, kind):
     """Bodies that ClickHouse accepts one by one are the same rows when they are batched, or, seldom, refused."""
     alone, target = [engine.make(name, "a String, b String", "ENGINE = MergeTree ORDER BY a") for name in ("alone", "target")]
@@ -294,6 +294,7 @@ def random_rows(chance):
 
 @pytest.mark.parametrize("store_name", ["sqlite"])
 @pytest.mark.parametrize("listed", [False, True])
+@pytest.mark.sample(1)
 def test_values_are_those_of_the_bodies_alone(engine, client, xid, listed):
     """Of every type, as JDBC and home-made clients send them: to the last digit what each body alone would be."""
     names = [f"c{number}" for number in range(len(LITERALS))]

@@ -336,6 +336,7 @@ def steps_of(table, gtrid, first):
 
 
 @pytest.mark.parametrize("when", ["between", "within"])
+@pytest.mark.sample(1)
 def test_the_tm_is_killed_at_each_step(table, engine, info, client, when):
     """Both branches or none, as the log says; and nothing is left in doubt."""
     log, expected = set(), []

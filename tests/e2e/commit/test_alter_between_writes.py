@@ -23,7 +23,7 @@ def write(client, xid, table, row):
 @batch_or_not
 @pytest.mark.parametrize("kind", ["MergeTree", REPLICATED], ids=["plain", "replicated"])
 @pytest.mark.parametrize("pause", [0, SETTLED_SECONDS], ids=["at once", "later"])
-@pytest.mark.sample(4)
+@pytest.mark.sample(2)
 def test_an_added_column_gets_its_values(engine, client, xid, batch, kind, pause):
     table = engine.make("t", "a UInt8", f"ENGINE = {kind.replace('DATABASE', engine.database)} ORDER BY a")
     time.sleep(pause)

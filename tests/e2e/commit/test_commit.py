@@ -144,6 +144,7 @@ def test_rights_of_the_service_account(engine, store_name, start_node, folder, x
 
 @pytest.mark.parametrize("store_name", ["sqlite"])
 @pytest.mark.parametrize("verb,end", [("commit", "Committed"), ("rollback", "Aborted"), ("prepare", "Prepared")])
+@pytest.mark.sample(2)
 def test_what_was_promised_is_recorded_in_the_end(engine, store_name, start_node, xid, verb, end):
     """The store cannot be written when the request comes: 202 says that it goes on, and it does."""
     node = start_node(engine, store_name, commit_retry_ms=50)

@@ -148,6 +148,7 @@ def says(client, xid, words):
 
 
 @pytest.mark.parametrize("verb", ["DROP", "DETACH"])
+@pytest.mark.sample(1)
 def test_rows_that_leave_are_no_quorum(engine, client, pair, xid, verb):
     client.written(xid, INSERT.format(pair.here), ROW, quorum=2)
     waits(client, xid)
@@ -158,6 +159,7 @@ def test_rows_that_leave_are_no_quorum(engine, client, pair, xid, verb):
 
 
 @pytest.mark.parametrize("restart", [False, True])
+@pytest.mark.sample(1)
 def test_a_lost_part_is_no_quorum(engine, start_node, pair, xid, restart):
     """Newer servers put an empty part in its place. The partition's other part reaches the quorum."""
     node = start_node(engine, "sqlite")

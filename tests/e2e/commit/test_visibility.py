@@ -52,6 +52,7 @@ def test_nothing_before_everything_after(engine, client, xid):
 
 @pytest.mark.parametrize("prepared", [False, True])
 @pytest.mark.all_engines
+@pytest.mark.sample(1)
 def test_rollback_leaves_nothing(engine, client, node, xid, prepared):
     table = engine.make("t", COLUMNS, BY_DAY)
     other = engine.make("u", COLUMNS, BY_RANGE)

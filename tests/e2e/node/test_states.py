@@ -299,7 +299,7 @@ def test_begin_with_fields(engine, client, xid):
 @pytest.mark.parametrize(
     "name", ["a", "A.b_c:d-9", "x" * 280, "0", "-", "_", "...", "job/1".replace("/", ":")]
 )
-@pytest.mark.sample(3)
+@pytest.mark.sample(2)
 def test_good_xids(engine, table, client, name):
     client.written(name, table, ROWS)
     assert client.get(name).ok()["xid"] == name

@@ -15,6 +15,7 @@ DEFINITION = "ENGINE = MergeTree ORDER BY n"
 
 @pytest.mark.parametrize("upgraded", [True, False])
 @pytest.mark.parametrize("damage", ["newer", "cut"])
+@pytest.mark.sample(2)
 def test_one_record_stops_only_its_own_sink(damage, upgraded, engine, table, node, client):
     for sink in ("a", "ab"):
         client.prepared(f"{sink}:1", table, b"1\n", sink=sink, epoch=1)

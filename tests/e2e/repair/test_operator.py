@@ -60,7 +60,7 @@ def test_no_reason(engine, table, client, xid):
     [b"x", b"[]", b'{"reason": 1}', b'{"reason": ""}', b'{"reason": null}', b'{"reasons": "x"}', b'{"action": "retry"}',
      b'{"reason": "a\\u0000b"}', b'{"reason": "a\\nb"}', json.dumps({"reason": "x" * 1025}).encode(), b'{"reason": "\xff"}'],
 )
-@pytest.mark.sample(4)
+@pytest.mark.sample(2)
 def test_bad_reason(engine, table, client, xid, body):
     """It is refused before anything is done."""
     prepared(client, engine, xid)
@@ -227,6 +227,7 @@ def wide(client, engine, xid, definition=DEFINITION):
         ("MODIFY COLUMN key UInt64", "key, name", "1\tabc 2\tabd 3\tabe 4\tabf 9\told"),
     ],
 )
+@pytest.mark.sample(2)
 def test_convert(engine, node, client, xid, alter, select, expected):
     definition = DEFINITION.replace("ORDER BY key", "ORDER BY day")
     wide(client, engine, xid, definition)

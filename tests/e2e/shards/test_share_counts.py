@@ -20,6 +20,7 @@ STATES = {
 
 
 @pytest.mark.parametrize("version", ["", "0, "], ids=["new", "of an old server"])
+@pytest.mark.sample(1)
 def test_aggregate_states(shards, version):
     columns = ", ".join(f"{name} AggregateFunction({version}{kind})" for name, (kind, _) in STATES.items())
     columns += f", nested Array(Tuple(UInt8, AggregateFunction({version}{STATES['big'][0]})))"

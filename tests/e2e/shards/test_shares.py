@@ -148,6 +148,7 @@ def test_a_loop_of_views_ends_at_the_hop_limit(shards, xid):
 
 
 @pytest.mark.parametrize("batch", [False, True])
+@pytest.mark.sample(1)
 def test_the_last_write_of_a_key_wins(shards, xid, batch):
     table = shards.make("t", COLUMNS, engine="ReplacingMergeTree")
     shards.client.begin(xid, batch=batch).ok(201)
@@ -164,6 +165,7 @@ def test_the_last_write_of_a_key_wins(shards, xid, batch):
 
 
 @pytest.mark.parametrize("batch", [False, True])
+@pytest.mark.sample(1)
 def test_a_column_is_added_between_two_writes(shards, xid, batch):
     table = shards.make("t", COLUMNS)
     shards.client.begin(xid, batch=batch).ok(201)

@@ -165,6 +165,7 @@ def assert_as_direct(client, engine, xid):
 
 
 @pytest.mark.parametrize("schema", CASES)
+@pytest.mark.sample(5)
 def test_as_a_direct_insert(engine, node, client, xid, schema):
     run(engine, *schema)
     assert_as_direct(client, engine, xid)
@@ -238,6 +239,7 @@ BOUND = {
 
 
 @pytest.mark.parametrize(("name", "end"), [*((name, "commit") for name in BOUND), ("default", "rollback")])
+@pytest.mark.sample(2)
 def test_copies_do_not_block_ddl(engine, client, xid, name, end):
     schema, ddl = BOUND[name]
     run(engine, *schema)

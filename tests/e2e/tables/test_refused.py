@@ -54,7 +54,7 @@ def test_missing_table(engine, refused):
         ),
     ],
 )
-@pytest.mark.sample(4)
+@pytest.mark.sample(2)
 def test_not_a_merge_tree(engine, refused, made, words):
     base = engine.make("base", COLUMNS, DEFINITION)
     engine.query("CREATE " + made.format(engine.table("other"), columns=COLUMNS, database=engine.database))

@@ -66,7 +66,7 @@ def twins(engine, client, xid, columns, definition, statement, bodies, select="*
 
 
 @pytest.mark.parametrize("kind", ENGINES)
-@pytest.mark.sample(4)
+@pytest.mark.sample(2)
 def test_engines(engine, client, xid, kind):
     definition = f"ENGINE = {ENGINES[kind]} PARTITION BY toYYYYMM(day) ORDER BY (key, day)"
     half = DAYS.index(b"\n", len(DAYS) // 2) + 1
@@ -303,7 +303,7 @@ ODD_NAMES = ["back`tick", 'double"quote', "single'quote", "dot.dot", "two words"
 
 
 @pytest.mark.parametrize("name", ODD_NAMES)
-@pytest.mark.sample(5)
+@pytest.mark.sample(3)
 def test_names_that_need_quoting(engine, client, xid, name):
     """The same odd name for the database, the table and a column."""
     odd = Engine(engine.server, f"{engine.database} {name}")

@@ -253,7 +253,7 @@ CHANGES = {
 
 @pytest.mark.parametrize("restarted", [False, True])
 @pytest.mark.parametrize("change", CHANGES)
-@pytest.mark.sample(4)
+@pytest.mark.sample(2)
 def test_views_change_before_prepare(engine, node, client, xid, change, restarted):
     """The rows are not what the views would make of them now."""
     if engine.is_old and change == "altered":
@@ -374,7 +374,7 @@ WAYS = [by_rest, by_clickhouse_client, by_statement, in_pieces]
 
 @pytest.mark.parametrize("batch", [False, True])
 @pytest.mark.parametrize("way", WAYS, ids=lambda way: way.__name__)
-@pytest.mark.sample(4)
+@pytest.mark.sample(2)
 def test_ways_to_write(engine, node, client, xid, way, batch):
     source = engine.make("src", SOURCE, PARTED)
     sums = sums_of(engine, source)
@@ -404,6 +404,7 @@ def test_tool(engine, node, tmp_path):
     assert [write["view"] for write in tool.json("show", "with")["transactions"][0]["writes"]] == [None, f"{engine.database}.v"]
 
 
+@pytest.mark.slow
 def test_replicated(lab, start_node, engine_name, xid):
     """Source and target are replicated, on two replicas; the view is on both, and fires where the rows are written."""
     replicas = [Engine(lab.clickhouse(engine_name, name), "dbreplicatedviews") for name in ("r1", "r2")]

@@ -84,6 +84,7 @@ class Spoiled:
 
 @pytest.mark.parametrize("how", ["restore", "insert_by_hand"])
 @pytest.mark.parametrize("schema", SCHEMAS)
+@pytest.mark.sample(3)
 def test_parts_that_came_between_two_writes(engine, start_node, home, schema, how):
     spoiled = Spoiled(engine, start_node, schema, home)
     getattr(spoiled, how)()
