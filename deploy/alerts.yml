@@ -28,6 +28,10 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations: {summary: "{{ $value }} transactions of {{ $labels.instance }} wait for node {{ $labels.node }}: chxa nodes"}
+      - alert: ChxaCopyWaits
+        expr: chxa_copy_oldest_uncovered_seconds >= 300
+        labels: {severity: page}
+        annotations: {summary: "the replica of {{ $labels.instance }} lacks committed rows that it has a copy of: chxa list --branches"}
       - alert: ChxaShardUnavailable
         expr: rate(chxa_errors_total{code="MEMBER_UNAVAILABLE"}[5m]) > 0
         for: 10m

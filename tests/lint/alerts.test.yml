@@ -144,7 +144,14 @@ tests:
       - {series: 'chxa_roots_waiting{instance="n1", node="n3"}', values: "0 1 0 0x20"}
       - {series: 'chxa_errors_total{instance="n1", code="MEMBER_UNAVAILABLE"}', values: "0+10x20"}
       - {series: 'chxa_errors_total{instance="n2", code="MEMBER_UNAVAILABLE"}', values: "0 10x20"}
+      - {series: 'chxa_copy_oldest_uncovered_seconds{instance="n2"}', values: "0+60x20"}
     alert_rule_test:
+      - {eval_time: 4m, alertname: ChxaCopyWaits}
+      - eval_time: 6m
+        alertname: ChxaCopyWaits
+        exp_alerts:
+          - exp_labels: {severity: page, instance: n2}
+            exp_annotations: {summary: "the replica of n2 lacks committed rows that it has a copy of: chxa list --branches"}
       - {eval_time: 1m, alertname: ChxaWaitsForShard}
       - eval_time: 2m
         alertname: ChxaWaitsForShard

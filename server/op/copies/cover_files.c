@@ -149,7 +149,7 @@ int cover_offer_files(const struct cover *cover, struct cover_table *table, bool
 static int sync_entry(void *arg, int dir, const struct dirent64 *entry)
 {
     int fd = openat(dir, entry->d_name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
-    struct stat status;
+    struct stat status = {0};
     if (fd < 0)
         return errno == ENOENT ? 0 : -errno;
     int number = fsync(fd) == 0 && fstat(fd, &status) == 0 ? 0 : -errno;

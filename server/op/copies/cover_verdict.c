@@ -30,13 +30,21 @@ bool cover_is_published(const struct chxa_record *holder)
            holder->abandoned_by == NULL;
 }
 
-/* The first table with a part of that standing, or NULL. */
-static const struct cover_table *table_with(const struct cover *cover, enum standing standing)
+static bool has(const struct cover *cover, enum standing standing)
 {
     for (size_t i = 0; i < cover->n_tables; i++)
         if (cover_count(&cover->tables[i], standing))
-            return &cover->tables[i];
-    return NULL;
+            return true;
+    return false;
+}
+
+/* The first table with a part of that standing. There must be one. */
+static const struct cover_table *table_with(const struct cover *cover, enum standing standing)
+{
+    const struct cover_table *table = cover->tables;
+    while (cover_count(table, standing) == 0)
+        table++;
+    return table;
 }
 
 /* The parts that ClickHouse may still bring. */
@@ -123,9 +131,9 @@ static bool awaits_fence(struct cover *cover, const struct chxa_record *holder, 
 
 static bool awaits_person(struct cover *cover)
 {
-    const struct cover_table *table = table_with(cover, STANDING_UNKNOWN);
-    if (table == NULL)
+    if (!has(cover, STANDING_UNKNOWN))
         return false;
+    const struct cover_table *table = table_with(cover, STANDING_UNKNOWN);
     const struct cover_part *first = table->parts;
     while (first->standing != STANDING_UNKNOWN)
         first++;
@@ -147,8 +155,8 @@ static bool awaits_person(struct cover *cover)
 static void judge_finished(struct cover *cover, const struct chxa_record *holder)
 {
     bool may_attach = cover_is_published(holder) && !cover->at_owner;
-    bool lacks = table_with(cover, STANDING_UNKNOWN) || table_with(cover, STANDING_ABSENT) ||
-                 table_with(cover, STANDING_EMPTIED);
+    bool lacks =
+        has(cover, STANDING_UNKNOWN) || has(cover, STANDING_ABSENT) || has(cover, STANDING_EMPTIED);
     if (!lacks)
         give(cover, COVER_USELESS, mem_strdup("its files are gone, or their table"));
     else if (!may_attach)
@@ -161,7 +169,7 @@ static void judge_finished(struct cover *cover, const struct chxa_record *holder
 static void judge_committing(struct cover *cover, const struct chxa_record *holder,
                              const json_t *copy)
 {
-    if (holder->picked == NULL && table_with(cover, STANDING_MISSING))
+    if (holder->picked == NULL && has(cover, STANDING_MISSING))
         give(cover, COVER_STUCK,
              mem_printf("hazard: the files of this copy are gone. Start node %s again, or abandon "
                         "transaction %s",
@@ -171,20 +179,26 @@ static void judge_committing(struct cover *cover, const struct chxa_record *hold
         give(cover, holder->picked ? COVER_READY : COVER_DROPPED, NULL);
 }
 
+static void give_spoiled(struct cover *cover)
+{
+    const struct chxa_target *target = &table_with(cover, STANDING_SPOILED)->target;
+    give(
+        cover, COVER_LOST,
+        mem_printf("%s.%s was altered while ClickHouse took rows from this copy: compare them with "
+                   "their source",
+                   target->database, target->table));
+}
+
 void cover_judge(struct cover *cover, const struct chxa_record *holder, const json_t *copy)
 {
     const char *source = cover->at_owner ? member_text(copy, "node") : holder->owner;
-    const struct cover_table *spoiled = table_with(cover, STANDING_SPOILED);
     bool is_whole = true;
     for (size_t i = 0; i < cover->n_tables; i++)
         is_whole = is_whole && count_rest(&cover->tables[i]) == 0;
     if (awaits_clickhouse(cover, source))
         return;
-    if (spoiled)
-        give(cover, COVER_LOST,
-             mem_printf("%s.%s was altered while ClickHouse took rows from this copy: compare "
-                        "them with their source",
-                        spoiled->target.database, spoiled->target.table));
+    if (has(cover, STANDING_SPOILED))
+        give_spoiled(cover);
     else if (is_whole)
         give(cover, COVER_WHOLE, NULL);
     else if (holder->state == CHXA_COMMITTED)

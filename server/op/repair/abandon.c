@@ -81,7 +81,9 @@ static void was_read(void *arg, const struct store_result *result)
     *result->record = (struct chxa_record){0};
     const struct chxa_record *record = &abandon->record;
     bool finished = chxa_state_kind(record->state) == CHXA_KIND_FINAL;
-    abandon->replay = finished && record->abandoned_by;
+    bool was_rolled_back =
+        record->state == CHXA_ABORTED && record->ended_by_node; /* by a stand-in */
+    abandon->replay = (finished && record->abandoned_by) || was_rolled_back;
     if (abandon->replay)
         op_end(op, 0);
     else if (finished)

@@ -174,11 +174,28 @@ START_TEST(refused_while_the_lock_is_not_known)
     free(path);
 }
 
+START_TEST(decided_and_then_still_open)
+{
+    LAB(_i);
+    struct lab_node *through = lab_node(&lab, "n1"), *owner = lab_node(&lab, "n2");
+    OWN_RECORD record = lab_record("x", "n2");
+    ck_assert_int_eq(lab_create(&lab, owner, &record), 0);
+    OWN_RECORD decided = as(&record, CHXA_COMMITTING);
+    ck_assert_int_eq(abandon(&lab, through, &decided), CHXA_E_OWNER_ALIVE);
+    lab_stop(&lab, owner);
+    ck_assert_int_eq(abandon(&lab, through, &decided), 0);
+    ck_assert_uint_eq(count_open(&lab, through, "n2"), 1);
+    OWN_RECORD ended = as(&record, CHXA_COMMITTED);
+    ended.version++;
+    ck_assert_int_eq(abandon(&lab, through, &ended), 0);
+    ck_assert_uint_eq(count_open(&lab, through, "n2"), 0);
+}
+
 int main(void)
 {
     const int kinds = lab_kinds();
     return lab_main({refused_while_the_lock_is_not_known, 1},
                     {refused_while_the_lock_is_held, kinds}, {ended_when_the_owner_is_gone, kinds},
                     {refused_and_then_nothing_is_changed, kinds},
-                    {sink_keeps_what_was_committed, kinds});
+                    {sink_keeps_what_was_committed, kinds}, {decided_and_then_still_open, kinds});
 }

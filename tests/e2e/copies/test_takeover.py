@@ -57,8 +57,9 @@ def test_prepared_rows_outlive_their_machine(pair):  # noqa: F811
 
     pair.prepared("promised", ROWS, sink="job", epoch=1, meta={"offset": 7})
     pair.prepared("unlisted", 600, sink="job", epoch=1)
-    for xid in ("open", "written", "repeated"):
-        owner.client.written(xid, pair.table, rows(700), copies=2, **({"sink": "job", "epoch": 1} if xid == "open" else {}))
+    owner.client.written("open", pair.table, rows(700), copies=2, sink="job", epoch=1)
+    for xid in ("written", "repeated"):
+        owner.client.written(xid, pair.table, rows(700), copies=2)
     pair.unlock(0, disks=True)
 
     refused = other.client.write("written", f"INSERT INTO {pair.table} FORMAT TSV", rows())
@@ -242,3 +243,60 @@ def test_each_shard_outlives_a_machine(start_machines, lost):
     replicas.has(ROWS, 1, 5 - member)
     assert client.get(branch["xid"]).json.get("picked") == (None if lost == "owner" else "unsent")
     replicas.is_clean(*(place for place in range(4) if place not in places))
+
+
+@pytest.mark.slow
+def test_the_nodes_setting_gives_copies_to_every_kind_of_commit(start_machines):
+    replicas = Replicas(start_machines(1, 2, copies=2, commit_retry_ms=100))
+    owner, other = replicas[0], replicas[1]
+    owner.engine.query("SYSTEM STOP REPLICATED SENDS")
+    kinds = {"one-phase": {}, "batch": {"batch": True}, "compact": {"compact": True}}
+    for number, (xid, fields) in enumerate(kinds.items()):
+        owner.client.written(xid, replicas.table, rows(number * ROWS, ROWS // 2), **fields)
+        rest = rows(number * ROWS + ROWS // 2, ROWS // 2)
+        owner.client.write(xid, f"INSERT INTO {replicas.table} FORMAT TabSeparated", rest).ok()
+        assert owner.client.commit(xid).ok()["copy"]["node"] == "n2"
+    replicas.unlock(0, disks=True)
+    replicas.has(len(kinds) * ROWS, 1)
+    replicas.is_clean(1)
+    assert other.client.metrics("copy_oldest_uncovered_seconds") == [0]
+
+
+@pytest.mark.slow
+def test_a_quorum_still_waits_after_a_takeover(pair):  # noqa: F811
+    other = pair[1]
+    pair.prepared("x", quorum=2)
+    pair.unlock(0)
+    until(lambda: "quorum" in other.client.commit("x", wait_ms=1000).ok(202)["reason"])
+    assert pair.seen(1) == (ROWS,) * 3
+    pair[0].start()
+    until(lambda: other.client.get("x")["state"] == "Committed", lambda: other.client.get("x"))
+    assert pair.seen(0) == (ROWS,) * 3
+    pair.is_clean(0, 1)
+
+
+@pytest.mark.slow
+def test_rows_that_an_operator_abandons_stay_in_the_copy(pair):  # noqa: F811
+    other = pair[1]
+    copy = pair.prepared("x")["copy"]["id"]
+    pair.unlock(0, disks=True)
+    other.client.request("POST", other.client.path("x", "abandon", reason="lost")).ok()
+    until(lambda: other.client.get(copy)["state"] == "Aborted")
+    assert f"lost/t-{copy}" in other.engine.staged()
+    assert pair.seen(1) == (0, 0, 0)
+
+
+@pytest.mark.slow
+def test_a_copy_whose_table_is_dropped_ends(pair):  # noqa: F811
+    owner, other = pair[0], pair[1]
+    other.engine.query("SYSTEM STOP FETCHES")
+    copy = pair.prepared("x")["copy"]["id"]
+    owner.client.commit("x").ok()
+    other.engine.query(f"DROP TABLE {pair.shards.table('v')}")
+    other.engine.query(f"DROP TABLE {pair.sums} SYNC")
+    until(lambda: other.client.metrics("copy_oldest_uncovered_seconds")[0] > 6)
+    assert other.client.get(copy)["state"] == "Prepared"
+    other.engine.query("SYSTEM START FETCHES")
+    until(lambda: other.client.get(copy)["state"] == "Aborted")
+    assert other.engine.count(pair.table) == ROWS
+    until(lambda: other.engine.staged() == [])

@@ -10,7 +10,7 @@ import time
 import pytest
 
 from clickhouse_http import ask
-from rest import Client, at_once, read_response
+from rest import Client, at_once, read_response, until
 
 COLUMNS = "day Date, key UInt32"
 DEFINITION = "ENGINE = MergeTree PARTITION BY day ORDER BY key"
@@ -570,11 +570,12 @@ def test_recover_while_the_other_node_is_away(pair, sink):
     written(two, engines[1].table("t"), sink, "yes", 1, prepare=True)
     written(two, engines[1].table("t"), sink, "never", 1)
     assert nodes[1].stop() == 0
+    until(lambda: listed(one.recover(sink, 2, ["yes"]).ok())["never"]["state"] == "Aborted")
     answer = one.recover(sink, 2, ["yes"]).ok()
     assert answer["complete"] is False
-    assert {entry["error"]["code"] for entry in answer["transactions"]} == {"NOT_OWNER"}
+    assert listed(answer)["yes"]["error"]["code"] == "NOT_OWNER"
     nodes[1].start()
     two = Client(nodes[1].url)
-    two.commit("never").fails("FENCED")
+    two.commit("never").fails("WRONG_STATE")
     assert recover_everywhere(one, sink, 2, ["yes"])["complete"] is True
     assert engines[1].count(engines[1].table("t")) == 2
