@@ -7,7 +7,7 @@ again for each fault; chxad dies there and is started again, or does not get its
 client does what any client does: it sends the same request again. At the end every committed row must be there once,
 every rolled-back row nowhere, nothing staged, nothing detached, nothing unfinished; and one more restart changes nothing.
 
-test_crash_shards.py has the stories of two nodes.
+test_crash_shards.py and test_crash_copies.py have the stories of several nodes.
 The whole matrix is marked big; CHXA_FAULT_ONLY takes a part of it, CHXA_FAULT_CELLS notes what ran. The ordinary run has one fault for each step of one pair (test_sample).
 """
 import collections
@@ -43,6 +43,8 @@ WITHOUT_EFFECT = {
     "write.profile", "write.shards", "write.turn", "write.forward", "share.choose", "share.grant", "share.turn", "look.branch", "look.obey",
     "write.source", "write.kind", "prepare.compact", "compact.carry", "compact.compare",
     "prepare.branches", "rollback.branches", "commit.gather", "convert.create", "commit.carry", "write.overwrite",
+    "prepare.copy", "copy_make.send", "write.head", "copy_look.copy", "copy_look.cover", "copy_look.obey",
+    "stand_in.branches", "commit.yield", "commit.outlast",
 }
 # Effects that are not announced (op_sent): a question, or work on a thread that can be killed at its end only.
 WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
@@ -56,15 +58,16 @@ WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
     "compact.look", "compact.time", "compact.count", "compact.list",
     "write.quorum", "commit.quorum", "quorum_request.check", "quorum_request.wait",
     "look.root", "convert.branches", "restore.root", "quorum_request.branches", "share.branch", "write.root",
+    "copy_make.note", "copy_make.place", "copy_send.table", "write.replica", "copy_look.holder", "commit.vet",
+    "cover.read", "cover.find", "cover.table", "cover.replica", "cover.source", "cover.counts", "cover.traces", "cover.gap",
+    "cover.log", "cover.queue", "cover.losses", "stand_in.read", "stand_in.parent", "stand_in.history",
 }
 # They ask ClickHouse about a table only while it is new, or was changed (ch/table_cache.h): not each time.
-ASK_ONCE = {"write.target", "write.profile", "prepare.check", "prepare.limits", "commit.check", "compact.compare"}
+ASK_ONCE = {"write.target", "write.profile", "prepare.check", "prepare.limits", "commit.check", "compact.compare", "copy_make.place", "cover.table"}
 # Retention runs beside all, and begins anew after each start: in test_retention.c.
 # The migrations have their faults in tests/upgrade.
 # Transactions in SQL have theirs in test_crash_sql.py.
-# Only a copy has the steps of a stream of parts.
-OF_STREAM = ("copy_send.", "write.head", "write.replica", "write.unpack", "write.enter")
-ELSEWHERE = ("retention.", "upgrade_node.", "upgrade_store.", "statement.", "bindings.", *OF_STREAM)
+ELSEWHERE = ("retention.", "upgrade_node.", "upgrade_store.", "statement.", "bindings.")
 # Only an ordinary user has these: test_crash_inbox.py.
 OF_INBOX = ("write.grant", "write.kind", "write.inbox", "write.fill", "write.count")
 # Only a transaction over several shards has these.
@@ -79,6 +82,11 @@ OF_OVERWRITE = (
 )
 # Only a transaction with `compact` has these: see test_crash_compact.py.
 OF_COMPACT = ("prepare.compact", "compact.")
+# Only copies and takeovers have these: see test_crash_copies.py.
+OF_COPIES = (
+    "prepare.copy", "copy_make.", "copy_send.", "write.head", "write.replica", "write.unpack", "write.enter", "copy_look.", "cover.",
+    "stand_in.", "commit.vet", "commit.part", "commit.yield", "commit.outlast",
+)
 
 _numbers = itertools.count(1)
 
@@ -544,17 +552,16 @@ def min_and_max(world):
 
 
 def story_abandon(world, fault):
-    """Another node prepared for a sink and is gone for good: the sink's writer is told where, an operator ends it here."""
+    """Another node began for a sink and is gone for good. Only it could commit that, so an operator ends it here."""
     run, life = next(_numbers), world.life
     xid, name = f"lost:{run}", f"lost-sink:{run}"
     life.stop()
     other = Life(life.server.folder, life.server.store, world.engine, node="n2")
     other.client.begin(xid, sink=name, epoch=1).ok(201)
-    other.client.prepare(xid).ok()
     other.server.kill()
     life.arm(fault)
     life.start()
-    answer = life.call(lambda c: c.recover(name, 2, [])).ok()
+    answer = life.call(lambda c: c.recover(name, 2, [xid])).ok()
     assert not answer["complete"] and answer["transactions"][0]["error"]["code"] == "NOT_OWNER", answer
     assert life.call(lambda c: abandon(c, xid)).ok()["state"] == "Aborted"
 
@@ -744,7 +751,7 @@ def test_every_step_of_the_tables_is_visited(world, engine_name, store_name):
     visits = collections.Counter()
     for story in STORIES:
         visits += visited_by(world, story, (engine_name, store_name))
-    assert_visited(visits, (step for step in steps_in_code() if not step.startswith(ELSEWHERE + ON_SHARDS + OF_INBOX + OF_OVERWRITE + OF_COMPACT)))
+    assert_visited(visits, (step for step in steps_in_code() if not step.startswith(ELSEWHERE + ON_SHARDS + OF_INBOX + OF_OVERWRITE + OF_COMPACT + OF_COPIES)))
     world.life.stop()
 
 
