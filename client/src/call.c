@@ -7,6 +7,8 @@
  * decides whether to retry. A round tries the preferred node, then the others in write_mode order.
  * Moving to the next node normally needs no pause; retrying a node or starting a new round does.
  * A node that has answered with Retry-After is not asked again before that time.
+ * Another node stands in for a dead owner after some seconds. So an attempt ends when its node is
+ * silent (away.c), and the pauses stay short for a while.
  *
  * Invariant: once an attempt may have taken effect (`maybe`), a later failure that does not settle
  * the question leaves the outcome unknown.
@@ -19,6 +21,8 @@
 
 #define BACK_OFF_FIRST_MS 100u
 #define BACK_OFF_MAX_MS   10000u
+#define TAKEOVER_MS       30000u
+#define TAKEOVER_PAUSE_MS 1000u
 #define ATTEMPT_MIN_MS    250u /* the least time a node gets to answer a retry */
 #define WAIT_MARGIN_MS    250u
 #define TOLD_BYTES        400u
@@ -33,10 +37,12 @@ struct round {
     char at[CHXA_URL_BYTES_MAX + 1];
     unsigned pauses;
     uint64_t retry_after_ms;
-    bool maybe;       /* an earlier attempt may have been carried out */
-    bool untrusted;   /* every node of this round failed in TLS */
-    bool asked_owner; /* 421 was followed once */
-    bool uploaded;    /* the first upload has extended the deadline */
+    uint64_t hurry_until; /* a takeover is expected before this time; 0: none was */
+    bool may_move;        /* a begin may go to other nodes, whatever has happened at this one */
+    bool maybe;           /* an earlier attempt may have been carried out */
+    bool untrusted;       /* every node of this round failed in TLS */
+    bool asked_owner;     /* 421 was followed once */
+    bool uploaded;        /* the first upload has extended the deadline */
     /* each candidate's last error, by position in the round; "": not tried */
     char told[CX_URLS_MAX + 1][TOLD_BYTES];
     /* when Retry-After allows the next request, for each URL of the client, then for any other */
@@ -211,6 +217,27 @@ static char *make_target(const struct round *round)
     return target.data;
 }
 
+/* True if the client knows a node besides round->at. */
+static bool knows_another(const struct round *round)
+{
+    return round->n_nodes > 1 || strcmp(round->call->client->urls[0], round->at) != 0;
+}
+
+/* Sends the request to round->at, unless that node is known to be silent. */
+static void send_request(struct round *round, const char *target, struct cx_answer *ret_answer)
+{
+    struct cx_call *call = round->call;
+    bool has_way_on = !call->only_here || call->once || call->begins || call->probe;
+    call->is_watched = !call->is_aside && has_way_on && knows_another(round);
+    if (call->is_watched && cx_away_is_still_silent(call, round->at)) {
+        *ret_answer = (struct cx_answer){.end = CX_UNREACHABLE, .why = "no answer to a ping"};
+        return;
+    }
+    cx_http_perform(call, round->at, target, ret_answer);
+    if (call->is_watched && ret_answer->end == CX_UNREACHABLE && ret_answer->timed_out)
+        cx_away_remember(call->client, round->at);
+}
+
 /* Follows redirects from round->at. True: no node has answered. */
 static bool attempt(struct round *round)
 {
@@ -225,7 +252,7 @@ static bool attempt(struct round *round)
     for (;;) {
         char *target = make_target(round);
         if (target)
-            cx_http_perform(call, round->at, target, &answer);
+            send_request(round, target, &answer);
         free(target);
         if (answer.end != CX_ANSWERED || answer.status != 307)
             break;
@@ -253,8 +280,10 @@ static bool attempt(struct round *round)
     }
     round->untrusted = round->untrusted && answer.end == CX_UNTRUSTED;
     round->retry_after_ms = answer.retry_after_ms;
-    unanswered =
-        answer.end == CX_UNREACHABLE || answer.end == CX_UNTRUSTED || answer.end == CX_LOST;
+    unanswered = answer.end == CX_UNREACHABLE || answer.end == CX_UNTRUSTED ||
+                 answer.end == CX_LOST ||
+                 (round->error->code == CHXA_ERR_BAD_ANSWER && answer.status >= 502 &&
+                  answer.status <= 504); /* only the node's proxy has answered */
 out:
     round->error->http_status = answer.end == CX_ANSWERED ? (int)answer.status : 0;
     snprintf(call->answered_by, sizeof call->answered_by, "%s", round->at);
@@ -268,6 +297,20 @@ out:
 static unsigned candidates(const struct round *round)
 {
     return (round->preferred[0] != '\0') + (round->call->only_here ? 0 : round->n_nodes);
+}
+
+/* A begin stays with a node where it may have happened, and with the node of its sink. If that node
+ * is down, it may leave for another one of the same store. */
+static void free_begin(struct round *round)
+{
+    struct cx_call *call = round->call;
+    int code = round->error->code;
+    bool is_down = code == CHXA_ERR_UNREACHABLE || (code == CHXA_ERR_NOT_READY && !round->maybe);
+    if (is_down && !round->may_move && (round->maybe || call->only_here) &&
+        cx_away_has_cluster(call, round->at)) {
+        round->may_move = true;
+        call->only_here = false;
+    }
 }
 
 static enum next judge_next(struct round *round, bool unanswered)
@@ -292,7 +335,13 @@ static enum next judge_next(struct round *round, bool unanswered)
         may_pass = false; /* final, because the caller does not wait for completion */
     if (!may_pass)
         return STOP;
-    if (round->maybe && call->begins)
+    if (round->hurry_until == 0 &&
+        ((unanswered && knows_another(round)) || code == CHXA_ERR_OWNER_UNAVAILABLE ||
+         code == CHXA_ERR_MEMBER_UNAVAILABLE))
+        round->hurry_until = cx_now_ms() + TAKEOVER_MS;
+    if (call->begins)
+        free_begin(round);
+    if (round->maybe && call->begins && !round->may_move)
         return SAME;
     bool busy =
         code == CHXA_ERR_NOT_READY || code == CHXA_ERR_STORE_UNAVAILABLE || code == CHXA_ERR_BUSY;
@@ -387,6 +436,8 @@ static bool pause_before_next(struct round *round)
     for (unsigned i = 0; i < round->pauses && pause < BACK_OFF_MAX_MS; i++)
         pause *= 2;
     pause = pause < BACK_OFF_MAX_MS ? pause : BACK_OFF_MAX_MS;
+    if (now < round->hurry_until && pause > TAKEOVER_PAUSE_MS)
+        pause = TAKEOVER_PAUSE_MS;
     uint32_t chance;
     cx_random(&chance, sizeof chance);
     pause = pause / 2 + chance % (pause / 2 + 1);
@@ -430,6 +481,9 @@ static unsigned run(struct round *round)
         unsigned index = round->next - 1;
         uint64_t begun = cx_now_ms();
         bool unanswered = attempt(round);
+        if (call->once ||
+            (unanswered && call->probe && cx_away_is_rolled_back(call, round->at, round->error)))
+            return index;
         note_told(round, index);
         if (round->retry_after_ms)
             *not_before(round, round->at) = cx_deadline(cx_now_ms(), round->retry_after_ms);

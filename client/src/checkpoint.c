@@ -3,7 +3,9 @@
  * Reads a sink's last commit, and recovers a sink at every node that owns one of its transactions.
  *
  * Recovery asks one node, which ends its own transactions and names the owners of the rest. It then
- * asks each owner, and repeats until an answer says "complete". Recovery is idempotent.
+ * asks each owner, and repeats until an answer says "complete". An owner that fails gets one attempt
+ * in each pass, because the first node stands in for it once its lock is gone. Recovery is
+ * idempotent.
  */
 #include "client/src/internal.h"
 
@@ -12,10 +14,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define LISTED_MAX   10000u
-#define OWNERS_MAX   64u
-#define PAUSE_MS     100u
-#define PAUSE_MS_MAX 5000u
+#define LISTED_MAX    10000u
+#define OWNERS_MAX    64u
+#define PAUSE_MS      100u
+#define PAUSE_MS_MAX  5000u
+#define AWAY_PAUSE_MS 1000u
 
 /* ---- last committed ---- */
 
@@ -63,6 +66,7 @@ struct recovery {
     char *owners[OWNERS_MAX]; /* owners named in this pass; owners[asked] is next */
     size_t n_owners, asked;
     bool complete;
+    struct chxa_error away; /* why an owner could not serve this pass; code 0: all could */
 };
 
 static bool add_owner(struct recovery *recovery, const char *url)
@@ -138,6 +142,7 @@ static int ask(struct recovery *recovery, const char *url, struct chxa_error *er
                            .method = "POST",
                            .origin = url,
                            .only_here = url != NULL,
+                           .once = url != NULL,
                            .body = {.data = recovery->body.data,
                                     .len = recovery->body.len,
                                     .json = true,
@@ -148,6 +153,10 @@ static int ask(struct recovery *recovery, const char *url, struct chxa_error *er
     int code = cx_call_run(&call, error);
     if (code == 0)
         code = judge_list(recovery, call.json, error);
+    else if (url && error->retryable) {
+        recovery->away = *error;
+        code = 0;
+    }
     cx_call_clear(&call);
     return code;
 }
@@ -156,6 +165,7 @@ static int ask(struct recovery *recovery, const char *url, struct chxa_error *er
 static int pass(struct recovery *recovery, struct chxa_error *error)
 {
     forget_owners(recovery);
+    recovery->away.code = 0;
     int code = ask(recovery, NULL, error);
     while (code == 0 && !recovery->complete && recovery->asked < recovery->n_owners)
         code = ask(recovery, recovery->owners[recovery->asked++], error);
@@ -170,7 +180,13 @@ static int run(struct recovery *recovery, struct chxa_error *error)
         if (code || recovery->complete)
             return code ? code : cx_done(error);
         uint64_t now = cx_now_ms();
-        if (cx_deadline(now, pause) >= recovery->deadline)
+        pause = recovery->away.code ? AWAY_PAUSE_MS : pause;
+        bool is_late = cx_deadline(now, pause) >= recovery->deadline;
+        if (is_late && recovery->away.code) {
+            *error = recovery->away;
+            return error->code;
+        }
+        if (is_late)
             return cx_fail(error, CHXA_ERR_PENDING, "the sink's transactions have not all ended");
         cx_sleep_until(now + pause, NULL);
         pause = 2 * pause < PAUSE_MS_MAX ? 2 * pause : PAUSE_MS_MAX;

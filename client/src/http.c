@@ -19,6 +19,7 @@
 #include <string.h>
 
 #define CANCEL_POLL_MS 100u
+#define WATCH_MS       2000u /* without progress; then the node gets a ping */
 
 /* ---- the pool: idle handles, linked through CURLOPT_PRIVATE ---- */
 
@@ -49,7 +50,7 @@ static bool enter(const struct cx_call *call)
     struct chxa_client *client = call->client;
     unsigned most = client->options.connections_max;
     pthread_mutex_lock(&client->lock);
-    while (most && client->in_use >= most) {
+    while (most && client->in_use >= most && !call->is_aside) {
         uint64_t now = cx_now_ms();
         if (now >= call->deadline || (call->cancel && atomic_load(call->cancel)))
             break;
@@ -82,11 +83,13 @@ struct transfer {
     CURL *curl;
     struct cx_call *call;
     struct cx_answer *answer;
-    uint64_t moved; /* when a byte was last sent or received */
+    const char *origin;
+    uint64_t watched; /* when the node last got a ping */
+    uint64_t moved;   /* when a byte was last sent or received */
     curl_off_t bytes;
     size_t body_bytes; /* taken from the reader */
     bool head_ended;   /* the blank line after the answer's headers has arrived */
-    bool too_long, cancelled, late;
+    bool too_long, cancelled, late, given_up;
 };
 
 /* Curl accepts truncated headers as complete, so we check for the final blank line ourselves. */
@@ -183,10 +186,14 @@ static int on_progress(void *arg, curl_off_t down_all, curl_off_t down, curl_off
         transfer->moved = now;
     }
     long head_bytes = 0;
-    if (call->is_long)
-        curl_easy_getinfo(transfer->curl, CURLINFO_REQUEST_SIZE, &head_bytes);
-    transfer->late = head_bytes == 0 && is_late(transfer, now);
-    return transfer->late;
+    curl_easy_getinfo(transfer->curl, CURLINFO_REQUEST_SIZE, &head_bytes);
+    transfer->late = !(call->is_long && head_bytes) && is_late(transfer, now);
+    if (call->is_watched && head_bytes && !transfer->late && !transfer->given_up &&
+        now - transfer->moved >= WATCH_MS && now - transfer->watched >= WATCH_MS) {
+        transfer->given_up = cx_away_gives_up(call, transfer->origin);
+        transfer->watched = cx_now_ms();
+    }
+    return transfer->late || transfer->given_up;
 }
 
 /* ---- the request ---- */
@@ -396,8 +403,11 @@ static void run(CURL *curl, struct transfer *transfer, const char *url, struct c
     curl_easy_getinfo(curl, CURLINFO_REQUEST_SIZE, &head_bytes);
     answer->request_sent = head_bytes > 0;
     answer->end = judge(rc, transfer);
+    answer->timed_out = rc == CURLE_OPERATION_TIMEDOUT;
     if (answer->end == CX_ANSWERED)
         read_answer(curl, answer);
+    else if (transfer->given_up)
+        snprintf(answer->why, sizeof answer->why, "no answer, and none to a ping");
     else if (transfer->late)
         snprintf(answer->why, sizeof answer->why,
                  "no data was transferred for too long (stall_timeout_ms, deadline_ms)");
@@ -415,7 +425,8 @@ void cx_http_perform(struct cx_call *call, const char *origin, const char *targe
         return;
     }
     *ret_answer = (struct cx_answer){.end = CX_NO_MEMORY};
-    struct transfer transfer = {.call = call, .answer = ret_answer, .moved = cx_now_ms()};
+    struct transfer transfer = {
+        .call = call, .answer = ret_answer, .origin = origin, .moved = cx_now_ms()};
     struct curl_slist *headers = NULL;
     struct cx_buf url = {0};
     cx_buf_puts(&url, origin);

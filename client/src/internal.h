@@ -89,6 +89,9 @@ struct chxa_client {
     unsigned in_use; /* handles that are out of the pool */
     pthread_cond_t given_back;
     struct cx_answered *answered; /* newest first: answered.c */
+    /* the node that was silent last, and until when that counts: away.c */
+    char silent_url[CHXA_URL_BYTES_MAX + 1];
+    uint64_t silent_until;
 };
 
 int cx_client_open(const struct chxa_client_options *options, struct chxa_client **ret_client,
@@ -137,7 +140,8 @@ struct cx_answer {
     struct cx_buf text;                    /* NUL-terminated if any */
     bool request_sent;                     /* at least in part */
     bool body_ended;                       /* the last byte of the request's body was handed over */
-    char why[256];                         /* error text */
+    bool timed_out;
+    char why[256]; /* error text */
 };
 
 struct cx_call;
@@ -155,6 +159,7 @@ struct cx_call {
     char path[CHXA_XID_BYTES_MAX + 64];
     const char *target; /* path and query, overriding `path`; `waits` appends wait_ms */
     const char *origin; /* the node to try first, or NULL */
+    const char *probe;  /* for a write: the target of an empty one (cx_away_is_rolled_back) */
     struct cx_body body;
     /* 0: the client's default. For a body with `read`, it restarts when the first upload ends */
     uint64_t deadline;
@@ -167,6 +172,9 @@ struct cx_call {
     bool checkpointed;         /* a begin of a sink that can do without the finished record */
     bool is_long;              /* an INSERT … SELECT: its answer may take hours */
     bool raw;                  /* a 2xx need not be a JSON object */
+    bool once;                 /* one attempt: the caller has other nodes to ask */
+    bool is_aside;             /* a request of away.c; it does not wait for a connection */
+    bool is_watched;           /* set by call.c: this attempt ends if its node is silent */
 
     /* results */
     char answered_by[CHXA_URL_BYTES_MAX + 1];
@@ -182,6 +190,22 @@ void cx_call_clear(struct cx_call *call);
  * default. */
 int cx_call_get_txn(struct chxa_client *client, const char *xid, uint64_t deadline_ms,
                     struct cx_call *ret_call, struct chxa_error *error);
+
+/* ---- away.c: while a node does not answer ---- */
+
+/* Pings the node of a request that has made no progress for a while. True: stop waiting. A write
+ * can go nowhere else, so it waits until its transaction is rolled back. */
+bool cx_away_gives_up(const struct cx_call *call, const char *origin);
+/* Notes that the node is silent. */
+void cx_away_remember(struct chxa_client *client, const char *origin);
+/* True if the node was silent a moment ago, and ignores another ping. */
+bool cx_away_is_still_silent(const struct cx_call *call, const char *origin);
+/* Sends the call's probe to the other nodes. If the owner's lock is gone, that rolls back an open
+ * transaction with copies. True: it is rolled back or fenced, and *error says so. */
+bool cx_away_is_rolled_back(const struct cx_call *call, const char *owner,
+                            struct chxa_error *error);
+/* True if another of the client's nodes shares its store, so that an id cannot get two owners. */
+bool cx_away_has_cluster(const struct cx_call *call, const char *origin);
 
 /* ---- json.c: getters return 0 or NULL if the key is missing or has another type ---- */
 

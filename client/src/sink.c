@@ -21,8 +21,8 @@
  * that the state does not list. Commits run in order and stop at the first unfinished one, so the
  * sink's last commit proves that all earlier ones are committed.
  *
- * An open sink begins all its transactions at the same node, one after another. So the store's
- * counter shows which was last.
+ * An open sink begins its transactions one after another, at the same node; if that is down, at
+ * another node of the same store. So the store's counter shows which was last.
  *
  * Two writers that are given the same epoch do not fence each other. Such a sink therefore does not
  * rest in NONE: it always has a transaction, which a later writer finds and rolls back.
@@ -52,14 +52,14 @@ struct chxa_sink {
     uint64_t begun;                         /* seq of the transaction begun last */
     struct chxa_txn *txn;                   /* set in OPEN and ENDED; may remain in FAILED */
     struct chxa_stream *stream;             /* set in OPEN; may remain in FAILED */
-    char owner_url[CHXA_URL_BYTES_MAX + 1]; /* of all its transactions; "" before the first */
+    char owner_url[CHXA_URL_BYTES_MAX + 1]; /* of its last transaction; "" before the first */
     char why[CHXA_MESSAGE_BYTES_MAX + 64];  /* FAILED: the first failure */
     /* options */
     struct chxa_stream_options stream_options; /* query: the copy below */
     char *query;
     uint64_t timeout_ms, commit_deadline_ms;
     size_t pending_max;
-    unsigned quorum;
+    unsigned quorum, copies, copies_min;
     uint64_t given_epoch; /* or 0 */
 };
 
@@ -91,7 +91,9 @@ static int begin(struct chxa_sink *sink, struct chxa_error *error)
     const struct chxa_start_options options = {.sink = sink->state.name,
                                                .epoch = sink->state.epoch,
                                                .timeout_ms = sink->timeout_ms,
-                                               .quorum = sink->quorum};
+                                               .quorum = sink->quorum,
+                                               .copies = sink->copies,
+                                               .copies_min = sink->copies_min};
     char xid[CHXA_XID_BYTES_MAX + 1];
     assert(sink->txn == NULL && sink->stream == NULL);
     memset(error, 0, sizeof *error);
@@ -369,6 +371,8 @@ static struct chxa_sink *sink_new(struct chxa_client *client,
     sink->commit_deadline_ms = options->commit_deadline_ms ? options->commit_deadline_ms : 120000;
     sink->pending_max = options->pending_max;
     sink->quorum = options->quorum;
+    sink->copies = options->copies;
+    sink->copies_min = options->copies_min;
     sink->given_epoch = options->epoch;
     if (sink->query == NULL) {
         sink_free(sink);

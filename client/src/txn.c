@@ -34,6 +34,10 @@ static void make_begin(const struct chxa_start_options *options, struct cx_buf *
         cx_buf_printf(body, ",\"sink\":\"%s\",\"epoch\":%" PRIu64, options->sink, options->epoch);
     if (options->quorum)
         cx_buf_printf(body, ",\"quorum\":%u", options->quorum);
+    if (options->copies)
+        cx_buf_printf(body, ",\"copies\":%u", options->copies);
+    if (options->copies_min)
+        cx_buf_printf(body, ",\"copies_min\":%u", options->copies_min);
     if (options->compact)
         cx_buf_puts(body, ",\"compact\":true");
     if (options->meta) {
@@ -56,6 +60,17 @@ static int check_start(const char *xid, const struct chxa_start_options *options
     if (code == 0 && options->meta)
         code = cx_json_check_meta(options->meta, error);
     return code;
+}
+
+/* A repeated begin gets the record that exists, which may promise less than the options ask for. */
+static int check_copies(const struct chxa_start_options *options, const json_t *record,
+                        struct chxa_error *error)
+{
+    if ((options->copies < 2 || cx_json_number(record, "copies") >= options->copies) &&
+        (options->copies_min < 2 || cx_json_number(record, "copies_min") >= options->copies_min))
+        return 0;
+    return cx_fail(error, CHXA_ERR_WRONG_STATE,
+                   "the transaction was begun with fewer copies than were asked for");
 }
 
 static struct chxa_txn *txn_new(struct chxa_client *client, const char *xid)
@@ -122,7 +137,10 @@ int cx_start(struct chxa_client *client, const char *origin, bool checkpointed, 
         .begins = true,
         .checkpointed = checkpointed};
     snprintf(call.path, sizeof call.path, "/v1/transactions/%s", txn->xid);
-    code = give_txn(txn, cx_call_run(&call, error), &call, ret_txn, error);
+    code = cx_call_run(&call, error);
+    if (code == 0)
+        code = check_copies(options, call.json, error);
+    code = give_txn(txn, code, &call, ret_txn, error);
     cx_call_clear(&call);
     cx_buf_clear(&body);
     return code;
@@ -289,20 +307,22 @@ static int look_for(const struct cx_write *write, struct chxa_written *ret_writt
 
 /* The answer was lost and the body cannot be resent. Polls the record, because the write may still
  * be in progress. */
-static int clear_up(const struct cx_write *write, struct chxa_written *ret_written,
-                    struct chxa_error *error)
+static int clear_up(const struct cx_write *write, const struct cx_call *lost,
+                    struct chxa_written *ret_written, struct chxa_error *error)
 {
     uint64_t next = cx_now_ms(), pause = 50;
     while (cx_sleep_until(next, write->cancel)) {
         int found = look_for(write, ret_written);
         if (found == 0)
             return cx_done(error);
+        if (cx_away_is_rolled_back(lost, write->owner_url, error))
+            break;
         next = cx_now_ms() + pause;
         if (found < 0 || next >= write->deadline)
             break;
         pause = pause < 2000 ? pause * 2 : pause;
     }
-    return error->code; /* unchanged: lost, outcome unknown */
+    return error->code; /* lost with an unknown outcome, unless it is rolled back */
 }
 
 static char *write_target(const struct cx_write *write)
@@ -330,16 +350,31 @@ static char *write_target(const struct cx_write *write)
     return target.data;
 }
 
+/* A write that stages nothing, even if it is relayed to the owner. */
+static void put_probe(const struct cx_write *write, struct cx_buf *target)
+{
+    cx_buf_printf(target, "/v1/transactions/%s/writes?query=", write->xid);
+    cx_buf_uri(target, "INSERT INTO system.one FORMAT TSV");
+    if (write->writer->sink[0])
+        cx_buf_printf(target, "&sink=%s&epoch=%" PRIu64, write->writer->sink, write->writer->epoch);
+}
+
 int cx_write_run(struct cx_write *write, struct chxa_written *ret_written, struct chxa_error *error)
 {
     char *target = write_target(write), owner[CHXA_URL_BYTES_MAX + 1];
-    if (target == NULL)
+    struct cx_buf probe = {0};
+    put_probe(write, &probe);
+    if (target == NULL || probe.failed) {
+        cx_buf_clear(&probe);
+        free(target);
         return cx_no_memory(error);
+    }
     snprintf(owner, sizeof owner, "%s", write->owner_url);
     struct cx_call call = {.client = write->client,
                            .method = "POST",
                            .target = target,
                            .origin = owner,
+                           .probe = probe.data,
                            .body = write->body,
                            .deadline = write->deadline,
                            .cancel = write->cancel,
@@ -352,11 +387,12 @@ int cx_write_run(struct cx_write *write, struct chxa_written *ret_written, struc
         read_written(call.json, ret_written);
         snprintf(write->owner_url, sizeof owner, "%s", call.answered_by);
     } else if (error->outcome == CHXA_OUTCOME_UNKNOWN && write->body.read) {
-        code = clear_up(write, ret_written, error);
+        code = clear_up(write, &call, ret_written, error);
     }
     if (code == 0)
         cx_answered_add(write);
     cx_call_clear(&call);
+    cx_buf_clear(&probe);
     free(target);
     return code;
 }

@@ -30,7 +30,7 @@ struct open {
     struct chxa_client *client;
     uint64_t deadline_ms, nowait_ms, timeout_ms;
     bool batch, scan_all;
-    unsigned quorum;
+    unsigned quorum, copies, copies_min;
     struct chxa_txn *txn;                   /* the association; NULL: none */
     char ended[CHXA_XID_BYTES_MAX + 1];     /* the branch whose association ended last */
     char owner_url[CHXA_URL_BYTES_MAX + 1]; /* of that branch */
@@ -141,6 +141,8 @@ static int open_add(const char *text, int rmid)
         open->timeout_ms = info->timeout_ms;
         open->batch = info->batch != 0;
         open->quorum = info->quorum;
+        open->copies = info->copies;
+        open->copies_min = info->copies_min;
         open->scan_all = info->scan_all != 0;
         open->next = opens;
         opens = open;
@@ -260,8 +262,12 @@ static int start_new(struct call *call)
     struct open *open = call->open;
     struct chxa_txn *txn;
     char meta[64];
-    const struct chxa_start_options options = {
-        .timeout_ms = open->timeout_ms, .batch = open->batch, .quorum = open->quorum, .meta = meta};
+    const struct chxa_start_options options = {.timeout_ms = open->timeout_ms,
+                                               .batch = open->batch,
+                                               .quorum = open->quorum,
+                                               .copies = open->copies,
+                                               .copies_min = open->copies_min,
+                                               .meta = meta};
     if (!open->mark[0])
         cx_random_id(open->mark, sizeof open->mark);
     snprintf(meta, sizeof meta, "{\"xa_start\": \"%s\"}", open->mark);

@@ -34,6 +34,8 @@ static const struct key {
     {"scan", VALUE_CHOICE, INFO(scan_all), .choices = "in_doubt|all"},
     {"batch", VALUE_CHOICE, INFO(batch), .choices = "no|yes"},
     {"quorum", VALUE_UINT, INFO(quorum)},
+    {"copies", VALUE_UINT, INFO(copies)},
+    {"copies_min", VALUE_UINT, INFO(copies_min)},
     {"user", VALUE_TEXT, OPTION(user)},
     {"password_file", VALUE_SECRET, OPTION(password)},
     {"bearer_token_file", VALUE_SECRET, OPTION(bearer_token)},

@@ -17,7 +17,7 @@ struct xa_info {
     uint64_t nowait_ms;
     uint64_t timeout_ms;
     unsigned scan_all, batch; /* 0 or 1 */
-    unsigned quorum;
+    unsigned quorum, copies, copies_min;
     const char *urls[XA_INFO_URLS_MAX];
     char text[MAXINFOSIZE]; /* the string, split into words */
     char secret[XA_INFO_SECRET_BYTES_MAX + 1];

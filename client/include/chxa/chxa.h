@@ -27,6 +27,9 @@
  *            `retryable`, when no node was reached, or when the answer was lost. Pauses grow from
  *            100 ms to 10 s, with jitter, and are at least as long as Retry-After says. The
  *            deadline limits the whole call, which returns the last answer.
+ *            A call that knows another node leaves one that ignores a ping, after five seconds.
+ *            Its pauses then stay below a second for a while, so that it soon finds a node that
+ *            stands in for a dead owner.
  * Errors.    Each call names its own errors. Every call may also return these general ones:
  *            - from the library: INVALID_XID and INVALID_REQUEST, with nothing sent; NO_MEMORY;
  *            - from the network: UNREACHABLE, LOST, BAD_ANSWER, REDIRECTS, CREDENTIALS,
@@ -288,6 +291,12 @@ struct chxa_start_options {
     /* if not 0, the prepare merges the staged rows, so that each partition appears in one step
      * (visibility.md). A node of an earlier release refuses it */
     size_t compact;
+    /* 2: the prepared rows are also on a second machine, and outlive the owner's (copies.md). 1: they
+     * are not. 0: the node's setting. A node of an earlier release refuses these two options */
+    unsigned copies;
+    /* 1: prepare with one copy while there is no second node. 0: the node's setting, which is the
+     * same as copies by default */
+    unsigned copies_min;
 };
 
 /*
@@ -295,7 +304,7 @@ struct chxa_start_options {
  * may be NULL. xid NULL: the library makes an id from 128 random bits. Never use an id for two
  * transactions.
  * If the answer is lost, the library repeats the begin at the same node. If no node was reached, it
- * tries the next one.
+ * tries the next one. It also leaves a node that has gone down, if the next one shares its store.
  * Errors: FENCED (the sink has a newer epoch), WRONG_STATE (the id exists in another state, or
  * another writer began it). If the outcome is unknown, an empty transaction may remain, which its
  * time-out ends.
@@ -650,8 +659,9 @@ struct chxa_sink_options {
     /* 0: the library chooses the epoch of this start, which is best. One that you give must be above
      * the state's, and the sink then keeps a transaction open at all times */
     uint64_t epoch;
-    unsigned quorum; /* 0; replicas that must have the rows before a commit succeeds */
-    size_t size;     /* ignored (old_names.h) */
+    unsigned quorum;             /* 0; replicas that must have the rows before a commit succeeds */
+    size_t size;                 /* ignored (old_names.h) */
+    unsigned copies, copies_min; /* 0; as in chxa_start_options */
 };
 
 CHXA_SIZED void chxa_sink_options_init(struct chxa_sink_options *options);
@@ -661,8 +671,9 @@ CHXA_SIZED void chxa_sink_options_init(struct chxa_sink_options *options);
  * checkpoint; NULL and 0 for the first start.
  * It takes a new epoch, which fences older instances of this writer. Then it commits the prepared
  * transactions that the state lists, and rolls back everything else that this sink has open at any
- * node. write_mode chooses the node for all transactions of this start. Rows that an operator gave
- * up meanwhile are not reported here, or the job could never start: `chxa show` lists them.
+ * node. write_mode chooses the node for the transactions of this start, and another node of its
+ * cluster if that goes down. Rows that an operator gave up meanwhile are not reported here, or the
+ * job could never start: `chxa show` lists them.
  * Errors:
  * - STATE_REFUSED: the state is damaged or belongs to another sink, or the sink has committed
  *   something newer, so that rows would be written twice;

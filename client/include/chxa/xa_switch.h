@@ -38,6 +38,7 @@ extern "C" {
  *                    (chxa_start_options.batch)
  *   quorum           replicas that must have the rows before a commit succeeds; 0 (the default):
  *                    none
+ *   copies, copies_min             as in chxa_start_options; 0 (the default): the node's settings
  *   user, password_file            basic authentication; the password is the first line of the file
  *   bearer_token_file              a bearer token instead, also the first line
  *   ca_file, cert_file, key_file   TLS

@@ -358,7 +358,7 @@ static int say_sink(int code)
     return code;
 }
 
-/* sink_open sink name query state pending_max deadline_ms quorum; the state as hex */
+/* sink_open sink name query state pending_max deadline_ms quorum copies copies_min; the state as hex */
 static int do_sink_open(void)
 {
     struct chxa_sink_options options;
@@ -372,6 +372,8 @@ static int do_sink_open(void)
     options.pending_max = word(5) ? (unsigned)number(5) : options.pending_max;
     options.commit_deadline_ms = word(6) ? number(6) : options.commit_deadline_ms;
     options.quorum = (unsigned)number(7);
+    options.copies = (unsigned)number(8);
+    options.copies_min = (unsigned)number(9);
     int code = chxa_sink_open(client, &options, len ? state : NULL, len, sink(), &error);
     free(state);
     return say_sink(code);
