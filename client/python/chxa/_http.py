@@ -11,9 +11,10 @@ import contextlib
 import http.client
 import socket
 import ssl
+import time
 import urllib.parse
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import errors
 
@@ -38,7 +39,7 @@ def _answer(status: int, headers: Iterable[tuple[str, str]], data: bytes) -> Ans
     return Answer(status, fields, data)
 
 
-def _origin(url: str) -> str:
+def origin(url: str) -> str:
     return "{}://{}".format(*urllib.parse.urlsplit(url)[:2])
 
 
@@ -67,9 +68,9 @@ def through_client(
         )
     except exceptions.HTTPError as error:
         if error.args and isinstance(error.args[0], ssl.SSLCertVerificationError):
-            raise errors.Credentials(f"{_origin(url)}: {error}") from error
+            raise errors.Credentials(f"{origin(url)}: {error}") from error
         unsent = isinstance(error, exceptions.ConnectTimeoutError | exceptions.NewConnectionError)
-        raise (errors.Unreachable if unsent else errors.Lost)(f"{_origin(url)}: {error}") from error
+        raise (errors.Unreachable if unsent else errors.Lost)(f"{origin(url)}: {error}") from error
     return _answer(answer.status, answer.headers.items(), answer.data)
 
 
@@ -80,9 +81,9 @@ def directly(method: str, url: str, headers: Mapping[str, str], body: Body, *, i
         try:
             connection.connect()
         except ssl.SSLCertVerificationError as error:
-            raise errors.Credentials(f"{_origin(url)}: {error}") from error
+            raise errors.Credentials(f"{origin(url)}: {error}") from error
         except OSError as error:
-            raise errors.Unreachable(f"{_origin(url)}: {error}") from error
+            raise errors.Unreachable(f"{origin(url)}: {error}") from error
         try:
             # The node may refuse a request before it has read the body. Its answer says why.
             with contextlib.suppress(ConnectionError, ssl.SSLEOFError):
@@ -93,4 +94,26 @@ def directly(method: str, url: str, headers: Mapping[str, str], body: Body, *, i
             answer = connection.getresponse()
             return _answer(answer.status, answer.getheaders(), answer.read())
         except (OSError, http.client.HTTPException) as error:
-            raise errors.Lost(f"{_origin(url)}: {error!r}") from error
+            raise errors.Lost(f"{origin(url)}: {error!r}") from error
+
+
+def ignores_ping(pool: Any, url: str, seconds: float) -> bool:
+    """True if the node at `url` does not react for that long. `pool` is one of urllib3, or None.
+
+    A refused connection is a reaction: a node that stops still answers the requests that it has.
+    """
+    begun, parts = time.monotonic(), urllib.parse.urlsplit(url)
+    if pool is None:
+        kind = http.client.HTTPSConnection if parts.scheme == "https" else http.client.HTTPConnection
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            with contextlib.closing(kind(parts.netloc, timeout=seconds)) as connection:
+                connection.request("GET", f"{parts.path}/healthz")
+                connection.getresponse()
+            return False
+    else:
+        from urllib3 import exceptions
+
+        with contextlib.suppress(exceptions.HTTPError), pool:
+            pool.request("GET", f"{url}/healthz", timeout=seconds, retries=False, assert_same_host=False)
+            return False
+    return time.monotonic() - begun >= seconds

@@ -72,6 +72,14 @@ class Login:
         """This process's client. It is kept, because a pool's worker unpickles the login for each task."""
         return _connect(self, os.getpid())
 
+    def pool(self) -> Any:
+        """A new pool of urllib3, with the client's certificates and proxy."""
+        import urllib3
+
+        pool = object.__new__(self.pool_class)
+        vars(pool).update(self.pool_state, pools=urllib3.PoolManager(_POOLS_MAX).pools)
+        return pool
+
 
 def _pool_like(client: Any) -> Any:
     """A pool of urllib3 with the certificates and the proxy of an AsyncClient."""
@@ -89,14 +97,11 @@ def _pool_like(client: Any) -> Any:
 @functools.lru_cache(maxsize=16)
 def _connect(login: Login, pid: int) -> HttpClient:
     import clickhouse_connect
-    import urllib3
     from clickhouse_connect.driver.exceptions import OperationalError
     from clickhouse_connect.driver.httpclient import HttpClient
 
-    pool = object.__new__(login.pool_class)
-    vars(pool).update(login.pool_state, pools=urllib3.PoolManager(_POOLS_MAX).pools)
     url = urllib.parse.urlsplit(login.url)
-    options = {**login.options, "pool_mgr": pool, "autogenerate_session_id": False, "proxy_path": url.path}
+    options = {**login.options, "pool_mgr": login.pool(), "autogenerate_session_id": False, "proxy_path": url.path}
     scheme, _, secret = login.headers.get("Authorization", "").partition(" ")
     if scheme == "Basic":
         options["username"], _, options["password"] = base64.b64decode(secret).decode().partition(":")

@@ -4,6 +4,8 @@
 from __future__ import annotations
 
 import base64
+import dataclasses
+import functools
 import json
 import logging
 import math
@@ -13,10 +15,10 @@ import random
 import re
 import time
 import urllib.parse
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
-from . import _http, _rows, errors
+from . import _http, _rows, _watch, errors
 from ._error import Error
 from ._login import Login, is_async
 
@@ -31,6 +33,10 @@ log = logging.getLogger("chxa")
 _CLASSES = {kind.code: kind for kind in Error.__subclasses__()}
 _REDIRECTS_MAX = 5
 _WAIT_SECONDS = 5.0  # of one request; then the node answers 202, well before a client's or proxy's time-out
+_TAKEOVER_SECONDS = 30.0  # another node stands in for a dead owner; so the pauses stay short for this long
+_TAKEOVER_PAUSE_SECONDS = 1.0
+_UNANSWERED = (errors.Unreachable, errors.Lost)
+_TRY_ANOTHER = (*_UNANSWERED, errors.NotOwner, errors.NotReady, errors.StoreUnavailable, errors.ClickhouseUnavailable)
 
 
 def _error_of(answer: _http.Answer, url: str) -> Error:
@@ -61,12 +67,22 @@ def _unknown(code: str, retryable: bool, outcome_known: bool) -> Callable[[str],
     return make
 
 
+def _urls(given: str | Sequence[str]) -> list[str]:
+    urls = re.split(r",\s*(?=https?://)", given) if isinstance(given, str) else list(given)
+    if not all(isinstance(url, str) and re.fullmatch(r"https?://[^/@?,]+(/[^?]*)?", url) for url in urls):
+        raise errors.Misuse("the URL of a node looks like http://HOST:PORT, without a user or a password")
+    return [url.rstrip("/") for url in urls]
+
+
 class Node:
     """A chxad, and how long to try. Threads may share it.
 
     `target` is a clickhouse-connect client, whose address, user and TLS settings are used. It may
     also be an AsyncClient, or a URL with `user` and `password`; with a URL only `raw_insert`
     and `insert_select` can write. A pickled Node contains the password.
+
+    `target` may be a list of URLs, and `others` adds URLs to a client. They are nodes of one cluster.
+    Requests go to `url`, which moves to the next node when one fails.
 
     A request that fails is retried for `retry_seconds`. A commit, and the rollback of a prepared
     transaction, are retried for `wait_seconds`; None is no limit. `get` reads any resource of the
@@ -75,8 +91,9 @@ class Node:
 
     def __init__(
         self,
-        target: Client | str,
+        target: Client | str | Sequence[str],
         *,
+        others: str | Sequence[str] = (),
         user: str = "default",
         password: str = "",
         retry_seconds: float = 60,
@@ -88,10 +105,8 @@ class Node:
         self.client: HttpClient | None = None
         self._client_pid = os.getpid()
         self._client_login: Login | None = None  # in the place of a client
-        if isinstance(target, str):
-            if not re.fullmatch(r"https?://[^/@?]+(/[^?]*)?", target):
-                raise errors.Misuse("the URL of a node looks like http://HOST:PORT, without a user or a password")
-            self.url = target.rstrip("/")
+        if isinstance(target, str) or (isinstance(target, list | tuple) and target):
+            urls = _urls(target)
             self._login = {"Authorization": "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()}
         elif is_async(target) or hasattr(getattr(target, "http", None), "urlopen"):
             if (user, password) != ("default", ""):
@@ -100,11 +115,16 @@ class Node:
                 self._client_login = Login.of(target)
             else:
                 self.client = cast("HttpClient", target)
-            self.url = cast("HttpClient", target).url.rstrip("/")
+            urls = [cast("HttpClient", target).url.rstrip("/")]
         else:
             raise errors.Misuse(
                 f"expected a URL or the result of clickhouse_connect.get_client(), not {type(target).__name__}"
             )
+        self.urls = list(dict.fromkeys(urls + _urls(others)))
+        self.url = self.urls[0]
+        if len({url.startswith("https:") for url in self.urls}) > 1:
+            raise errors.Misuse("all nodes must have https, or none")
+        self._is_one_cluster = len(self.urls) == 1
 
     def detached(self) -> Node:
         """The same node, on connections that are opened by the process that uses them."""
@@ -126,16 +146,49 @@ class Node:
 
     def connect(self) -> HttpClient | None:
         """The client for this process; None for a URL."""
-        return self.retry(self._connect_once, self.retry_seconds)
+        return self._request(self._connect_once)
 
-    def _connect_once(self) -> HttpClient | None:
-        if self.client is not None and os.getpid() != self._client_pid:
-            return Login.of(self.client).client()
-        return self._client_login.client() if self._client_login else self.client
+    def _connect_once(self, url: str) -> HttpClient | None:
+        """Its connections lead to any node."""
+        return self.client if self.client is not None and os.getpid() == self._client_pid else self._client_at(url)
+
+    def _client_at(self, url: str) -> HttpClient | None:
+        """Its own queries go to this node."""
+        if self.client is not None and os.getpid() == self._client_pid and url == self.urls[0]:
+            return self.client
+        login = self._login_of_client()
+        return None if login is None else self._watched(url, dataclasses.replace(login, url=url).client)
+
+    def _login_of_client(self) -> Login | None:
+        return self._client_login if self.client is None else Login.of(self.client)
+
+    def query_with(self, query: Callable[[HttpClient], T]) -> T:
+        """Calls `query` with a client of a node that answers. Only if `connect` returns one."""
+        return self._request(
+            lambda url: self._watched(url, functools.partial(query, cast("HttpClient", self._client_at(url))))
+        )
+
+    def require_one_cluster(self) -> None:
+        """A sink would find other offsets in each store. Nodes that do not answer now are left out."""
+        members: dict[str, set[tuple[str, str]]] = {}
+        for url in () if self._is_one_cluster else self.urls:
+            try:
+                nodes = self._json("GET", url, "/v1/nodes", {})[1]["nodes"]
+            except Error as error:
+                if not error.retryable:
+                    raise
+                continue
+            members[url] = {(node["node"], node["url"]) for node in nodes}
+            if members[url].isdisjoint(members[first := next(iter(members))]):
+                raise errors.Misuse(
+                    f"{first} and {url} do not share a store, so rows would double: "
+                    f"give both nodes the same ZooKeeper, or use only one address"
+                )
+        self._is_one_cluster |= len(members) == len(self.urls)
 
     def get(self, path: str, **parameters: object) -> Json:
         """GET /v1/`path`."""
-        return self.retry(lambda: self._json("GET", f"{self.url}/v1/{path}", parameters)[1], self.retry_seconds)
+        return self._request(lambda url: self._json("GET", url, f"/v1/{path}", parameters)[1])
 
     def find(self, xid: str) -> Json | None:
         """The record of a transaction; None if the node does not know it."""
@@ -147,23 +200,27 @@ class Node:
     def begin(self, xid: str, body: Json, headers: Mapping[str, str], *, alone: bool = True) -> None:
         attempts = 0
 
-        def send() -> tuple[int, Json]:
+        def send(url: str) -> tuple[int, Json]:
             nonlocal attempts
             attempts += 1
-            return self._json("PUT", f"{self.url}/v1/transactions/{xid}", {}, body, headers)
+            return self._json("PUT", url, f"/v1/transactions/{xid}", {}, body, headers)
 
-        if self.retry(send, self.retry_seconds)[0] != 201 and attempts == 1 and alone:
+        status, record = self._request(send)
+        if status != 201 and attempts == 1 and alone:
             raise errors.Fenced(f"another writer has begun {xid}")
+        # A repeated begin gets the record that exists, whatever it asks for.
+        if any(body.get(name, 1) > record.get(name, 1) for name in ("copies", "copies_min")):
+            raise errors.WrongState(f"{xid} was begun with fewer copies than were asked for")
 
     def touch(self, xid: str, body: Json, headers: Mapping[str, str]) -> bool:
         """Restarts the idle time by repeating the begin, without retries. False: the transaction is not open."""
-        url = f"{self.url}/v1/transactions/{xid}"
+        path = f"/v1/transactions/{xid}"
         try:
-            if self._json("GET", url, {})[1].get("state") != "Initialized":
+            if self._anywhere(lambda url: self._json("GET", url, path, {}))[1].get("state") != "Initialized":
                 return False
         except errors.TxnNotFound:
             return False  # a begin would make a new one
-        if self._json("PUT", url, {}, body, headers)[0] == 201:
+        if self._anywhere(lambda url: self._json("PUT", url, path, {}, body, headers))[0] == 201:
             raise errors.PartsLost(f"the node has forgotten {xid} and its writes")
         return True
 
@@ -176,16 +233,16 @@ class Node:
             {"Content-Encoding": rows.encoding} if rows.encoding else {}
         )
 
-        def send() -> _http.Answer:
+        def send(url: str) -> _http.Answer:
             try:
-                return self._send("POST", f"{self.url}/", parameters, headers, rows.body(), is_long=rows.is_long)
+                return self._send("POST", url, "/", parameters, headers, rows.body(), is_long=rows.is_long)
             except Error as error:
                 if rows.failure:
                     raise rows.failure from None
                 rows.maybe_staged |= not error.outcome_known
                 raise
 
-        summary = self.retry(send, self.retry_seconds).headers.get("x-clickhouse-summary")
+        summary = self._request(send).headers.get("x-clickhouse-summary")
         if summary and rows.count is None:
             rows.count = int(json.loads(summary)["written_rows"])
 
@@ -206,14 +263,14 @@ class Node:
         headers = {} if writes is None else {"X-Chxa-Writes": str(writes)}
         ends = time.monotonic() + (self.wait_seconds if seconds is None else seconds)
 
-        def send() -> tuple[int, Json]:
+        def send(url: str) -> tuple[int, Json]:
             wait_ms = int(1000 * max(0.5, min(_WAIT_SECONDS, ends - time.monotonic())))
-            return self._json("POST", f"{self.url}/v1/{path}", {**parameters, "wait_ms": wait_ms}, body, headers)
+            return self._json("POST", url, f"/v1/{path}", {**parameters, "wait_ms": wait_ms}, body, headers)
 
         status = 0
         while True:
             patience = ends - time.monotonic() if decided or seconds is not None else self.retry_seconds
-            status, answer = self.retry(send, patience, known=status != 202)
+            status, answer = self._request(send, patience, known=status != 202)
             if status != 202:
                 return answer
             pending = errors.Pending(f"{path} is still running: {answer.get('reason') or answer.get('state')}")
@@ -226,22 +283,25 @@ class Node:
         self,
         method: str,
         url: str,
+        path: str,
         parameters: Mapping[str, object],
         body: Json | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> tuple[int, Json]:
-        answer = self._send(method, url, parameters, headers or {}, None if body is None else json.dumps(body).encode())
+        data = None if body is None else json.dumps(body).encode()
+        answer = self._send(method, url, path, parameters, headers or {}, data)
         if (idle_ms := answer.headers.get("x-chxa-idle-timeout-ms", "")).isdecimal():
             self.idle_seconds = int(idle_ms) / 1000
         try:
             return answer.status, dict(json.loads(answer.data))
         except (ValueError, TypeError):
-            raise errors.BadAnswer(f"{url} is not chxad; it answered {answer.data[:200]!r}") from None
+            raise errors.BadAnswer(f"{url}{path} is not chxad; it answered {answer.data[:200]!r}") from None
 
     def _send(
         self,
         method: str,
         url: str,
+        path: str,
         parameters: Mapping[str, object],
         headers: Mapping[str, str],
         body: _http.Body,
@@ -254,31 +314,70 @@ class Node:
             for name, value in parameters.items()
             if value is not None
         }
-        target = f"{url}?{urllib.parse.urlencode(given)}"
-        client = self._connect_once()
-        for _ in range(_REDIRECTS_MAX):
+        node, target = url, f"{url}{path}?{urllib.parse.urlencode(given)}"
+        client = self._connect_once(url)
+        upload = None if body is None or isinstance(body, bytes) else _watch.Upload(body)
+
+        def exchange(target: str) -> _http.Answer:
             if client is None:
-                answer = _http.directly(method, target, {**self._login, **headers}, body, is_long=is_long)
-            else:
-                answer = _http.through_client(client, method, target, headers, body, is_long=is_long)
+                return _http.directly(method, target, {**self._login, **headers}, upload or body, is_long=is_long)
+            return _http.through_client(client, method, target, headers, upload or body, is_long=is_long)
+
+        for _ in range(_REDIRECTS_MAX):
+            answer = self._watched(node, functools.partial(exchange, target), upload)
             if 200 <= answer.status < 300:
                 return answer
             if answer.status != 307 or "location" not in answer.headers or not isinstance(body, bytes):
-                error = _error_of(answer, url)
+                error = _error_of(answer, url + path)
                 if (pause := answer.headers.get("retry-after", "")).isdecimal():
                     error.retry_after_seconds = int(pause)
                 raise error
             target = answer.headers["location"]
+            node = _http.origin(target)
             if self.url.startswith("https:") and not target.startswith("https:"):
                 raise errors.Credentials(
                     f"the owner at {target} would get the password in clear; give that node TLS, too"
                 )
-        raise errors.Redirects(f"{url} was redirected {_REDIRECTS_MAX} times")
+        raise errors.Redirects(f"{url}{path} was redirected {_REDIRECTS_MAX} times")
+
+    def _watched(self, url: str, request: Callable[[], T], upload: _watch.Upload | None = None) -> T:
+        """Leaves a frozen node, if there is another one."""
+        if len(self.urls) == 1 and url == self.url:
+            return request()
+
+        def ignores_ping(seconds: float) -> bool:
+            login = self._login_of_client()
+            return _http.ignores_ping(login and login.pool(), url, seconds)
+
+        return _watch.watch(url, request, ignores_ping, upload)
+
+    def _anywhere(self, attempt: Callable[[str], T]) -> T:
+        """Calls `attempt` with one URL after the other, until a node serves it. That is how a write finds its owner."""
+        first = self.url
+        failures: list[Error] = []
+        for url in [first] if len(self.urls) == 1 else sorted(self.urls, key=lambda url: url != first):
+            try:
+                result = attempt(url)
+            except _TRY_ANOTHER as error:
+                failures.append(error)
+            except Error as error:
+                if error.retryable or not error.state:
+                    error.outcome_known &= all(failure.outcome_known for failure in failures)
+                raise
+            else:
+                self.url = url
+                return result
+        raise min(failures, key=lambda failure: (failure.outcome_known, not failure.retryable))
+
+    def _request(self, attempt: Callable[[str], T], seconds: float | None = None, known: bool = True) -> T:
+        """Retries `attempt` at all nodes."""
+        seconds = self.retry_seconds if seconds is None else seconds
+        return self.retry(lambda: self._anywhere(attempt), seconds, known, has_others=len(self.urls) > 1)
 
     @staticmethod
-    def retry(attempt: Callable[[], T], seconds: float, known: bool = True) -> T:
+    def retry(attempt: Callable[[], T], seconds: float, known: bool = True, *, has_others: bool = False) -> T:
         """Repeats `attempt` while its error is retryable, for `seconds` from the first failure."""
-        ends, pause = math.inf, 0.1
+        ends, hurry_ends, pause = math.inf, math.inf, 0.1
         while True:
             try:
                 return attempt()
@@ -290,6 +389,10 @@ class Node:
                 if not error.retryable or time.monotonic() + error.retry_after_seconds >= ends:
                     raise
                 log.warning("%s; retrying", error)
+                is_away = isinstance(error, _UNANSWERED) and has_others
+                if is_away or isinstance(error, errors.OwnerUnavailable | errors.MemberUnavailable):
+                    hurry_ends = min(hurry_ends, time.monotonic() + _TAKEOVER_SECONDS)
+                    pause = min(pause, _TAKEOVER_PAUSE_SECONDS) if time.monotonic() < hurry_ends else pause
                 time.sleep(max(error.retry_after_seconds, min(pause * random.uniform(0.5, 1), ends - time.monotonic())))
                 pause = min(2 * pause, 10)
 

@@ -92,6 +92,8 @@ def transaction(
     *,
     compare: bool = True,
     quorum: int = 0,
+    copies: int = 0,
+    copies_min: int = 0,
     batch: bool = False,
     compact: bool = False,
     timeout_seconds: float | None = None,
@@ -114,5 +116,5 @@ def transaction(
     if first and first["sink"] != sink and first["state"] != "Aborted":
         raise errors.WrongState(f"another client has a transaction {xid}, which is {first['state']}: use another name")
     txn = _Attempt(node, f"{xid}:{epoch}" if first else xid, sink, epoch, quorum, name)
-    txn._begin(None, batch, compact, timeout_seconds, {})
+    txn._begin(None, batch, compact, timeout_seconds, (copies, copies_min), {})
     return txn

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 
 def take_over(node: Node, sink: str, last_epoch: int, quorum: int) -> tuple[int, list[Json]]:
     """Fences older writers, and ends what they left, but for prepared transactions. Returns the new epoch and those."""
+    node.require_one_cluster()
     # Two processes that start together read the same epoch. The random step lets one fence the other.
     epoch = last_epoch + 1 + secrets.randbelow(1 << 20)
     # Only after the fence is it certain that an unprepared transaction stays unprepared.
@@ -79,11 +80,18 @@ class Sink:
     """
 
     def __init__(
-        self, client: Client | Node, name: str, *, quorum: int = 0, prepared: Callable[[str, Any], bool] | None = None
+        self,
+        client: Client | Node,
+        name: str,
+        *,
+        quorum: int = 0,
+        copies: int = 0,
+        copies_min: int = 0,
+        prepared: Callable[[str, Any], bool] | None = None,
     ) -> None:
         self.node = as_node(client)
         self.name = name = as_id("the sink's name", name, 280)
-        self.quorum = quorum
+        self.quorum, self._copies = quorum, (copies, copies_min)
         self.epoch, in_doubt = take_over(self.node, name, self.node.get(f"sinks/{name}")["epoch"], quorum)
         for record in in_doubt:
             if prepared is not None and prepared(record["xid"], record["meta"]):
@@ -108,6 +116,6 @@ class Sink:
             copy.deepcopy(self.offsets) if offsets is None else offsets,
         )
         # Its record may go early: the checkpoint tells whether it was committed.
-        txn._begin(txn.offsets, batch, compact, timeout_seconds, {"X-Chxa-Retention": "checkpoint"})
+        txn._begin(txn.offsets, batch, compact, timeout_seconds, self._copies, {"X-Chxa-Retention": "checkpoint"})
         self._last = txn
         return txn

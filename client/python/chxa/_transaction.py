@@ -85,13 +85,21 @@ class Transaction(Writer):
         self._forked_workers: dict[int, Worker] = {}  # by pid
 
     def _begin(
-        self, meta: Any, batch: bool, compact: bool, timeout_seconds: float | None, headers: Mapping[str, str]
+        self,
+        meta: Any,
+        batch: bool,
+        compact: bool,
+        timeout_seconds: float | None,
+        copies: tuple[int, int],
+        headers: Mapping[str, str],
     ) -> None:
         body: Json = {"sink": self._sink, "epoch": self._epoch, "meta": json.loads(json.dumps(meta))}
         optional = {
             "batch": batch,
             "compact": bool(compact),
             "quorum": self._quorum,
+            "copies": copies[0],
+            "copies_min": copies[1],
             "timeout_ms": timeout_seconds and round(1000 * timeout_seconds),
         }
         self._begun = body | {name: value for name, value in optional.items() if value}, headers

@@ -69,9 +69,9 @@ class Writer:
         write_id: str | None = None,
     ) -> RowCount:
         """Stages rows of Python values."""
-        client = self._client()
-        rows = self._node.retry(
-            lambda: _rows.native(
+        self._client()
+        rows = self._node.query_with(
+            lambda client: _rows.native(
                 client,
                 table,
                 data,
@@ -79,8 +79,7 @@ class Writer:
                 database=database,
                 column_type_names=column_type_names,
                 column_oriented=column_oriented,
-            ),
-            self._node.retry_seconds,
+            )
         )
         if rows is None:
             return RowCount(0)

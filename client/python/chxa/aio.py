@@ -191,6 +191,8 @@ def transaction(
     *,
     compare: bool = True,
     quorum: int = 0,
+    copies: int = 0,
+    copies_min: int = 0,
     batch: bool = False,
     compact: bool = False,
     timeout_seconds: float | None = None,
@@ -205,6 +207,8 @@ def transaction(
             name,
             compare=compare,
             quorum=quorum,
+            copies=copies,
+            copies_min=copies_min,
             batch=batch,
             compact=compact,
             timeout_seconds=timeout_seconds,
@@ -219,6 +223,8 @@ async def sink(
     name: str,
     *,
     quorum: int = 0,
+    copies: int = 0,
+    copies_min: int = 0,
     prepared: Callable[[str, Any], bool | Awaitable[bool]] | None = None,
 ) -> Sink:
     """As chxa.Sink. `prepared` may be a coroutine function; a plain one is called in a thread."""
@@ -230,7 +236,10 @@ async def sink(
             decision = asyncio.run_coroutine_threadsafe(asyncio.wait_for(decision, None), loop).result()
         return bool(decision)
 
-    return Sink(await _in_thread(_sink.Sink, _as_node(client), name, quorum=quorum, prepared=decide))
+    node = _as_node(client)
+    return Sink(
+        await _in_thread(_sink.Sink, node, name, quorum=quorum, copies=copies, copies_min=copies_min, prepared=decide)
+    )
 
 
 def join(client: Client | Node, ticket: str) -> Worker:
