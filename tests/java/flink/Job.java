@@ -17,7 +17,8 @@ import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
  * The numbers from 0 into a table (n Int64, s String), a fixed number of them for each checkpoint, with faults at places of the code.
  *
  * <p>System properties: url, table, rows, parallelism, folder (of the checkpoints), from (a checkpoint or savepoint to restore), rate (rows
- * a second, instead of a fixed number for each checkpoint), interval and gap (between checkpoints), noCheckpoints, the faults of {@link Trouble}, and those of {@link Fault}.
+ * a second, instead of a fixed number for each checkpoint), interval and gap (between checkpoints), noCheckpoints,
+ * copies, copiesMin, batchRows, deadline (seconds), the faults of {@link Trouble}, and those of {@link Fault}.
  * test_flink.py looks at what is in ClickHouse then.
  */
 public final class Job {
@@ -46,7 +47,9 @@ public final class Job {
             .databaseName(System.getProperty("table").split("[.]")[0]).tableName(System.getProperty("table").split("[.]")[1])
             .columns("n", "s").encoder((n, row) -> row.int64(n).string("row " + n))
             .sinkName(System.getProperty("sink", "numbers")).writeMode(WriteMode.ROUND_ROBIN)
-            .deadline(Duration.ofSeconds(30)).writeIdle(Duration.ofMillis(Integer.getInteger("idle", 10_000)));
+            .copies(Integer.getInteger("copies", 0)).copiesMin(Integer.getInteger("copiesMin", 0))
+            .batchRows(Integer.getInteger("batchRows", Integer.MAX_VALUE))
+            .deadline(Duration.ofSeconds(Integer.getInteger("deadline", 30))).writeIdle(Duration.ofMillis(Integer.getInteger("idle", 10_000)));
         if (Boolean.getBoolean("older")) {
             sink.restoreOlder();
         }

@@ -83,6 +83,9 @@ final class Options {
         }
         gzip = config.getString("sink.compression").equals("gzip");
         quorum = config.getInt("sink.quorum");
+        if (config.getInt("sink.copies") > 0 && config.getInt("sink.copies.min") > config.getInt("sink.copies")) {
+            throw new ConfigException("sink.copies.min", config.getInt("sink.copies.min"), "more than sink.copies");
+        }
         commitIntervalMs = config.getLong("sink.commit.interval.ms");
         commitRecords = config.getInt("bufferCount");
         Long bytes = config.getLong("sink.buffer.bytes");
@@ -114,6 +117,7 @@ final class Options {
     ChxaClient client(Duration deadline, Consumer<String> log) {
         ChxaClient.Builder builder = ChxaClient.builder(config.getString(URL)).onRetry(log)
             .writeMode(WriteMode.valueOf(config.getString("sink.write.mode").toUpperCase(Locale.ROOT)))
+            .copies(config.getInt("sink.copies")).copiesMin(config.getInt("sink.copies.min"))
             .user(config.getString("username"), config.getPassword("password").value());
         if (config.getString("ssl.truststore.location") != null) {
             builder.trustStore(config.getString("ssl.truststore.location"), secret("ssl.truststore.password"));
@@ -190,6 +194,10 @@ final class Options {
                 "How many partitions a task writes at the same time.")
             .define("sink.quorum", Type.INT, 0, Range.atLeast(0), Importance.MEDIUM,
                 "How many replicas must have the rows before a commit is done. 0: only the node's own.")
+            .define("sink.copies", Type.INT, 0, Range.between(0, 2), Importance.MEDIUM,
+                "2: the rows are on two machines before their commit is decided. 0: the node's setting.")
+            .define("sink.copies.min", Type.INT, 0, Range.between(0, 2), Importance.MEDIUM,
+                "1: go on with one copy while there is no second node. 0: the node's setting.")
             .define("sink.write.mode", Type.STRING, "random",
                 ConfigDef.CaseInsensitiveValidString.in("random", "round_robin", "first"), Importance.LOW,
                 "Which node takes the next transaction: random, round_robin, first.")

@@ -152,7 +152,7 @@ public final class BatchWriter implements Closeable {
      * passes after a write, the rows fit: chxad itself notices a change that comes later.
      */
     public void checkTable(Insert insert) throws ChxaException {
-        insert.requireUnchanged(client, transaction == null ? null : transaction.ownerUrl());
+        insert.requireUnchanged(client.within(transaction), transaction == null ? null : transaction.ownerUrl());
     }
 
     /** Rows that are too much for one INSERT go in halves. */

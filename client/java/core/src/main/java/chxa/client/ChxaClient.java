@@ -28,7 +28,8 @@ import javax.net.ssl.SSLContext;
  * A client of one or several nodes of chxad.
  *
  * <p>Every request is idempotent, and is repeated until it has an answer, or until the deadline: after lost answers, and when the
- * node says that the same request may succeed later. Redirects to the node that owns a transaction are followed.
+ * node says that the same request may succeed later. Redirects to the node that owns a transaction are followed. If the owner is
+ * dead or frozen, the request goes to the other nodes, and one of them stands in.
  *
  * <p>Thread-safe, and nothing to close: each request has a connection of its own.
  */
@@ -38,6 +39,9 @@ public final class ChxaClient {
     private static final long PAUSE_MS_MAX = 10_000;
     /** Whoever waits longer than this between two attempts wants to know why. */
     private static final long PAUSE_MS_QUIET = 500;
+    /** Another node stands in for a dead owner after some seconds. So the pauses stay short for a while. */
+    private static final long TAKEOVER_NANOS = TimeUnit.SECONDS.toNanos(30);
+    private static final long TAKEOVER_PAUSE_MS = 1_000;
     private static final long CONNECT_MS = 3_000;
     private static final String QUERY_PATH = "/?wait_end_of_query=1&readonly=2";
 
@@ -49,6 +53,9 @@ public final class ChxaClient {
     final long deadlineMs;
     final boolean impatient;
     final int replayBytes;
+    private final Copies copies;
+    /** The requests are for this open transaction, and end when it is rolled back; null: they are not. */
+    final Transaction within;
 
     private ChxaClient(Builder builder) {
         nodes = new Nodes(builder.urls, builder.writeMode);
@@ -60,9 +67,11 @@ public final class ChxaClient {
         deadlineMs = builder.deadlineMs;
         impatient = false;
         replayBytes = builder.replayBytes;
+        copies = new Copies(builder.copies, builder.copiesMin);
+        within = null;
     }
 
-    private ChxaClient(ChxaClient other, long deadlineMs, boolean impatient) {
+    private ChxaClient(ChxaClient other, long deadlineMs, boolean impatient, Transaction within) {
         nodes = other.nodes;
         headers = other.headers;
         onRetry = other.onRetry;
@@ -71,11 +80,18 @@ public final class ChxaClient {
         this.deadlineMs = deadlineMs;
         this.impatient = impatient;
         replayBytes = other.replayBytes;
+        copies = other.copies;
+        this.within = within;
+    }
+
+    /** The same client for requests that only the owner of an open transaction can serve. */
+    ChxaClient within(Transaction transaction) {
+        return new ChxaClient(this, deadlineMs, impatient, transaction);
     }
 
     /** The same client with another deadline. */
     public ChxaClient withDeadline(Duration deadline) {
-        return new ChxaClient(this, deadline.toMillis(), impatient);
+        return new ChxaClient(this, deadline.toMillis(), impatient, within);
     }
 
     /**
@@ -84,7 +100,7 @@ public final class ChxaClient {
      * next twenty. Other errors that pass are repeated until the deadline.
      */
     public ChxaClient impatient(Duration deadline) {
-        return new ChxaClient(this, deadline.toMillis(), true);
+        return new ChxaClient(this, deadline.toMillis(), true, within);
     }
 
     /** A client with the usual options. The nodes' addresses, with commas between them: {@code http://a:8124,http://b:8124}. */
@@ -103,6 +119,8 @@ public final class ChxaClient {
         private WriteMode writeMode = WriteMode.RANDOM;
         private long deadlineMs = 120_000;
         private int replayBytes = 16 << 20;
+        private int copies;
+        private int copiesMin;
         private Consumer<String> onRetry = text -> LOGGER.log(System.Logger.Level.WARNING, text);
         private String trustStore;
         private String trustStorePassword;
@@ -129,6 +147,21 @@ public final class ChxaClient {
         /** A write of up to this length is kept in memory, to be sent again after a lost connection. The default is 16 MiB. */
         public Builder replayBytes(int bytes) {
             replayBytes = bytes;
+            return this;
+        }
+
+        /**
+         * With 2, the prepared rows of each transaction are also on a second machine, and outlive the owner's. The default is 0: the
+         * node's setting. A begin whose options name {@code copies} keeps its own.
+         */
+        public Builder copies(int count) {
+            copies = count;
+            return this;
+        }
+
+        /** With 1, a prepare goes on with one copy while there is no second node. The default is 0: the node's setting. */
+        public Builder copiesMin(int count) {
+            copiesMin = count;
             return this;
         }
 
@@ -181,7 +214,7 @@ public final class ChxaClient {
             return this;
         }
 
-        /** @throws IllegalArgumentException if an address or a store cannot be used */
+        /** @throws IllegalArgumentException if an address, a store or the copies cannot be used */
         public ChxaClient build() {
             return new ChxaClient(this);
         }
@@ -204,13 +237,21 @@ public final class ChxaClient {
 
     /** This node is asked first; null: by the write mode. */
     Transaction beginAt(String node, String id, String options) throws ChxaException {
-        HttpExchange.Answer answer = request("PUT", "/v1/transactions/" + segment(id), options).send(node);
+        HttpExchange.Answer answer = sendBegin(node, id, options, false);
         return new Transaction(this, id, ownerUrl(answer), options).begun(answer);
     }
 
     /** Begins a transaction whose record chxad may remove soon after its end, and returns the address of its owner. */
     String beginReleased(String id, String options) throws ChxaException {
-        return ownerUrl(request("PUT", "/v1/transactions/" + segment(id), options).withHeader("X-Chxa-Retention: checkpoint").send(null));
+        return ownerUrl(sendBegin(null, id, options, true));
+    }
+
+    private HttpExchange.Answer sendBegin(String node, String id, String options, boolean releases) throws ChxaException {
+        String all = copies.addTo(options);
+        Request request = request("PUT", "/v1/transactions/" + segment(id), all);
+        HttpExchange.Answer answer = (releases ? request.withHeader("X-Chxa-Retention: checkpoint") : request).send(node);
+        Copies.require(all, answer);
+        return answer;
     }
 
     /** A transaction that was begun before, perhaps by another process. Sends nothing. The address of its owner may be null. */
@@ -280,7 +321,7 @@ public final class ChxaClient {
      * Takes a sink over: fences its writers of older epochs, commits what {@code commit} lists, and rolls back what
      * {@code rollback} lists, or everything else from older epochs if that is null.
      *
-     * <p>A node ends only its own transactions. Those of others are in the answer with the error {@code NOT_OWNER}: end them with
+     * <p>A node ends its own transactions, and stands in for dead owners. Others are in the answer with the error {@code NOT_OWNER}: end them with
      * {@link #transaction}.
      *
      * @return {@code SinkRecovered} in proto/openapi.yaml
@@ -410,13 +451,17 @@ public final class ChxaClient {
     /** Connects, and remembers which nodes did not answer. */
     HttpExchange open(URI node, long silenceMs) throws IOException {
         try {
-            return new HttpExchange(node, proxy, tls, CONNECT_MS, silenceMs);
+            return connect(node, CONNECT_MS, silenceMs);
         } catch (IOException e) {
             if (!Thread.currentThread().isInterrupted()) {
                 nodes.markDown(node, e instanceof SocketTimeoutException);
             }
             throw e;
         }
+    }
+
+    HttpExchange connect(URI node, long connectMs, long silenceMs) throws IOException {
+        return new HttpExchange(node, proxy, tls, connectMs, silenceMs);
     }
 
     /** The request line and the headers that every request has; one of a body's length must follow. */
@@ -483,10 +528,17 @@ public final class ChxaClient {
         private final long end;
         private long pauseMs = PAUSE_MS_MIN;
         private boolean maybeDone;
+        private Long awaySince; // null: no takeover is expected
+        private boolean hasTold;
 
         Retries(ChxaClient client) {
             this.client = client;
             end = System.nanoTime() + TimeUnit.MILLISECONDS.toNanos(client.deadlineMs);
+        }
+
+        /** A node is down, and another one may stand in for it soon. */
+        void expectTakeover() {
+            awaySince = awaySince == null ? System.nanoTime() : awaySince;
         }
 
         /** Returns when it is time for the next attempt; throws the error if there is none. */
@@ -501,7 +553,13 @@ public final class ChxaClient {
                 return;
             }
             long askedMs = error.retryAfter().toMillis();
-            if (Math.max(pauseMs, askedMs) > PAUSE_MS_QUIET) {
+            if (error.code() == ErrorCode.OWNER_UNAVAILABLE || error.code() == ErrorCode.MEMBER_UNAVAILABLE) {
+                expectTakeover();
+            }
+            boolean hurries = awaySince != null && System.nanoTime() - awaySince < TAKEOVER_NANOS;
+            pauseMs = hurries ? Math.min(pauseMs, TAKEOVER_PAUSE_MS) : pauseMs;
+            if (Math.max(pauseMs, askedMs) > PAUSE_MS_QUIET && !(hurries && hasTold)) {
+                hasTold = true;
                 client.onRetry.accept("retrying for " + (leftMs / 1000 + 1) + " s more: " + error.getMessage());
             }
             try {

@@ -40,7 +40,7 @@ public final class NamedWrites {
      */
     public void write(Batch<?> batch) throws ChxaException {
         stage(batch, 0, batch.rows(), 0);
-        batch.insert().requireUnchanged(client, transaction.ownerUrl());
+        batch.insert().requireUnchanged(client.within(transaction), transaction.ownerUrl());
     }
 
     private void stage(Batch<?> batch, int from, int to, int halvings) throws ChxaException {

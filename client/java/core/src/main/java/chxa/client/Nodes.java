@@ -47,6 +47,13 @@ final class Nodes {
         return all;
     }
 
+    /** All but this one. */
+    List<URI> besides(URI node) {
+        List<URI> others = new ArrayList<>(all);
+        others.removeIf(key(node)::equals);
+        return others;
+    }
+
     /** The node that has answered at one address gives out the other. */
     void alias(URI answered, URI advertised) {
         if (all.contains(answered) && !all.contains(advertised)) {
@@ -58,6 +65,7 @@ final class Nodes {
         downSince.put(key(node), System.nanoTime());
         if (silent) {
             silentSince.put(key(node), System.nanoTime());
+            Away.remember(node);
         }
     }
 

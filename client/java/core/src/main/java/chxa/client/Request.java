@@ -12,6 +12,7 @@ import java.util.List;
  *
  * <p>A node that works may take minutes to answer, and so may one that hangs. Where somebody else could use the time,
  * the request tells them apart: every two seconds without progress it sends a ping through the node to its ClickHouse.
+ * A patient request waits for an owner's ClickHouse, but not for a frozen owner: see {@link Away}.
  */
 final class Request {
     /** Longer than chxad's default wait_ms. */
@@ -29,6 +30,7 @@ final class Request {
     private String headers = "";
     private URI node; // of the current attempt
     private boolean sent; // the current attempt may have arrived
+    private boolean staysAtNode;
     private int attempts;
 
     Request(ChxaClient client, String method, String path, List<ByteBuffer> body) {
@@ -62,6 +64,7 @@ final class Request {
 
     /** No other node is asked. */
     HttpExchange.Answer sendTo(URI only) throws ChxaException {
+        staysAtNode = true;
         return send(List.of(only), client.impatient);
     }
 
@@ -81,6 +84,12 @@ final class Request {
             boolean hasOther = turn < order.size() - 1;
             if (error.isNodeDown() && client.impatient && !hasOther) {
                 throw retries.last(error);
+            }
+            if (error.isNodeDown() && knowsAnother()) {
+                retries.expectTakeover();
+                if (client.within != null && !client.impatient) {
+                    Away.requireOpen(client, client.within, node);
+                }
             }
             // Another node may serve at once what this one cannot.
             retries.after(error, error.isNodeDown() && hasOther);
@@ -124,10 +133,16 @@ final class Request {
         if (client.impatient && client.nodes.isSilent(node)) {
             throw new IOException("left out, for it did not answer a moment ago");
         }
+        if (knowsAnother() && Away.isStillSilent(client, node)) {
+            client.nodes.markDown(node, false);
+            throw new IOException("no answer to a ping");
+        }
         try (HttpExchange exchange = client.open(node, silenceMs)) {
             sent = true;
             if (pings) {
                 exchange.whileSilent(this::requireAlive);
+            } else if (knowsAnother()) {
+                exchange.whileSilent(this::requireAwake);
             }
             long length = body.stream().mapToLong(ByteBuffer::remaining).sum();
             exchange.send(client.head(node, method, target) + headers + "Content-Length: " + length + "\r\n\r\n");
@@ -163,6 +178,23 @@ final class Request {
             client.nodes.markDown(node, e instanceof SocketTimeoutException);
         }
         return error.ofNodeDown();
+    }
+
+    private boolean knowsAnother() {
+        return !client.nodes.besides(node).isEmpty();
+    }
+
+    /** A request that can go nowhere else waits until its transaction is rolled back. */
+    private void requireAwake() throws IOException {
+        if (!Away.isSilent(client, node)) {
+            return;
+        }
+        if (!staysAtNode) {
+            throw new SocketTimeoutException("no answer, and none to a ping");
+        }
+        if (client.within != null) {
+            Away.requireOpen(client, client.within, node);
+        }
     }
 
     private void requireAlive() throws IOException {

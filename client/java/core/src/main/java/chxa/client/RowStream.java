@@ -127,6 +127,7 @@ public final class RowStream extends OutputStream {
         ChxaClient.Retries retries = new ChxaClient.Retries(client);
         for (;; replays++) {
             ChxaException error;
+            boolean isUnanswered = false;
             try {
                 if (exchange == null) {
                     open();
@@ -145,6 +146,7 @@ public final class RowStream extends OutputStream {
             } catch (ChxaException e) {
                 error = e;
             } catch (IOException e) {
+                isUnanswered = true;
                 error = new ChxaException(last ? ErrorCode.LOST : ErrorCode.UNREACHABLE,
                     "write to " + node + " lost after " + bytes + " bytes: " + e.getMessage(), null, e);
             }
@@ -155,6 +157,10 @@ public final class RowStream extends OutputStream {
                 return staged;
             }
             try {
+                if (isUnanswered && !client.nodes.besides(node).isEmpty()) {
+                    retries.expectTakeover();
+                    Away.requireOpen(client, transaction, node);
+                }
                 if (isTooLong) {
                     throw error;
                 }
@@ -170,6 +176,13 @@ public final class RowStream extends OutputStream {
     private void open() throws IOException {
         node = URI.create(transaction.ownerUrl());
         exchange = client.open(node, SILENCE_MS);
+        if (!client.nodes.besides(node).isEmpty()) {
+            exchange.whileSilent(() -> {
+                if (Away.isSilent(client, node)) {
+                    Away.requireOpen(client, transaction, node);
+                }
+            });
+        }
         exchange.send(client.head(node, "POST", target) + encoding + "Transfer-Encoding: chunked\r\n\r\n");
     }
 

@@ -139,7 +139,7 @@ public final class Transaction {
 
     /** Repeats the begin, which starts the idle time anew. */
     public void keepAlive() throws ChxaException {
-        HttpExchange.Answer answer = client.request("PUT", path(), options).send(ownerUrl);
+        HttpExchange.Answer answer = client.within(this).request("PUT", path(), options).send(ownerUrl);
         ChxaClient.parse(answer);
         begun(answer);
     }
@@ -183,6 +183,14 @@ public final class Transaction {
         StringBuilder target = new StringBuilder(path() + "/writes?write_id=" + writeId + "&query=" + encode(insert));
         parameters.forEach((name, value) -> target.append('&').append(encode(name)).append('=').append(encode(value)));
         return target.toString();
+    }
+
+    /** Of a write that stages nothing, even if it is relayed to the owner. */
+    String probePath() {
+        Json begun = Copies.parse(options);
+        boolean hasSink = begun != null && begun.text("sink") != null;
+        return writePath("probe", "INSERT INTO system.one FORMAT TSV",
+            hasSink ? Map.of("sink", begun.text("sink"), "epoch", Long.toString(begun.number("epoch"))) : Map.of());
     }
 
     private static String encode(String text) {

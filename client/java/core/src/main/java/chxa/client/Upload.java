@@ -85,7 +85,7 @@ final class Upload {
         Map<String, String> parameters = new LinkedHashMap<>(insert.parameters());
         parameters.putAll(more);
         String target = transaction.writePath(writeId, insert.toString(), parameters);
-        Request request = new Request(client, "POST", target, body).withRows(gzip);
+        Request request = new Request(client.within(transaction), "POST", target, body).withRows(gzip);
         try {
             HttpExchange.Answer answer = request.sendTo(URI.create(transaction.ownerUrl()));
             client.nodes.markUp(answer.node);

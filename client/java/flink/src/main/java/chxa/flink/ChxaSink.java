@@ -112,6 +112,8 @@ public final class ChxaSink<T>
         boolean restoreOlder;
         Duration writeIdle = Duration.ofSeconds(10);
         int quorum;
+        private int copies;
+        private int copiesMin;
         int batchRows = Integer.MAX_VALUE;
         Duration batchInterval; // null: none
         boolean skipsBadRows;
@@ -242,6 +244,18 @@ public final class ChxaSink<T>
             return this;
         }
 
+        /** With 2, the rows of a checkpoint are on two machines, and outlive one of them. The default is 0: the node's setting. */
+        public Builder<T> copies(int count) {
+            copies = count;
+            return this;
+        }
+
+        /** With 1, the job goes on with one copy while there is no second node. The default is 0: the node's setting. */
+        public Builder<T> copiesMin(int count) {
+            copiesMin = count;
+            return this;
+        }
+
         /** Leaves out rows that do not fit, or that ClickHouse refuses, and logs them. Otherwise such a row fails the job. */
         public Builder<T> skipBadRows() {
             skipsBadRows = true;
@@ -363,7 +377,8 @@ public final class ChxaSink<T>
 
         private ChxaClient.Builder connection(Duration deadline) {
             ChxaClient.Builder client = ChxaClient.builder(Objects.requireNonNull(url, "url is required"))
-                .writeMode(writeMode).deadline(deadline).onRetry(text -> LOG.warn("{}: {}", sinkName, text));
+                .writeMode(writeMode).deadline(deadline).copies(copies).copiesMin(copiesMin)
+                .onRetry(text -> LOG.warn("{}: {}", sinkName, text));
             if (username != null) {
                 client.user(username, password == null ? "" : password);
             }

@@ -44,6 +44,8 @@ public final class ChxaTableFactory implements DynamicTableSinkFactory {
     static final ConfigOption<String> VERSION_COLUMN = ConfigOptions.key("sink.version-column").stringType().noDefaultValue();
     static final ConfigOption<String> DELETED_COLUMN = ConfigOptions.key("sink.deleted-column").stringType().noDefaultValue();
     static final ConfigOption<Integer> QUORUM = ConfigOptions.key("sink.quorum").intType().defaultValue(0);
+    static final ConfigOption<Integer> COPIES = ConfigOptions.key("sink.copies").intType().defaultValue(0);
+    static final ConfigOption<Integer> COPIES_MIN = ConfigOptions.key("sink.copies-min").intType().defaultValue(0);
     static final ConfigOption<Nulls> NULLS = ConfigOptions.key("sink.nulls").enumType(Nulls.class).defaultValue(Nulls.FAIL);
     static final ConfigOption<BadRows> BAD_ROWS = ConfigOptions.key("sink.bad-rows").enumType(BadRows.class).defaultValue(BadRows.FAIL);
     static final ConfigOption<Integer> BATCH_ROWS = ConfigOptions.key("sink.batch-rows").intType().defaultValue(Integer.MAX_VALUE);
@@ -89,6 +91,7 @@ public final class ChxaTableFactory implements DynamicTableSinkFactory {
     public Set<ConfigOption<?>> optionalOptions() {
         return Set.of(DATABASE_NAME, USERNAME, PASSWORD, DELIVERY_GUARANTEE, WRITE_MODE, FORMAT, COMPRESSION, WRITE_IDLE, REPLAY_BYTES,
             DEADLINE, VIEWS, RESTORE_OLDER, VERSION_COLUMN, DELETED_COLUMN, QUORUM, NULLS, BAD_ROWS, BATCH_ROWS, BATCH_INTERVAL,
+            COPIES, COPIES_MIN,
             TRUST_STORE, TRUST_STORE_PASSWORD, KEY_STORE, KEY_STORE_PASSWORD, PROXY_HOST, PROXY_PORT, FactoryUtil.SINK_PARALLELISM);
     }
 
@@ -124,6 +127,7 @@ public final class ChxaTableFactory implements DynamicTableSinkFactory {
             .writeIdle(options.get(WRITE_IDLE)).deadline(options.get(DEADLINE))
             .replayBytes((int) Math.min(Integer.MAX_VALUE, options.get(REPLAY_BYTES).getBytes()))
             .versionColumn(options.get(VERSION_COLUMN)).quorum(options.get(QUORUM))
+            .copies(options.get(COPIES)).copiesMin(options.get(COPIES_MIN))
             .batchRows(options.get(BATCH_ROWS)).batchInterval(options.get(BATCH_INTERVAL))
             .trustStore(options.get(TRUST_STORE), options.get(TRUST_STORE_PASSWORD))
             .keyStore(options.get(KEY_STORE), options.get(KEY_STORE_PASSWORD)).proxy(options.get(PROXY_HOST), options.get(PROXY_PORT));

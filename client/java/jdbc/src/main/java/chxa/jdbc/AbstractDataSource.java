@@ -20,6 +20,8 @@ public abstract class AbstractDataSource implements CommonDataSource, Serializab
     private String password = "";
     private WriteMode writeMode = WriteMode.RANDOM;
     private String txnPrefix = "";
+    private int copies;
+    private int copiesMin;
     private Properties driverProperties = new Properties();
     private boolean strict;
     private boolean strictIsSet;
@@ -74,6 +76,24 @@ public abstract class AbstractDataSource implements CommonDataSource, Serializab
         txnPrefix = prefix;
     }
 
+    public int getCopies() {
+        return copies;
+    }
+
+    /** With 2, prepared rows are on two machines, and outlive one of them. The default is 0: the node's setting. */
+    public void setCopies(int count) {
+        copies = count;
+    }
+
+    public int getCopiesMin() {
+        return copiesMin;
+    }
+
+    /** With 1, transactions go on with one copy while there is no second node. The default is 0: the node's setting. */
+    public void setCopiesMin(int count) {
+        copiesMin = count;
+    }
+
     /** Properties of clickhouse-jdbc for each connection. */
     public void setDriverProperties(Properties properties) {
         driverProperties = (Properties) properties.clone();
@@ -100,6 +120,12 @@ public abstract class AbstractDataSource implements CommonDataSource, Serializab
         all.setProperty("password", Objects.toString(password, ""));
         all.setProperty("writeMode", writeMode.name());
         all.setProperty("txnPrefix", Objects.toString(txnPrefix, ""));
+        if (copies != 0) {
+            all.setProperty("copies", String.valueOf(copies));
+        }
+        if (copiesMin != 0) {
+            all.setProperty("copiesMin", String.valueOf(copiesMin));
+        }
         if (strictIsSet) {
             all.setProperty("strict", String.valueOf(strict));
         }

@@ -23,6 +23,8 @@ final class Configuration {
     final boolean strict;
     private final String database;
     private final WriteMode writeMode;
+    private final int copies;
+    private final int copiesMin;
     private final Properties official = new Properties();
 
     /**
@@ -38,6 +40,11 @@ final class Configuration {
         txnPrefix = take("txnPrefix", "");
         String mode = take("writeMode", "random").toUpperCase(Locale.ROOT).replace('-', '_');
         writeMode = WriteMode.valueOf(require("writeMode", mode, "RANDOM", "ROUND_ROBIN", "FIRST"));
+        copies = Integer.parseInt(require("copies", take("copies", "0"), "0", "1", "2"));
+        copiesMin = Integer.parseInt(require("copiesMin", take("copiesMin", "0"), "0", "1", "2"));
+        if (copies > 0 && copiesMin > copies) {
+            throw new IllegalArgumentException("copiesMin must not be larger than copies");
+        }
         String isStrict = take("strict", String.valueOf(isJdbcUrl(url)));
         strict = Boolean.parseBoolean(require("strict", isStrict, "true", "false"));
         official.putIfAbsent("user", "default");
@@ -53,6 +60,8 @@ final class Configuration {
         strict = other.strict;
         database = other.database;
         writeMode = other.writeMode;
+        copies = other.copies;
+        copiesMin = other.copiesMin;
         official.putAll(other.official);
     }
 
@@ -125,7 +134,7 @@ final class Configuration {
     /** It has the login, and the official driver's files for TLS. */
     ChxaClient client() {
         ChxaClient.Builder builder = ChxaClient.builder(String.join(",", nodes)).writeMode(writeMode)
-            .user(official.getProperty("user"), official.getProperty("password"));
+            .copies(copies).copiesMin(copiesMin).user(official.getProperty("user"), official.getProperty("password"));
         String secret = official.getProperty("key_store_password");
         if (isFile("trust_store")) {
             builder.trustStore(official.getProperty("trust_store"), secret);

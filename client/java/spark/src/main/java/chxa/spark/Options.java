@@ -20,7 +20,7 @@ final class Options implements Serializable {
     private static final long serialVersionUID = 1;
     private static final Logger LOG = LoggerFactory.getLogger("chxa.spark.retries");
     private static final List<String> OWN = List.of("url", "table", "user", "password", "quorum", "compact", "views",
-        "name", "batch-id", "overwrite", "write-bytes");
+        "name", "batch-id", "overwrite", "write-bytes", "copies", "copies-min");
     /** Spark passes these on. So it does its internal ones, which begin with two underscores. */
     private static final List<String> SPARKS = List.of("checkpointlocation", "queryname", OVERWRITE_MODE);
     private static final String NAME = "([^.`]+|`(?:[^`\\\\]|\\\\.)+`)";
@@ -32,6 +32,8 @@ final class Options implements Serializable {
     final String database;
     final String table;
     final int quorum;
+    private final int copies;
+    private final int copiesMin;
     final boolean compact;
     final int writeBytes;
     /** -1: none. */
@@ -53,6 +55,8 @@ final class Options implements Serializable {
         database = parts.group(1) == null ? "default" : unquoted(parts.group(1));
         table = unquoted(parts.group(2));
         quorum = (int) number("quorum", 0, 0, 1000);
+        copies = (int) number("copies", 0, 1, 2);
+        copiesMin = (int) number("copies-min", 0, 1, copies == 0 ? 2 : copies);
         writeBytes = (int) number("write-bytes", WRITE_BYTES_DEFAULT, 1, WRITE_BYTES_MAX);
         batchId = number("batch-id", -1, 0, Long.MAX_VALUE);
         compact = "true".equals(oneOf("compact", "true", "false"));
@@ -117,7 +121,7 @@ final class Options implements Serializable {
     }
 
     ChxaClient.Builder client() {
-        return client(given);
+        return client(given).copies(copies).copiesMin(copiesMin);
     }
 
     /** The keys are in lower case. */

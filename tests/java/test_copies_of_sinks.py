@@ -1,0 +1,85 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Flink, Connect, JDBC and the Java client lose the owner of a transaction with copies. Spark is in spark_copies.py."""
+
+import pytest
+
+from conftest import converse
+from connect_driver import Connect
+from jdbc_servers import calls_classes  # noqa: F401
+from takeover import FAULTS, engine_name, pair  # noqa: F401
+from test_flink import Jobs
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.mark.parametrize(
+    ("fault", "place"),
+    [
+        ("lost", "before commit 2"),
+        ("frozen", "before commit 2"),
+        ("lost", "before prepareCommit 3"),
+        ("lost", "row 25000"),
+        ("frozen", "row 25000"),
+    ],
+)
+def test_flink(pair, flink, classes, tmp_path, fault, place):  # noqa: F811
+    """The deadline is longer than a test may take."""
+    pair.make("n Int64, s String")
+    jobs = Jobs(flink, classes, pair.survivor.engine, [machine.node for machine in pair.machines], tmp_path)
+    job = jobs.start(rows=60_000, parallelism=1, pause=place, copies=2, copiesMin=1, batchRows=2000, deadline=3600)
+    try:
+        output = ""
+        while not (line := job.stdout.readline()).startswith("paused "):
+            assert line, output[-6000:]
+            output += line
+        state = "Prepared" if place.startswith("before commit") else "Initialized"
+        records = pair.survivor.client.list(state=state).ok()["transactions"]
+        pair.fail(fault, min(records, key=lambda record: record["created_ms"])["owner"])
+        output += job.communicate("\n")[0]
+        assert job.returncode == 0, output[-6000:]
+    finally:
+        job.kill()
+    pair.has_once(60_000)
+    assert pair.survivor.client.list(unfinished=1).ok()["transactions"] == []
+    assert any(record.get("ended_by_node") for record in pair.survivor.client.list().ok()["transactions"])
+
+
+@pytest.mark.parametrize(("fault", "moment"), [("lost", "committed"), ("lost", "open"), ("frozen", "open")])
+def test_connect(pair, jars, fault, moment):  # noqa: F811
+    """It commits in one phase. So the owner goes when only the copy has its rows, or while it waits for the copy."""
+    pair.make()
+    connect, other = Connect(jars["connect"], pair.database), pair.survivor
+    options = {"sink.copies": 2, "sink.copies.min": 1, "sink.write.mode": "first"}
+    try:
+        task = connect.start([machine.node for machine in pair.machines], options)
+        if moment == "committed":
+            other.server.query(f"SYSTEM STOP FETCHES {pair.table}")
+        connect.append([{"n": n} for n in range(10)])
+        task.finish()
+        if moment == "open":
+            pair.has_once(10)
+            other.server.freeze()
+            try:
+                connect.append([{"n": n} for n in range(10, 20)])
+                while not pair.gone.client.list(state="Initialized").ok()["transactions"]:
+                    task.run(0.1)
+                pair.fail(fault)
+            finally:
+                other.server.thaw()
+        else:
+            pair.fail(fault)
+            other.server.query(f"SYSTEM START FETCHES {pair.table}")
+            connect.append([{"n": n} for n in range(10, 20)])
+        task.finish(200)
+    finally:
+        connect.send("reset")
+    pair.has_once(20)
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+def test_jdbc_and_a_stream(pair, calls_classes, fault):  # noqa: F811
+    pair.make()
+    given = {"nodes": ",".join(pair.urls), "database": pair.database, "org.slf4j.simpleLogger.defaultLogLevel": "off"}
+    command = [*(f"-D{name}={value}" for name, value in given.items()), "-cp", calls_classes, "Takeover"]
+    converse(command, [], {"the owner fails": lambda: pair.fail(fault)})
+    pair.has_once(2)
