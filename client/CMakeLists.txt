@@ -35,7 +35,7 @@ add_library(chxa::chxa_static ALIAS chxa_static)
 # their own, for the tests of the pure ones.
 file(GLOB tool_sources CONFIGURE_DEPENDS tool/*.c tool/load/*.c)
 list(FILTER tool_sources EXCLUDE REGEX "/main\\.c$")
-foreach(name advice advice_shards human)
+foreach(name advice advice_copies advice_shards human)
   list(APPEND tool_sources ${CMAKE_SOURCE_DIR}/proto/${name}.c)
 endforeach()
 add_library(chxa_tool_files STATIC ${tool_sources})

@@ -2,13 +2,14 @@
  *
  * Advice for operators. The rules are those of PROTOCOL.md: the writer decides a Prepared
  * transaction; a decided one finishes by itself or is blocked; only an operator can end one whose
- * node is gone.
+ * node is gone, unless its rows have a copy.
  *
  * A command that loses rows is never printed ready to paste. The text says what would be lost, and
  * where to read more.
  */
 #include "proto/advice.h"
 
+#include "proto/advice_copies.h"
 #include "proto/advice_shards.h"
 #include "proto/human.h"
 #include "proto/member.h"
@@ -367,7 +368,7 @@ static void advise_decided(FILE *why, FILE *next, const json_t *record)
     }
 }
 
-/* The owner is down. It has the rows, so no other node can end the transaction. */
+/* The owner is down. It has the rows, so no other node can commit the transaction. */
 static void advise_lost_owner(FILE *why, FILE *next, const json_t *record)
 {
     const char *owner = member_text(record, "owner"), *reason = member_text(record, "reason");
@@ -376,6 +377,14 @@ static void advise_lost_owner(FILE *why, FILE *next, const json_t *record)
         fputs("nothing needs to be done: its client goes on when the node is back, or writes the "
               "rows again",
               next);
+        return;
+    }
+    if (*advice_copies_node(record)) {
+        fprintf(why, "; node %s, which has its copy, is down too", advice_copies_node(record));
+        fprintf(next, "start node %s or node %s again. Each has the rows on its disk (", owner,
+                advice_copies_node(record));
+        put_stake(next, record);
+        fputc(')', next);
         return;
     }
     fprintf(next, "start node %s again: it then continues by itself. The rows are on its disk (",
@@ -429,6 +438,53 @@ static void advise_branch(FILE *why, FILE *next, const json_t *record)
     put_command(next, "show", member_text(record, "parent"), "");
 }
 
+/* The record is the second copy of another one's rows. */
+static void advise_second_copy(FILE *why, FILE *next, const json_t *record)
+{
+    if (json_is_false(json_object_get(record, "owner_live")))
+        fprintf(why, "node %s is down", member_text(record, "owner"));
+    else
+        fputs(advice_obstacle(record), why);
+    fputs(
+        "it is the second copy of a transaction's rows, and ends by itself when two replicas have "
+        "them, or after a rollback:\n",
+        next);
+    put_command(next, "show", member_text(record, "parent"), "");
+}
+
+/* The owner is down, and a running node has a copy of its rows, if it has any. */
+static void advise_copied(FILE *why, FILE *next, const json_t *record, const json_t *sink)
+{
+    const char *owner = member_text(record, "owner"), *xid = member_text(record, "xid");
+    struct saying more = {0};
+    FILE *more_why = say(&more);
+    if (!advice_copies_spare_owner(record)) {
+        fputs(advice_obstacle(record), more_why);
+        fprintf(
+            next,
+            "no row is lost, but node %s may have attached some. Start it again. If its machine "
+            "is gone for good, switch that off, and drop its replica with SYSTEM DROP REPLICA. "
+            "This finishes the commit, or names the statement:\n",
+            owner);
+        put_command(next, "commit", xid, "");
+    } else if (*member_text(record, "parent")) {
+        advise_branch(more_why, next, record);
+    } else if (advice_is(record, "Prepared") && *advice_obstacle(record) == '\0') {
+        fputs("any node can commit it or roll it back; ", next);
+        advise_prepared(more_why, next, record, sink);
+    } else {
+        advise_decided(more_why, next, record);
+    }
+    char *text = said(&more);
+    if (*advice_copies_node(record))
+        fprintf(why, "node %s is down, and node %s has a copy of the rows", owner,
+                advice_copies_node(record));
+    else
+        fprintf(why, "node %s is down, but has none of the rows", owner);
+    fprintf(why, "%s%s", *text ? "; " : "", text);
+    free(text);
+}
+
 /* Another node has rows of the transaction, and is down. */
 static void advise_lost_member(FILE *why, FILE *next, const json_t *record, const json_t *line)
 {
@@ -452,9 +508,15 @@ static void advise(json_t *record, const json_t *sink)
     struct saying why_said = {0}, next_said = {0};
     FILE *why = say(&why_said), *next = say(&next_said);
     const json_t *missing = advice_line_missing(record);
+    bool is_down = json_is_false(json_object_get(record, "owner_live"));
     if (advice_finished(record))
         advise_finished(why, next, record);
-    else if (json_is_false(json_object_get(record, "owner_live")))
+    else if (*member_text(record, "copy_of") && !member_true(record, "blocked"))
+        advise_second_copy(why, next, record);
+    else if (is_down && advice_in_doubt(record) && !missing &&
+             (advice_copies_at_hand(record) || advice_copies_spare_owner(record)))
+        advise_copied(why, next, record, sink);
+    else if (is_down && !(missing && advice_copies_spare_owner(record)))
         advise_lost_owner(why, next, record);
     else if (missing)
         advise_lost_member(why, next, record, missing);
@@ -488,6 +550,7 @@ void advice_add(json_t *record, const json_t *live, const json_t *sink)
     json_object_set_new(record, "passed",
                         json_boolean(advice_is(record, "Prepared") && is_passed(record, sink)));
     advice_lines_add_live(record, live);
+    advice_copies_add_live(record, live);
     advise(record, sink);
 }
 
@@ -513,8 +576,9 @@ static char *likeness(const json_t *record)
     struct saying key = {0};
     char *job = job_of(record);
     if (*job)
-        fprintf(say(&key), "%s %s %s %d %d %d %s %s", job, advice_state(record),
-                member_text(record, "owner"), member_true(record, "passed"),
+        fprintf(say(&key), "%s %s %s %s %s %d %d %d %s %s", job, advice_state(record),
+                member_text(record, "owner"), advice_copies_node(record),
+                member_text(record, "picked"), member_true(record, "passed"),
                 member_true(record, "blocked"), member_true(record, "discarding"),
                 member_text(record, "heuristic"), member_text(record, "reason"));
     else
@@ -598,14 +662,15 @@ json_t *advice_group(const json_t *records)
 
 bool advice_node_idle(const json_t *waiting)
 {
-    return member_number(waiting, "in_doubt") == 0 && !member_true(waiting, "more_rows");
+    return member_number(waiting, "in_doubt") == member_number(waiting, "spared") &&
+           !member_true(waiting, "more_rows");
 }
 
 char *advice_node_down(const json_t *waiting)
 {
     struct saying next = {0};
     FILE *out = say(&next);
-    int64_t n = member_number(waiting, "in_doubt");
+    int64_t n = member_number(waiting, "in_doubt") - member_number(waiting, "spared");
     fputs(advice_node_idle(waiting) ? "nothing in doubt waits for it: start it when you need it"
                                     : "start it again",
           out);

@@ -56,7 +56,8 @@ json_t *advice_group(const json_t *records);
 
 /* Advice for a node that is down; the caller frees it. `waiting` has its transactions "in_doubt",
  * their "rows", "more_rows" (some rows or transactions are not counted), and "longest_ms", the
- * longest time that any has been in its state. */
+ * longest time that any has been in its state. "spared" of them can end without the node
+ * (advice_copies_spare_owner); the other members leave those out. */
 char *advice_node_down(const json_t *waiting);
 /* True if no in-doubt transaction waits for the node. */
 bool advice_node_idle(const json_t *waiting);

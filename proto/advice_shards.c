@@ -5,6 +5,7 @@
 #include "proto/advice_shards.h"
 
 #include "proto/advice.h"
+#include "proto/advice_copies.h"
 #include "proto/member.h"
 
 #include <stdio.h>
@@ -37,6 +38,8 @@ void advice_line_add(const json_t *root, json_t *line, const json_t *branch)
     bool is_root = advice_line_is_root(root, line);
     const char *reason = is_root ? "" : advice_obstacle(branch);
     json_object_set_new(line, "state", json_string(advice_state(is_root ? root : branch)));
+    if (!is_root && json_object_get(branch, "copy"))
+        json_object_set(line, "copy", json_object_get(branch, "copy"));
     json_object_set_new(line, "blocked", json_boolean(!is_root && member_true(branch, "blocked")));
     json_object_set_new(line, "reason", *reason ? json_string(reason) : json_null());
 }
@@ -104,7 +107,7 @@ const json_t *advice_line_missing(const json_t *root)
     for (size_t i = 0; i < json_array_size(lines); i++) {
         const json_t *line = json_array_get(lines, i);
         if (is_down(line) && !advice_line_is_root(root, line) &&
-            (advice_is(root, "Prepared") ||
+            ((advice_is(root, "Prepared") && !advice_copies_at_hand(line)) ||
              (advice_is(root, "Committing") &&
               is_named(member_text(root, "reason"), member_text(line, "node")))))
             return line;

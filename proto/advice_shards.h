@@ -16,7 +16,7 @@
 const char *advice_shards(char room[ADVICE_SHARDS_BYTES], const json_t *line);
 /* True if the line stands for the root's own node, and so has no record of its own. */
 bool advice_line_is_root(const json_t *root, const json_t *line);
-/* Adds state, blocked and reason to the line. branch: its record, or NULL if that is unknown. */
+/* Adds state, blocked, reason and copy to the line. branch: its record, or NULL if that is unknown. */
 void advice_line_add(const json_t *root, json_t *line, const json_t *branch);
 /* "Prepared", "Committing, blocked", "Prepared, node down"…; the caller frees it. */
 char *advice_line_state(const json_t *line);

@@ -6,6 +6,7 @@
 #include "ask.h"
 #include "cmd_list.h"
 #include "proto/advice.h"
+#include "proto/advice_copies.h"
 #include "table.h"
 #include "text.h"
 #include "view.h"
@@ -25,7 +26,7 @@ static const struct table_column sink_columns[] = {
 };
 
 /* Counts transactions by name: {"n1": {"open", "in_doubt", "blocked", "oldest_ms"}}. A node that is
- * down also gets "rows", "more_rows" and "longest_ms", for advice_node_down. */
+ * down also gets "spared", "rows", "more_rows" and "longest_ms", for advice_node_down. */
 struct tally {
     const char *member; /* the field to group by: "owner" or "sink" */
     json_t *by_name;
@@ -42,6 +43,10 @@ static void add_to(json_t *entry, const char *name, int64_t more)
 static void tally_waiting(struct tally *tally, json_t *entry, json_t *record)
 {
     view_complete(tally->view, record);
+    if (advice_copies_spare_owner(record)) {
+        add_to(entry, "spared", 1);
+        return;
+    }
     int64_t in_state = member_number(record, "in_state_ms");
     json_object_set_new(entry, "rows",
                         json_integer(member_number(entry, "rows") + member_number(record, "rows")));

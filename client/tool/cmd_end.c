@@ -6,6 +6,7 @@
  */
 #include "ask.h"
 #include "proto/advice.h"
+#include "proto/advice_copies.h"
 #include "proto/text.h"
 #include "text.h"
 
@@ -76,6 +77,18 @@ static bool is_allowed(const struct tool *tool, const json_t *record)
     }
 }
 
+/* True if another node would do it while the owner is down. */
+static bool can_stand_in(const struct tool *tool, const json_t *record, const json_t *live)
+{
+    const char *copy = advice_copies_node(record);
+    if (*member_text(record, "parent"))
+        return false;
+    if (tool->command == TOOL_CMD_rollback)
+        return !advice_may_be_committed(record);
+    return tool->command == TOOL_CMD_commit && advice_copies_spare_owner(record) &&
+           (*copy == '\0' || json_object_get(live, copy));
+}
+
 /* Predicts the exit code of an action that the state allows. *ret_but: why it would fail. */
 static int foretell(struct tool *tool, const json_t *record, const char **ret_but)
 {
@@ -83,8 +96,9 @@ static int foretell(struct tool *tool, const json_t *record, const char **ret_bu
     bool abandons = tool->command == TOOL_CMD_abandon;
     json_t *live = advice_finished(record) ? NULL : ask_live_nodes(tool);
     bool is_known = live, is_live = json_object_get(live, owner);
+    bool is_stood_in = live && can_stand_in(tool, record, live);
     json_decref(live);
-    if (is_known && is_live == abandons) {
+    if (is_known && is_live == abandons && !is_stood_in) {
         *ret_but = tool_printf(", but node %s is %s", owner, is_live ? "running" : "down");
         return is_live ? TOOL_REFUSED : TOOL_UNREACHABLE;
     }
@@ -221,6 +235,10 @@ static int end_one(struct tool *tool, const char *xid)
         what = "its client relies on these rows";
     else if (options->discard)
         what = "the rows that cannot be attached are given up";
+    else if (tool->command == TOOL_CMD_abandon && *advice_copies_node(record))
+        what = tool_printf(
+            "its rows are given up, although node %s has a copy that chxa commit can publish",
+            advice_copies_node(record));
     else if (tool->command == TOOL_CMD_abandon)
         what = tool_printf("the rows that node %s has staged for it are given up",
                            member_text(record, "owner"));

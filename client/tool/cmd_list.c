@@ -7,6 +7,7 @@
 
 #include "ask.h"
 #include "proto/advice.h"
+#include "proto/advice_copies.h"
 #include "text.h"
 #include "view.h"
 
@@ -19,6 +20,8 @@
 
 struct totals {
     uint64_t n, in_doubt, blocked;
+    uint64_t single_rows; /* prepared, with only one copy */
+    bool has_copies;      /* some transaction asks for them */
 };
 
 struct listing {
@@ -207,6 +210,8 @@ static bool page_came(void *context, json_t *records)
             continue;
         }
         view_complete(&listing->view, record);
+        listing->totals.single_rows += (uint64_t)advice_copies_single_rows(record);
+        listing->totals.has_copies |= member_number(record, "copies") > 1;
         if (tool->document) /* the JSON is streamed */
             printf("%s\n    %s", listing->totals.n > 1 ? "," : "",
                    tool_json_text(record, JSON_COMPACT | JSON_ENSURE_ASCII));
@@ -240,9 +245,9 @@ int tool_cmd_list(struct tool *tool)
         const json_t *failure = json_object_get(tool->document, "error");
         const char *error = failure ? tool_json_text(failure, JSON_ENSURE_ASCII) : NULL;
         printf("\n  ],\n  \"in_doubt\": %" PRIu64 ",\n  \"blocked\": %" PRIu64
-               ",\n%s%s%s  \"exit\": %d\n}\n",
-               listing.totals.in_doubt, listing.totals.blocked, error ? "  \"error\": " : "",
-               error ? error : "", error ? ",\n" : "", rc);
+               ",\n  \"prepared_rows_one_copy\": %" PRIu64 ",\n%s%s%s  \"exit\": %d\n}\n",
+               listing.totals.in_doubt, listing.totals.blocked, listing.totals.single_rows,
+               error ? "  \"error\": " : "", error ? error : "", error ? ",\n" : "", rc);
     } else if (rc == TOOL_OK && !tool->options->quiet) {
         const struct totals *totals = &listing.totals;
         bool is_red = tool->colour && totals->blocked;
@@ -254,6 +259,8 @@ int tool_cmd_list(struct tool *tool)
             printf("\n%" PRIu64 " transaction%s, %" PRIu64 " in doubt, %s%" PRIu64 " blocked%s\n",
                    totals->n, totals->n == 1 ? "" : "s", totals->in_doubt, is_red ? "\033[31m" : "",
                    totals->blocked, is_red ? "\033[0m" : "");
+        if (totals->has_copies && totals->in_doubt)
+            printf("prepared rows with only one copy: %s\n", text_count(totals->single_rows));
     }
     view_clear(&listing.view);
     return rc;

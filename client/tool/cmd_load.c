@@ -89,7 +89,9 @@ static int begin(struct load *load)
                                              .epoch = options->epoch.value,
                                              .meta = options->meta,
                                              .quorum = (unsigned)options->quorum.value,
-                                             .compact = options->compact};
+                                             .compact = options->compact,
+                                             .copies = (unsigned)options->copies.value,
+                                             .copies_min = (unsigned)options->copies_min.value};
     struct chxa_error error;
     waiting_begin();
     int code = chxa_start(load->tool->client, load->xid, &start, &load->txn, &error);
@@ -226,6 +228,17 @@ static void catch_signals(void)
     sigaction(SIGTERM, &action, NULL);
 }
 
+/* As after the loss of its owner. */
+static bool is_rolled_back(struct load *load)
+{
+    struct chxa_error error;
+    json_t *record;
+    if (ask(load->tool, NULL, "GET", ask_txn_path(load->xid, ""), NULL, &record, &error) != TOOL_OK)
+        return false;
+    return error.state == CHXA_STATE_ABORTING || error.state == CHXA_STATE_ABORTED ||
+           load_owner_settle(load, record) == LOAD_OWNER_ROLLED_BACK;
+}
+
 /* With --txn, a failed load can be resumed. Without it, nobody knows the id. */
 static void end_failed(struct load *load, int rc)
 {
@@ -234,6 +247,8 @@ static void end_failed(struct load *load, int rc)
                       "several transactions, or as fewer files, or raise that limit of chxad");
     if (rc == TOOL_INTERRUPTED || load->tool->options->txn == NULL)
         roll_back(load);
+    else if ((rc == TOOL_REFUSED || ask_urls(load->tool).n > 1) && is_rolled_back(load))
+        tool_complain("%s was rolled back: load the files again, under another id", load->xid);
     else if (load->is_over_limit || rc == TOOL_REFUSED)
         tool_complain("%s is still open: chxa rollback %s%s ends it", load->xid,
                       chxa_dashes(load->xid), load->xid);
@@ -282,6 +297,11 @@ static int try_overwrite(struct load *load)
     return tool->document ? report(load, rc, "Aborted") : rc;
 }
 
+static bool is_copies(struct tool_number number)
+{
+    return !number.given || number.value == 1 || number.value == 2;
+}
+
 int tool_cmd_load(struct tool *tool)
 {
     const struct tool_options *options = tool->options;
@@ -301,6 +321,8 @@ int tool_cmd_load(struct tool *tool)
         problem = load_overwrite_check(options, &load.plan);
     if (problem == NULL && options->quorum.value > QUORUM_MAX)
         problem = "load: --quorum is a number of replicas";
+    if (problem == NULL && !(is_copies(options->copies) && is_copies(options->copies_min)))
+        problem = "load: --copies and --copies-min are 1 or 2";
     if (problem)
         return tool_usage_error("%s", problem);
     load.reading.query = load.plan.query;

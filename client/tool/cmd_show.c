@@ -4,6 +4,7 @@
  */
 #include "ask.h"
 #include "proto/advice.h"
+#include "proto/advice_copies.h"
 #include "proto/advice_shards.h"
 #include "table.h"
 #include "text.h"
@@ -64,7 +65,9 @@ static void put_shards(const struct tool *tool, const json_t *record)
         const char *reason = member_text(line, "reason");
         char shards[ADVICE_SHARDS_BYTES], *state = advice_line_state(line);
         row->cells[0] = text_safe(advice_shards(shards, line));
-        row->cells[1] = text_safe(member_text(line, "node"));
+        const char *copy = advice_copies_node(line);
+        row->cells[1] = text_safe(
+            tool_printf("%s%s%s", member_text(line, "node"), *copy ? ", copy " : "", copy));
         row->cells[2] = text_safe(state);
         row->cells[3] = rows_cell(line);
         row->cells[4] = bytes_cell(line);
@@ -155,9 +158,9 @@ static void put_who(const struct tool *tool, const char *what, const char *user,
                     const char *address)
 {
     if (*user || *address)
-        put_field(
-            tool, what,
-            tool_printf("%s%s%s", user, *address ? *user ? ", from " : "from " : "", address));
+        put_field(tool, what,
+                  tool_printf("%s%s%s", user, *address ? *user ? ", from " : "a client at " : "",
+                              address));
 }
 
 static void put_record(const struct tool *tool, const json_t *record)
@@ -165,7 +168,8 @@ static void put_record(const struct tool *tool, const json_t *record)
     const json_t *meta = json_object_get(record, "meta");
     bool is_down = json_is_false(json_object_get(record, "owner_live"));
     put_field(tool, "xid", member_text(record, "xid"));
-    put_field(tool, "branch of", member_text(record, "parent"));
+    put_field(tool, *member_text(record, "copy_of") ? "copy of" : "branch of",
+              member_text(record, "parent"));
     put_field(tool, "state",
               tool_printf("%s%s", advice_state(record),
                           member_true(record, "blocked") ? ", blocked" : ""));
@@ -184,6 +188,8 @@ static void put_record(const struct tool *tool, const json_t *record)
     put_field(tool, "owner",
               tool_printf("%s%s%s%s", member_text(record, "owner"), *url ? ", " : "", url,
                           is_down ? ", DOWN" : ""));
+    put_field(tool, "copy", tool_keep(advice_copies_place(record)));
+    put_field(tool, "takeover", tool_keep(advice_copies_takeover(record)));
     if (*member_text(record, "sink"))
         put_field(tool, "sink",
                   tool_printf("%s, epoch %" PRId64, member_text(record, "sink"),

@@ -7,6 +7,7 @@
 #include "ask.h"
 #include "cmd_list.h"
 #include "proto/advice.h"
+#include "proto/advice_copies.h"
 #include "proto/advice_shards.h"
 #include "text.h"
 
@@ -34,6 +35,7 @@ void view_clear(struct view *view)
     json_decref(view->live);
     json_decref(view->sinks);
     json_decref(view->silent);
+    json_decref(view->branches);
 }
 
 static bool keep_sinks(void *context, json_t *sinks)
@@ -97,6 +99,26 @@ static void look_up(struct view *view, json_t *record, bool is_live)
             json_object_set(record, names[i], json_object_get(whole, names[i]));
 }
 
+static bool keep_branches(void *context, json_t *records)
+{
+    size_t i;
+    json_t *record;
+    json_array_foreach (records, i, record)
+        if (*member_text(record, "parent"))
+            json_object_set(context, member_text(record, "xid"), record);
+    return true;
+}
+
+static void add_copies(struct view *view, json_t *record)
+{
+    if (view->branches == NULL && advice_in_doubt(record) && member_number(record, "copies") > 1 &&
+        json_array_size(json_object_get(record, "branches")) > 0) {
+        view->branches = json_object();
+        list_pages(view->tool, "?in_doubt=1&branches=1", keep_branches, view->branches);
+    }
+    advice_copies_add_lines(record, view->branches);
+}
+
 void view_complete(struct view *view, json_t *record)
 {
     size_t mark = tool_mark();
@@ -108,6 +130,7 @@ void view_complete(struct view *view, json_t *record)
     bool is_live = json_object_get(view->live, member_text(record, "owner")) != NULL;
     if (in_doubt || (!finished && json_object_get(record, "writes")))
         look_up(view, record, is_live);
+    add_copies(view, record);
     advice_add(record, view->live, in_doubt ? view_sink(view, member_text(record, "sink")) : NULL);
     tool_release(mark);
 }
@@ -135,14 +158,16 @@ static const char *table_cell(const json_t *record)
     return text_safe(n > 1 ? tool_printf("%s +%zu", first, n - 1) : first);
 }
 
-/* "n1 +2": the owner, and the number of other nodes that have rows. */
+/* "n1 +2": the owner, and the number of other nodes that have rows. Or "n1, copy n2". */
 static const char *owner_cell(const json_t *record)
 {
     const json_t *line;
     size_t i, n = 0;
     json_array_foreach (json_object_get(record, "branches"), i, line)
         n += !advice_line_is_root(record, line);
-    const char *owner = member_text(record, "owner");
+    const char *owner = member_text(record, "owner"), *copy = advice_copies_node(record);
+    if (n == 0 && *copy)
+        return text_safe(tool_printf("%s, copy %s", owner, copy));
     return text_safe(n && !json_object_get(record, "members") ? tool_printf("%s +%zu", owner, n)
                                                               : owner);
 }

@@ -18,6 +18,7 @@
 #include "op/shards/peers.h"
 #include "page/page.h"
 #include "proto/advice.h"
+#include "proto/advice_copies.h"
 #include "proto/advice_shards.h"
 #include "proto/member.h"
 
@@ -88,10 +89,15 @@ static void put_page(void *arg, const struct coord_disk *disks, size_t n_disks)
 static void give_advice(struct visit *visit)
 {
     struct page *page = &visit->page;
-    json_t *record;
+    json_t *record, *by_xid = json_object();
     size_t i;
     json_array_foreach (page->records, i, record)
+        json_object_set(by_xid, member_text(record, "xid"), record);
+    json_array_foreach (page->records, i, record) {
+        advice_copies_add_lines(record, by_xid);
         advice_add(record, page->live, json_object_get(page->sinks, member_text(record, "sink")));
+    }
+    json_decref(by_xid);
 }
 
 static void go_on(struct visit *visit)

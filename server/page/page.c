@@ -8,6 +8,7 @@
 #include "page/html.h"
 #include "page/page_tables.h"
 #include "proto/advice.h"
+#include "proto/advice_copies.h"
 #include "proto/advice_shards.h"
 #include "proto/json_exact.h"
 #include "proto/member.h"
@@ -195,9 +196,11 @@ bool page_allows(const struct page *page, const json_t *record, enum page_action
     bool is_blocked = member_true(record, "blocked") && !member_true(record, "discarding");
     bool is_prepared = advice_is(record, "Prepared");
     if (action == PAGE_ABANDON)
-        return owner_is_down(record) && !is_here(page, record) && !advice_finished(record);
+        return owner_is_down(record) && !is_here(page, record) && !advice_finished(record) &&
+               !advice_copies_at_hand(record);
     bool ends = action == PAGE_COMMIT || action == PAGE_ROLLBACK;
-    if (!is_here(page, record) || (ends && *member_text(record, "parent")))
+    bool stands_in = ends && owner_is_down(record) && advice_copies_spare_owner(record);
+    if (!(is_here(page, record) || stands_in) || (ends && *member_text(record, "parent")))
         return false;
     switch (action) {
     case PAGE_COMMIT:
@@ -315,6 +318,8 @@ static void put_entry(struct buf *out, const struct page *page, json_t *record)
     put_size(out, record);
     if (!members)
         page_put_spread(out, record);
+    else if (*advice_copies_node(record))
+        html_put(out, " · copies on node %s", advice_copies_node(record));
     if (!members && advice_load_of(sink))
         html_put(out, " · <a href=\"/ui/sinks/%s\">a named load</a>", sink);
     else if (*sink && !members)
@@ -350,7 +355,8 @@ static json_t *listed_records(const struct page *page)
     size_t i;
     json_array_foreach (page->records, i, record)
         if (*member_text(record, "parent") == '\0' ||
-            (owner_is_down(record) && !has_record(page, member_text(record, "parent"))))
+            (owner_is_down(record) && !*member_text(record, "copy_of") &&
+             !has_record(page, member_text(record, "parent"))))
             json_array_append(listed, record);
     return listed;
 }
@@ -375,7 +381,7 @@ static void put_list(struct buf *out, const struct page *page)
 /* Sums up this page's records that wait for the node. See advice_node_down. */
 static json_t *waiting_for(const struct page *page, const char *node, int64_t *ret_changed_ms)
 {
-    int64_t n = 0, rows = 0, longest_ms = 0;
+    int64_t n = 0, spared = 0, rows = 0, longest_ms = 0;
     const json_t *record;
     size_t i;
     json_array_foreach (page->records, i, record) {
@@ -384,12 +390,17 @@ static json_t *waiting_for(const struct page *page, const char *node, int64_t *r
         int64_t in_state_ms = member_number(record, "in_state_ms"),
                 changed_ms = member_number(record, "changed_ms");
         n++;
+        *ret_changed_ms = changed_ms > *ret_changed_ms ? changed_ms : *ret_changed_ms;
+        if (advice_copies_spare_owner(record)) {
+            spared++;
+            continue;
+        }
         rows += member_number(record, "rows");
         longest_ms = in_state_ms > longest_ms ? in_state_ms : longest_ms;
-        *ret_changed_ms = changed_ms > *ret_changed_ms ? changed_ms : *ret_changed_ms;
     }
-    return json_pack("{s:I, s:I, s:I, s:b}", "in_doubt", (json_int_t)n, "rows", (json_int_t)rows,
-                     "longest_ms", (json_int_t)longest_ms, "more_rows", !page->is_whole);
+    return json_pack("{s:I, s:I, s:I, s:I, s:b}", "in_doubt", (json_int_t)n, "spared",
+                     (json_int_t)spared, "rows", (json_int_t)rows, "longest_ms",
+                     (json_int_t)longest_ms, "more_rows", !page->is_whole);
 }
 
 static void put_node(struct buf *out, const struct page *page, const json_t *node)
@@ -480,8 +491,12 @@ static void put_summary(struct buf *out, const struct page *page)
 {
     json_t *listed = listed_records(page);
     size_t n = json_array_size(listed), blocked = 0, down = 0, i;
+    int64_t single_rows = 0;
+    bool has_copies = false;
     const json_t *record;
     json_array_foreach (listed, i, record) {
+        single_rows += advice_copies_single_rows(record);
+        has_copies |= member_number(record, "copies") > 1;
         blocked += member_true(record, "blocked");
         down += owner_is_down(record);
     }
@@ -493,6 +508,9 @@ static void put_summary(struct buf *out, const struct page *page)
         html_put(out, ", <b>%s</b> blocked", COUNT(blocked));
     if (down)
         html_put(out, ", <b>%s</b> on a node that is down", COUNT(down));
+    if (has_copies)
+        html_put(out, "; <b>%s</b> prepared row%s with only one copy", COUNT(single_rows),
+                 PLURAL(single_rows));
     html_put(out, "</p>\n");
 }
 
@@ -734,9 +752,16 @@ static void put_timeline(struct buf *out, const struct page *page, const json_t 
     put_written(out, record);
     if (prepared_ms || advice_is(record, "Prepared")) {
         put_event(out, "done", prepared_ms, "Prepared");
-        html_put(out, "the rows survive a crash and a power cut</li>\n");
+        html_put(out, "the rows survive a crash and a power cut%s</li>\n",
+                 *advice_copies_node(record) ? ", and the loss of one machine" : "");
     }
     put_end(out, page, record);
+    char *takeover = advice_copies_takeover(record);
+    if (*takeover) {
+        put_event(out, "done", 0, "Taken over");
+        html_put(out, "%s</li>\n", takeover);
+    }
+    free(takeover);
     html_put(out, "</ol>\n");
 }
 

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "page/html.h"
 #include "proto/advice.h"
+#include "proto/advice_copies.h"
 #include "proto/advice_shards.h"
 #include "proto/member.h"
 
@@ -26,20 +27,25 @@ void page_put_spread(struct buf *out, const json_t *record)
 {
     size_t n = json_array_size(json_object_get(record, "branches"));
     if (*member_text(record, "parent")) {
-        html_put(out, " · a branch of ");
+        html_put(out, " · a %s of ", *member_text(record, "copy_of") ? "copy" : "branch");
         put_link(out, member_text(record, "parent"));
     } else if (n > 1) {
         html_put(out, " · on %s nodes", COUNT(n));
     }
+    char *place = advice_copies_place(record);
+    if (*place)
+        html_put(out, " · copy: %s", place);
+    free(place);
 }
 
 static void put_shard(struct buf *out, const json_t *root, const json_t *line)
 {
     char shards[ADVICE_SHARDS_BYTES];
     char *state = advice_line_state(line);
-    html_put(out, "<tr class=\"%s\"><td>%s</td><td>%s</td><td>",
+    const char *copy = advice_copies_node(line);
+    html_put(out, "<tr class=\"%s\"><td>%s</td><td>%s%s%s</td><td>",
              advice_line_alarms(line) ? "alarm" : "calm", advice_shards(shards, line),
-             member_text(line, "node"));
+             member_text(line, "node"), *copy ? ", copy " : "", copy);
     if (advice_line_is_root(root, line))
         html_put(out, "%s", state);
     else

@@ -14,7 +14,7 @@
 #define TIME(ms)     human_time(HUMAN_ROOM, ms)
 #define PLURAL(n)    ((n) == 1 ? "" : "s")
 
-/* " · on 2 nodes" for a root, or " · a branch of …" with a link; else nothing. */
+/* " · on 2 nodes" for a root, or " · a branch of …" with a link; then where its copy is. */
 void page_put_spread(struct buf *out, const json_t *record);
 /* A section with a line for each node of a root (advice_line_add); else nothing. */
 void page_put_shards(struct buf *out, const json_t *root);

@@ -55,6 +55,14 @@ const char *load_resume_shared_id(const struct load *load, size_t first);
 /* The id belongs to another load; nothing was changed. */
 int load_resume_refuse(struct load *load, const char *why);
 
+enum load_owner {
+    LOAD_OWNER_KEPT,       /* it answers, or the transaction has no copies */
+    LOAD_OWNER_LOST,       /* after the prepare */
+    LOAD_OWNER_ROLLED_BACK /* lost before the prepare, so this has rolled the transaction back */
+};
+/* Finds out what has become of the owner of the load's record. Reports nothing. */
+enum load_owner load_owner_settle(struct load *load, const json_t *record);
+
 /* Stages all files, or has the node compare them with what it has. */
 int load_write_files(struct load *load);
 

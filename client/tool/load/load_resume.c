@@ -137,6 +137,9 @@ static const char *judge(struct load *load, const json_t *record)
     if (load->tool->options->compact && !member_true(record, "compact") &&
         (*load->past == '\0' || advice_is(record, "Prepared")))
         return "was begun without --compact";
+    if (load->tool->options->copies.value > 1 && member_number(record, "copies") < 2 &&
+        (*load->past == '\0' || advice_is(record, "Prepared")))
+        return "was begun without --copies";
     bool overwrites = member_true(record, "overwrites");
     bool is_new = *load->past == '\0' && json_array_size(json_object_get(record, "writes")) == 0;
     if (overwrites != (load->tool->options->overwrite != NULL) && !is_new)
@@ -162,6 +165,16 @@ int load_resume_look(struct load *load)
     json_t *record;
     const char *path = ask_txn_path(load->xid, "");
     int rc = ask(load->tool, NULL, "GET", path, NULL, &record, &error);
+    enum load_owner owner = rc == TOOL_OK ? load_owner_settle(load, record) : LOAD_OWNER_KEPT;
+    if (owner == LOAD_OWNER_LOST) {
+        tool_complain("%s is %s, and node %s, which could compare the files with it, is down. Do "
+                      "not load them again: chxa commit %s%s publishes its copy",
+                      load->xid, advice_state(record), member_text(record, "owner"),
+                      chxa_dashes(load->xid), load->xid);
+        return TOOL_UNREACHABLE;
+    }
+    if (owner == LOAD_OWNER_ROLLED_BACK)
+        rc = ask(load->tool, NULL, "GET", path, NULL, &record, &error);
     if (rc == TOOL_OK && advice_is(record, "Initialized")) /* only its owner knows the writes */
         rc = ask(load->tool, member_text(record, "owner_url"), "GET", path, NULL, &record, &error);
     if (rc == TOOL_NOT_FOUND)
