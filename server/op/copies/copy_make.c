@@ -10,9 +10,9 @@
 #include "base/metrics.h"
 #include "op/copies/copies_state.h"
 #include "op/copies/copy_place.h"
+#include "op/copies/copy_send.h"
 #include "op/copies/replica_view.h"
 #include "op/shards/branch_round.h"
-#include "op/shards/copy_send.h"
 #include "op/shards/peers.h"
 #include "proto/member.h"
 
@@ -298,8 +298,9 @@ static void prepared(void *arg, const struct peer_answer *answer)
     } else if (op->txn->give_way) {
         op_fail(op, CHXA_E_CANCELLED, "a rollback was asked for");
     } else if (chxa_state_from_name(member_text(answer->body, "state")) == CHXA_INITIALIZED) {
-        txn_note(op->txn, "waiting for its copy (node %s): %s", make->node,
-                 member_text(answer->body, "reason"));
+        const char *reason = member_text(answer->body, "reason");
+        txn_note(op->txn, "waiting for its copy (node %s)%s%s", make->node, *reason ? ": " : "",
+                 reason);
         op_retry(op, NULL, POLL_MS);
     } else {
         error_set(answer->error, CHXA_E_MEMBER_UNAVAILABLE, "node %s has rolled it back",

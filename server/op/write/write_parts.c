@@ -96,12 +96,12 @@ void write_parts_put(struct coord_write *write, const void *data, size_t len)
 /* 0 if the transaction takes streams of parts. */
 static int check_taker(const struct chxa_record *record, struct error *error)
 {
-    if (record->parent == NULL)
+    if (record->copy_of == NULL)
         return error_set(error, CHXA_E_WRONG_STATE,
-                         "transaction %s is not a branch, so it takes no parts", record->xid);
+                         "transaction %s is not a copy, so it takes no parts", record->xid);
     if (record->compact)
         return error_set(error, CHXA_E_WRONG_STATE,
-                         "branch %s was begun with compact, so its prepare would change the parts",
+                         "copy %s was begun with compact, so its prepare would change the parts",
                          record->xid);
     return 0;
 }
@@ -113,7 +113,7 @@ static int check_room(const struct txn *txn, uint64_t n_parts, struct error *err
     if (n_parts <= most && txn->n_parts + n_parts <= most)
         return 0;
     return error_set(error, CHXA_E_TOO_MANY_PARTS,
-                     "branch %s would have %llu parts, and parts_per_transaction_max is %zu: set "
+                     "copy %s would have %llu parts, and parts_per_transaction_max is %zu: set "
                      "it to the same value on all nodes",
                      txn_xid(txn), (unsigned long long)txn->n_parts + n_parts, most);
 }

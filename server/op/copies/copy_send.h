@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends a transaction's staged parts, as files, into a branch at the node of another replica.
+ * Sends a transaction's staged parts, as files, into a copy at the node of another replica.
  * Private to server/op. staging/stream/part_stream.h has the format, op/write/write_parts.c the other end.
  *
- * There is one request for each table that has parts, and it becomes one write in the branch. A
- * failed request is not repeated: the branch may or may not have that write.
+ * There is one request for each table that has parts, and it becomes one write in the copy. A
+ * failed request is not repeated: the copy may or may not have that write.
  *
  * Threads: the loop's. The callback comes exactly once, on a later turn.
  */
-#ifndef CHXA_OP_COPY_SEND_H
-#define CHXA_OP_COPY_SEND_H
+#ifndef CHXA_OP_COPIES_COPY_SEND_H
+#define CHXA_OP_COPIES_COPY_SEND_H
 
 #include "op/txn/txn.h"
 
@@ -24,7 +24,7 @@ struct copy_send;
  */
 typedef void copy_sent_cb(void *arg, int code, struct error *error);
 
-/* Streams the parts, those of views too, into the Initialized branch `xid` at `node`. txn is a root
+/* Streams the parts, those of views too, into the Initialized copy `xid` at `node`. txn is a root
  * or a branch. It must have a token, and its writes must not change until done. The texts are
  * copied. The result is valid until done. */
 struct copy_send *copy_send(struct txn *txn, const char *node, const char *xid, copy_sent_cb *done,
@@ -32,7 +32,7 @@ struct copy_send *copy_send(struct txn *txn, const char *node, const char *xid, 
 /* The callback still comes, usually with CANCELLED. */
 void copy_send_cancel(struct copy_send *send);
 
-/* The ids of the writes that copy_send leaves in the branch, as an array. The caller frees it. */
+/* The ids of the writes that copy_send leaves in the copy, as an array. The caller frees it. */
 json_t *copy_send_ids(const struct txn *txn);
 
 #endif

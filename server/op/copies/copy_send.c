@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See copy_send.h. After a crash, recovery finds at most a branch with some of the tables.
+ * See copy_send.h. After a crash, recovery finds at most a copy with some of the tables.
  *
  * A worker reads the next piece while the upload sends the last one, so a stream holds two buffers.
  */
-#include "op/shards/copy_send.h"
+#include "op/copies/copy_send.h"
 
 #include "base/mem.h"
 #include "base/record_branch.h"
@@ -304,7 +304,7 @@ static void drained(void *arg)
 }
 
 /* These codes would tell the client something about its own transaction or body. They only mean
- * that this branch is of no use. */
+ * that this copy is of no use. */
 static int code_for_client(int code)
 {
     switch (code) {

@@ -19,22 +19,24 @@ UNLISTED = re.compile(r"(checksums|columns|columns_substreams|default_compressio
 
 
 @pytest.fixture
-def pair(start_shards):
-    cluster = start_shards(1, 2, each={1: {"parts_per_transaction_max": 20}})
-    cluster.make("t", "k UInt64, s String", "PARTITION BY k % 2 ORDER BY k", engine="ReplicatedMergeTree")
-    cluster.make("other", "k UInt64", cluster="last")
-    return cluster
+def nodes(start_shards):
+    started = start_shards(1, 2, each={1: {"parts_per_transaction_max": 20}})
+    started.make("t", "k UInt64, s String", "PARTITION BY k % 2 ORDER BY k", engine="ReplicatedMergeTree")
+    started.make("other", "k UInt64", cluster="last")
+    return started
 
 
-def begin_taker(pair, root="root"):
-    """An Initialized record at n2 that takes parts, and the start of its write ids."""
-    pair.client.written(root, pair.table("other"), b"1\n")
-    xid = pair.client.get(root).ok()["branches"][0]["xid"]
-    return xid, f"share.{xid.split('.')[1]}."
+def begin_copy(nodes):
+    """An Initialized copy at n2, and the start of its write ids. Only a branch's id shows the holder's token."""
+    nodes.client.written("root", nodes.table("other"), b"1\n")
+    token = nodes.client.get("root").ok()["branches"][0]["xid"].split(".")[1]
+    xid, body = f"copy.{token}.n1.1", {"parent": "root", "parent_owner": "n1", "copy_of": "root"}
+    nodes.clients[1].request("PUT", f"/v1/branches/{xid}", json.dumps(body).encode()).ok(201)
+    return xid, f"share.{token}."
 
 
-def folder_of(pair, place, xid):
-    return pair.engines[place].roots()[0] / "chxa" / f"t-{xid}"
+def folder_of(nodes, place, xid):
+    return nodes.engines[place].roots()[0] / "chxa" / f"t-{xid}"
 
 
 def entries_of(folder):
@@ -44,8 +46,7 @@ def entries_of(folder):
 
 def files_of(folder):
     """The contents of the parts' files, in the order of the parts."""
-    entries = [entry for entry in entries_of(folder) if entry["table"] == "t_local"]
-    tops = [folder / str(part["number"]) for entry in entries for part in entry["parts"]]
+    tops = [folder / str(part["number"]) for entry in entries_of(folder) for part in entry["parts"]]
     return [{path.relative_to(top): path.read_bytes() for path in top.rglob("*") if path.is_file()} for top in tops]
 
 
@@ -53,15 +54,15 @@ def frame(kind, name, length):
     return struct.pack("<cBQ", kind, len(name), length) + name.encode()
 
 
-def stream_of(pair, xid, **changes):
+def stream_of(nodes, xid, **changes):
     """The parts of a transaction at n1. changes: other values for the head."""
-    folder = folder_of(pair, 0, xid)
+    folder = folder_of(nodes, 0, xid)
     entries = entries_of(folder)
     parts = [part for entry in entries for part in entry["parts"]]
-    ask = pair.servers[0].value
-    where = f"WHERE database = '{pair.database}' AND table = 't_local'"
+    ask = nodes.servers[0].value
+    where = f"WHERE database = '{nodes.database}' AND table = 't_local'"
     head = {
-        "database": pair.database,
+        "database": nodes.database,
         "table": "t_local",
         "path": ask(f"SELECT zookeeper_path FROM system.replicas {where}"),
         "own_path": ask(f"SELECT replica_path FROM system.replicas {where}"),
@@ -97,72 +98,73 @@ def to_branch(client, xid, verb, **body):
     return client.request("POST", f"/v1/branches/{xid}/{verb}", json.dumps(body).encode() if body else None)
 
 
-def write_rows(pair, xid, n):
+def write_rows(nodes, xid, n):
     select = f"SELECT number, toString(cityHash64(number)) FROM numbers({n})"
-    pair.client.write(xid, f"INSERT INTO {pair.table('t_local')} (k, s) {select}").ok()
+    nodes.client.write(xid, f"INSERT INTO {nodes.table('t_local')} (k, s) {select}").ok()
 
 
-def alter(pair, change):
-    pair.servers[0].query(f"ALTER TABLE {pair.table('t_local')} {change} SETTINGS alter_sync = 2")
+def alter(nodes, change):
+    nodes.servers[0].query(f"ALTER TABLE {nodes.table('t_local')} {change} SETTINGS alter_sync = 2")
 
 
-def test_parts_arrive_as_they_are_and_remember_each_structure(pair):
-    owner, member = pair.clients
-    table = pair.table("t_local")
-    view = f"{pair.table('v')} ENGINE = MergeTree ORDER BY k AS SELECT k FROM {table}"
-    pair.servers[1].query(f"CREATE MATERIALIZED VIEW {view}")
-    pair.servers[1].query(f"ALTER TABLE {table} MODIFY SETTING max_file_name_length = 100")  # of this replica alone
-    alter(pair, "ADD PROJECTION p (SELECT s, count() GROUP BY s)")
+def test_parts_arrive_as_they_are_and_remember_each_structure(nodes):
+    owner, member = nodes.clients
+    table = nodes.table("t_local")
+    view = f"{nodes.table('v')} ENGINE = MergeTree ORDER BY k AS SELECT k FROM {table}"
+    nodes.servers[1].query(f"CREATE MATERIALIZED VIEW {view}")
+    nodes.servers[1].query(f"ALTER TABLE {table} MODIFY SETTING max_file_name_length = 100")  # of this replica alone
+    alter(nodes, "ADD PROJECTION p (SELECT s, count() GROUP BY s)")
     owner.begin("x").ok(201)
-    write_rows(pair, "x", 60_000)
-    alter(pair, "ADD COLUMN second UInt8")
-    write_rows(pair, "x", 3)
-    alter(pair, "ADD COLUMN unused UInt8")
-    xid, prefix = begin_taker(pair)
+    write_rows(nodes, "x", 60_000)
+    alter(nodes, "ADD COLUMN second UInt8")
+    write_rows(nodes, "x", 3)
+    alter(nodes, "ADD COLUMN unused UInt8")
+    xid, prefix = begin_copy(nodes)
 
-    answer = send(member, xid, prefix + "a", stream_of(pair, "x", quorum=2)).ok()
+    answer = send(member, xid, prefix + "a", stream_of(nodes, "x", quorum=2)).ok()
     assert (answer["parts"], answer["rows"]) == (4, 60_003)
-    assert files_of(folder_of(pair, 1, xid)) == files_of(folder_of(pair, 0, "x"))
-    assert {entry.get("quorum") for entry in entries_of(folder_of(pair, 1, xid)) if entry["table"] == "t_local"} == {2}
+    assert files_of(folder_of(nodes, 1, xid)) == files_of(folder_of(nodes, 0, "x"))
+    assert {entry.get("quorum") for entry in entries_of(folder_of(nodes, 1, xid))} == {2}
     send(member, xid, prefix + "a", b"").fails("WRITE_ID_REUSED")
 
-    pair.nodes[1].stop()
-    pair.nodes[1].spawn()
-    pair.nodes[1].wait_up()
-    member = type(member)(pair.nodes[1].url)
+    nodes.nodes[1].stop()
+    nodes.nodes[1].spawn()
+    nodes.nodes[1].wait_up()
+    member = type(member)(nodes.nodes[1].url)
     record = to_branch(member, xid, "prepare", keep=prefix + "a").ok()
     assert (record["state"], record["parts"], record["rows"]) == ("Prepared", 4, 60_003)
     send(member, xid, prefix + "b", b"").fails("WRONG_STATE")
-    assert set(record["tables"]) == {f"{pair.database}.t_local", f"{pair.database}.other_local"}  # no view has run
-    alter(pair, "DROP COLUMN unused")
+    assert record["tables"] == [f"{nodes.database}.t_local"]  # no view has run
+    alter(nodes, "DROP COLUMN unused")
     to_branch(member, xid, "check").ok()
-    alter(pair, "DROP COLUMN second")
+    alter(nodes, "DROP COLUMN second")
     assert "the column second is gone" in to_branch(member, xid, "check").error["message"]
 
 
-def test_a_refused_stream_leaves_nothing(pair):
-    owner, member = pair.clients
+def test_a_refused_stream_leaves_nothing(nodes):
+    owner, member = nodes.clients
     owner.begin("x").ok(201)
-    write_rows(pair, "x", 30_000)
-    xid, prefix = begin_taker(pair)
-    folder = folder_of(pair, 1, xid)
+    write_rows(nodes, "x", 30_000)
+    xid, prefix = begin_copy(nodes)
+    folder = folder_of(nodes, 1, xid)
+    whole = stream_of(nodes, "x")
+    send(member, xid, prefix + "first", whole).ok()
     before = sorted(folder.iterdir()), entries_of(folder)
-    whole = stream_of(pair, "x")
     middle = whole.index(b"data.bin") + 1000
-    own_path = pair.servers[1].value(f"SELECT replica_path FROM system.replicas WHERE database = '{pair.database}'")
-    schema = entries_of(folder_of(pair, 0, "x"))[0]["schema"]
+    own_path = nodes.servers[1].value(f"SELECT replica_path FROM system.replicas WHERE database = '{nodes.database}'")
+    schema = entries_of(folder_of(nodes, 0, "x"))[0]["schema"]
     for stream, code, words in (
-        (stream_of(pair, "x", table="none"), "TARGET_UNSUPPORTED", "does not exist"),
-        (stream_of(pair, "x", table="other_local"), "TARGET_UNSUPPORTED", "not a replicated table"),
-        (stream_of(pair, "x", table="t"), "TARGET_UNSUPPORTED", "not a replicated table"),
-        (stream_of(pair, "x", path="/else"), "TARGET_UNSUPPORTED", "the sender's is default:/else"),
-        (stream_of(pair, "x", zookeeper="far"), "TARGET_UNSUPPORTED", "the sender's is far:"),
-        (stream_of(pair, "x", own_path=own_path), "TARGET_UNSUPPORTED", "own replica"),
-        (stream_of(pair, "x", metadata_version=1), "MEMBER_UNAVAILABLE", "metadata version 0 of 1"),
-        (stream_of(pair, "x", schemas=[schema, schema.replace("UInt64", "Int64")]), "SCHEMA_CHANGED", "column k"),
-        (stream_of(pair, "x", schemas=["nonsense"]), "SCHEMA_CHANGED", "cannot be read"),
-        (stream_of(pair, "x", parts=20), "TOO_MANY_PARTS", "parts_per_transaction_max"),
-        (stream_of(pair, "x", rows="many"), "INVALID_REQUEST", "malformed"),
+        (stream_of(nodes, "x", table="none"), "TARGET_UNSUPPORTED", "does not exist"),
+        (stream_of(nodes, "x", table="other_local"), "TARGET_UNSUPPORTED", "not a replicated table"),
+        (stream_of(nodes, "x", table="t"), "TARGET_UNSUPPORTED", "not a replicated table"),
+        (stream_of(nodes, "x", path="/else"), "TARGET_UNSUPPORTED", "the sender's is default:/else"),
+        (stream_of(nodes, "x", zookeeper="far"), "TARGET_UNSUPPORTED", "the sender's is far:"),
+        (stream_of(nodes, "x", own_path=own_path), "TARGET_UNSUPPORTED", "own replica"),
+        (stream_of(nodes, "x", metadata_version=1), "MEMBER_UNAVAILABLE", "metadata version 0 of 1"),
+        (stream_of(nodes, "x", schemas=[schema, schema.replace("UInt64", "Int64")]), "SCHEMA_CHANGED", "column k"),
+        (stream_of(nodes, "x", schemas=["nonsense"]), "SCHEMA_CHANGED", "cannot be read"),
+        (stream_of(nodes, "x", parts=20), "TOO_MANY_PARTS", "parts_per_transaction_max"),
+        (stream_of(nodes, "x", rows="many"), "INVALID_REQUEST", "malformed"),
         (b"1\ta\n", "INVALID_REQUEST", "not a stream of parts"),
         (b"", "BODY_TRUNCATED", "cut short"),
         (whole[:100], "BODY_TRUNCATED", "cut short"),
@@ -178,7 +180,8 @@ def test_a_refused_stream_leaves_nothing(pair):
     send(member, xid, "", whole).fails("INVALID_REQUEST")
     send(member, "none", prefix + "a", whole).fails("TXN_NOT_FOUND")
     send(owner, xid, prefix + "a", whole).fails("NOT_OWNER")
-    send(owner, "root", prefix + "a", whole).fails("WRONG_STATE")
+    for client, other in ((owner, "root"), (member, owner.get("root")["branches"][0]["xid"])):
+        assert "not a copy" in send(client, other, prefix + "a", whole).fails("WRONG_STATE").error["message"]
 
     def stall():
         connection = member.connect()
@@ -194,4 +197,4 @@ def test_a_refused_stream_leaves_nothing(pair):
     stalled = stall()
     owner.rollback("root").ok()
     assert b"WRONG_STATE" in stalled.getresponse().read()
-    until(lambda: not folder.exists(), "the branch to be rolled back")
+    until(lambda: not folder.exists(), "the copy to be rolled back")
