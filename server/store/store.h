@@ -70,6 +70,12 @@ int store_open(uv_loop_t *loop, const struct config *config, const char *url,
  * on_closed. Never blocks the loop. No event is delivered after this call. */
 void store_close(struct store *store, void (*on_closed)(void *arg), void *arg);
 
+/* Releases the lock, and stays away from the store until store_rejoin. It is a lost session in all
+ * else: STORE_LOST comes within this call. Only with ZooKeeper, and while the store is ready. */
+void store_resign(struct store *store);
+/* Takes the lock again, with a new epoch. */
+void store_rejoin(struct store *store);
+
 /* The epoch taken with the lock; 0 before the first READY. Grows by at least 1 at each start. */
 uint64_t store_epoch(const struct store *store);
 /* Grows when the store turns out to be another one, or to have forgotten this process's epoch. That

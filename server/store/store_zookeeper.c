@@ -367,6 +367,8 @@ static void retry_fired(uv_timer_t *timer)
 {
     struct zk_store *zk = timer->data;
     struct zk_handle *handle = zk->handle;
+    if (zk->resigned)
+        return;
     if (handle == NULL) {
         session_open(zk);
     } else if (handle->zh == NULL) {
@@ -394,6 +396,24 @@ void zk_fenced(struct zk_store *zk, uint64_t generation)
     zk_runs_cancel(zk, CHXA_E_STORE_CONFLICT);
     lost(zk, "another process now runs as this node");
     session_drop(zk, REOPEN_MS);
+}
+
+/* Closing the session removes its lock at once. */
+void store_resign(struct store *store)
+{
+    struct zk_store *zk = (struct zk_store *)store;
+    assert(store->ready && strcmp(store_kind(store), "zookeeper") == 0);
+    zk->resigned = true;
+    lost(zk, "this node has given up its lock");
+    session_drop(zk, 0);
+}
+
+void store_rejoin(struct store *store)
+{
+    struct zk_store *zk = (struct zk_store *)store;
+    assert(zk->resigned);
+    zk->resigned = false;
+    retry_in(zk, 0);
 }
 
 /* ---- taking the lock: folders, epoch, lock ---- */

@@ -88,6 +88,7 @@ struct zk_store {
     int64_t wait_session; /* the session whose lock we wait for */
     uint64_t wait_since_ms;
     uint64_t lost_since_ms;
+    bool resigned;    /* no handle is opened: see store_resign */
     unsigned n_steps; /* folder creates in flight while taking the lock */
 
     struct zk_survey *survey; /* the last one, until it has ended */

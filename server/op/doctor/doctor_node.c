@@ -10,6 +10,7 @@
 #include "callers/inbox_grant.h"
 #include "ch/ch_profile.h"
 #include "ch/ch_version.h"
+#include "op/node/node.h"
 #include "proto/human.h"
 #include "sql/sql.h"
 
@@ -340,8 +341,13 @@ static void check_store(struct visit *visit)
         store_nodes(coord->store, nodes_listed, visit);
         return;
     }
-    finding_set(finding, DOCTOR_FAILED, "%s is not open: check the setting store",
-                coord->config->store);
+    if (resign_is_done(coord))
+        finding_set(finding, DOCTOR_WARNING,
+                    "the node has given up its lock until it can be ready, so that other nodes can "
+                    "stand in for it");
+    else
+        finding_set(finding, DOCTOR_FAILED, "%s is not open: check the setting store",
+                    coord->config->store);
     visit_next(visit);
 }
 

@@ -150,6 +150,7 @@ static void sweep(uv_timer_t *timer)
         return;
     ask_clickhouse(coord, now_ms);
     commits_sweep(coord);
+    resign_sweep(coord);
     /* While the store is down, nothing can be recorded and no client is served. Recovery resets the
      * idle times. */
     if (!coord->recovered || !coord->store_ready)
@@ -318,8 +319,10 @@ void coord_store_event(void *arg, enum store_event event, const char *detail)
         break;
     }
     case STORE_LOST: {
-        char *why = mem_printf("the store cannot be used, waiting for it: %s", detail);
         coord->store_ready = false;
+        if (resign_is_done(coord)) /* the node still waits for what recovery says */
+            break;
+        char *why = mem_printf("the store cannot be used, waiting for it: %s", detail);
         coord_set_not_ready(coord, why);
         log_warn("store cannot be used", "detail=\"%s\"", detail);
         free(why);

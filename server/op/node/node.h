@@ -15,4 +15,13 @@ void retention_start(struct coord *coord);
 /* Sets why requests are refused. NULL: serve them. */
 void coord_set_not_ready(struct coord *coord, const char *why);
 
+/* ---- resign.c ---- */
+
+/* Recovery tells whether it waits for ClickHouse or a disk, or needs the store. */
+void resign_set_waiting(struct coord *coord, bool waits);
+/* Call it four times a second. */
+void resign_sweep(struct coord *coord);
+/* True while the node has given up its lock. */
+bool resign_is_done(const struct coord *coord);
+
 #endif

@@ -20,6 +20,9 @@ struct coord_node {
     bool asking;      /* a health check of ClickHouse is in flight */
     bool missed;      /* the last health check got no answer */
     char *clickhouse_down; /* the message after clickhouse_down_ms without an answer; or NULL */
+    /* Monotonic: since when recovery waits for ClickHouse or a disk; or 0. See resign.c. */
+    uint64_t waiting_since_ms;
+    enum { RESIGN_NONE, RESIGN_LISTS, RESIGN_NEEDLESS, RESIGN_DONE } resignation;
     void (*on_ready)(void *arg);
     void (*on_outdated)(void *arg);
     void *on_ready_arg;

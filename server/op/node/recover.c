@@ -11,7 +11,7 @@
  * file keeps describing the previous run until recovery is complete.
  *
  * If ClickHouse, the store or a disk fails, the step retries forever. Requests then get NOT_READY
- * with the reason.
+ * with the reason. Meanwhile the node may give up its lock (resign.c).
  */
 #include "op/commit/commit.h"
 #include "op/node/node.h"
@@ -88,6 +88,7 @@ struct recover {
     bool went_back;     /* the store did, as more than a folder without a record shows */
     bool relocks;       /* the store has changed under this process */
     bool surveyed;
+    bool uses_store; /* the steps that only need ClickHouse and the disks are over */
     char *databases; /* the mirror databases in ClickHouse, one per line */
     struct session_markers markers;
 };
@@ -142,6 +143,7 @@ void recover_again(struct coord *coord)
     coord_set_not_ready(coord, "recovering");
     recover->relocks = coord->n_roots && coord->node->setbacks != store_setbacks(coord->store);
     coord->node->setbacks = store_setbacks(coord->store);
+    resign_set_waiting(coord, true);
     /* If only the store was down, the facts about ClickHouse and its disks are still valid. */
     op_start(&recover->op, &recover_kind, coord, NULL,
              recover->relocks ? recover_lock
@@ -152,6 +154,10 @@ void recover_again(struct coord *coord)
 /* On an error, reports it as the not-ready reason, schedules a retry, and returns true. */
 static bool waits(struct op *op, int code, const struct error *error)
 {
+    /* These steps run again with each new epoch. If a slow one counted, they might never end. */
+    if (((struct recover *)op)->uses_store)
+        resign_set_waiting(op->coord,
+                           code == CHXA_E_IO_FAILED || code == CHXA_E_CLICKHOUSE_UNAVAILABLE);
     if (code == 0)
         return false;
     if (op->coord->stopping) {
@@ -399,6 +405,8 @@ static void history_read(void *arg, const struct store_result *result)
 
 static void recover_history(struct op *op)
 {
+    ((struct recover *)op)->uses_store = true;
+    resign_set_waiting(op->coord, false);
     store_history_get(op->coord->store, history_read, op);
 }
 
@@ -1010,6 +1018,7 @@ static void recover_finished(struct op *op, int code)
     struct recover *recover = (struct recover *)op;
     struct coord *coord = op->coord;
     coord->recovery = NULL;
+    resign_set_waiting(coord, false);
     if (code || coord->stopping)
         return;
     log_info("recovered", "unfinished=%zu ms=%llu", recover->n_listed,
