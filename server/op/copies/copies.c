@@ -20,7 +20,7 @@
 
 /* ---- who may have copies ---- */
 
-static int check_node(const struct coord *coord, struct error *error)
+int copies_check_node(const struct coord *coord, struct error *error)
 {
     if (strcmp(store_kind(coord->store), "sqlite") == 0)
         return error_set(error, CHXA_E_INVALID_REQUEST,
@@ -47,11 +47,11 @@ int copies_begin(const struct coord *coord, struct chxa_record *record, struct e
                          (unsigned long long)copies);
     record->copies = record->copies_min = 0;
     if (copies == 1)
-        return record->copy_of ? check_node(coord, error) : 0;
+        return record->copy_of ? copies_check_node(coord, error) : 0;
     record->copies = copies;
     record->copies_min = least ? least : copies;
     root_amend_token(NULL, record);
-    return check_node(coord, error);
+    return copies_check_node(coord, error);
 }
 
 void copies_begun(struct txn *txn)
@@ -59,14 +59,19 @@ void copies_begun(struct txn *txn)
     txn->copies->is_new = true;
 }
 
-int copies_check_table(const struct txn *txn, const struct ch_table *table, struct error *error)
+int copies_check_engine(const struct ch_table *table, struct error *error)
 {
-    if (txn->record.copies == 0 || table->n_disks == 0 || (table->replicated && !table->old_syntax))
+    if (table->n_disks == 0 || (table->replicated && !table->old_syntax))
         return 0;
     return error_set(error, CHXA_E_TARGET_UNSUPPORTED, "%s.%s cannot have copies: %s, or " WAY_OUT,
                      table->database, table->table,
                      table->replicated ? "it has the old MergeTree syntax. Create it anew"
                                        : "it is not replicated. Make it a Replicated…MergeTree");
+}
+
+int copies_check_table(const struct txn *txn, const struct ch_table *table, struct error *error)
+{
+    return txn->record.copies ? copies_check_engine(table, error) : 0;
 }
 
 bool copy_is_spent(const struct txn *txn)

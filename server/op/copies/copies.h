@@ -35,6 +35,9 @@ int copies_begin(const struct coord *coord, struct chxa_record *record, struct e
 void copies_begun(struct txn *txn);
 /* TARGET_UNSUPPORTED if the transaction has copies, and the table's parts can have none. */
 int copies_check_table(const struct txn *txn, const struct ch_table *table, struct error *error);
+/* The refusals of these two, without a transaction. */
+int copies_check_node(const struct coord *coord, struct error *error);
+int copies_check_engine(const struct ch_table *table, struct error *error);
 /* True for a copy whose commit has nothing to attach or to wait for. */
 bool copy_is_spent(const struct txn *txn);
 

@@ -66,6 +66,13 @@ typedef void doctor_database_cb(void *arg, const char *database, const struct er
 void doctor_choose_database(const struct doctor_request *request, doctor_database_cb *done,
                             void *arg);
 
+/* ---- copies (doctor_copies.c) ---- */
+
+/* Adds to a table's finding whether it can have copies. replicas: copy_place_table of the graph's
+ * replicated tables. All arguments must live until done, which may come within this call. */
+void doctor_copies(struct coord *coord, const struct view_graph *graph, json_t *replicas,
+                   json_t *finding, void (*done)(void *arg), void *arg);
+
 /* ---- shards (doctor_shards.c) ---- */
 
 /* Appends a finding for each shard of the graph's Distributed tables. All arguments must live until

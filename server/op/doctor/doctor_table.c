@@ -9,6 +9,7 @@
 #include "op/doctor/doctor_private.h"
 
 #include "base/mem.h"
+#include "op/copies/copy_place.h"
 #include "proto/member.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
@@ -37,11 +38,12 @@ struct exam {
     size_t view;         /* the graph's view that check_select is at */
     bool view_is_broken; /* check_select has said so */
     char *xid;
+    json_t *replicas; /* for doctor_copies */
 };
 
 typedef void exam_step(struct exam *exam);
 static exam_step check_seen, check_table, check_views, check_select, check_write, check_grant,
-    check_replica, check_size, check_room, check_shards;
+    check_replica, check_size, check_room, check_copies, check_shards;
 
 static const struct {
     exam_step *run;
@@ -57,6 +59,7 @@ static const struct {
     {check_replica, true, false}, /* the replica is not read-only */
     {check_size, true, false},    /* the table is not over a size limit */
     {check_room, true, false},    /* nor over a limit on parts */
+    {check_copies, false, false}, /* another node could hold a copy */
     {check_shards, false, true},  /* the same on each shard */
 };
 #define N_STEPS (sizeof steps / sizeof steps[0])
@@ -70,6 +73,7 @@ static void exam_end(struct exam *exam)
     free(exam->database);
     free(exam->table);
     free(exam->xid);
+    json_decref(exam->replicas);
     free(exam);
 }
 
@@ -117,6 +121,7 @@ void doctor_table(const struct doctor_request *request)
     exam->database = mem_strdup(request->database);
     exam->table = mem_strdup(request->table);
     exam->finding = finding_new(name);
+    exam->replicas = mem_made(json_array());
     free(name);
     exam_run(exam);
 }
@@ -325,6 +330,8 @@ static void replica_loaded(void *arg, int code, struct error *error, struct repl
                          "%s.%s is read-only, so a commit would wait: see system.replicas, and "
                          "ClickHouse's connection to ZooKeeper",
                          replica->database, replica->table);
+    if (code == 0)
+        json_array_append_new(((struct exam *)arg)->replicas, copy_place_table(replica));
     replica_free(replica);
     exam_next(arg, code ? error : NULL);
 }
@@ -376,6 +383,16 @@ static void check_room(struct exam *exam)
                          &exam->graph->tables[exam->filled], 1,
                          coord->config->clickhouse_timeout_ms, room_known, exam))
         exam_next(exam, NULL);
+}
+
+static void copies_checked(void *arg)
+{
+    exam_next(arg, NULL);
+}
+
+static void check_copies(struct exam *exam)
+{
+    doctor_copies(exam->coord, exam->graph, exam->replicas, exam->finding, copies_checked, exam);
 }
 
 /* ---- shards ---- */

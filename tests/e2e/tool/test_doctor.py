@@ -117,6 +117,7 @@ def test_self_test(engine, store_name, start_node, lab):
 
 
 @pytest.mark.slow
+@pytest.mark.own_account
 def test_a_self_test_removes_what_a_killed_one_left(engine, node, client):
     table, xid = engine.make("chxa_self_test_n1", "n UInt8", "ENGINE = MergeTree ORDER BY n"), "chxa-self-test:n1"
     client.begin(xid).ok(201)
