@@ -404,7 +404,7 @@ paths:
     put:
       tags: [branches]
       operationId: sendParts
-      summary: A node sends the staged parts of one table into a branch at another replica; operators only
+      summary: A node sends the staged parts of one table into a copy at another replica; operators only
       description: >-
         The parts become one write. No view runs. TARGET_UNSUPPORTED: the table here is not another replica of the
         sender's. MEMBER_UNAVAILABLE: it lacks an ALTER so far. SCHEMA_CHANGED: the parts do not fit it. PARTS_LOST: a
@@ -719,6 +719,11 @@ paths:
         If the store does not know the transaction, it gets its old id; otherwise `{xid}:restored`. Then commit it or
         roll it back. The answer is 409 if the rows are in their tables already, if they were never prepared, or if the
         sink has a newer epoch (FENCED). You may repeat this request.
+      parameters:
+        - name: force
+          in: query
+          description: 1 also restores a copy, whose rows its holder may have published.
+          schema: {type: integer, minimum: 0, maximum: 1}
       responses:
         "200":
           description: The transaction.
@@ -1454,6 +1459,13 @@ components:
         code: {type: string, description: "The error that a client would get, if there is one."}
         engine: {type: string, description: Of a table.}
         replicated: {type: boolean, description: Of a table.}
+        copies:
+          type: object
+          description: Of a writable table, whether a transaction with `copies` could write to it and be prepared now.
+          required: [possible, message]
+          properties:
+            possible: {type: boolean}
+            message: {type: string, description: "At which node, or why not."}
         shards:
           type: array
           description: Of a table whose rows go through a Distributed table, one check for each shard.

@@ -28,7 +28,8 @@ enum kind { KIND_FLAG, KIND_TEXT, KIND_LIST, KIND_DURATION, KIND_NUMBER };
 #define C_CHANGE                                                                                   \
     (C_COMMIT | BIT(rollback) | C_RECOVER | BIT(forget) | C_RESOLVE | BIT(abandon) |               \
      BIT(restore) | BIT(clear) | BIT(retire) | C_LOAD)
-#define C_LOSE   (BIT(rollback) | C_RECOVER | C_RESOLVE | BIT(abandon) | BIT(clear) | BIT(retire))
+#define C_LOSE                                                                                     \
+    (BIT(rollback) | C_RECOVER | C_RESOLVE | BIT(abandon) | BIT(restore) | BIT(clear) | BIT(retire))
 #define C_REASON (C_COMMIT | BIT(rollback) | C_RESOLVE | BIT(abandon))
 #define C_ALL    UINT_MAX
 

@@ -171,8 +171,10 @@ static bool is_missing(const json_t *found, const char *name)
 static int change(struct tool *tool, const json_t *node, const char *method, const char *name,
                   json_t **ret_answer, struct chxa_error *ret_error)
 {
-    int rc = ask(tool, member_text(node, "url"), method, ask_query_add("/v1/lost", "name", name),
-                 NULL, ret_answer, ret_error);
+    const char *path = ask_query_add("/v1/lost", "name", name);
+    if (tool->options->force && strcmp(method, "POST") == 0)
+        path = ask_query_add(path, "force", "1");
+    int rc = ask(tool, member_text(node, "url"), method, path, NULL, ret_answer, ret_error);
     return ret_error->code == CHXA_ERR_ROUTE_NOT_FOUND ? TOOL_NOT_FOUND : rc;
 }
 

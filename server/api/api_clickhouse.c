@@ -66,7 +66,8 @@ struct proxy {
     bool begun_anew;                  /* begun again, because the earlier one was rolled back */
     bool needs_txn;                   /* none was named, and an INSERT without one is refused */
     bool compacts;                    /* chxa_compact=1 */
-    bool reads_only;                  /* forwarded with readonly=2 */
+    struct copies_option copies;
+    bool reads_only; /* forwarded with readonly=2 */
     char write_id[CHXA_XID_BYTES_MAX + 1];
     char *query_id; /* returned in the answer; owned */
 
@@ -605,8 +606,11 @@ static void begun(void *arg, const struct coord_reply *reply)
 
 static void begin_implicit(struct proxy *proxy)
 {
-    const struct coord_begin params = {
-        .caller = proxy->call->caller, .meta = proxy->token.meta, .compact = proxy->compacts};
+    const struct coord_begin params = {.caller = proxy->call->caller,
+                                       .meta = proxy->token.meta,
+                                       .compact = proxy->compacts,
+                                       .copies = proxy->copies.copies,
+                                       .copies_min = proxy->copies.copies_min};
     coord_begin(proxy->api->coord, proxy->xid, &params, begun, proxy);
 }
 
@@ -668,7 +672,8 @@ static const struct names param_names = {
     "parameter",
     strncmp,
     "chxa_",
-    "chxa_txn chxa_txn_required chxa_write_id chxa_views chxa_epoch chxa_overwrite chxa_compact",
+    "chxa_txn chxa_txn_required chxa_write_id chxa_views chxa_epoch chxa_overwrite chxa_compact"
+    " chxa_copies chxa_copies_min",
     "query query_id database decompress session_id",
 };
 static const struct names header_names = {
@@ -676,8 +681,8 @@ static const struct names header_names = {
     strncasecmp,
     "X-Chxa-",
     "X-Chxa-Transaction X-Chxa-Transaction-Required X-Chxa-Write-Id X-Chxa-Views X-Chxa-Epoch"
-    " X-Chxa-Compact " OVERWRITE_HEADER " " PEERS_ADDRESSEE " " RELAY_MARK
-    " " WRITE_RELAYED_SESSION,
+    " X-Chxa-Compact X-Chxa-Copies X-Chxa-Copies-Min " OVERWRITE_HEADER " " PEERS_ADDRESSEE
+    " " RELAY_MARK " " WRITE_RELAYED_SESSION,
     "Content-Encoding Content-Type X-ClickHouse-Database X-ClickHouse-Query-Id",
 };
 
@@ -725,6 +730,11 @@ static int read_names(struct proxy *proxy, struct error *error)
     if (compact && strcmp(compact, "0") != 0 && strcmp(compact, "1") != 0)
         return error_set(error, CHXA_E_INVALID_REQUEST, "chxa_compact must be 0 or 1");
     proxy->compacts = compact && *compact == '1';
+    const char *wrong =
+        copies_option_read(&proxy->copies, named(request, "chxa_copies", "X-Chxa-Copies"),
+                           named(request, "chxa_copies_min", "X-Chxa-Copies-Min"));
+    if (wrong)
+        return error_set(error, CHXA_E_INVALID_REQUEST, "%s", wrong);
     if (write_id && !chxa_xid_valid(write_id))
         return error_set(error, CHXA_E_INVALID_REQUEST,
                          "chxa_write_id must be 1-280 characters of A-Z a-z 0-9 . _ : -");
@@ -734,7 +744,8 @@ static int read_names(struct proxy *proxy, struct error *error)
     proxy->implicit = has_none && !required && proxy->api->config->implicit_transactions;
     /* Any staging option implies that the client wants a transaction. */
     proxy->needs_txn = has_none && !proxy->implicit &&
-                       (required || write_id || views || epoch || overwrite || proxy->compacts);
+                       (required || write_id || views || epoch || overwrite || proxy->compacts ||
+                        copies_option_asks(proxy->copies));
     if (write_id == NULL && query_id && !chxa_xid_valid(query_id)) {
         /* ClickHouse accepts any text as a query id; write ids are stricter. */
         char hash[HASH_HEX_BYTES + 1];
@@ -747,15 +758,17 @@ static int read_names(struct proxy *proxy, struct error *error)
     return 0;
 }
 
-/* The INSERT's SETTINGS clause may ask for it, as the request may. */
-static int take_compact(struct proxy *proxy, struct error *error)
+/* The INSERT's SETTINGS clause may ask for them, as the request may. */
+static int take_begin_options(struct proxy *proxy, struct error *error)
 {
     const char *value = proxy->said.compact;
     bool compacts = value && chxa_has_word("1 true", value, strncasecmp);
     if (value && !compacts && !chxa_has_word("0 false", value, strncasecmp))
         return error_set(error, CHXA_E_INVALID_REQUEST, "chxa_compact must be 0 or 1");
     proxy->compacts |= compacts;
-    return 0;
+    const char *wrong =
+        copies_option_read(&proxy->copies, proxy->said.copies, proxy->said.copies_min);
+    return wrong ? error_set(error, CHXA_E_INVALID_REQUEST, "%s", wrong) : 0;
 }
 
 /* Validates the INSERT before anything is begun. */
@@ -777,13 +790,14 @@ static int check_insert(struct proxy *proxy, const char *statement, struct error
     if (proxy->said.statement)
         statement = proxy->said.statement;
     if (code == 0)
-        code = take_compact(proxy, error);
+        code = take_begin_options(proxy, error);
     if (code == 0)
         code = write_request_name(&proxy->in, proxy->xid, statement,
                                   *proxy->write_id ? proxy->write_id : NULL, views, param_names.own,
                                   error);
     proxy->in.params.overwrite = overwrite;
     proxy->in.params.needs_compact = proxy->compacts;
+    proxy->in.params.needs_copies = proxy->copies;
     const char *epoch = named(proxy->request, "chxa_epoch", "X-Chxa-Epoch");
     return code || epoch == NULL ? code : write_request_writer(&proxy->in, NULL, epoch, error);
 }
@@ -807,6 +821,7 @@ static void ask_ruling(struct api_call *call)
         .named = named(proxy->request, "chxa_txn", "X-Chxa-Transaction"),
         .requires_txn = named(proxy->request, "chxa_txn_required", "X-Chxa-Transaction-Required"),
         .compacts = proxy->compacts,
+        .copies = proxy->copies,
     };
     proxy->is_ruled = sql_turn_run(&proxy->sql, &request, ruled, proxy);
     if (proxy->is_ruled)

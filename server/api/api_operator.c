@@ -106,6 +106,7 @@ void api_clear_lost(struct api_call *call)
 void api_restore_lost(struct api_call *call)
 {
     const char *name = lost_name(call);
-    if (name)
-        coord_restore(call->api->coord, name, api_answered, call);
+    uint64_t force = 0;
+    if (name && api_param_number(call, "force", 0, 1, &force))
+        coord_restore(call->api->coord, name, force, api_answered, call);
 }

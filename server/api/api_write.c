@@ -116,6 +116,11 @@ void api_write(struct api_call *call)
     in->params.overwrite = overwrite;
     const char *compact = http_request_header(request, "X-Chxa-Compact");
     in->params.needs_compact = compact && strcmp(compact, "0") != 0;
+    const char *wrong =
+        copies_option_read(&in->params.needs_copies, http_request_header(request, "X-Chxa-Copies"),
+                           http_request_header(request, "X-Chxa-Copies-Min"));
+    if (code == 0 && wrong)
+        code = error_set(&error, CHXA_E_INVALID_REQUEST, "%s", wrong);
     if (code == 0)
         code = read_share(request, &in->params.share, &error);
     if (code == 0 && epoch)

@@ -17,10 +17,12 @@
 
 static char **place_of(struct overwrite_settings *settings, const char *name)
 {
-    return strcmp(name, "chxa_overwrite") == 0 ? &settings->value
-           : strcmp(name, "chxa_views") == 0   ? &settings->views
-           : strcmp(name, "chxa_compact") == 0 ? &settings->compact
-                                               : NULL;
+    return strcmp(name, "chxa_overwrite") == 0    ? &settings->value
+           : strcmp(name, "chxa_views") == 0      ? &settings->views
+           : strcmp(name, "chxa_compact") == 0    ? &settings->compact
+           : strcmp(name, "chxa_copies") == 0     ? &settings->copies
+           : strcmp(name, "chxa_copies_min") == 0 ? &settings->copies_min
+                                                  : NULL;
 }
 
 static bool take_setting(void *arg, const struct insert_setting *setting)
@@ -47,6 +49,8 @@ void overwrite_settings_clear(struct overwrite_settings *settings)
     free(settings->value);
     free(settings->views);
     free(settings->compact);
+    free(settings->copies);
+    free(settings->copies_min);
     *settings = (struct overwrite_settings){0};
 }
 
@@ -74,9 +78,8 @@ int overwrite_params_read(const struct http_request *request, const char *param,
     const char *value = settings ? settings->value : NULL;
     const char *set_views = settings ? settings->views : NULL;
     if (settings && (settings->differ || (set_views && *views && strcmp(set_views, *views) != 0)))
-        return error_set(
-            error, CHXA_E_INVALID_REQUEST,
-            "chxa_overwrite, chxa_views or chxa_compact is given twice, with different values");
+        return error_set(error, CHXA_E_INVALID_REQUEST,
+                         "one of the chxa_… settings is given twice, with different values");
     if (set_views)
         *views = set_views;
     bool overwrites_views = *views && strcmp(*views, "overwrite") == 0;

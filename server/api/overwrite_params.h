@@ -11,10 +11,11 @@
 #define OVERWRITE_HEADER "X-Chxa-Overwrite"
 
 /* For clients that can only send SQL: INSERT INTO t SETTINGS chxa_overwrite = '…', chxa_views = '…',
- * and chxa_compact. Start with it zeroed. A member stays NULL if the statement has no such setting. */
+ * chxa_compact, chxa_copies and chxa_copies_min. Start with it zeroed.
+ * A member stays NULL if the statement has no such setting. */
 struct overwrite_settings {
     char *statement; /* without those, which ClickHouse does not know */
-    char *value, *views, *compact;
+    char *value, *views, *compact, *copies, *copies_min;
     bool differ; /* it gives one of them two values */
 };
 void overwrite_settings_take(struct http_request *request, const char *statement,

@@ -158,6 +158,7 @@ static void start_write(struct native_statement *statement)
         .database = statement->session.database,
         .skip_views = options->views && strcmp(options->views, "skip") == 0,
         .needs_compact = native_options_compact(options),
+        .needs_copies = native_options_copies(options),
         .overwrite = {options->overwrite, native_options_views(options)},
         .own = {.params = statement->session.settings,
                 .n_params = statement->session.n_settings,
@@ -186,7 +187,10 @@ static void begun(void *arg, const struct coord_reply *reply)
 static void begin_implicit(struct native_statement *statement)
 {
     struct coord *coord = node_of(statement)->coord;
+    const struct copies_option copies = native_options_copies(&statement->options);
     const struct coord_begin params = {.compact = native_options_compact(&statement->options),
+                                       .copies = copies.copies,
+                                       .copies_min = copies.copies_min,
                                        .caller = statement->caller};
     char *made = coord_op_id(coord);
     snprintf(statement->xid, sizeof statement->xid, "insert:%s", made);

@@ -76,6 +76,8 @@ static char **place_of(struct native_options *options, struct wire_text name)
            : wire_is(name, "chxa_epoch")        ? &options->epoch
            : wire_is(name, "chxa_overwrite")    ? &options->overwrite
            : wire_is(name, "chxa_compact")      ? &options->compact
+           : wire_is(name, "chxa_copies")       ? &options->copies
+           : wire_is(name, "chxa_copies_min")   ? &options->copies_min
                                                 : NULL;
 }
 
@@ -200,6 +202,13 @@ bool native_options_compact(const struct native_options *options)
     return options->compact && chxa_has_word(YES, options->compact, strncmp);
 }
 
+struct copies_option native_options_copies(const struct native_options *options)
+{
+    struct copies_option copies = {0};
+    copies_option_read(&copies, options->copies, options->copies_min);
+    return copies;
+}
+
 enum coord_views native_options_views(const struct native_options *options)
 {
     if (options->views == NULL)
@@ -210,6 +219,10 @@ enum coord_views native_options_views(const struct native_options *options)
 static int check_values(const struct native_options *options, struct error *error)
 {
     uint64_t epoch;
+    const char *wrong =
+        copies_option_read(&(struct copies_option){0}, options->copies, options->copies_min);
+    if (wrong)
+        return error_set(error, CHXA_E_INVALID_REQUEST, "%s", wrong);
     if (options->txn && !chxa_xid_valid(options->txn))
         return error_set(error, CHXA_E_INVALID_XID, "%s", chxa_error_text(CHXA_E_INVALID_XID));
     if (options->txn_required && !chxa_has_word(YES, options->txn_required, strncmp))
@@ -262,6 +275,8 @@ void native_options_clear(struct native_options *options)
     free(options->epoch);
     free(options->overwrite);
     free(options->compact);
+    free(options->copies);
+    free(options->copies_min);
     free(options->insert);
     buf_clear(&options->settings);
     *options = (struct native_options){0};

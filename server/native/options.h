@@ -11,7 +11,7 @@
 
 /* The chxa_… settings and parameters; NULL: not given. Start with it zeroed. */
 struct native_options {
-    char *txn, *txn_required, *write_id, *views, *epoch, *overwrite, *compact;
+    char *txn, *txn_required, *write_id, *views, *epoch, *overwrite, *compact, *copies, *copies_min;
     struct buf settings; /* the list of all other settings */
     /* An INSERT as HTTP would have it: without these options and the name of the file that
      * clickhouse-client reads, and with a format. NULL: it is no INSERT, or has a NUL. */
@@ -23,6 +23,7 @@ struct native_options {
 int native_options_read(const struct client_query *query, struct native_options *ret_options,
                         struct error *error);
 bool native_options_compact(const struct native_options *options);
+struct copies_option native_options_copies(const struct native_options *options);
 enum coord_views native_options_views(const struct native_options *options);
 void native_options_clear(struct native_options *options);
 

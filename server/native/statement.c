@@ -205,6 +205,7 @@ static struct sql_request request_of(const struct native_statement *statement)
         .named = statement->options.txn,
         .requires_txn = true, /* so a BEGIN is never for ClickHouse's own transactions */
         .compacts = native_options_compact(&statement->options),
+        .copies = native_options_copies(&statement->options),
         .is_implicit = is_implicit(statement),
     };
     txn_statement_read(sql.data, sql.len, true, &request.statement);

@@ -20,6 +20,7 @@
 #include "callers/caller_profile.h"
 #include "core/txn_state.h"
 #include "scratch/scratch.h"
+#include "sql/copies_option.h"
 #include "store/store.h"
 
 #include <stdbool.h>
@@ -82,7 +83,7 @@ struct coord_reply {
 typedef void coord_cb(void *arg, const struct coord_reply *reply);
 
 #define COORD_QUORUM_MAX 1000u
-#define COORD_COPIES_MAX 2u
+#define COORD_COPIES_MAX COPIES_MAX
 
 struct coord_begin {
     int64_t timeout_ms; /* 0: the node's setting */
@@ -196,8 +197,9 @@ typedef void coord_fsck_cb(void *arg, const struct coord_fsck_reply *reply);
 void coord_fsck(struct coord *coord, size_t findings_max, coord_fsck_cb *done, void *arg);
 /* Turns the rows in lost/<name> back into a prepared transaction, and replies with its record.
  * Idempotent. ROUTE_NOT_FOUND: no such folder. WRONG_STATE: the rows are in their tables, or were
- * never prepared. FENCED: the sink has restarted since, and has resent the rows. */
-void coord_restore(struct coord *coord, const char *name, coord_cb *done, void *arg);
+ * never prepared. FENCED: the sink has restarted since, and has resent the rows. The rows of a
+ * copy are WRONG_STATE without `force`. */
+void coord_restore(struct coord *coord, const char *name, bool force, coord_cb *done, void *arg);
 /* Removes lost/<name> from every disk. n: folders removed. ROUTE_NOT_FOUND: there was none. BUSY:
  * another clear or a restore is running. */
 typedef void coord_clear_lost_cb(void *arg, int code, const struct error *error, size_t n);
@@ -315,8 +317,9 @@ struct coord_write_params {
      * other error: the sink has a newer epoch. WRONG_STATE: another writer began the
      * transaction. */
     const struct coord_writer *writer;
-    bool skip_views;    /* views=skip */
-    bool needs_compact; /* INVALID_REQUEST unless the transaction has `compact` */
+    bool skip_views;                   /* views=skip */
+    bool needs_compact;                /* INVALID_REQUEST unless the transaction has `compact` */
+    struct copies_option needs_copies; /* … or at least these */
     struct coord_overwrite overwrite;
     uint64_t body_bytes;             /* as declared by the client; 0: unknown */
     const struct ch_param *settings; /* the client's settings */

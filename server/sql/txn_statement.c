@@ -167,18 +167,50 @@ static void read_ending(struct reader *reader, enum txn_verb plain, enum txn_ver
         statement->is_clickhouses = !take_word(reader, "TRANSACTION") && !take_word(reader, "WORK");
 }
 
+/* Reads = and a value of one character, which it returns; or "". A flag may be true or false. */
+static const char *read_digit(struct reader *reader, bool is_flag, char ret_digit[2])
+{
+    ret_digit[0] = ret_digit[1] = '\0';
+    if (!take_char(reader, '='))
+        return ret_digit;
+    if (is_flag && (at_word(reader, "TRUE") || at_word(reader, "FALSE")))
+        ret_digit[0] = at_word(reader, "TRUE") ? '1' : '0';
+    else if (!at_end(reader) && reader->token.end == reader->token.begin + 1)
+        ret_digit[0] = reader->lexer.text[reader->token.begin];
+    if (ret_digit[0])
+        advance(reader);
+    return ret_digit;
+}
+
+/* Returns the problem, or NULL. *compact: its digit, once it has been given. */
+static const char *read_begin_setting(struct reader *reader, char *compact,
+                                      struct copies_option *copies)
+{
+    char digit[2];
+    if (take_word(reader, "chxa_copies"))
+        return copies_option_read(copies, read_digit(reader, false, digit), NULL);
+    if (take_word(reader, "chxa_copies_min"))
+        return copies_option_read(copies, NULL, read_digit(reader, false, digit));
+    if (!take_word(reader, "chxa_compact"))
+        return "the only settings of a BEGIN are chxa_compact, chxa_copies and chxa_copies_min";
+    read_digit(reader, true, digit);
+    if (*digit != '0' && *digit != '1')
+        return "chxa_compact must be 0 or 1";
+    if (*compact && *compact != *digit)
+        return "chxa_compact is given twice, with different values";
+    *compact = *digit;
+    return NULL;
+}
+
 /* The current token follows the SETTINGS of a BEGIN. */
 static void read_begin_settings(struct reader *reader, struct txn_statement *statement)
 {
-    bool is_good = take_word(reader, "chxa_compact") && take_char(reader, '=');
-    const struct token value = reader->token;
-    const char *digit = value.end == value.begin + 1 ? reader->lexer.text + value.begin : "";
-    statement->compacts = is_good && (*digit == '1' || at_word(reader, "TRUE"));
+    char compact = '\0';
+    do
+        statement->problem = read_begin_setting(reader, &compact, &statement->copies);
+    while (statement->problem == NULL && take_char(reader, ','));
+    statement->compacts = compact == '1';
     statement->is_clickhouses = false;
-    if (statement->compacts || (is_good && (*digit == '0' || at_word(reader, "FALSE"))))
-        advance(reader);
-    else
-        statement->problem = "the only setting of a BEGIN is chxa_compact = 0 or 1";
 }
 
 static void read_verb(struct reader *reader, struct txn_statement *statement)

@@ -9,7 +9,8 @@
  *   COMMIT PREPARED 'id'                                    SET chxa_commit = 'id'
  *   ROLLBACK PREPARED 'id'                                  SET chxa_rollback = 'id'
  *
- * A BEGIN or START may end with SETTINGS chxa_compact = 1.
+ * A BEGIN or START may end with SETTINGS chxa_compact = 1, chxa_copies = 2, chxa_copies_min = 1, or
+ * with some of them.
  * Case and comments do not matter. `;` and `FORMAT x` may follow. The second column is for
  * clickhouse-client, which sends only what ClickHouse's own parser accepts.
  */
@@ -17,6 +18,7 @@
 #define CHXA_SQL_TXN_STATEMENT_H
 
 #include "proto/text.h"
+#include "sql/copies_option.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -44,6 +46,7 @@ struct txn_statement {
     char xid[CHXA_XID_BYTES_MAX + 1]; /* "": it names none */
     const char *problem;              /* why it is malformed (static); or NULL */
     bool compacts;                    /* a BEGIN with chxa_compact */
+    struct copies_option copies;      /* of a BEGIN */
     bool is_clickhouses;              /* ClickHouse's experimental transactions have it, too */
 };
 

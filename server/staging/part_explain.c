@@ -34,7 +34,8 @@ static void sort(struct part_numbers *set)
         qsort(set->numbers, set->n, sizeof *set->numbers, by_number);
 }
 
-static void add_writes(struct part_numbers *set, const struct chxa_write *writes, size_t n_writes)
+void part_numbers_add_writes(struct part_numbers *set, const struct chxa_write *writes,
+                             size_t n_writes)
 {
     for (size_t i = 0; i < n_writes; i++)
         for (size_t j = 0; j < writes[i].n_parts; j++)
@@ -73,14 +74,14 @@ static int claims_read(const char *root, const struct chxa_record *record, struc
     int code = staged_writes_read(roots, 1, &own, &home, error);
     if (code == 0)
         code = staged_record(root, false, name, &text, &is_there, error);
-    add_writes(&claims->parts, own.writes, own.n_writes);
+    part_numbers_add_writes(&claims->parts, own.writes, own.n_writes);
     claims->any_list = home != NULL;
 
     struct chxa_write *writes;
     size_t n;
     const char *line = text ? strchr(text, '\n') : NULL; /* the writes follow the record */
     if (line && chxa_writes_decode(line + 1, strcspn(line + 1, "\n"), &writes, &n) == 0) {
-        add_writes(&claims->parts, writes, n);
+        part_numbers_add_writes(&claims->parts, writes, n);
         claims->any_list = true;
         chxa_writes_free(writes, n);
     }
@@ -130,7 +131,7 @@ int staged_unexplained(const char *root, const struct chxa_record *record,
     int staged = -1;
     int code = dirs_open_staged(root, record->xid, false, &staged, error);
     if (staged >= 0) {
-        add_writes(&listing.named, record->writes, record->n_writes);
+        part_numbers_add_writes(&listing.named, record->writes, record->n_writes);
         int again = dirs_open_at(staged, ".");
         code = dirs_failed(error, again < 0 ? again : dirs_each(again, list_unnamed, &listing),
                            "list the staged parts under", root, STAGING_AREA);

@@ -19,6 +19,8 @@ struct part_numbers {
     size_t n;
 };
 bool part_numbers_has(const struct part_numbers *set, uint64_t number);
+void part_numbers_add_writes(struct part_numbers *set, const struct chxa_write *writes,
+                             size_t n_writes);
 
 /* Finds the parts in the transaction's folder on this root that neither the record, with its
  * writes, nor the journal explains. A missing folder has none. Errors as in part_files.h. */

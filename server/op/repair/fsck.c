@@ -72,6 +72,8 @@ struct fsck {
     size_t n_records;
     struct fsck_number_of *numbers_of; /* sorted */
     size_t n_numbers;
+    struct part_numbers
+        outlasting; /* of ended transactions, which may offer them (commit_copy.c) */
 
     struct fsck_table *tables; /* all tables of the MergeTree family */
     size_t n_tables;
@@ -269,6 +271,11 @@ static int folder_compare(const void *left, const void *right)
 
 static const char *mend_missing(const struct chxa_record *record)
 {
+    if (record->copy_of && record->state != CHXA_COMMITTING)
+        return "this is a copy, and its holder has the same rows: put the part back, or keep the "
+               "holder's machine running until the transaction has ended";
+    if (record->copy && record->state == CHXA_PREPARED)
+        return "put it back. If it is lost for good, a commit takes the rows from the copy";
     if (record->state == CHXA_COMMITTING)
         return "put it back. If it is lost for good: " READ_ON "5";
     if (record->reason && strstr(record->reason, ADVICE_FORGOTTEN))
@@ -305,6 +312,14 @@ static void tell_missing(struct fsck *fsck, const struct chxa_record *record,
         mem_strdup(mend_missing(record)));
 }
 
+/* A copy stays Prepared while its replica gets one part after the other. */
+static bool is_covered(const struct chxa_record *record, const struct chxa_write *write,
+                       const struct chxa_part *part)
+{
+    return record->copy_of &&
+           !staged_forgot_done(write->target.roots[part->disk], record->xid, &part->number, 1);
+}
+
 /* Initialized, Prepared: every part must be staged. */
 static void compare_staged(struct fsck *fsck, const struct chxa_record *record)
 {
@@ -318,7 +333,8 @@ static void compare_staged(struct fsck *fsck, const struct chxa_record *record)
         staged_look(coord->roots[i], false, name, record, staged, &left, &ignored);
     for (size_t i = 0; i < record->n_writes; i++)
         for (size_t j = 0; j < record->writes[i].n_parts; j++)
-            if (!staged[n++] && ignored.code == 0)
+            if (!staged[n++] && ignored.code == 0 &&
+                !is_covered(record, &record->writes[i], &record->writes[i].parts[j]))
                 tell_missing(fsck, record, &record->writes[i], &record->writes[i].parts[j], false);
     error_clear(&ignored);
     free(staged);
@@ -389,7 +405,17 @@ static void compare_root(struct fsck *fsck, const struct chxa_record *record)
     for (size_t i = 0; i < json_array_size(branches); i++) {
         const char *node = member_text(json_array_get(branches, i), "node");
         const char *xid = member_text(json_array_get(branches, i), "xid");
-        if (!peers_is_live(fsck->op.coord->peers, node))
+        if (peers_is_live(fsck->op.coord->peers, node))
+            continue;
+        if (record->copies)
+            tell_about(fsck, record, "missing_node",
+                       "a node that holds rows of this transaction is not running. If they have a "
+                       "copy, the commit does without that node",
+                       NULL, NULL, mem_printf("node %s has its branch %s", node, xid),
+                       mem_printf("start or replace node %s. If the commit waits, chxa show %s%s "
+                                  "says what to do",
+                                  node, chxa_dashes(record->xid), record->xid));
+        else
             tell_about(
                 fsck, record, "missing_node",
                 "a node that holds rows of this transaction is not running, and the commit "
@@ -407,7 +433,17 @@ static void compare_nodes(struct fsck *fsck)
         const char *owner = record->parent_owner;
         if (record->state == CHXA_PREPARED || record->state == CHXA_COMMITTING)
             compare_root(fsck, record);
-        if (record->state == CHXA_PREPARED && owner && !peers_is_live(fsck->op.coord->peers, owner))
+        if (record->state != CHXA_PREPARED || !owner || peers_is_live(fsck->op.coord->peers, owner))
+            continue;
+        if (record->copies || record->copy_of)
+            tell_about(fsck, record, "missing_node",
+                       "the node that began this transaction is not running. Any other node stands "
+                       "in for it, when its client commits or rolls back",
+                       NULL, NULL, mem_printf("node %s has its root %s", owner, record->parent),
+                       mem_printf("start or replace node %s. If the transaction waits, chxa show "
+                                  "%s%s says what to do",
+                                  owner, chxa_dashes(record->parent), record->parent));
+        else
             tell_about(
                 fsck, record, "missing_node",
                 "this is a branch, and the node that decides how it ends is not running", NULL,
@@ -424,6 +460,9 @@ static void compare_detached(struct fsck *fsck, const struct fsck_detached *part
     const struct chxa_record *record = record_of_number(fsck, part->number);
     if (record && record->state == CHXA_COMMITTING && !record->blocked)
         return; /* being attached */
+    if ((record && record->copy_of && record->state == CHXA_PREPARED) ||
+        part_numbers_has(&fsck->outlasting, part->number))
+        return; /* an offer (op/copies/cover.h) */
     if (record == NULL && part->number >= fsck->numbers_from &&
         part->number < atomic_load(&fsck->op.coord->next_number))
         return; /* staged after fsck started, so probably being attached too */
@@ -496,10 +535,45 @@ static void tell_newer(struct fsck *fsck, const struct staging_folder *folder)
          mem_strdup("run the version that wrote it"));
 }
 
-static void tell_set_aside(struct fsck *fsck, const struct staging_folder *folder)
+/* Returns the holder's xid if the set-aside folder is a copy's, malloc'd; else NULL. */
+static char *holder_of(const struct staging_folder *folder)
+{
+    char *text = NULL, *holder = NULL;
+    bool is_there;
+    struct chxa_record record = {0};
+    struct error ignored = {0}; /* a restore reports this error itself */
+    if (staged_record(folder->root, true, folder->name, &text, &is_there, &ignored) == 0 && text &&
+        saved_parse(text, &record) == 0)
+        holder = mem_strdup(record.copy_of);
+    chxa_record_clear(&record);
+    error_clear(&ignored);
+    free(text);
+    return holder;
+}
+
+static struct fsck_finding *tell_lost_copy(struct fsck *fsck, const struct staging_folder *folder,
+                                           const char *holder)
 {
     const char *node = fsck->op.coord->config->node;
-    struct fsck_finding *finding = tell(
+    return tell(
+        fsck, "set_aside",
+        "the copy of a transaction that was given up, whose record the store has lost, or whose "
+        "rows "
+        "its tables may lack. The transaction's owner had the same rows. These will not be "
+        "attached",
+        NULL, area_path(folder),
+        mem_printf("%zu parts set aside, %llu bytes: a copy of transaction %s", folder->n_items,
+                   (unsigned long long)folder->bytes, holder),
+        mem_printf("look in the tables first, and at the owner's node. If either has all the rows, "
+                   "chxa clear %s --node %s removes these for good. Only if not: chxa restore "
+                   "--force %s --node %s makes them a transaction of their own",
+                   folder->name, node, folder->name, node));
+}
+
+static struct fsck_finding *tell_lost_rows(struct fsck *fsck, const struct staging_folder *folder)
+{
+    const char *node = fsck->op.coord->config->node;
+    return tell(
         fsck, "set_aside",
         "rows that an operator gave up or converted, whose record the store has lost, or whose "
         "commit a restored disk or table has forgotten. They will not be attached",
@@ -514,6 +588,14 @@ static void tell_set_aside(struct fsck *fsck, const struct staging_folder *folde
                    "--node %s removes these for good. Only if not: chxa restore %s --node %s makes "
                    "them a transaction again",
                    folder->name, node, folder->name, node));
+}
+
+static void tell_set_aside(struct fsck *fsck, const struct staging_folder *folder)
+{
+    char *holder = holder_of(folder);
+    struct fsck_finding *finding =
+        holder ? tell_lost_copy(fsck, folder, holder) : tell_lost_rows(fsck, folder);
+    free(holder);
     if (finding == NULL)
         return;
     int64_t age_ms = clock_wall_ms() - folder->modified_ms;
@@ -656,6 +738,8 @@ static void list_open(struct fsck *fsck)
         if (txn_is_open(txn) && txn_is_ours(txn)) {
             fsck->xids = mem_grow(fsck->xids, fsck->n_xids, sizeof *fsck->xids);
             fsck->xids[fsck->n_xids++] = mem_strdup(txn_xid(txn));
+        } else if (txn->op && txn->record.picked && txn_is_ours(txn)) {
+            part_numbers_add_writes(&fsck->outlasting, txn->record.writes, txn->record.n_writes);
         }
     fsck->records = mem_array(fsck->n_xids, sizeof *fsck->records);
 }
@@ -920,6 +1004,7 @@ static void fsck_release(struct op *op)
     free(fsck->findings);
     free(fsck->records);
     free(fsck->numbers_of);
+    free(fsck->outlasting.numbers);
     free(fsck->tables);
     free(fsck->detached);
     free(fsck->clickhouse_away);

@@ -12,6 +12,9 @@
  * the store lacks that (branch.h). Rows that return under another xid, or whose root has ended without
  * them, form an ordinary transaction.
  *
+ * A copy's rows (op/copies/copies.h) may be in their tables, or at its holder. So they return only by
+ * force, and then like rows that were given up.
+ *
  * An overwrite returns only as it was prepared: whole, undecided, and on one node.
  *
  * State after a crash, by step. Repeating the request completes the restore.
@@ -49,6 +52,7 @@ struct restore {
     coord_clear_lost_cb *cleared; /* replaces done if the request is "clear" */
     void *arg;
     size_t n_removed;
+    bool force;
     char *name;                /* the folder's name in lost/ */
     char *xid;                 /* candidate xid for the restored transaction */
     struct chxa_record record; /* with its writes */
@@ -77,10 +81,11 @@ static const struct op_step restore_steps[] = {
 
 OP_KIND(restore);
 
-static void start(struct coord *coord, const char *name, coord_cb *done,
+static void start(struct coord *coord, const char *name, bool force, coord_cb *done,
                   coord_clear_lost_cb *cleared, void *arg)
 {
     struct restore *restore = mem_alloc(sizeof *restore);
+    restore->force = force;
     restore->done = done;
     restore->cleared = cleared;
     restore->arg = arg;
@@ -88,14 +93,14 @@ static void start(struct coord *coord, const char *name, coord_cb *done,
     op_start(&restore->op, &restore_kind, coord, NULL, cleared ? restore_clear : restore_read);
 }
 
-void coord_restore(struct coord *coord, const char *name, coord_cb *done, void *arg)
+void coord_restore(struct coord *coord, const char *name, bool force, coord_cb *done, void *arg)
 {
-    start(coord, name, done, NULL, arg);
+    start(coord, name, force, done, NULL, arg);
 }
 
 void coord_clear_lost(struct coord *coord, const char *name, coord_clear_lost_cb *done, void *arg)
 {
-    start(coord, name, NULL, done, arg);
+    start(coord, name, false, NULL, done, arg);
 }
 
 /* One at a time: two operations on the same folder would conflict. */
@@ -171,7 +176,7 @@ static void look_at_parts(struct restore *restore)
 {
     struct op *op = &restore->op;
     const struct chxa_record *record = &restore->record;
-    restore->given_up = saved_was_given_up(record);
+    restore->given_up = saved_was_given_up(record) || record->copy_of;
     restore->unprepared = strcmp(record->op_id, "-") == 0;
     size_t n_parts = chxa_record_totals(record).parts;
     restore->staged = mem_array(n_parts, sizeof *restore->staged);
@@ -187,6 +192,9 @@ static void look_at_parts(struct restore *restore)
     }
     for (size_t i = 0; i < n_parts; i++)
         restore->n_staged += restore->staged[i];
+    if (op->work_code == 0 && record->copy_of && restore->n_staged == 0)
+        op->work_code = error_set(&op->work_error, CHXA_E_WRONG_STATE,
+                                  "no part that its record lists is in lost/%s", restore->name);
 }
 
 static void read_work(struct op *op)
@@ -230,6 +238,13 @@ static void read_work(struct op *op)
             "the rows of %s were converted: they are with transaction %s, in the table or "
             "set aside",
             restore->xid, restore->record.converted_to);
+    } else if (restore->record.copy_of && !restore->force) {
+        op->work_code = error_set(
+            &op->work_error, CHXA_E_WRONG_STATE,
+            "lost/%s is a copy of transaction %s, whose owner may have published the same "
+            "rows, or may still do so. If the tables lack them, and that node has lost "
+            "them for good, restore the copy by force: chxa restore --force",
+            restore->name, restore->record.copy_of);
     } else {
         look_at_parts(restore);
     }
@@ -363,6 +378,9 @@ static void begin_anew(struct restore *restore)
     mem_replace(&record->reason, NULL);
     mem_replace(&record->given_reason, RESTORING);
     mem_replace(&record->abandoned_by, NULL);
+    mem_replace(&record->copy, NULL); /* it has not waited for this record */
+    mem_replace(&record->picked, NULL);
+    mem_replace(&record->ended_by_node, NULL);
     record_ender(record, NULL);
     chxa_record_set_discarded(record, record, NULL, 0);
     record->heuristic = CHXA_HEURISTIC_NONE;

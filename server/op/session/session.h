@@ -46,6 +46,7 @@ struct sql_request {
     const char *named;              /* the xid in a header or a parameter, or NULL */
     bool requires_txn;              /* chxa_txn_required=1 */
     bool compacts;                  /* chxa_compact=1 */
+    struct copies_option copies;    /* beside the statement */
     bool is_implicit; /* after a reconnect, a native client's INSERTs would commit one by one */
 };
 
@@ -60,8 +61,7 @@ struct sql_reply {
 typedef void sql_cb(void *arg, const struct sql_reply *reply);
 
 /* Returns true, without calling done, for a read that may pass. The request is copied. */
-bool sql_turn_run(struct sql_turn *turn, const struct sql_request *request, sql_cb *done,
-                  void *arg);
+bool sql_turn_run(struct sql_turn *turn, const struct sql_request *asked, sql_cb *done, void *arg);
 /* After SQL_STAGE: tells whether the session holds anything in ClickHouse. SETTING_REFUSED: it has
  * lost what it held at the last INSERT. */
 int sql_turn_check_held(struct sql_turn *turn, bool holds_something, struct error *error);

@@ -89,8 +89,11 @@ static struct statement *statement_new(struct sql_turn *turn, sql_cb *done, void
     return statement;
 }
 
-bool sql_turn_run(struct sql_turn *turn, const struct sql_request *request, sql_cb *done, void *arg)
+bool sql_turn_run(struct sql_turn *turn, const struct sql_request *asked, sql_cb *done, void *arg)
 {
+    struct sql_request whole = *asked, *request = &whole;
+    if (whole.statement.verb == VERB_BEGIN && whole.statement.problem == NULL)
+        whole.statement.problem = copies_option_add(&whole.statement.copies, whole.copies);
     enum txn_verb verb = request->statement.verb;
     bool has_room = turn->is_bound || turn->binding || *turn->key == '\0' || sql_turn_bind(turn);
     const struct sql_facts facts = facts_of(turn, request);
@@ -149,7 +152,7 @@ static bool may_be_clickhouses(const struct statement *statement)
 {
     const struct sql_request *request = &statement->request;
     return request->statement.is_clickhouses && !request->requires_txn && !request->compacts &&
-           !sql_state_is_bound(state_of(statement->turn));
+           !copies_option_asks(request->copies) && !sql_state_is_bound(state_of(statement->turn));
 }
 
 static void asked(void *arg, const struct ch_answer *answer)
@@ -322,6 +325,8 @@ static void statement_begin(struct op *op)
     struct statement *statement = (struct statement *)op;
     const struct sql_request *request = &statement->request;
     const struct coord_begin params = {.compact = request->compacts || request->statement.compacts,
+                                       .copies = request->statement.copies.copies,
+                                       .copies_min = request->statement.copies.copies_min,
                                        .caller = request->caller};
     if (is_held_up(statement))
         return;

@@ -102,6 +102,7 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->body_bytes_told = params->body_bytes;
     write->skip_views = params->skip_views;
     write->needs_compact = params->needs_compact;
+    write->needs_copies = params->needs_copies;
     write->overwrite.views = params->overwrite.views;
     if (params->overwrite.value)
         write->overwrite.value = mem_made(overwrite_parse(params->overwrite.value));

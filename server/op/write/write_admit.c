@@ -126,6 +126,14 @@ static void refuse_for_state(struct op *op, const struct txn *txn, int code)
     free(state);
 }
 
+/* A record has 0 for one copy. */
+static bool lacks_copies(const struct coord_write *write, const struct chxa_record *record)
+{
+    const struct copies_option *needs = &write->needs_copies;
+    return (needs->copies > 1 && needs->copies > record->copies) ||
+           (needs->copies_min > 1 && needs->copies_min > record->copies_min);
+}
+
 /* It comes after the join, so that a syntax error's reply includes the transaction. */
 static void parse(struct coord_write *write)
 {
@@ -225,6 +233,12 @@ static void admit(struct coord_write *write, struct txn *txn)
                 "transaction %s was begun without compact, and a write cannot turn it on. Ask for "
                 "it at the begin: BEGIN TRANSACTION SETTINGS chxa_compact = 1, or "
                 "--param_chxa_compact=1 for clickhouse-client",
+                op->xid);
+    } else if (lacks_copies(write, &txn->record)) {
+        op_fail(op, CHXA_E_INVALID_REQUEST,
+                "transaction %s was begun with fewer copies, and a write cannot add any. Ask for "
+                "them at the begin: BEGIN TRANSACTION SETTINGS chxa_copies = 2, or "
+                "--param_chxa_copies=2 for clickhouse-client",
                 op->xid);
     } else if (txn->has_dropped) {
         op_fail(op, CHXA_E_WRONG_STATE,

@@ -29,6 +29,7 @@ struct coord_write {
     /* what the client asked for */
     char *query, *write_id, *client_database;
     bool needs_compact;
+    struct copies_option needs_copies;
     bool names_epoch; /* the client gave an epoch: the next two fields apply */
     char *sink;       /* or NULL: the transaction's */
     uint64_t epoch;

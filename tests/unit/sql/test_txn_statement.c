@@ -22,6 +22,7 @@ static const struct {
     {"BEGIN WORK", "", VERB_BEGIN, false},
     {"BEGIN TRANSACTION 'job:1.a_b-C'", "job:1.a_b-C", VERB_BEGIN, false},
     {"BEGIN/**/TRANSACTION'a'", "a", VERB_BEGIN, false},
+    {"BEGIN TRANSACTION SETTINGS chxa_copies=2, chxa_compact = true", "", VERB_BEGIN, false},
     {"SET chxa_begin = 'a'", "a", VERB_BEGIN, false},
     {"set `CHXA_BEGIN`='a'", "a", VERB_BEGIN, false},
     {"COMMIT", "", VERB_COMMIT, true},

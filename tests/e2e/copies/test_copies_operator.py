@@ -1,0 +1,78 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A node that cannot become ready, and copies as fsck and restore see them."""
+
+import pytest
+
+import stored
+from pair import ROWS, Replicas, pair  # noqa: F401
+from rest import until
+from tool import Tool
+
+pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name", ["25.8"])]
+
+
+def findings(machine):
+    return machine.client.request("GET", "/v1/fsck").ok()["findings"]
+
+
+def test_a_node_without_its_clickhouse_steps_aside(start_machines):
+    replicas = Replicas(start_machines(1, 2, commit_retry_ms=100, metrics_open="true"))
+    owner, other = replicas[0], replicas[1]
+    replicas.prepared("x")
+    replicas.unlock(0)
+    owner.node.spawn()
+    until(lambda: "giving up the node's lock" in owner.node.log_tail(30))
+    until(lambda: not owner.has_lock() and "n1" not in replicas.live_at(other))
+    assert "ClickHouse" in owner.client.request("GET", "/readyz").fails("NOT_READY").error["message"]
+    until(lambda: other.client.commit("x").status == 200)
+    assert other.client.get("x")["ended_by_node"] == "n2" and not owner.has_lock()
+
+    owner.server.spawn()
+    owner.server.wait_up()
+    owner.node.wait_up()
+    replicas.has(ROWS, 0)
+    replicas.is_clean(0, 1)
+
+    replicas.prepared("alone", ROWS, copies=1)  # nobody could commit this one
+    replicas.unlock(0)
+    owner.node.spawn()
+    until(owner.has_lock)
+    until(lambda: owner.client.metrics(r'store_operations_total\{kind="list",result="ok"'))
+    assert owner.has_lock() and owner.node.log_tail(500).count("giving up") == 1
+
+
+def test_offers_and_covered_parts_are_no_finding(pair):  # noqa: F811
+    owner, other = pair[0], pair[1]
+    other.server.query(f"SYSTEM STOP FETCHES {pair.table}")
+    copy = pair.prepared("x")["copy"]["id"]
+    owner.client.commit("x").ok()
+    journal = other.engine.roots()[0] / "chxa" / f"t-{copy}" / "journal"
+    until(lambda: "\ndone " in journal.read_text(), "the view's part to be covered")
+    pair.unlock(0)
+    until(lambda: len(other.engine.detached("t_local")) == 2, "the offers")
+    [finding] = findings(other)
+    assert finding["kind"] == "missing_node" and "abandon" not in finding["mend"]
+
+
+def test_a_lost_copy_returns_only_by_force(pair):  # noqa: F811
+    other = pair[1]
+    copy = pair.prepared("x")["copy"]["id"]
+    pair.unlock(0, disks=True)
+    with stored.opened(other.node.store) as store:
+        for path in (f"{store.base}/open/n1/x", store.path("x")):
+            store.zk.delete(path, recursive=True)
+    until(lambda: [finding["kind"] for finding in findings(other)] == ["set_aside"], lambda: findings(other))
+    [finding], name, chxa = findings(other), f"t-{copy}", Tool(other.node.url)
+    assert "a copy of transaction x" in finding["message"] and f"chxa restore --force {name}" in finding["mend"]
+
+    other.client.request("POST", f"/v1/lost?name={name}&force=2").fails("INVALID_REQUEST")
+    refused = other.client.request("POST", f"/v1/lost?name={name}").fails("WRONG_STATE")
+    assert "a copy of transaction x" in refused.error["message"]
+    chxa("restore", name, "--node", "n2", exit=5)
+    assert f"{copy}:restored" in chxa("restore", "--force", name, "--node", "n2").out
+    record = other.client.get(f"{copy}:restored").ok().json
+    assert (record["state"], record["parent"], record["rows"]) == ("Prepared", None, ROWS)
+    assert not {"copy_of", "copy", "picked", "ended_by_node"} & {name for name, value in record.items() if value}
+    assert other.client.commit(record["xid"]).ok()["heuristic"] is None
+    pair.has(ROWS, 1)
+    until(lambda: other.engine.staged() == ["lost"], other.engine.staged)
