@@ -9,8 +9,8 @@
 
 struct coord_copies {
     json_t *places; /* {tables: the node that took their last copy} */
-    json_t *due;    /* {node without a lock: when its records are listed next, monotonic} */
-    bool changing;  /* a stand-in is changing a record; all such changes set the owner's epoch */
+    json_t *due; /* {node without a lock: {since, next: when its records are listed}}, monotonic */
+    bool changing; /* a stand-in is changing a record; all such changes set the owner's epoch */
 };
 
 /* Of a copy. */

@@ -556,7 +556,8 @@ static void stand_in_finished(struct op *op, int code)
     if (pending && stand_in->waiting)
         shown.reason = stand_in->waiting;
     branch_round_free(stand_in->round);
-    if (code && stand_in->event != TXN_FINISH && !is_own(stand_in))
+    bool is_sweep = stand_in->event == TXN_FINISH || stand_in->event == TXN_EXPIRE;
+    if (code && !is_sweep && !is_own(stand_in))
         metrics_error(code);
     stand_in->done(stand_in->arg, &(struct coord_reply){.code = code,
                                                         .error = &op->error,

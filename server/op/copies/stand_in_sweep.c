@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Stands in where no request does: for a commit that was decided, and for the branches and copies of
- * a node without a lock. Every node does that, so none is needed for it.
+ * Stands in where no request does: for a commit that was decided, for an idle transaction, and for
+ * the branches and copies of a node without a lock. Every node does that, so none is needed for it.
  *
  * Without copies, it only continues what a stand-in has decided.
  */
@@ -19,7 +19,7 @@
 #define PAGE    100u
 #define BUSY_MS 1000u  /* between rounds, while some record may get on */
 #define IDLE_MS 10000u /* while all of them wait for a client */
-/* Values of coord_copies.due */
+/* Values of `next` in coord_copies.due */
 #define RUNS  INT64_MAX
 #define NEVER (INT64_MAX - 1) /* no record is left, and none can come */
 
@@ -30,15 +30,24 @@ struct round {
     bool is_busy, has_records;
 };
 
+static int64_t time_of(const struct coord *coord, const char *node, const char *name)
+{
+    return member_number(json_object_get(coord->copies->due, node), name);
+}
+
 static void set_due(struct coord *coord, const char *node, int64_t due_ms)
 {
-    json_object_set_new(coord->copies->due, node, json_integer(due_ms));
+    int64_t since_ms = time_of(coord, node, "since");
+    json_object_set_new(
+        coord->copies->due, node,
+        json_pack("{sIsI}", "next", (json_int_t)due_ms, "since",
+                  (json_int_t)(since_ms ? since_ms : (int64_t)clock_monotonic_ms())));
 }
 
 void copies_sweep_soon(struct coord *coord, const char *node)
 {
     int64_t soon_ms = (int64_t)(clock_monotonic_ms() + BUSY_MS);
-    int64_t due_ms = member_number(coord->copies->due, node);
+    int64_t due_ms = time_of(coord, node, "next");
     if (due_ms > soon_ms && due_ms != RUNS)
         set_due(coord, node, soon_ms);
 }
@@ -75,6 +84,14 @@ static bool may_get_on(const struct chxa_record *record)
     return (record->copies || record->ended_by_node) && (is_decided || record->blocked);
 }
 
+/* No request has reached its owner for that long. */
+static bool is_idle(const struct round *round, const struct chxa_record *record)
+{
+    uint64_t since_ms = (uint64_t)time_of(round->coord, round->node, "since");
+    return record->state == CHXA_INITIALIZED && record->copies && record->parent == NULL &&
+           clock_monotonic_ms() - since_ms >= round->coord->config->idle_timeout_ms;
+}
+
 static void listed(void *arg, const struct store_result *result)
 {
     struct round *round = arg;
@@ -84,13 +101,15 @@ static void listed(void *arg, const struct store_result *result)
     for (size_t i = 0; i < result->n_records && !round->coord->stopping; i++) {
         const struct chxa_record *record = &result->records[i];
         round->has_records = true;
-        if (!may_get_on(record))
+        bool expires = is_idle(round, record);
+        if (!expires && !may_get_on(record))
             continue;
         /* A copy can wait, and may do so until its node is retired. */
-        round->is_busy = round->is_busy || record->copy_of == NULL;
+        round->is_busy = round->is_busy || (record->copy_of == NULL && !expires);
         round->n_running++;
-        stand_in(round->coord, &(struct stand_in_request){.xid = record->xid, .event = TXN_FINISH},
-                 stood_in, round);
+        const struct stand_in_request request = {.xid = record->xid,
+                                                 .event = expires ? TXN_EXPIRE : TXN_FINISH};
+        stand_in(round->coord, &request, stood_in, round);
     }
     one_ended(round);
 }
@@ -110,7 +129,7 @@ void copies_sweep(struct coord *coord, uint64_t now_ms)
     size_t n;
     const struct store_node *nodes = store_directory(coord->store, &n);
     for (size_t i = 0; i < n; i++) {
-        int64_t due_ms = member_number(coord->copies->due, nodes[i].name);
+        int64_t due_ms = time_of(coord, nodes[i].name, "next");
         bool runs = nodes[i].live || strcmp(nodes[i].name, coord->config->node) == 0;
         if (runs && due_ms != RUNS)
             json_object_del(coord->copies->due, nodes[i].name);

@@ -27,6 +27,9 @@ static const char *const reasons[] = {
                              "lost/, restore it. If not, look for its rows in its tables",
 };
 
+/* Tells later starts, which cannot see that the disk was new, why there is no folder. */
+#define DISK_LOST "its node has started with an empty disk since"
+
 static bool is_undecided(const struct chxa_record *record)
 {
     return record->state == CHXA_INITIALIZED || record->state == CHXA_PREPARED;
@@ -60,7 +63,7 @@ void set_back_notice(struct txn *txn, const struct chxa_record *record)
     const struct chxa_record *before = &txn->record;
     if (before->created_ms != record->created_ms) {
         txn->doubt = DOUBT_NONE;
-        txn->copied = false;
+        txn->copied = txn->lost_disk = false;
         if (has_come_back(txn, record))
             txn->coord->history.records_lost = true;
         return;
@@ -96,6 +99,16 @@ static bool lacks_folder(const struct txn *txn)
            !restore_is_incomplete(&txn->record);
 }
 
+/* That is the loss which copies are for. */
+static bool lost_disk(const struct txn *txn)
+{
+    const struct chxa_record *record = &txn->record;
+    if (record->reason && strstr(record->reason, DISK_LOST))
+        return true;
+    return !txn->coord->history.ours && txn->coord->noted_epoch == 0 &&
+           (record->copies || record->copy_of);
+}
+
 /* True if a commit may have removed the folder. The disk of an Initialized transaction may also be
  * from before its begin, or have lost the folder in a power cut. */
 static bool had_folder(const struct txn *txn, int64_t touched_ms)
@@ -103,8 +116,8 @@ static bool had_folder(const struct txn *txn, int64_t touched_ms)
     const struct chxa_record *record = &txn->record;
     if (record->reason && strstr(record->reason, ADVICE_FOLDER_GONE))
         return true;
-    if (!txn->coord->history.ours && (record->copies || record->copy_of))
-        return false; /* a new disk: that is the loss which copies are for */
+    if (txn->lost_disk)
+        return false;
     if (record->state == CHXA_PREPARED)
         return record->branches || record->overwrites || chxa_record_totals(record).parts;
     return record->has_writes && !txn->coord->history.rebooted &&
@@ -129,6 +142,8 @@ void set_back_survey(struct coord *coord, bool is_known, int64_t touched_ms)
     TAILQ_FOREACH (txn, &coord->txns, link) {
         if (txn->doubt == DOUBT_GONE && txn->home)
             txn->doubt = DOUBT_NONE;
+        if (lacks_folder(txn) && lost_disk(txn))
+            txn->lost_disk = true;
         if (lacks_folder(txn) && had_folder(txn, touched_ms))
             doubt_gone(txn);
         else if (txn->doubt == DOUBT_DECIDED && is_undecided(&txn->record))
@@ -153,11 +168,13 @@ static void stored(void *arg, const struct store_result *result)
     (void)arg, (void)result;
 }
 
-static void store_reason(struct txn *txn)
+static void store_reason(struct txn *txn, const char *reason)
 {
+    if (txn->record.reason || txn->op || txn->stale)
+        return;
     struct chxa_record record;
     chxa_record_copy(&txn->record, &record);
-    mem_replace(&record.reason, reasons[txn->doubt]);
+    mem_replace(&record.reason, reason);
     free(record.op_id);
     record.op_id = coord_op_id(txn->coord);
     store_cas(txn->coord->store, &record, NULL, false, stored, NULL);
@@ -167,14 +184,14 @@ static void store_reason(struct txn *txn)
 
 void set_back_resume(struct txn *txn)
 {
-    const struct chxa_record *record = &txn->record;
-    if (set_back_reason(txn) == NULL || txn->doubt == DOUBT_BRANCH)
-        return;
-    if (txn->doubt == DOUBT_DECIDED && record->parent == NULL) {
+    if (set_back_reason(txn) == NULL || txn->doubt == DOUBT_BRANCH) {
+        if (txn->lost_disk && is_undecided(&txn->record))
+            store_reason(txn, DISK_LOST);
+    } else if (txn->doubt == DOUBT_DECIDED && txn->record.parent == NULL) {
         log_warn("the store has forgotten a commit: continuing it", "xid=%s", txn_xid(txn));
         txn_request(txn->coord, NULL, txn_xid(txn), TXN_COMMIT, NULL, NULL, 0, committed, NULL);
-    } else if (record->reason == NULL && txn->op == NULL && !txn->stale) {
-        store_reason(txn);
+    } else {
+        store_reason(txn, reasons[txn->doubt]);
     }
 }
 

@@ -20,7 +20,7 @@
  * by its own client only. Every rollback in doubt ends as `hazard`.
  *
  * A process that has had the transaction in memory all along knows that it has not ended, whatever
- * became of its folder.
+ * became of its folder. Nor is there doubt about one with copies whose node starts with a new disk.
  */
 #ifndef CHXA_OP_SET_BACK_H
 #define CHXA_OP_SET_BACK_H

@@ -54,7 +54,8 @@ struct txn {
     bool request_void; /* take the note back when `promise` has ended */
     char *request;     /* the note that recovery has found, or NULL */
     enum txn_doubt { DOUBT_NONE, DOUBT_DECIDED, DOUBT_GONE, DOUBT_BRANCH } doubt; /* set_back.h */
-    bool copied; /* its staged parts are copies, so its tables' folders have new inodes, too */
+    bool lost_disk; /* its folder went with the node's disk, and it has copies: there is no doubt */
+    bool copied;    /* its staged parts are copies, so its tables' folders have new inodes, too */
     bool ended_elsewhere; /* through another node, as a reread showed: recovery cleans its folder */
     struct error load_error;
     struct op *op;      /* the exclusive operation, or NULL */

@@ -188,6 +188,9 @@ def test_an_owner_that_cannot_attach_picks_its_copy(start_machines, trouble):
     else:
         owner.lose()
         owner.replace("n1")
+        until(lambda: all("empty disk" in (replicas[1].client.get(xid)["reason"] or "") for xid in "xy"))
+        owner.crash()
+        owner.start()
     record = ended(owner.client, "x", owner.client.commit)
     assert (record["picked"], record["ended_by_node"], record["heuristic"]) == ("unsent", "n1", None)
     assert owner.client.rollback("y").ok()["heuristic"] is None
@@ -195,6 +198,20 @@ def test_an_owner_that_cannot_attach_picks_its_copy(start_machines, trouble):
     replicas.shards.clickhouses.start()
     replicas.has(ROWS, 0)
     replicas.is_clean(0, 1)
+
+
+@pytest.mark.slow
+def test_an_idle_transaction_of_a_lost_node_times_out(start_machines):
+    replicas = Replicas(start_machines(1, 2, idle_timeout_ms=8000))
+    owner, other = replicas[0], replicas[1]
+    replicas.prepared("promised")
+    owner.client.written("open", replicas.table, rows(ROWS), copies=2)
+    replicas.unlock(0, disks=True)
+    assert other.client.get("open")["state"] == "Initialized"
+    until(lambda: other.client.get("open")["state"] == "Aborted")
+    assert "node n1 is gone" in other.client.get("open")["reason"]
+    other.client.commit("promised").ok()
+    assert replicas.seen(1) == (ROWS,) * 3
 
 
 @pytest.mark.slow
