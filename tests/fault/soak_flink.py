@@ -25,7 +25,7 @@ class FlinkJob(servers.Server):
 
     name = "flink"
 
-    def __init__(self, folder, jvm, urls, table, seconds):
+    def __init__(self, folder, jvm, urls, table, seconds, **properties):
         super().__init__(folder)
         self.jvm = jvm
         self.rows = int(ROWS_A_SECOND * seconds)
@@ -41,6 +41,7 @@ class FlinkJob(servers.Server):
             "org.slf4j.simpleLogger.defaultLogLevel": "warn",
             "org.slf4j.simpleLogger.log.chxa": "info",
             "org.slf4j.simpleLogger.log.org.apache.flink.metrics": "error",
+            **properties,
         }
 
     def command(self):

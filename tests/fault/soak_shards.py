@@ -128,11 +128,15 @@ class World:
             self.shards.make("copies", COLUMNS, PARTED, "n", cluster="plain")
             self.names.append("copies")
 
-    def start_job(self, jvm, number, seconds):
-        name = f"numbers{number}"
+    def make_numbers(self, name):
         self.make_summed(name, "n Int64, s String", "ORDER BY n", "n", txn="toUInt64(intDiv(n, 1000))")
+
+    def start_job(self, jvm, number, seconds, **properties):
+        name = f"numbers{number}"
+        self.make_numbers(name)
         urls = [node.url for node in self.nodes]
-        job = self.servers["flink"] = soak_flink.FlinkJob(self.folder / name, jvm, urls, f"soak.{name}", seconds)
+        job = soak_flink.FlinkJob(self.folder / name, jvm, urls, f"soak.{name}", seconds, **properties)
+        self.servers["flink"] = job
         job.spawn()
         return name
 
@@ -323,31 +327,33 @@ class Check(soak.Check):
             if isinstance(sink, NamedSink):
                 sink.check_checkpoint(self.client)
 
-    def replicas(self, name, sums):
-        """Both replicas of a shard come to have the same rows. One that stands still gets a restart."""
-
+    def wait_for_replicas(self, name, sums, seconds):
         def agree():
             self.watch()
             found = self.world.shards.query_all(f"SELECT {sums} FROM soak.{name}_local")
             assert found[0] == found[1] and found[2] == found[3], found
             return True
 
+        wait_for(f"the replicas of {name} agree", seconds, agree)
+
+    def replicas(self, name, sums):
+        """Both replicas of a shard come to have the same rows. One that stands still gets a restart."""
         try:
-            wait_for(f"the replicas of {name} agree", 60, agree)
+            self.wait_for_replicas(name, sums, 60)
         except AssertionError as error:
             self.ledger.note(str(error))
             self.chaos.done("a replica stood still")
             for server, _ in self.chaos.named("clickhouse"):
                 self.chaos.kill(server)
-            wait_for(f"the replicas of {name} agree", HEAL_SECONDS, agree)
+            self.wait_for_replicas(name, sums, HEAL_SECONDS)
 
-    def numbers(self, name, rows):
+    def numbers(self, name, rows, writer="the Flink job"):
         total = rows * (rows - 1) // 2
         wrong = "countIf(s != concat('row ', toString(n)))"
         found = self.world.engine.value(f"SELECT count(), uniqExact(n), sum(n), {wrong} FROM soak.{name}")
         if found != f"{rows}\t{rows}\t{total}\t0":
-            self.ledger.fault(f"Flink wrote {rows} rows into {name}, which has (count, different, sum, wrong): {found}")
-        self.ledger.count("rows of the Flink job", rows)
+            self.ledger.fault(f"{writer} wrote {rows} rows, but {name} has (count, different, sum, wrong): {found}")
+        self.ledger.count(f"rows of {writer}", rows)
 
     def places(self, numbers):
         """On each server: no row of the other shard, and the sums of its own rows."""
@@ -415,8 +421,8 @@ def run_engine(folder, engine, jvm, seconds, ledger):
         world.stop()
 
 
-def report(engine, ledger):
-    print(f"{'failed' if ledger.faults else 'passed'}: shards on {engine}: {soak.summary(ledger)}")
+def report(subject, ledger):
+    print(f"{'failed' if ledger.faults else 'passed'}: {subject}: {soak.summary(ledger)}")
     for what in sorted(ledger.counts):
         print(f"  {ledger.counts[what]:7} {what}")
     for text in ledger.faults[:20]:
@@ -443,7 +449,7 @@ def main():
         with open(folder.path / f"{engine}.log", "w", encoding="utf-8") as log:
             ledger = ShardLedger(f"{arguments.seed}.{engine}", log)
             run_engine(folder.path / engine, engine, jvm, arguments.minutes * 60 / len(engines), ledger)
-        report(engine, ledger)
+        report(f"shards on {engine}", ledger)
         if ledger.faults:
             failed = True
             os.environ["CHXA_TEST_KEEP"] = "1"

@@ -115,6 +115,9 @@ class Sink(threading.Thread):
     """One writer with a pause between transactions; stops when told to, with nothing left open."""
 
     batches = 0.4  # of its transactions
+    away_seconds = 20  # at most, after it has died
+    options = {}  # of each begin
+    timeouts = (0.2, 1, 3, 20)  # in seconds; each request gets one of them
 
     def __init__(self, number, url, tables, ledger, stop):
         super().__init__(name=f"sink{number}", daemon=True)
@@ -148,7 +151,7 @@ class Sink(threading.Thread):
         """Sends a request until it is answered for good: 2xx, or an error that is not retryable (Final)."""
         pause, since, told = 0.1, time.monotonic(), False
         while True:
-            timeout = self.random.choice((0.2, 1, 3, 20))
+            timeout = self.random.choice(self.timeouts)
             try:
                 answer = do(Client(self.url, timeout=timeout))
             except (OSError, http.client.HTTPException) as error:
@@ -206,14 +209,14 @@ class Sink(threading.Thread):
             self.refused(txn, final.answer)
 
     def begin(self, txn):
-        self.call(txn, "begin", lambda c: c.begin(txn.xid, batch=txn.batch))
+        self.call(txn, "begin", lambda c: c.begin(txn.xid, batch=txn.batch, **self.options))
 
     def prepare(self, txn):
         self.call(txn, "prepare", lambda c: c.prepare(txn.xid))
 
     def come_back(self, txn):
         """Its next life looks after what it left, some time."""
-        self.later.append((time.monotonic() + self.random.random() * 20, txn))
+        self.later.append((time.monotonic() + self.random.random() * self.away_seconds, txn))
 
     def write(self, txn, write_id):
         table = self.random.choice(self.tables)
@@ -360,6 +363,10 @@ class Sink(threading.Thread):
             else:
                 self.refused(txn, final.answer)
 
+    def losses(self, txn):
+        """The errors with which it may lose its rows before the prepare."""
+        return ("ROLLBACK_ONLY",) if txn.batch else ()
+
     def refused(self, txn, answer):
         """A final refusal. Before the decision: the transaction must be gone. After it: a fault of the server."""
         self.ledger.note(f"{txn.xid} refused {answer!r}")
@@ -375,8 +382,7 @@ class Sink(threading.Thread):
         # 18.16 may start without a table when ZooKeeper fails in between.
         gone = answer.code in ("SCHEMA_CHANGED", "TARGET_HAS_VIEWS") and "does not exist" in answer.error["message"]
         no_table = answer.code == "TARGET_NOT_FOUND" or gone
-        killed = answer.code == "PARTS_LOST" and self.ledger.thrown_away(txn.xid)
-        lost = killed or (answer.code == "ROLLBACK_ONLY" and txn.batch)
+        lost = answer.code in self.losses(txn) or (answer.code == "PARTS_LOST" and self.ledger.thrown_away(txn.xid))
         altered = answer.code in ("CLICKHOUSE_REJECTED", "SCHEMA_CHANGED")
         if not expired and not never_begun and not no_table and not lost and not altered:
             self.ledger.fault(f"{txn.xid} refused: {answer!r}")
@@ -395,7 +401,8 @@ class NamedSink(Sink):
 
     def begin(self, txn):
         txn.epoch, txn.meta = self.epoch, {"begun": txn.number}
-        self.call(txn, "begin", lambda c: c.begin(txn.xid, sink=self.sink, epoch=txn.epoch, meta=txn.meta, batch=txn.batch))
+        fields = {"sink": self.sink, "epoch": txn.epoch, "meta": txn.meta, "batch": txn.batch, **self.options}
+        self.call(txn, "begin", lambda c: c.begin(txn.xid, **fields))
 
     def prepare(self, txn):
         if self.chance(0.5):
@@ -431,7 +438,7 @@ class NamedSink(Sink):
                 self.ledger.decide(txn, COMMIT)
             self.check_state(txn, answer)
             self.ended(txn)
-        elif txn.fate == OPEN and error["code"] in ("FENCED", "WRONG_STATE", "SCHEMA_CHANGED", "ROLLBACK_ONLY")[: 4 if txn.batch else 3]:
+        elif txn.fate == OPEN and error["code"] in ("FENCED", "WRONG_STATE", "SCHEMA_CHANGED", *self.losses(txn)):
             # Never prepared: the old life's commit has come too late, and stays too late.
             self.ledger.count(f"recover: {error['code']}")
             self.ledger.decide(txn, ABORT)
