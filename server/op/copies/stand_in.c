@@ -453,7 +453,6 @@ static void end_unfinished(struct stand_in *stand_in, bool blocked)
         struct chxa_record *next = change_to(stand_in, CHXA_COMMITTING);
         next->blocked = blocked;
         mem_replace(&next->reason, blocked ? whom : NULL);
-        stand_in->has_blocked = blocked;
         op_goto(op, stand_in_record);
     } else if (blocked) {
         op_fail(op, CHXA_E_BLOCKED, "the commit is decided but blocked: %s", whom);
@@ -517,6 +516,7 @@ static void was_recorded(void *arg, const struct store_result *result)
     op->coord->copies->changing = false;
     if (result->code == 0) {
         tell_change(stand_in);
+        stand_in->has_blocked = stand_in->next.blocked;
         stand_in->changed = stand_in->changed || stand_in->next.state != stand_in->record.state;
         copies_sweep_soon(op->coord, stand_in->record.owner); /* it keeps the promise of a 202 */
     }
