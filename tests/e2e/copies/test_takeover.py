@@ -39,7 +39,7 @@ def advice_of(client, xid):
         answer = client.commit(xid, wait_ms=2000)
         return answer.status == 409 and re.findall(r"SYSTEM DROP REPLICA [^;]*", answer.error["message"])
 
-    return until(statements, lambda: client.get(xid), seconds=150, pause=0.3)
+    return until(statements, lambda: client.commit(xid, wait_ms=2000), seconds=150, pause=0.3)
 
 
 def test_prepared_rows_outlive_their_machine(pair):  # noqa: F811
