@@ -4,7 +4,7 @@
 import pytest
 
 import stored
-from pair import ROWS, Replicas, pair  # noqa: F401
+from pair import ROWS, Replicas, pair, rows  # noqa: F401
 from rest import until
 from tool import Tool
 
@@ -39,6 +39,31 @@ def test_a_node_without_its_clickhouse_steps_aside(start_machines):
     until(owner.has_lock)
     until(lambda: owner.client.metrics(r'store_operations_total\{kind="list",result="ok"'))
     assert owner.has_lock() and owner.node.log_tail(500).count("giving up") == 1
+
+
+def test_a_node_that_cannot_read_its_disk_steps_aside(pair):  # noqa: F811
+    owner, other = pair[0], pair[1]
+    pair.prepared("x")
+    owner.client.written("open", pair.table, rows(ROWS))
+    assert owner.node.stop() == 0
+    journal = owner.engine.roots()[0] / "chxa" / "t-open" / "journal"
+    text = journal.read_text()
+    journal.unlink()
+    journal.mkdir()
+    owner.node.spawn()
+    until(lambda: "giving up the node's lock" in owner.node.log_tail(30))
+    until(lambda: not owner.has_lock() and "n1" not in pair.live_at(other))
+    until(lambda: other.client.commit("x").status == 200)
+
+    journal.with_name("mended").write_text(text)
+    owner.node.freeze()  # it must not find the journal missing
+    journal.rmdir()
+    journal.with_name("mended").rename(journal)
+    owner.node.thaw()
+    owner.node.wait_up()
+    owner.client.commit("open").ok()
+    pair.has(2 * ROWS, 0)
+    pair.is_clean(0, 1)
 
 
 def test_offers_and_covered_parts_are_no_finding(pair):  # noqa: F811
