@@ -46,6 +46,8 @@ struct peers {
     uint64_t refreshed_ms; /* monotonic */
     LIST_HEAD(, link) links;
     uv_timer_t links_timer;
+    char *clash;       /* the last two live nodes that claimed one address, with their epochs */
+    uint64_t clash_ms; /* monotonic: when they were first seen */
 };
 
 static bool is_shared(const struct peers *peers)
@@ -205,9 +207,27 @@ bool peers_is_gone(const struct peers *peers, const char *node)
     return found && !found->live;
 }
 
+/* A node may replace one whose lock has not ended yet. Only a clash that outlasts it is a mistake. */
+static int refuse_clash(struct peers *peers, const struct store_node *one,
+                        const struct store_node *other, const char *address, struct error *error)
+{
+    char *clash = mem_printf("%s %llu %s %llu", one->name, (unsigned long long)one->epoch,
+                             other->name, (unsigned long long)other->epoch);
+    if (peers->clash == NULL || strcmp(peers->clash, clash) != 0)
+        peers->clash_ms = clock_monotonic_ms();
+    free(peers->clash);
+    peers->clash = clash;
+    bool lasts = clock_monotonic_ms() - peers->clash_ms > 2 * peers->config->session_timeout_ms;
+    return error_set(error, lasts ? CHXA_E_TARGET_UNSUPPORTED : CHXA_E_MEMBER_UNAVAILABLE,
+                     "the nodes %s and %s both claim the ClickHouse at %s: %sset "
+                     "clickhouse_addresses on each of them",
+                     one->name, other->name, address,
+                     lasts ? "" : "if one has just replaced the other, try again; else ");
+}
+
 /* Finds another node at the address, a live one if possible. *ret_node is NULL if there is none. */
-static int find_at(const struct peers *peers, const char *address,
-                   const struct store_node **ret_node, struct error *error)
+static int find_at(struct peers *peers, const char *address, const struct store_node **ret_node,
+                   struct error *error)
 {
     size_t n;
     const struct store_node *nodes = store_directory(peers->store, &n), *found = NULL;
@@ -216,10 +236,7 @@ static int find_at(const struct peers *peers, const char *address,
             strcmp(nodes[i].name, peers->config->node) == 0)
             continue;
         if (found && found->live && nodes[i].live)
-            return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
-                             "the nodes %s and %s both claim the ClickHouse at %s: set "
-                             "clickhouse_addresses on each of them",
-                             found->name, nodes[i].name, address);
+            return refuse_clash(peers, found, &nodes[i], address, error);
         if (found == NULL || !found->live)
             found = &nodes[i];
     }

@@ -65,13 +65,21 @@ def test_a_url_that_leads_to_another_node(start_shards):
 @pytest.mark.slow
 @modern
 def test_two_nodes_claim_one_address(start_shards):
-    shards = start_shards(n_shards=3)
+    shards = start_shards(n_shards=3, each={0: {"session_timeout_ms": 6000}})
     third = shards.nodes[2]
     third.stop()
     third.options["clickhouse_addresses"] = f"{shards.servers[1].address},{shards.servers[2].address}"
     third.start()
     until(lambda: len(addresses(shards)[2]) == 2)
-    assert "n2 and n3 both claim" in refusal(shards, "TARGET_UNSUPPORTED")
+    assert "n2 and n3 both claim" in refusal(shards, "MEMBER_UNAVAILABLE")  # one may have replaced the other
+    shards.client.begin("b").ok(201)
+
+    def answer():
+        return shards.client.write("b", f"INSERT INTO {shards.table('t')} FORMAT TSV", ROWS)
+
+    until(lambda: answer().status != 503, pause=0.5)
+    assert "n2 and n3 both claim" in answer().fails("TARGET_UNSUPPORTED").error["message"]
+    shards.client.rollback("b").ok()
 
 
 # ---- TLS ----
