@@ -42,7 +42,7 @@ class Strike(threading.Thread):
         self.random = random.Random(chaos.random.random())
         self.sibling = machine.sibling
         other = next(one for one in chaos.machines if one.server is self.sibling)
-        self.client = Client(other.node.url, timeout=10)
+        self.client = Client(other.node.url, timeout=10, follow=True)
         self.tool = Tool(other.node.url)
         self.struck = None
 
@@ -123,12 +123,15 @@ class Strike(threading.Thread):
 
     def follow_advice(self, txn):
         """Runs what a blocked commit prints, and nothing else."""
-        answer = self.client.commit(txn.get("parent") or txn["xid"], wait_ms=1000)
-        for statement in ADVICE.findall(answer.error["message"] if answer.code == "BLOCKED" else ""):
+        message = txn["reason"] or ""  # BLOCKED repeats it
+        if not txn["blocked"]:
+            answer = self.client.commit(txn.get("parent") or txn["xid"], wait_ms=1000)
+            message = answer.error["message"] if answer.code == "BLOCKED" else ""
+        for statement in ADVICE.findall(message):
             if f"'{self.machine.server.replica}'" in statement:  # the other shard's machine may only be frozen
                 self.sibling.query(statement)
                 self.ledger.count("the operator ran what BLOCKED says")
-                self.ledger.note(f"{txn['xid']}: {answer.error['message']}")
+                self.ledger.note(f"{txn['xid']}: {message}")
 
     def help_commits(self):
         """Returns what the node still holds."""
