@@ -679,7 +679,9 @@ char *advice_node_down(const json_t *waiting)
                 n == 1 ? "" : "s", n == 1 ? "s" : "",
                 human_duration(HUMAN_ROOM, member_number(waiting, "longest_ms")));
         put_rows(out, waiting);
-        fputs(" on its disk. Only if that disk is lost for good: " GIVE_UP_NODE, out);
+        fputs(" on its disk. Those with a copy need not be given up: see chxa show. For the "
+              "others, only if that disk is lost for good: " GIVE_UP_NODE,
+              out);
     }
     return said(&next);
 }
