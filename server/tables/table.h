@@ -237,6 +237,8 @@ char *table_schema_add_copies(const char *schema, size_t copies);
 
 /* Pure. True if the table was tiered. */
 bool table_schema_is_tiered(const char *schema);
+/* Pure. True if a projection has a slash in its name, of which ClickHouse makes nested folders. */
+bool table_schema_nests_projection(const char *schema);
 
 /* Pure. False if no column has this name, ignoring case. */
 bool table_schema_may_name(const char *schema, const char *name, size_t len);

@@ -200,6 +200,18 @@ bool table_schema_is_tiered(const char *schema)
     return strstr(schema, ",\"tiered\":true,\"ttl\":") != NULL;
 }
 
+bool table_schema_nests_projection(const char *schema)
+{
+    json_t *root = strstr(schema, "\"PROJECTION `") ? json_loads(schema, 0, NULL) : NULL;
+    json_t *indexes = json_object_get(root, "indexes");
+    bool nests = false;
+    for (void *at = json_object_iter(indexes); at; at = json_object_iter_next(indexes, at))
+        nests = nests || (chxa_has_prefix(json_object_iter_key(at), "PROJECTION ") &&
+                          strchr(json_object_iter_key(at), '/'));
+    json_decref(root);
+    return nests;
+}
+
 char *table_schema_add_folder(const char *schema, uint64_t inode)
 {
     const char *behind = strstr(schema, ",\"indexes\":{"); /* keys are sorted */

@@ -61,12 +61,17 @@ void copies_begun(struct txn *txn)
 
 int copies_check_engine(const struct ch_table *table, struct error *error)
 {
-    if (table->n_disks == 0 || (table->replicated && !table->old_syntax))
+    if (table->n_disks == 0)
+        return 0;
+    const char *why = !table->replicated  ? "it is not replicated. Make it a Replicated…MergeTree"
+                      : table->old_syntax ? "it has the old MergeTree syntax. Create it anew"
+                      : table_schema_nests_projection(table->schema)
+                          ? "a projection has a slash in its name. Add it under another name"
+                          : NULL;
+    if (why == NULL)
         return 0;
     return error_set(error, CHXA_E_TARGET_UNSUPPORTED, "%s.%s cannot have copies: %s, or " WAY_OUT,
-                     table->database, table->table,
-                     table->replicated ? "it has the old MergeTree syntax. Create it anew"
-                                       : "it is not replicated. Make it a Replicated…MergeTree");
+                     table->database, table->table, why);
 }
 
 int copies_check_table(const struct txn *txn, const struct ch_table *table, struct error *error)
