@@ -375,11 +375,23 @@ static bool awaits(struct stand_in *stand_in, const struct branch_request *reque
     return stand_in->is_sent;
 }
 
+static bool finds_table_changed(const struct branch_round *round)
+{
+    for (size_t i = 0; i < round->n_replies; i++)
+        if (round->replies[i].is_copy && round->replies[i].error.code == CHXA_E_SCHEMA_CHANGED)
+            return true;
+    return false;
+}
+
 static void refuse_commit(struct stand_in *stand_in, int code)
 {
     char *whom = branch_round_explain(stand_in->round);
-    op_fail(&stand_in->op, code, "node %s cannot commit, and nobody can stand in for it now: %s",
-            stand_in->record.owner, whom);
+    op_fail(&stand_in->op, code, "node %s cannot commit, and nobody can stand in for it now: %s%s",
+            stand_in->record.owner, whom,
+            finds_table_changed(stand_in->round)
+                ? ". Undo that change, or start the node again. Or abandon the transaction: chxa "
+                  "fsck then says how to restore its copy, whose rows can be converted"
+                : "");
     free(whom);
 }
 

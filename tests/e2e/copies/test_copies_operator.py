@@ -101,3 +101,19 @@ def test_a_lost_copy_returns_only_by_force(pair):  # noqa: F811
     assert other.client.commit(record["xid"]).ok()["heuristic"] is None
     pair.has(ROWS, 1)
     until(lambda: other.engine.staged() == ["lost"], other.engine.staged)
+
+
+def test_the_copy_of_a_lost_owner_can_be_converted_after_an_alter(pair):  # noqa: F811
+    other = pair[1]
+    copy = pair.prepared("x")["copy"]["id"]
+    pair.unlock(0, disks=True)
+    other.engine.query(f"ALTER TABLE {pair.table} MODIFY COLUMN v Nullable(String)")
+    assert "abandon the transaction" in other.client.commit("x").fails("BLOCKED").error["message"]
+
+    chxa = Tool(other.node.url)
+    chxa("abandon", "x", "--reason", "lost", "--force")
+    until(lambda: any(f"restore --force t-{copy}" in finding["mend"] for finding in findings(other)))
+    chxa("restore", "--force", f"t-{copy}", "--node", "n2")
+    other.client.commit(f"{copy}:restored").fails("BLOCKED")
+    chxa("resolve", f"{copy}:restored", "--convert")
+    assert pair.seen(1) == (ROWS,) * 3
