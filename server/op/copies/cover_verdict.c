@@ -7,6 +7,7 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/record_branch.h"
+#include "op/shards/peers.h"
 #include "proto/member.h"
 #include "sql/sql.h"
 #include "staging/part_files.h"
@@ -72,21 +73,27 @@ static void give(struct cover *cover, enum cover_verdict verdict, char *reason)
 }
 
 /* Returns true if it has given a verdict, as the next two do. */
-static bool awaits_clickhouse(struct cover *cover, const char *source)
+static bool awaits_clickhouse(struct cover *cover, const struct chxa_record *holder,
+                              const char *source)
 {
     const struct cover_table *table = NULL;
-    for (size_t i = cover->n_tables; i > 0; i--)
-        if (count_awaited(&cover->tables[i - 1]))
-            table = &cover->tables[i - 1];
+    for (size_t i = 0; i < cover->n_tables; i++) /* one that is gone comes last */
+        if (count_awaited(&cover->tables[i]) && (table == NULL || table->gone))
+            table = &cover->tables[i];
     if (table == NULL)
         return false;
     const char *database = table->target.database, *name = table->target.table;
+    const struct store_node *node = peers_find(cover->coord->peers, source);
     if (table->served)
         give(cover, COVER_WAITS, NULL);
+    else if (table->gone && holder->state == CHXA_COMMITTED && node && node->retired)
+        give(cover, COVER_LOST,
+             mem_printf("%s.%s was dropped or renamed, and node %s is retired", database, name,
+                        source));
     else if (table->gone)
         give(cover, COVER_STUCK,
              mem_printf("%s.%s was dropped or renamed. Give it its name back, or start node %s "
-                        "again",
+                        "again. Or retire that node: the rows then move to lost/",
                         database, name, source));
     else if (!table->fits)
         give(cover, COVER_STUCK,
@@ -195,7 +202,7 @@ void cover_judge(struct cover *cover, const struct chxa_record *holder, const js
     bool is_whole = true;
     for (size_t i = 0; i < cover->n_tables; i++)
         is_whole = is_whole && count_rest(&cover->tables[i]) == 0;
-    if (awaits_clickhouse(cover, source))
+    if (awaits_clickhouse(cover, holder, source))
         return;
     if (has(cover, STANDING_SPOILED))
         give_spoiled(cover);

@@ -117,3 +117,17 @@ def test_the_copy_of_a_lost_owner_can_be_converted_after_an_alter(pair):  # noqa
     other.client.commit(f"{copy}:restored").fails("BLOCKED")
     chxa("resolve", f"{copy}:restored", "--convert")
     assert pair.seen(1) == (ROWS,) * 3
+
+
+def test_a_copy_without_table_and_owner_is_set_aside_when_that_is_retired(pair):  # noqa: F811
+    owner, other = pair[0], pair[1]
+    owner.engine.query("SYSTEM STOP REPLICATED SENDS")
+    copy = pair.prepared("x")["copy"]["id"]
+    owner.client.commit("x").ok()
+    other.engine.query(f"RENAME TABLE {pair.table} TO {pair.shards.table('other_name')}")
+    pair.unlock(0, disks=True)
+    until(lambda: "retire that node" in (other.client.get(copy)["reason"] or ""), seconds=150)
+    assert other.engine.value(f"SELECT sum(n) FROM {pair.sums}") == str(ROWS)
+    other.client.request("DELETE", "/v1/nodes?name=n1").ok()
+    until(lambda: other.client.get(copy)["state"] == "Aborted", lambda: other.client.get(copy))
+    assert f"lost/t-{copy}" in other.engine.staged()
