@@ -4,10 +4,11 @@
 #
 # `deploy/quickstart cluster`: ZooKeeper and two shards, each a ClickHouse with its chxad. One transaction writes into a
 # Distributed table. Shard 2 is killed after the prepare and started again, and every row arrives once.
+# With 25.8, a third machine follows, as a replica beside shard 1: quickstart-copies.sh.
 
 cluster=$state/cluster
-# Ports. Those of the shards are indexed by the shard's number.
-zookeeper_port='' http_ports=() tcp_ports=() chxad_ports=()
+# Ports. Those of the machines are indexed by their number; 1 and 2 are the shards.
+zookeeper_port='' http_ports=() tcp_ports=() chxad_ports=() replica_ports=()
 
 # ---- the servers ----
 
@@ -15,7 +16,7 @@ zookeeper_port='' http_ports=() tcp_ports=() chxad_ports=()
 stop_cluster() {
     local folder name
     for name in chxad clickhouse zookeeper; do
-        for folder in "$cluster"/shard{1,2} "$cluster"; do
+        for folder in "$cluster"/shard{1,2,3} "$cluster"; do
             if is_running "$folder" "$name"; then
                 stop_process "$folder" "$name"
             fi
@@ -29,7 +30,7 @@ is_taken() { (exec 3<> "/dev/tcp/127.0.0.1/$1") 2> /dev/null; }
 choose_ports() {
     local ports=() port i
     [[ ! -r $cluster/ports ]] || read -ra ports < "$cluster/ports"
-    for i in {0..6}; do
+    for i in {0..12}; do
         port=${ports[i]:-}
         while [[ -z $port || " ${ports[*]:0:i} " == *" $port "* ]] || is_taken "$port"; do
             port=$(free_port)
@@ -38,7 +39,8 @@ choose_ports() {
     done
     say "${ports[*]}" > "$cluster/ports"
     zookeeper_port=${ports[0]}
-    http_ports=('' "${ports[@]:1:2}") tcp_ports=('' "${ports[@]:3:2}") chxad_ports=('' "${ports[@]:5:2}")
+    http_ports=('' "${ports[@]:1:2}" "${ports[7]}") tcp_ports=('' "${ports[@]:3:2}" "${ports[8]}")
+    chxad_ports=('' "${ports[@]:5:2}" "${ports[9]}") replica_ports=('' "${ports[@]:10:3}")
 }
 
 # wait_until FOLDER NAME COMMAND…: waits until the command succeeds, while that process runs
@@ -80,6 +82,10 @@ start_shard() {
     local folder=$cluster/shard$1 more options=()
     more="<tcp_port>${tcp_ports[$1]}</tcp_port>
   <remote_servers><two_shards>$(shard_xml 1)$(shard_xml 2)</two_shards></remote_servers>"
+    [[ $private != "$whole" ]] || more+="
+  <zookeeper><node><host>127.0.0.1</host><port>$zookeeper_port</port></node></zookeeper>
+  <interserver_http_host>127.0.0.1</interserver_http_host>
+  <interserver_http_port>${replica_ports[$1]}</interserver_http_port>"
     mkdir -p "$folder/$private"
     spawn_clickhouse "$folder" "${http_ports[$1]}" "$more"
     wait_until "$folder" clickhouse ask_shard "$1" 'SELECT 1'
@@ -193,6 +199,10 @@ start_cluster() {
     say
     run_over_shards
     say
+    if [[ $private == "$whole" ]]; then
+        run_with_copies
+        say
+    fi
     say "Done in $((SECONDS - started_at)) s. Left running, with data and logs in $cluster:"
     say "  ZooKeeper  127.0.0.1:$zookeeper_port"
     for shard in 1 2; do
