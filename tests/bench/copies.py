@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What a second copy of the prepared rows costs, and how long a writer stands still when its node's machine is lost."""
 
+import logging
 import os
 import pathlib
 import sys
@@ -17,6 +18,8 @@ from machines import Machines  # noqa: E402
 from python_package import chxa  # noqa: E402
 from rest import until  # noqa: E402
 from shards import ClickHouses, Shards  # noqa: E402
+
+logging.getLogger("chxa").setLevel(logging.ERROR)  # not each retry at the lost node
 
 # label: (the values of a row, about how many bytes it has in the format, the format)
 BODIES = {
