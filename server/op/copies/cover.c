@@ -723,10 +723,11 @@ static void cover_finished(struct op *op, int code)
     struct cover *cover = pass->cover;
     if (code) {
         cover->verdict = COVER_WAITS;
+        cover->is_read = false; /* the folder may be gone */
         mem_replace(&cover->reason, error_message(&op->error));
     }
-    for (size_t i = 0; code && i < cover->n_tables;
-         i++) { /* a replica may return with a new queue */
+    /* A replica may return with a new queue. */
+    for (size_t i = 0; code && i < cover->n_tables; i++) {
         set_standing(&cover->tables[i], STANDING_AWAITED, STANDING_PUBLISHED);
         set_standing(&cover->tables[i], STANDING_FETCHED, STANDING_PUBLISHED);
     }

@@ -35,7 +35,7 @@ static int read_part(int staged, const struct staging_journal *journal, struct c
                      struct cover_part *part)
 {
     struct staged_note note = staging_journal_note(journal, part->part.number);
-    int number = note.done || *part->hash ? 0 : read_hash(staged, part);
+    int number = note.done || (*part->hash && staged >= 0) ? 0 : read_hash(staged, part);
     part->anew = note.anew > 0;
     if (note.done)
         part->standing = STANDING_COVERED;
