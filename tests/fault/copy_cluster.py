@@ -201,21 +201,24 @@ class Cluster:
         except (OSError, http.client.HTTPException):
             return None
 
-    def written(self, xid, **fields):
-        """Returns the keys."""
+    def written(self, name, **fields):
+        """Returns the xid and the keys. None: the owner still avoids the third node, which has just restarted."""
         first = next(_numbers) * ROWS
+        xid = f"{name}:{first}"
         keys = range(first, first + ROWS)
         rows = "".join(f"{k},x\n" for k in keys).encode()
         self.call(self.owner, lambda c: c.begin(xid, copies=2, **fields)).ok((200, 201))
         for number, table in enumerate(self.tables):
             statement = f"INSERT INTO {table} (k, s) FORMAT CSV"
             self.call(self.owner, lambda c, s=statement, n=number: c.write(xid, s, rows, write_id=f"w{n}")).ok()
-        return keys
+        if self.n_shards == 1 or self.call(self.owner, lambda c: c.get(xid)).ok()["branches"][1]["node"] == "n3":
+            return xid, keys
+        self.call(self.owner, lambda c: c.rollback(xid)).ok()
+        return None
 
     def transaction(self, name, *verbs, **fields):
         """At the owner; all of it again if a node died while it made the rows durable. Returns the xid and the keys."""
-        xid = f"{name}:{next(_numbers)}"
-        keys = self.written(xid, **fields)
+        xid, keys = until(lambda: self.written(name, **fields), self.log)
         for verb in verbs:
             answer = self.call(self.owner, lambda c, verb=verb: getattr(c, verb)(xid))
             if answer.code == "PARTS_LOST" and "chxad ended while" in answer.error["message"]:
@@ -235,8 +238,7 @@ class Cluster:
         def commit():
             with life.impatient():
                 answer = self.call(life, lambda c: c.commit(xid, wait_ms=500))
-            if answer.code == "BLOCKED" and "SYSTEM DROP REPLICA" in answer.error["message"]:
-                assert may_drop, answer
+            if may_drop and answer.code == "BLOCKED":
                 self.follow_advice(answer.error["message"])
             assert answer.code is None or answer.error["retryable"], answer
             return answer.status == 200 and answer

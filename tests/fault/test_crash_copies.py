@@ -138,6 +138,14 @@ def story_yield(cluster, fault):
         cluster.assert_rows(cluster.second)
 
 
+def story_empty_copy(cluster, fault):
+    """The copy's node runs, has looked at its parts, and then loses them."""
+    xid, keys = cluster.transaction("empty-copy", "prepare")
+    cluster.lose_parts(cluster.second)
+    with cluster.fault(fault):
+        assert "picked" not in cluster.commit_at(cluster.owner, xid, keys).json
+
+
 def story_altered(cluster, fault):
     """After an ALTER the owner commits without its copy, and waits for the second replica."""
     xid, keys = cluster.transaction("altered", "prepare")
@@ -219,6 +227,7 @@ STORIES = {
     "offer": Story(story_offer, SECOND, ("cover.table", "cover.offer", "cover.note", "copy_look.obey")),
     "merged": Story(story_merged, SECOND, ("cover.log", "cover.queue", "cover.losses", "cover.note")),
     "yield": Story(story_yield, OWNER, ("commit.yield", "stand_in.", "commit.outlast", "commit.clear")),
+    "empty-copy": Story(story_empty_copy, SECOND, ("copy_look.obey", "rollback.")),
     "altered": Story(story_altered, OWNER, ("commit.vet", "commit.part", "commit.quorum", *DECISION)),
     "release": Story(story_release, OWNER, ("stand_in.",)),
     "member": Story(story_member, OWNER, ("commit.ask", "commit.decide", "commit.gather", "commit.record"), 2),
@@ -226,6 +235,7 @@ STORIES = {
     "both": Story(story_both, SECOND, ("stand_in.read", "stand_in.ask", "stand_in.gather", "stand_in.record"), 2),
     "members-parts": Story(story_members_parts, MEMBER, ("commit.yield", "stand_in."), 2),
 }
+POLLING = ("stand_in.", "copy_look.", "cover.", "sink_recover.", "commit.yield", "commit.outlast", "commit.gather")
 # The ordinary run
 VISITED = ("sink", "dropped", "offer", "merged", "yield", "altered", "release")
 SAMPLE = {
@@ -274,13 +284,19 @@ def test_sample(start_cluster):
     assert_visited(visits, (step for step in steps_in_code() if step.startswith(OF_COPIES)))
 
 
+def steady_visits(cluster, name, engine_name):
+    """A step that polls has no last visit that every run reaches, so its second visit takes that place."""
+    visits = visited_by(cluster, name, (engine_name, "copies"))
+    return collections.Counter({place: min(n, 2) if place.startswith(POLLING) else n for place, n in visits.items()})
+
+
 @pytest.mark.big
 @pytest.mark.parametrize("engine_name,kind", [*(("25.8", kind) for kind in KINDS), ("26.7", "crash")])
 @pytest.mark.parametrize("name", STORIES)
 def test_matrix(start_cluster, engine_name, name, kind):
     cluster = start_cluster(STORIES[name].n_shards)
     cluster.place = STORIES[name].place
-    tell_all(cluster, name, faults_of(visited_by(cluster, name, (engine_name, "copies")), kind))
+    tell_all(cluster, name, faults_of(steady_visits(cluster, name, engine_name), kind))
 
 
 # ---- the owner does not come back in time ----
