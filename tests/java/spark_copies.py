@@ -24,14 +24,17 @@ def test_after_the_prepare(spark, pair, forward):  # noqa: F811
     table = pair.make("n Int64, s String")
     with contextlib.ExitStack() as stack:
         pool = stack.enter_context(ThreadPoolExecutor())
-        wires = [stack.enter_context(contextlib.closing(Wire(machine.node))) for machine in pair.machines]
+        wires = [Wire(machine.node) for machine in pair.machines]
         for wire in wires:
             wire.hold = ("up", "/commit", 0)
         job = pool.submit(save, numbers(spark, 100), table, [wire.url for wire in wires])
         until(lambda: job.done() or any(wire.is_holding for wire in wires), seconds=200)
         for wire in wires:
             wire.hold = None
-        pair.fail("lost", pair.only("Prepared")["owner"])
+        owner = pair.machines.named(pair.only("Prepared")["owner"])
+        wires.pop(owner.place).close()
+        stack.callback(wires[0].close)
+        pair.fail("lost", owner.node.node)
         job.result()
     pair.has_once(100)
 

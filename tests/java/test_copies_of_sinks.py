@@ -26,7 +26,10 @@ def test_flink(pair, flink, classes, tmp_path, fault, place):  # noqa: F811
     """The deadline is longer than a test may take."""
     pair.make("n Int64, s String")
     jobs = Jobs(flink, classes, pair.survivor.engine, [machine.node for machine in pair.machines], tmp_path)
-    job = jobs.start(rows=60_000, parallelism=1, pause=place, copies=2, copiesMin=1, batchRows=2000, deadline=3600)
+    options = {"rows": 60_000, "parallelism": 1, "copies": 2, "copiesMin": 1, "batchRows": 2000, "deadline": 3600}
+    if place.startswith("row"):  # a checkpoint just before that row would leave no open transaction
+        options |= {"noCheckpoints": "true", "rate": 100_000, "batchRows": 10_000}
+    job = jobs.start(pause=place, **options)
     try:
         output = ""
         while not (line := job.stdout.readline()).startswith("paused "):
