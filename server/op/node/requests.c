@@ -54,6 +54,22 @@ static bool refuse_lost(struct waiter *waiter)
     return true;
 }
 
+/* The store would refuse it, too, but only after the syncs and copies. A writer that does not wait
+ * that long would start them again and again. */
+static bool refuse_fenced(struct waiter *waiter)
+{
+    const struct txn *txn = waiter->txn;
+    bool promises = waiter->event == TXN_PREPARE || waiter->event == TXN_COMMIT;
+    if (!promises || !txn->fenced || txn->record.state != CHXA_INITIALIZED || txn->noted ||
+        txn->doubt)
+        return false;
+    waiter_answer_error(waiter, CHXA_E_FENCED,
+                        "transaction %s was begun by epoch %llu of sink %s, which has a newer "
+                        "epoch now",
+                        txn_xid(txn), (unsigned long long)txn->record.sink_epoch, txn->record.sink);
+    return true;
+}
+
 static void start_operation(struct waiter *waiter)
 {
     struct txn *txn = waiter->txn;
@@ -428,7 +444,7 @@ static bool answer_waiter(struct waiter *waiter)
         cell.verdict = TXN_GO;
     switch (cell.verdict) {
     case TXN_GO:
-        if (refuse_lost(waiter))
+        if (refuse_lost(waiter) || refuse_fenced(waiter))
             return true;
         start_operation(waiter);
         return txn->op == NULL && txn->loaded;

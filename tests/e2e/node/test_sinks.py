@@ -69,6 +69,21 @@ def test_a_zombie_is_fenced_everywhere(engine, table, client, sink):
     assert client.sink(sink).ok()["epoch"] == 2
 
 
+def test_a_fenced_commit_is_refused_before_any_work(table, client, sink):
+    """Work that outlasts wait_ms would hide the refusal from a client that polls."""
+    begin(client, sink, "old", 1).ok(201)
+    client.write("old", insert(table), ROWS).ok()
+    checks = r'step_seconds_count\{op="prepare",step="check"'
+    before = sum(client.metrics(checks))
+    (listed,) = client.recover(sink, 2, ["old"]).ok()["transactions"]
+    assert listed["error"]["code"] == "FENCED"
+    assert sum(client.metrics(checks)) == before
+    begin(client, sink, "new", 2).ok(201)
+    client.write("new", insert(table), ROWS).ok()
+    client.prepare("new").ok()
+    assert sum(client.metrics(checks)) > before
+
+
 def test_begin_of_what_another_writer_began(client, sink):
     begin(client, sink, "x", 5).ok(201)
     assert begin(client, sink, "x", 5).ok(200)["replay"] is True
