@@ -17,6 +17,7 @@ PAUSE_SECONDS = 4  # at most, between two transactions: four servers and a JVM s
 def owner_named_by(answer):
     """The URL to which this answer sends the client; None if it does not."""
     if answer.status in (307, 421):
+        assert "owner_url" in answer.json, answer
         return answer["owner_url"]
     entries = answer.json.get("transactions", []) if answer.status < 300 else []
     return next((one["owner_url"] for one in entries if one.get("error", {}).get("code") == "NOT_OWNER"), None)

@@ -180,10 +180,10 @@ static void stood_in(void *arg, const struct coord_reply *reply)
         txn->stale = true;
     if (write_gave_up(write))
         return;
-    if (reply->code && reply->code != CHXA_E_WRONG_STATE)
+    if (reply->code && reply->code != CHXA_E_WRONG_STATE && reply->code != CHXA_E_NOT_OWNER)
         op_fail(&write->op, reply->code, "%s", error_message(reply->error));
     else
-        op_retry(&write->op, NULL, 0); /* with the record as it is now */
+        op_retry(&write->op, NULL, 0); /* with the record as it is now, which the answer shows */
 }
 
 /* The transaction is in memory and loaded. */
