@@ -16,6 +16,7 @@
 
 #define LISTED_MAX    10000u
 #define OWNERS_MAX    64u
+#define NOT_ENDED     "the sink's transactions have not all ended"
 #define PAUSE_MS      100u
 #define PAUSE_MS_MAX  5000u
 #define AWAY_PAUSE_MS 1000u
@@ -175,11 +176,16 @@ static int pass(struct recovery *recovery, struct chxa_error *error)
 static int run(struct recovery *recovery, struct chxa_error *error)
 {
     uint64_t pause = PAUSE_MS;
-    for (;;) {
+    for (bool is_pending = false;; is_pending = recovery->away.code == 0) {
         int code = pass(recovery, error);
+        uint64_t now = cx_now_ms();
+        /* A last request that our own deadline cut short says nothing new. */
+        bool is_cut =
+            is_pending && code == CHXA_ERR_LOST && cx_deadline(now, PAUSE_MS) >= recovery->deadline;
+        if (is_cut)
+            return cx_fail(error, CHXA_ERR_PENDING, NOT_ENDED);
         if (code || recovery->complete)
             return code ? code : cx_done(error);
-        uint64_t now = cx_now_ms();
         pause = recovery->away.code ? AWAY_PAUSE_MS : pause;
         bool is_late = cx_deadline(now, pause) >= recovery->deadline;
         if (is_late && recovery->away.code) {
@@ -187,7 +193,7 @@ static int run(struct recovery *recovery, struct chxa_error *error)
             return error->code;
         }
         if (is_late)
-            return cx_fail(error, CHXA_ERR_PENDING, "the sink's transactions have not all ended");
+            return cx_fail(error, CHXA_ERR_PENDING, NOT_ENDED);
         cx_sleep_until(now + pause, NULL);
         pause = 2 * pause < PAUSE_MS_MAX ? 2 * pause : PAUSE_MS_MAX;
     }
