@@ -46,7 +46,7 @@ int copies_begin(const struct coord *coord, struct chxa_record *record, struct e
         return error_set(error, CHXA_E_INVALID_REQUEST, "copies_min cannot be above copies (%llu)",
                          (unsigned long long)copies);
     record->copies = record->copies_min = 0;
-    if (copies == 1)
+    if (copies <= 1)
         return record->copy_of ? copies_check_node(coord, error) : 0;
     record->copies = copies;
     record->copies_min = least ? least : copies;

@@ -283,8 +283,8 @@ START_TEST(meta_at_prepare)
     coord_begin(coord, "x", &(struct coord_begin){.meta = "1"}, answered, &begun);
     answer(STORE_OP_CREATE, 0);
     coord_finish(coord, NULL, "x", TXN_PREPARE, NULL, "2", 60000, answered, &failed);
-    ck_stores_meta("2", CHXA_E_FENCED);
-    ck_answered(&failed, CHXA_E_FENCED);
+    ck_stores_meta("2", CHXA_E_ACCESS_DENIED);
+    ck_answered(&failed, CHXA_E_ACCESS_DENIED);
     finish(TXN_PREPARE, 60000, &prepared);
     coord_finish(coord, NULL, "x", TXN_PREPARE, NULL, "3", 60000, answered, &again);
     ck_stores_meta("1", 0);
