@@ -37,7 +37,7 @@ def test_every_state(revision, engine, node_of):
 
 
 def steps_of(source, operation):
-    text = "".join(path.read_text() for path in (source / "server" / "op").glob("*.c"))
+    text = "".join(path.read_text() for path in (source / "server" / "op").rglob("*.c"))
     table = re.search(rf"struct op_step {operation}_steps\[\] = \{{(.*?)\n\}};", text, re.S).group(1)
     return [f"{operation}.{step}" for step in re.findall(r'\{"(\w+)",', table)]
 
