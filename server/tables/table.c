@@ -722,6 +722,7 @@ static void take_known(struct loading *loading, const struct known *known)
     ch_table_copy(&known->table, &loading->table);
     loading->table.stamp.subfolders = loading->before.subfolders;
     loading->table.is_settled = true;
+    loading->table.is_recalled = !loading->views_only;
     loading_end(loading);
 }
 

@@ -126,6 +126,7 @@ struct ch_table {
     struct cluster_route *route; /* of a Distributed table; else NULL */
     char *structure;  /* of a Distributed table: its columns and constraints, for a CREATE */
     size_t n_views;   /* materialized views that read from it */
+    bool is_recalled; /* ClickHouse was not asked (TABLE_KNOWN), so n_views may be stale */
     char *definition; /* absolute path of ClickHouse's definition file; NULL: unknown */
     struct table_stamp stamp; /* that file's stamp, taken after ClickHouse answered */
     bool is_settled; /* the file was settled before we asked, so the answer is of that file */

@@ -48,7 +48,7 @@ WITHOUT_EFFECT = {
 }
 # Effects that are not announced (op_sent): a question, or work on a thread that can be killed at its end only.
 WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
-    "write.fence", "write.target", "write.views", "write.scratch", "prepare.check", "commit.quiet", "commit.check", "commit.replica", "commit.look", "commit.verify", "commit.confirm", "commit.explain",
+    "write.fence", "write.target", "write.views", "write.scratch", "prepare.check", "prepare.recount", "commit.quiet", "commit.check", "commit.replica", "commit.look", "commit.verify", "commit.confirm", "commit.explain",
     "recover.probe", "recover.lock", "recover.sessions", "recover.views", "recover.pool", "recover.history", "recover.list", "recover.load", "recover.journals", "recover.folders",
     "recover.judge", "recover.gap", "recover.clean", "sink_recover.list", "sink_recover.owners", "sink_recover.read",
     "commit.discard", "restore.judge", "abandon.read", "fsck.load", "fsck.tables", "fsck.look", "fsck.judge",
@@ -63,7 +63,7 @@ WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
     "cover.log", "cover.queue", "cover.losses", "stand_in.read", "stand_in.parent", "stand_in.history",
 }
 # They ask ClickHouse about a table only while it is new, or was changed (ch/table_cache.h): not each time.
-ASK_ONCE = {"write.target", "write.profile", "prepare.check", "prepare.limits", "commit.check", "compact.compare", "copy_make.place", "cover.table"}
+ASK_ONCE = {"write.target", "write.profile", "prepare.check", "prepare.limits", "prepare.recount", "commit.check", "compact.compare", "copy_make.place", "cover.table"}
 # Retention runs beside all, and begins anew after each start: in test_retention.c.
 # The migrations have their faults in tests/upgrade.
 # Transactions in SQL have theirs in test_crash_sql.py.

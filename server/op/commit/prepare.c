@@ -58,11 +58,13 @@ struct prepare {
     struct branch_round *round; /* a root's requests to its branches; or NULL */
     bool ask_again;             /* their answers are judged, and some were not yes */
     json_t *copied; /* with `copies`: the tables that have parts, until they are copied */
-    bool noted;     /* the record and its writes are saved beside the staged rows */
+    enum { COUNT_LATER, COUNT_RUNS, COUNT_FIRST } counting; /* the target's views: see "recount" */
+    bool awaits_count;                                      /* "sync" has ended before that */
+    bool noted; /* the record and its writes are saved beside the staged rows */
 };
 
 static op_step_run prepare_drain, prepare_keep, prepare_branches, prepare_check, prepare_compact,
-    prepare_limits, prepare_sync, prepare_copy, prepare_record;
+    prepare_limits, prepare_recount, prepare_sync, prepare_copy, prepare_record;
 
 static const struct op_step prepare_steps[] = {
     {"drain", prepare_drain}, /* refuse new writes, end batches, wait (bounded) for the rest */
@@ -71,8 +73,9 @@ static const struct op_step prepare_steps[] = {
     {"compact",
      prepare_compact},          /* (per target: merge the parts of each partition; back to check) */
     {"limits", prepare_limits}, /* per target: wait or refuse if it is full, or ATTACH would fail */
-    {"sync", prepare_sync},     /* per target: find and fsync every staged part; back to check */
-    {"copy", prepare_copy},     /* (with copies: prepare the same parts at another node) */
+    {"recount", prepare_recount}, /* (per target without views: ask if it has got one; no wait) */
+    {"sync", prepare_sync},       /* per target: find and fsync every staged part; back to check */
+    {"copy", prepare_copy},       /* (with copies: prepare the same parts at another node) */
     {"branches", prepare_branches}, /* (a root: wait until its branches are prepared) */
     {"record", prepare_record},     /* record Prepared (a one-phase commit decides next instead) */
 };
@@ -341,6 +344,11 @@ static void prepare_checked(void *arg, int code, struct error *error, struct ch_
         prepare_failed(op, code);
         return;
     }
+    if (table->is_recalled && table->n_views && !views_hold(prepare, NULL)) {
+        prepare->counting = COUNT_FIRST;
+        op_retry(op, NULL, 0);
+        return;
+    }
     if (table->is_stopped && prepare->n_parts && !prepare->one_phase && !prepare->again) {
         wait_for_replica(op, table);
         return;
@@ -365,10 +373,11 @@ static void prepare_check(struct op *op)
     const struct chxa_target *target = prepare->targets[prepare->at];
     target_done(prepare); /* clean up after a failed attempt */
     prepare->parts = record_parts(&op->txn->record, target, &prepare->n_parts);
+    bool counts_later = prepare->counting == COUNT_LATER && views_hold(prepare, VIEW_STAMP_NONE);
     table_cache_load(op->coord->tables, &op->coord->caps,
-                     views_hold(prepare, NULL) ? TABLE_KNOWN : TABLE_VIEWS, target->database,
-                     target->table, target->schema, op->coord->config->clickhouse_timeout_ms,
-                     prepare_checked, prepare);
+                     counts_later || views_hold(prepare, NULL) ? TABLE_KNOWN : TABLE_VIEWS,
+                     target->database, target->table, target->schema,
+                     op->coord->config->clickhouse_timeout_ms, prepare_checked, prepare);
 }
 
 static void compacted(void *arg, int code, struct error *error)
@@ -410,7 +419,7 @@ static void room_known(void *arg, int code, struct error *error, uint64_t delay_
         return;
     }
     txn_pump(op->txn); /* a rollback that came during the check need not wait for the delay */
-    op_retry(op, prepare_sync, delay_ms);
+    op_retry(op, prepare_recount, delay_ms);
 }
 
 static void check_room(struct prepare *prepare)
@@ -480,6 +489,41 @@ static void prepare_limits(struct op *op)
     }
     add_promised(prepare, size);
     table_size_check(size, coord->client, coord->config->clickhouse_timeout_ms, size_known, op);
+}
+
+static void prepare_synced(struct op *op);
+
+/* Whatever is amiss, "check" asks again and names it. */
+static void recounted(void *arg, int code, struct error *error, struct ch_table *table)
+{
+    struct prepare *prepare = arg;
+    (void)error;
+    bool is_as_checked =
+        code == 0 && table->n_views == 0 && strcmp(table->schema, prepare->table.schema) == 0;
+    prepare->counting = is_as_checked ? COUNT_LATER : COUNT_FIRST;
+    prepare->table.is_recalled = !is_as_checked;
+    if (prepare->awaits_count)
+        prepare_synced(&prepare->op);
+}
+
+/* True if "check" took it from the cache that the target has no view. */
+static bool lacks_count(const struct prepare *prepare)
+{
+    return prepare->table.is_recalled && !views_hold(prepare, NULL);
+}
+
+/* The query takes as long as the sync of a small transaction, so they run side by side. */
+static void prepare_recount(struct op *op)
+{
+    struct prepare *prepare = (struct prepare *)op;
+    const struct chxa_target *target = prepare->targets[prepare->at];
+    if (lacks_count(prepare)) {
+        prepare->counting = COUNT_RUNS;
+        table_cache_load(op->coord->tables, &op->coord->caps, TABLE_VIEWS, target->database,
+                         target->table, target->schema, op->coord->config->clickhouse_timeout_ms,
+                         recounted, prepare);
+    }
+    op_next(op);
 }
 
 /* Deletes the parts after a failed fsync. The next prepare, even after a restart, must find them
@@ -556,11 +600,19 @@ static void sync_work(struct op *op)
 static void prepare_synced(struct op *op)
 {
     struct prepare *prepare = (struct prepare *)op;
+    prepare->awaits_count = prepare->counting == COUNT_RUNS;
+    if (prepare->awaits_count)
+        return;
     if (op->work_code) {
         error_move(&op->error, &op->work_error);
         prepare_failed(op, op->work_code);
         return;
     }
+    if (lacks_count(prepare)) {
+        op_goto(op, prepare_check);
+        return;
+    }
+    prepare->counting = COUNT_LATER;
     if (op->txn->record.copies && prepare->n_parts) {
         prepare->copied = prepare->copied ? prepare->copied : mem_made(json_array());
         copy_make_add(prepare->copied, &prepare->table);
