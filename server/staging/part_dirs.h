@@ -26,6 +26,8 @@
 #define STAGING_AREA   "chxa"
 #define STAGING_PREFIX "t-"
 #define STAGING_LOST   "lost"
+/* Prefix of a committed transaction's folder, while it is being removed. */
+#define STAGING_SPENT "spent-"
 /* Suffix of a part's clone until it is moved out (part_staged.c). */
 #define OUT_SUFFIX ".out"
 #define DETACHED   "detached"

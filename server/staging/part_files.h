@@ -206,6 +206,11 @@ bool staged_forgot_done(const char *root, const char *xid, const uint64_t *numbe
 /* Removes the transaction's folder on each root; missing is fine. It first removes the record file
  * on all roots, so that leftovers of a crash do not look like prepared rows. */
 int staged_remove(const char *xid, char *const *roots, size_t n_roots, struct error *error);
+/* Like staged_remove, but it only renames each folder to spent-<number>, which nothing reads. */
+int staged_spend(const char *xid, char *const *roots, size_t n_roots, uint64_t number,
+                 struct error *error);
+/* Removes that folder, or with the number 0 all of them. Missing is fine. */
+int staged_remove_spent(const char *root, uint64_t number, struct error *error);
 /* Removes one staged part (a write that was linked but could not be recorded). Missing is fine. */
 int staged_remove_part(const char *xid, const char *root, uint64_t number, struct error *error);
 /* Removes the staged originals of the parts that the journal calls attached. *ret_left says whether

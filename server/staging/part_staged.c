@@ -412,17 +412,65 @@ int staged_remove_set_aside(const char *root, const char *name, bool *ret_was_th
     return result ? result : remove_folder(root, true, name, ret_was_there, error);
 }
 
-int staged_remove(const char *xid, char *const *roots, size_t n_roots, struct error *error)
+static int remove_records(const char *xid, char *const *roots, size_t n_roots,
+                          char ret_name[STAGING_DIR_BYTES_MAX + 1], struct error *error)
 {
-    char name[STAGING_DIR_BYTES_MAX + 1];
     int result = 0;
     for (size_t i = 0; result == 0 && i < n_roots; i++)
         result = remove_record(roots[i], xid, error);
     if (result == 0)
-        staging_dir_name(xid, name);
+        staging_dir_name(xid, ret_name);
+    return result;
+}
+
+int staged_remove(const char *xid, char *const *roots, size_t n_roots, struct error *error)
+{
+    char name[STAGING_DIR_BYTES_MAX + 1];
+    int result = remove_records(xid, roots, n_roots, name, error);
     for (size_t i = 0; result == 0 && i < n_roots; i++)
         result = remove_folder(roots[i], false, name, NULL, error);
     return result;
+}
+
+static struct staged_entry_name spent_name(uint64_t number)
+{
+    struct staged_entry_name name;
+    snprintf(name.text, sizeof name.text, STAGING_SPENT "%" PRIu64, number);
+    return name;
+}
+
+int staged_spend(const char *xid, char *const *roots, size_t n_roots, uint64_t number,
+                 struct error *error)
+{
+    char name[STAGING_DIR_BYTES_MAX + 1];
+    int result = remove_records(xid, roots, n_roots, name, error);
+    for (size_t i = 0; result == 0 && i < n_roots; i++) {
+        int area;
+        int failure = dirs_open_area(roots[i], false, &area);
+        if (area >= 0)
+            failure = dirs_rename(area, name, area, spent_name(number).text);
+        dirs_close(&area);
+        if (failure && failure != -ENOENT) /* a full disk may refuse even that */
+            result = remove_folder(roots[i], false, name, NULL, error);
+    }
+    return result;
+}
+
+static int remove_if_spent(void *arg, int dir, const struct dirent64 *entry)
+{
+    (void)arg;
+    return chxa_has_prefix(entry->d_name, STAGING_SPENT) ? dirs_remove_tree(dir, entry->d_name) : 0;
+}
+
+int staged_remove_spent(const char *root, uint64_t number, struct error *error)
+{
+    if (number)
+        return remove_folder(root, false, spent_name(number).text, NULL, error);
+    int area;
+    int failure = dirs_open_area(root, false, &area);
+    if (area >= 0)
+        failure = dirs_each(area, remove_if_spent, NULL);
+    return dirs_failed(error, failure, "remove spent folders under", root, STAGING_AREA);
 }
 
 int staged_remove_part(const char *xid, const char *root, uint64_t number, struct error *error)

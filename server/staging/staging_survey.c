@@ -122,8 +122,9 @@ static int area_visit(void *arg, int dir, const struct dirent64 *entry)
     struct surveying *surveying = arg;
     struct staging_survey *survey = surveying->survey;
     struct stat status;
-    if (!surveying->in_lost && (strcmp(name, "owner") == 0 || strcmp(name, "lost") == 0 ||
-                                strcmp(name, STAGING_SESSIONS) == 0))
+    if (!surveying->in_lost &&
+        (strcmp(name, "owner") == 0 || strcmp(name, "lost") == 0 ||
+         strcmp(name, STAGING_SESSIONS) == 0 || chxa_has_prefix(name, STAGING_SPENT)))
         return 0;
     if (fstatat(dir, name, &status, AT_SYMLINK_NOFOLLOW) != 0)
         return errno == ENOENT ? 0

@@ -305,6 +305,21 @@ def test_a_commit_that_failed_is_not_continued(life, engine):
     assert life.client.rollback("a").ok()["state"] == "Aborted" and engine.count(table) == 0
 
 
+@pytest.mark.parametrize("engine_name,store_name", ONE_PAIR)
+def test_a_spent_folder_is_removed_after_the_answer_or_at_the_next_start(life, engine):
+    table, area = engine.make("t", COLUMNS, DEFINITION), engine.roots()[0] / "chxa"
+    for xid in ("a", "b"):
+        life.client.prepared(xid, f"INSERT INTO {table} FORMAT CSV", rows_of(0, 20))
+    life.client.commit("a").ok(200)
+    until(lambda: not any(area.glob("spent-*")))
+    shutil.copytree(area / "t-b", area / "spent-7")  # as a power cut may leave it, with its record
+    assert kinds(life) == []
+    kill_and_start(life)
+    until(lambda: not any(area.glob("spent-*")))
+    assert life.client.commit("b").ok(200)["heuristic"] is None
+    assert engine.count(table) == 40 and not engine.staged()
+
+
 # ---- staged parts that the record does not name ----
 
 

@@ -35,7 +35,8 @@
  *   gather, quorum  the same, but it first waits for the branches or the replicas again.
  *   resolve         Committing. If `discarding` was not stored, the operator must ask again.
  *   discard         Committing with `discarding`. It finds the unattachable parts again.
- *   clear           Committed, with a staging folder. recover.c removes it or sets it aside.
+ *   clear           Committed, with a staging folder or a spent one. recover.c removes it or sets it
+ *                   aside.
  */
 #include "op/commit/commit_moved.h"
 #include "op/commit/commit_overwrite.h"
@@ -49,6 +50,7 @@
 #include "op/commit/commit.h"
 #include "op/commit/commit_state.h"
 #include "op/commit/quorum.h"
+#include "op/commit/spent.h"
 #include "op/copies/copies.h"
 #include "op/copies/cover.h"
 #include "op/shards/branch_round.h"
@@ -107,7 +109,7 @@ static const struct op_step commit_steps[] = {
     {"follow", commit_follow},   /* - after a conversion: commit <xid>:converted */
     {"quorum", commit_quorum},   /* (with a quorum: wait until enough replicas have the parts) */
     {"record", commit_record},   /* record Committed */
-    {"clear", commit_clear},     /* remove the staging folder; given-up parts go to lost/ */
+    {"clear", commit_clear},     /* give up the staging folder (spent.h), or move it to lost/ */
 };
 
 OP_KIND(commit);
@@ -1004,14 +1006,21 @@ static void clear_work(struct op *op)
     struct commit *commit = (struct commit *)op;
     const struct chxa_record *record = &op->txn->record;
     bool keeps = commit->obey || commit->n_lost || record->n_discarded || record->heuristic;
-    op->work_code = keeps && !commit->is_spare
-                        ? commit_set_aside(commit, &op->work_error)
-                        : staged_remove(op->xid, commit->roots, commit->n_roots, &op->work_error);
+    if (keeps && !commit->is_spare)
+        op->work_code = commit_set_aside(commit, &op->work_error);
+    else if (commit->spent)
+        op->work_code =
+            staged_spend(op->xid, commit->roots, commit->n_roots, commit->spent, &op->work_error);
+    else
+        op->work_code = staged_remove(op->xid, commit->roots, commit->n_roots, &op->work_error);
 }
 
 /* A few tries are enough: the next start removes any leftovers. */
 static void commit_cleared(struct op *op)
 {
+    const struct commit *commit = (const struct commit *)op;
+    for (size_t i = 0; commit->spent && i < commit->n_roots; i++)
+        spent_remove(op->coord, commit->roots[i], commit->spent);
     if (op->work_code && op->tries < CLEAR_TRIES) {
         op_retry(op, NULL, CLEAR_RETRY_MS);
         return;
@@ -1052,6 +1061,7 @@ void commit_clear(struct op *op)
         op_next(op);
         return;
     }
+    commit->spent = spent_has_room(op->coord) ? coord_number(op->coord) : 0;
     op_blocking(op, clear_work, commit_cleared);
     op_sent(op);
 }

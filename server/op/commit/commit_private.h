@@ -92,6 +92,7 @@ struct commit {
     bool hazard;  /* a given-up part may be in its table */
     char **roots; /* disks with staged parts */
     size_t n_roots;
+    uint64_t spent;   /* at "clear": the number that its folder gets (spent.h); or 0 */
     json_t *carriers; /* the names of those that may exist, as keys; or NULL */
     bool was_held;    /* it has waited for another commit since its tables were checked */
     /* A holder's copy (commit_copy.c) */

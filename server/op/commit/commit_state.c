@@ -17,6 +17,7 @@ void commits_open(struct coord *coord)
     coord->commits->wakes =
         merge_wakes_new(coord->client, &coord->caps, coord->config->clickhouse_timeout_ms);
     coord->commits->types = mem_made(json_object());
+    STAILQ_INIT(&coord->commits->spent);
 }
 
 void commits_sweep(struct coord *coord)

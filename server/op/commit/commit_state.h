@@ -12,6 +12,8 @@ struct coord_commits {
     struct merge_wakes *wakes;
     json_t *types;                    /* those that an ATTACH accepts, see table_types.h */
     struct replica_listings listings; /* for the commits that wait for a quorum */
+    STAILQ_HEAD(, spent) spent;       /* see spent.h; the first one is being removed */
+    size_t n_spent;
 };
 
 /* It lasts for one operation. */

@@ -14,6 +14,7 @@
  * with the reason. Meanwhile the node may give up its lock (resign.c).
  */
 #include "op/commit/commit.h"
+#include "op/commit/spent.h"
 #include "op/node/node.h"
 #include "op/node/node_state.h"
 #include "op/node/upgrade.h"
@@ -884,6 +885,8 @@ static void cleaned(struct op *op)
 static void recover_clean(struct op *op)
 {
     struct recover *recover = (struct recover *)op;
+    for (size_t i = 0; op->tries == 1 && i < op->coord->n_roots; i++)
+        spent_remove(op->coord, op->coord->roots[i], 0);
     if (recover->n_folders == 0)
         op_next(op);
     else

@@ -11,7 +11,7 @@ import subprocess
 import time
 
 import pytest
-from rest import Client, at_once
+from rest import Client, at_once, until
 from skipping import Skipping
 
 COLUMNS = "day Date, key UInt32, value String"
@@ -99,6 +99,18 @@ def test_statements_after_an_alter(engine, client, xid, warm_table):
     assert sent == {"select": 4, "insert": 2, "alter": 1, "create": 1}  # one compares the copy with the table
 
 
+@pytest.mark.both_pairs
+def test_a_new_view_is_found_although_the_definition_is_known(engine, client, xid, warm_table):
+    """The prepare asks for the views beside its sync. A new one changes no file of the table."""
+    client.written(xid, f"INSERT INTO {warm_table} (day, key, value) FORMAT TabSeparated", rows(7))
+    sums, view = engine.make("sums", "key UInt32", DEFINITION), engine.table("v")
+    engine.query(f"CREATE MATERIALIZED VIEW {view} TO {sums} AS SELECT key FROM {warm_table}")
+    for answer in (client.prepare(xid), client.commit(xid)):
+        assert "materialized view" in answer.fails("SCHEMA_CHANGED").error["message"]
+    engine.query(f"DROP TABLE {view}")
+    assert client.commit(xid).ok()["state"] == "Committed" and engine.count(warm_table) == 3
+
+
 def store_costs(client, work):
     """Requests to the store by kind, and its commits; without what the node lists by itself."""
 
@@ -153,7 +165,7 @@ def test_batched_writes(client, xid, warm_table):
 # Kind: names; at most so many in a transaction of one write of one part; and for each write more.
 KINDS = {
     "sync": (("fsync", "fdatasync", "syncfs"), 14, 0),  # a write waits for no disk
-    "rename": (("rename", "renameat", "renameat2"), 2, 1),
+    "rename": (("rename", "renameat", "renameat2"), 3, 1),  # the last one gives up the staging folder
     # A part has ten files. They are linked into the staging area, then into the clone for ClickHouse, and unlinked at the end.
     "link": (("link", "linkat"), 20, 20),
     "mkdir": (("mkdir", "mkdirat"), 3, 2),
@@ -171,8 +183,13 @@ KINDS = {
 WAITS = ("futex", "epoll_wait", "epoll_pwait", "epoll_ctl", "poll", "recvfrom", "sched_yield", "restart_syscall")
 
 
+def cleared(node):
+    until(lambda: not any(node.clickhouse.folder.glob("data/chxa/spent-*")), "the committed folders to be removed")
+
+
 def counted(node, work):
-    """System calls of the node while work() runs, by kind."""
+    """System calls of the node for work(), by kind; also those after its answer."""
+    cleared(node)
     path = node.folder / "strace.txt"
     command = ["strace", "-f", "-c", "-U", "name,calls", "-o", path, "-p", str(node.process.pid)]
     tracer = subprocess.Popen(command, stderr=subprocess.PIPE, text=True)
@@ -182,6 +199,7 @@ def counted(node, work):
         tracer.wait()
         pytest.skip(f"system calls cannot be traced here: {said.strip()}")
     work()
+    cleared(node)
     tracer.send_signal(signal.SIGINT)
     tracer.communicate()
     calls = {name: int(number) for name, number in re.findall(r"^(\w+)\s+(\d+)$", path.read_text(), re.M)}
@@ -234,7 +252,7 @@ def test_system_calls_of_a_batched_write(engine, store_name, start_node, xid):
 # In a commit of one part at most so many; for each part more; and for each ALTER more.
 COMMIT_KINDS = {
     "sync": (9, 0, 7),
-    "rename": (2, 1, 1),
+    "rename": (3, 1, 1),
     "link": (10, 10, 0),  # the clone
     "mkdir": (1, 1, 0),
     "unlink": (16, 12, 1),

@@ -128,8 +128,7 @@ def transaction_in(state, engine, client, xid, table):
 
 
 def _held_folders(root):
-    area = root / "chxa"
-    return sorted(entry.name for entry in area.iterdir() if entry.is_dir()) if area.is_dir() else []
+    return sorted(entry.name for entry in (root / "chxa").glob("t-*"))
 
 
 @pytest.mark.parametrize("state", CELLS)
