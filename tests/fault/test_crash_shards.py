@@ -344,6 +344,7 @@ def pair(lab, home, engine_name, role):
 
 @pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 @pytest.mark.parametrize("role", ROLES)
+@pytest.mark.sample(1)
 def test_sample(pair, engine_name, role):
     """Every step of ON_SHARDS is visited at the owner or at the member. Those of SAMPLE get a fault."""
     visits = {story: visited_by(pair, story, (engine_name, role)) for story in SAMPLE[role]}

@@ -44,6 +44,7 @@ def test_old_server(program, engine, node):
     call(program, node.url, [engine], "floats")
 
 
+@pytest.mark.slow
 def test_dead_nodes(program, start_pair):
     pair, nodes = start_pair()
     engines = [Engine(engine.server, "dbshared") for engine in pair]

@@ -96,6 +96,7 @@ def test_types(engine, node, sql, version):
     assert dict(enumerate(seen.rstrip("\n").split("\t"))) == {i: row[3] for i, row in enumerate(TYPES)}
 
 
+@pytest.mark.slow
 def test_a_table_that_does_not_fit(engine, node, sql):
     """The submission fails, and says which columns would do. Those do."""
     columns = ", ".join(f"c{i} {row[0]}" for i, row in enumerate(TYPES))

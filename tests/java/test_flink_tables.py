@@ -32,6 +32,7 @@ def select(engine, what="*", table="t"):
 
 
 @pytest.mark.parametrize("version", VERSIONS)
+@pytest.mark.slow
 def test_columns_that_an_insert_leaves_out(engine, node, sql, version):
     engine.make("t", "n Int32, s Nullable(String) DEFAULT 'new', k Int32 DEFAULT 5", PLAIN)
     fields = "k INT, n INT NOT NULL, s STRING"
@@ -42,6 +43,7 @@ def test_columns_that_an_insert_leaves_out(engine, node, sql, version):
     assert select(engine) == ["1 new 5", "2 \\N 5", "3 new 5"]
 
 
+@pytest.mark.slow
 def test_nulls_as_defaults(engine, node, sql):
     engine.make("t", "n Int64, d Int64 DEFAULT 7, a Array(String), e Enum8('a' = 1), es Array(Enum8('a' = 1))", PLAIN)
     table = "CREATE TABLE t (n BIGINT, d BIGINT, a ARRAY<STRING>, e STRING, es ARRAY<STRING>) "
@@ -52,6 +54,7 @@ def test_nulls_as_defaults(engine, node, sql):
     assert select(engine) == ["1 7 ['x',''] a ['a']"]
 
 
+@pytest.mark.slow
 def test_rows_into_tuples(engine, node, sql):
     """By name, at any depth. Rows with other names fill a tuple by place, and a mixture is refused."""
     place = "Tuple(lat Int32, lon Int32)"
@@ -66,6 +69,7 @@ def test_rows_into_tuples(engine, node, sql):
            "INSERT INTO t SELECT ROW(1, 2)")
 
 
+@pytest.mark.slow
 def test_variants(engine, node, sql):
     engine.make("t", "n Int32, v Variant(String, Int64), d Dynamic, j JSON(max_dynamic_paths=16), w Dynamic", PLAIN)
     fields = "n INT NOT NULL, v BIGINT, d ARRAY<INT>, j ROW<a INT, b MAP<STRING, STRING>> NOT NULL, w VARIANT"
@@ -74,6 +78,7 @@ def test_variants(engine, node, sql):
     assert select(engine, "v.Int64, d, toString(j.a), j.b.c, w.Float64") == ["2 [3] 4 x 5.5"]
 
 
+@pytest.mark.slow
 def test_formats(engine, node, sql):
     engine.make("t", "n Int32, s String", PLAIN)
     table, insert = "CREATE TABLE t (n INT NOT NULL, s BYTES NOT NULL) ", "INSERT INTO t SELECT 1, x'6869'"
@@ -105,6 +110,7 @@ def test_two_inserts_in_one_job(engine, node, sql, version):
         assert select(engine) == ["1 a", "2 b"]
 
 
+@pytest.mark.slow
 def test_changed_type(engine, node, sql):
     """Under rows that are on their way. The job restarts, and goes on; if its values no longer fit, it ends.
 

@@ -105,6 +105,7 @@ def test_clients_get_what_they_got(client, engine):
 
 
 @each
+@pytest.mark.sample(1)
 def test_what_is_in_doubt(engine, client, page, browser, node):
     clicks, orders = engine.make("clicks", COLUMNS, DEFINITION), engine.make("orders", COLUMNS, DEFINITION)
     assert "Nothing is in doubt." in page()

@@ -33,6 +33,7 @@ def assert_clean(engine, client):
 
 
 @pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.sample(1)
 def test_the_three_values(engine, client, kind):
     table = make(engine, "t", kind, days=(1, 2, 3, 4))
     xid = begin(client)

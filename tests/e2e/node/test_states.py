@@ -132,6 +132,7 @@ def _held_folders(root):
 
 
 @pytest.mark.parametrize("state", CELLS)
+@pytest.mark.sample(4)
 def test_every_cell(engine, client, xid, state):
     """One transaction per cell; the request is sent twice and must have one effect."""
     for number, event in enumerate(EVENTS):

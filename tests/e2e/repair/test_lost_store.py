@@ -88,6 +88,7 @@ def test_a_mistyped_store_touches_nothing(engine, table, make_node):
 
 
 @pytest.mark.all_pairs
+@pytest.mark.sample(2)
 def test_a_store_that_is_lost_for_good(engine, table, make_node):
     """The operator says so; what was promised is set aside, brought back, and ended by its writer's own restart."""
     old, new = make_node(), make_node()

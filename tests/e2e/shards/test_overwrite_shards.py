@@ -26,6 +26,7 @@ def held_by(shards, name):
     return [held(engine, engine.table(f"{name}_local")) for engine in shards.engines]
 
 
+@pytest.mark.slow
 def test_the_three_values(shards):
     client, table = shards.client, make(shards, "t")
     copy = shards.table("copy_local")

@@ -22,6 +22,7 @@ def listed(tool, *words):
     return tool("list", "--quiet", *words).out.split()
 
 
+@pytest.mark.slow
 def test_a_shard_that_is_down(shards, browser):  # noqa: F811
     owner, member = shards.nodes
     tool = Tool(owner.url)
