@@ -254,6 +254,9 @@ class ClickHouse(Server):
             answer = response.read()
         finally:
             connection.close()
+        if statement.startswith("ATTACH ") and b"detached but still used by some query" in answer and timeout > 1:
+            time.sleep(0.1)  # a node may be looking at the table
+            return self.query(statement, timeout=timeout - 1, settings=settings, raw=raw)
         if response.status != 200 or response.getheader("X-ClickHouse-Exception-Code"):
             raise ClickHouseError(answer.decode(errors="replace"))
         return answer if raw else answer.decode()
