@@ -65,15 +65,18 @@ static int64_t now_ns(void)
 
 /* ---- the thread that moves the clock ---- */
 
+/* libuv closes descriptors unseen by ThreadSanitizer, which would take ours for one of those. So
+ * this bypasses the C library, too. */
 static bool is_busy(int tasks, const char *thread)
 {
     char path[300], stat[100] = "";
     (void)snprintf(path, sizeof path, "%s/stat", thread);
-    int fd = openat(tasks, path, O_RDONLY | O_CLOEXEC);
+    long fd = syscall(SYS_openat, tasks, path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return false;
-    const char *name_end = read(fd, stat, sizeof stat - 1) > 0 ? strrchr(stat, ')') : NULL;
-    close(fd);
+    bool is_read = syscall(SYS_read, fd, stat, sizeof stat - 1) > 0;
+    const char *name_end = is_read ? strrchr(stat, ')') : NULL;
+    syscall(SYS_close, fd);
     return name_end && (name_end[2] == 'R' || name_end[2] == 'D');
 }
 
