@@ -250,6 +250,34 @@ def test_the_old_process_still_runs(revision, engine, node_of):
     client.begin("x").ok(201)
 
 
+@each_release
+@pytest.mark.parametrize(("engine_name", "store_name"), [("26.7", "sqlite")])
+def test_going_back_with_a_backup(revision, engine, node_of, home):
+    """Today's chxad was stopped before it had removed the folder of a commit. Those rows must not come again."""
+    old_data.make_tables(engine)
+    node, area = node_of(engine), engine.roots()[0] / "chxa"
+    node.run(revision)
+    node.stop()
+    shutil.copy(home / "chxa.db", home / "backup")
+    client = node.run()
+    begun(client, engine, "new", [("t", [1])])
+    client.prepare("new").ok()
+    shutil.copytree(area / "t-new", home / "spent")
+    client.commit("new").ok()
+    node.stop()
+    shutil.move(home / "spent", area / "spent-7")
+    for path in home.glob("chxa.db*"):
+        path.unlink()
+    (home / "backup").rename(home / "chxa.db")
+
+    client = node.run(revision)
+    begun(client, engine, "old", [("t", [2])])
+    client.commit("old").ok()
+    assert list(old_data.listed(node.run())) == ["old"]
+    until(lambda: engine.staged() == [] and not any(area.glob("spent-*")), engine.staged)
+    assert keys(engine, "t") == [1, 2]
+
+
 # ---- the migration itself is cut off ----
 
 
