@@ -286,7 +286,9 @@ static int many_sinks(struct tool *tool, const char *pattern)
         add_sink(tool, &table, state, json_object_get(tally.by_name, member_text(state, "sink")));
     if (table.n_rows == 0 && rc == TOOL_OK && !tool->document)
         puts(pattern ? "there is no such sink"
-                     : "no sink has an unfinished transaction (chxa sinks --all lists every sink)");
+             : tool->options->all
+                 ? "there is no sink"
+                 : "no sink has an unfinished transaction (chxa sinks --all lists every sink)");
     table_flush(&table, stdout, tool->width, tool->colour);
     return rc;
 }

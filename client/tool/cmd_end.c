@@ -202,6 +202,9 @@ static int finish(struct tool *tool, const json_t *record, const char *action, c
             ? tool_printf("would %s it; it is %s now", action, state)
         : rc == TOOL_OK && tool->command == TOOL_CMD_rollback && *heuristic
             ? "ended as hazard: its rows may be in their tables"
+        : rc == TOOL_OK && tool->options->discard && *heuristic
+            ? tool_printf("%s: it is %s now, and its tables %s some of its rows: see chxa show",
+                          action, state, strcmp(heuristic, "hazard") == 0 ? "may lack" : "lack")
         : rc == TOOL_OK && done[tool->command] ? done[tool->command]
         : rc == TOOL_OK                        ? tool_printf("%s: it is %s now", action, state)
         : error.http_status == 202

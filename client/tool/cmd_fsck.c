@@ -89,9 +89,11 @@ static int check_node(struct tool *tool, const json_t *node, json_t *last, size_
             json_array_append_new(last, json_pack("{s:s,s:O}", "node", name, "finding", finding));
         else
             put_finding(tool, name, finding);
+    int64_t n = member_number(answer, "transactions"), folders = member_number(answer, "folders");
     if (json_array_size(findings) == 0)
-        printf("%s: nothing out of order: %" PRId64 " transactions, %" PRId64 " staging folders\n",
-               name, member_number(answer, "transactions"), member_number(answer, "folders"));
+        printf("%s: nothing out of order: %" PRId64 " transaction%s, %" PRId64
+               " staging folder%s\n",
+               name, n, n == 1 ? "" : "s", folders, folders == 1 ? "" : "s");
     if (member_true(answer, "truncated"))
         printf("%s: there are more findings: fix these, then run fsck again\n", name);
     return rc;

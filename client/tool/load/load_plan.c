@@ -108,8 +108,8 @@ static const char *plan_file(const struct tool_options *options, struct load_pla
     size_t stem = strlen(path);
     if (options->content_encoding == NULL && FIND(foreign, path, &stem))
         return tool_printf(
-            "load: chxad cannot decompress %.150s: decompress it to a file first, or "
-            "say --content-encoding none",
+            "load: chxad cannot decompress %.150s: decompress it first, into a file or a pipe. If "
+            "it is not compressed, say --content-encoding none and --format",
             path);
     file->encoding = FIND(encodings, path, &stem);
     const char *format = options->format ? options->format : FIND(formats, path, &stem);

@@ -10,6 +10,7 @@ import pytest
 
 from life import abandon
 from rest import Client, until
+from tool import Tool
 
 pytestmark = pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 
@@ -270,8 +271,9 @@ def test_a_rollback_does_not_wait_for_a_frozen_member(shards):
 def test_a_member_that_is_gone_for_good(shards):
     owner = shards.client
     undecided = branch_of(owner.prepared("y", shards.table("t"), BOTH))
+    discarded = branch_of(owner.prepared("z", shards.table("t"), BOTH))
     branch = decided_without_n2(shards, "x")
-    for xid in (branch, undecided):
+    for xid in (branch, undecided, discarded):
         assert abandon(owner, xid).ok()["state"] == "Aborted"
     assert "its root y" in owner.forget(undecided).fails("WRONG_STATE").error["message"]
     reaches(owner, "x", "Committed")
@@ -279,6 +281,10 @@ def test_a_member_that_is_gone_for_good(shards):
     owner.commit("y").fails("BLOCKED")
     owner.rollback("y").ok()
     assert shards.counts("t_local") == [3, 0]
+    owner.commit("z").fails("BLOCKED")
+    told = Tool(shards.nodes[0].url)("resolve", "z", "--discard", "--force", "--reason", "lost").out
+    assert "its tables lack some of its rows" in told
+    assert shards.counts("t_local") == [6, 0]
 
 
 @pytest.mark.slow

@@ -300,6 +300,7 @@ def test_recover(tool, make, client, engine, table):
 
 @once
 def test_sinks(tool, make):
+    assert tool("sinks", "--all").out == "there is no sink\n"
     make("Prepared", sink="job.1", epoch=3)
     make("Initialized", sink="job.2", epoch=1)
     make("Committed", sink="job.3", epoch=1)
