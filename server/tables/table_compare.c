@@ -159,7 +159,7 @@ static char *compare_alters(const json_t *staged, const json_t *now)
     const char *alter;
     json_object_foreach (after, alter, each)
         if (json_object_get(json_object_get(staged, "alters"), alter) == NULL)
-            return mem_printf("the table was altered: %s", alter);
+            return mem_printf("it got the ALTER %s", alter);
     return NULL;
 }
 

@@ -562,8 +562,8 @@ static struct fsck_finding *tell_lost_copy(struct fsck *fsck, const struct stagi
         "its tables may lack. The transaction's owner had the same rows. These will not be "
         "attached",
         NULL, area_path(folder),
-        mem_printf("%zu parts set aside, %llu bytes: a copy of transaction %s", folder->n_items,
-                   (unsigned long long)folder->bytes, holder),
+        mem_printf("%zu part%s set aside, %llu bytes: a copy of transaction %s", folder->n_items,
+                   folder->n_items == 1 ? "" : "s", (unsigned long long)folder->bytes, holder),
         mem_printf("look in the tables first, and at the owner's node. If either has all the rows, "
                    "chxa clear %s --node %s removes these for good. Only if not: chxa restore "
                    "--force %s --node %s makes them a transaction of their own",
@@ -578,8 +578,8 @@ static struct fsck_finding *tell_lost_rows(struct fsck *fsck, const struct stagi
         "rows that an operator gave up or converted, whose record the store has lost, or whose "
         "commit a restored disk or table has forgotten. They will not be attached",
         NULL, area_path(folder),
-        mem_printf("%zu parts set aside, %llu bytes%s", folder->n_items,
-                   (unsigned long long)folder->bytes,
+        mem_printf("%zu part%s set aside, %llu bytes%s", folder->n_items,
+                   folder->n_items == 1 ? "" : "s", (unsigned long long)folder->bytes,
                    folder->n_items ? ""
                                    : ". It may be the root of branches at other nodes: restore it "
                                      "if you restore them"),

@@ -476,6 +476,14 @@ static const struct {
     "BEGIN needs the setting or query parameter chxa_txn_required = 1 in each statement, because " \
     "a client that reconnects would commit its INSERTs one by one (implicit_transactions = true)"
 
+static bool ends_with_state(const struct statement *statement)
+{
+    const char *found = statement->state_text
+                            ? strstr(error_message(&statement->op.error), statement->state_text)
+                            : NULL;
+    return found && strcmp(found, statement->state_text) == 0;
+}
+
 /* Adds what has become of the transaction, and what the client can do now. */
 static void explain(const struct statement *statement, struct buf *text)
 {
@@ -484,7 +492,8 @@ static void explain(const struct statement *statement, struct buf *text)
     int code = statement->op.error.code;
     bool is_unsure = refusal == SQL_CAUSE && statement->facts.verb > VERB_BEGIN &&
                      (chxa_error_retryable(code) || !chxa_error_outcome_known(code));
-    if (statement->state_text && !(statement->binds && refusal == SQL_CAUSE))
+    bool is_told = refusal == SQL_CAUSE && (statement->binds || ends_with_state(statement));
+    if (statement->state_text && !is_told)
         buf_printf(text, ". Transaction %s is %s", statement->xid, statement->state_text);
     else if (*statement->xid && statement->created_ms && refusal != SQL_CAUSE)
         buf_printf(text, ". The store no longer has transaction %s", statement->xid);

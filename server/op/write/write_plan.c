@@ -70,9 +70,11 @@ static void use_target(struct coord_write *write)
         return;
     }
     if (!feeds && strcmp(table->engine, TABLE_NULL) == 0) {
-        op_fail(op, CHXA_E_TARGET_UNSUPPORTED,
-                "%s.%s keeps no rows, its engine is Null: only its materialized views get them",
-                table->database, table->table);
+        op_fail(
+            op, CHXA_E_TARGET_UNSUPPORTED,
+            "%s.%s keeps no rows, its engine is Null: only its materialized views get them, and %s",
+            table->database, table->table,
+            table->n_views ? "this write skips them" : "it has none");
         return;
     }
     if (outbox_check_columns(table, &op->coord->caps, &op->error) ||

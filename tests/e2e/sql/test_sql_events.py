@@ -322,7 +322,7 @@ def test_prepare(engine, node, client, table):
     endings = ("COMMIT PREPARED 'p1'", "SET chxa_commit = 'p1'", "ROLLBACK PREPARED 'p2'", "SET chxa_rollback = 'p2'")
     for statement in endings:
         assert ask(node.url, body=statement).ok().headers["X-Chxa-Transaction"] == statement[-3:-1]
-    session.fails("ROLLBACK PREPARED 'p1'", "Committed")
+    assert session.fails("ROLLBACK PREPARED 'p1'", "Committed").body.count(b"Committed") == 1
     session.fails("COMMIT PREPARED 'p2'", "Aborted")
     for verb in ("COMMIT", "ROLLBACK"):
         session.fails(f"{verb} PREPARED 'p3'", "no prepared transaction")

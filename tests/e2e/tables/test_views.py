@@ -165,6 +165,10 @@ def test_null_tables(engine, client, same_parts, xid):
     """A table that keeps nothing, and hands its rows to views; also in the middle."""
     source = engine.make("src", SOURCE, "ENGINE = Null")
     middle = engine.make("middle", "k UInt32, n UInt64", "ENGINE = Null")
+    client.begin(f"{xid}-early").ok(201)
+    refused = client.write(f"{xid}-early", f"INSERT INTO {source} FORMAT TSV", ROWS).fails("TARGET_UNSUPPORTED")
+    assert refused.error["message"].endswith("and it has none")
+    client.rollback(f"{xid}-early").ok()
     view(engine, "raw", source, engine.make("kept", SOURCE, PARTED), "*", "")
     view(engine, "on", source, middle)
     view(engine, "last", engine.table("on") if engine.is_old else middle, engine.make("sums", *SUMS), "k, n", "")
