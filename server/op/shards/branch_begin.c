@@ -84,7 +84,7 @@ int branch_gate(const struct coord *coord, struct error *error)
         return 0;
     return error_set(error, CHXA_E_NOT_READY,
                      "a transaction cannot span several nodes until the store is upgraded: stop or "
-                     "upgrade the nodes of older releases, see \"Upgrade\" in install.md");
+                     "upgrade the nodes of older releases, see upgrade.md");
 }
 
 struct beginning {
