@@ -111,6 +111,10 @@ def test_names(spark, target):
         second.save(numbers(spark, 1), name=name)
     with fails("was used without batch-id"):
         target.save(numbers(spark, 1), name=name, batch_id=0)
+    load = "import chxa, sys; chxa.transaction(chxa.Node(sys.argv[1]), 'by-python').commit()"
+    subprocess.run([sys.executable, "-B", "-c", load, target.node.url], check=True, cwd=servers.ROOT / "client" / "python")
+    with fails("was committed by another client", "chxa retire"):
+        target.save(numbers(spark, 1), name="by-python")
 
     for batch, first in (0, 100), (0, 100), (5, 110), (5, 110), (0, 100), (6, 120):
         target.save(numbers(spark, 10, first=first), name="each", batch_id=batch)

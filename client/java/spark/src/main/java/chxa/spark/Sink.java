@@ -107,12 +107,14 @@ final class Sink {
         Json meta = checkpoint.object("meta");
         String wayOut = ". Use another name, or free this one with `chxa retire " + name + "`";
         if (!isStream) {
-            Options.require(meta.text("table") == null || meta.text("table").equals(options.tableName()),
+            Options.require(meta.text("table") != null,
+                name + " was committed by another client, such as the Python package" + wayOut);
+            Options.require(meta.text("table").equals(options.tableName()),
                 name + " has loaded the table " + meta.text("table") + wayOut);
             Options.require(options.has("batch-id") == (meta.get("batch") != null),
                 name + " was used " + (options.has("batch-id") ? "without" : "with") + " batch-id" + wayOut);
             String earlier = meta.text("overwrite");
-            Options.require(options.has("batch-id") || meta.text("table") == null || Objects.equals(earlier, overwrite),
+            Options.require(options.has("batch-id") || Objects.equals(earlier, overwrite),
                 name + (earlier == null ? " has appended" : " has overwritten " + earlier) + wayOut);
         }
         return meta.number("batch");
