@@ -127,6 +127,7 @@ public final class Core {
     static void users() throws Exception {
         ChxaClient service = ChxaClient.builder(urls).user("chxa", "secret").build();
         expect("chxa", service.query("SELECT currentUser() FORMAT TSV").trim());
+        expect("default", ChxaClient.builder(urls).user("default", null).build().query("SELECT currentUser() FORMAT TSV").trim());
         Transaction one = service.begin("users-1");
         ChxaException refused = expectError(ErrorCode.UNAUTHENTICATED,
             () -> ChxaClient.builder(urls).user("chxa", "wrong").build().transaction("users-1", null).commit());

@@ -171,8 +171,11 @@ public final class ChxaClient {
             return this;
         }
 
-        /** The ClickHouse user whose requests these are. Without one it is ClickHouse's {@code default}. */
+        /** The ClickHouse user whose requests these are. Without one it is ClickHouse's {@code default}. A null password is none. */
         public Builder user(String name, String password) {
+            if (password == null) {
+                return user(name, "");
+            }
             if (name.contains(":")) { // which would end the name in Basic authentication
                 if ((name + password).chars().anyMatch(Character::isISOControl)) {
                     throw new IllegalArgumentException("a user with a colon in the name needs a password without control characters");

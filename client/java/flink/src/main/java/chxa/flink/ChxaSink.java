@@ -380,7 +380,7 @@ public final class ChxaSink<T>
                 .writeMode(writeMode).deadline(deadline).copies(copies).copiesMin(copiesMin)
                 .onRetry(text -> LOG.warn("{}: {}", sinkName, text));
             if (username != null) {
-                client.user(username, password == null ? "" : password);
+                client.user(username, password);
             }
             return proxyHost == null ? client : client.proxy(proxyHost, proxyPort);
         }

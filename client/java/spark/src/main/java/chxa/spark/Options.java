@@ -135,6 +135,6 @@ final class Options implements Serializable {
         String user = options.get("user");
         String password = options.get("password");
         return user == null && password == null ? builder
-            : builder.user(user == null ? "default" : user, password == null ? "" : password);
+            : builder.user(user == null ? "default" : user, password);
     }
 }
