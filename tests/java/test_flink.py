@@ -63,9 +63,11 @@ def jobs(flink, classes, engine, node, tmp_path):
 @pytest.mark.slow
 def test_readme(engine, node, jars, flink):
     engine.make("numbers", "n Int64, text String", "ENGINE = MergeTree ORDER BY n")
+    loopback = 'java.util.Map.of("rest.bind-address", "127.0.0.1", "jobmanager.bind-host", "127.0.0.1")'
     classpath = compile_readme(
         "flink", f"{jars['flink']}:{flink(NEWEST)}", ["chxa.flink.ChxaSink", "org.apache.flink.streaming.api.environment.StreamExecutionEnvironment"],
-        {"http://127.0.0.1:8124": node.url, '.tableName(': f'.databaseName("{engine.database}").tableName('},
+        {"http://127.0.0.1:8124": node.url, '.tableName(': f'.databaseName("{engine.database}").tableName(',
+         "getExecutionEnvironment()": f"getExecutionEnvironment(org.apache.flink.configuration.Configuration.fromMap({loopback}))"},
     )
     run([*JVM, *OPENS, "-cp", classpath, "Readme"])
     assert engine.rows(f"SELECT uniqExact(n), count() FROM {engine.table('numbers')}") == [["1000000", "1000000"]]

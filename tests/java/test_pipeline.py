@@ -4,6 +4,7 @@ import concurrent.futures
 import http.client
 import json
 import os
+import pathlib
 import re
 import signal
 import subprocess
@@ -16,6 +17,8 @@ from rest import Client, until
 from tables import Engine
 
 README = JAVA / "examples" / "pipeline" / "README.md"
+
+pytestmark = pytest.mark.own_account  # as after the quickstart
 
 
 class Program(JavaServer):
@@ -40,6 +43,13 @@ class Program(JavaServer):
 
     def wait_halted(self):
         assert self.process.wait(60) == 137, self.log_tail(40)
+
+    def listens_on(self):
+        """The IPv4 addresses, as the kernel prints them: 0100007F is 127.0.0.1."""
+        proc = pathlib.Path(f"/proc/{self.process.pid}")
+        own = {os.path.basename(os.path.realpath(file)) for file in (proc / "fd").iterdir()}
+        rows = [row.split() for table in ("tcp", "tcp6") for row in (proc / "net" / table).read_text().splitlines()]
+        return {row[1].partition(":")[0][-8:] for row in rows if row[3] == "0A" and f"socket:[{row[9]}]" in own}
 
 
 class Pipeline:
@@ -163,6 +173,7 @@ def test_job(pipeline):
     pipeline.job.start()
     pipeline.send(old)
     pipeline.check()
+    assert pipeline.job.listens_on() == {"0100007F"}
 
 
 @pytest.mark.slow

@@ -28,6 +28,8 @@ public final class Saved {
     public static void main(String[] args) throws Exception {
         boolean saves = args[3].equals("save");
         Configuration conf = new Configuration();
+        conf.setString("rest.bind-address", "127.0.0.1");
+        conf.setString("jobmanager.bind-host", "127.0.0.1");
         conf.setString("restart-strategy.type", "none");
         conf.setString("execution.checkpointing.interval", saves ? "1 h" : "200 ms");
         conf.setString("execution.checkpointing.min-pause", saves ? "1 h" : "200 ms");

@@ -30,6 +30,8 @@ public final class Sql {
 
     private static void run(String mode, String restart, Path script) throws Exception {
         Configuration conf = new Configuration();
+        conf.setString("rest.bind-address", "127.0.0.1");
+        conf.setString("jobmanager.bind-host", "127.0.0.1");
         conf.setString("execution.checkpointing.interval", "200 ms");
         conf.setString("restart-strategy.type", restart);
         conf.setString("restart-strategy.fixed-delay.delay", "100 ms");

@@ -85,6 +85,8 @@ public final class Streams {
     /** The numbers from 0, ten for each checkpoint. Without checkpoints they come at once. */
     private static DataStream<Long> numbers(long count, boolean checkpoints) {
         Configuration conf = new Configuration();
+        conf.setString("rest.bind-address", "127.0.0.1");
+        conf.setString("jobmanager.bind-host", "127.0.0.1");
         conf.setString("restart-strategy.type", "fixed-delay");
         conf.setString("restart-strategy.fixed-delay.attempts", "3");
         conf.setString("restart-strategy.fixed-delay.delay", "100 ms");

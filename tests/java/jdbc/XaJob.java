@@ -17,6 +17,8 @@ public final class XaJob {
     @SuppressWarnings("deprecation") // it is the old sink that is asked for
     public static void main(String[] args) throws Exception {
         Configuration conf = new Configuration();
+        conf.setString("rest.bind-address", "127.0.0.1");
+        conf.setString("jobmanager.bind-host", "127.0.0.1");
         conf.setString("restart-strategy.type", "fixed-delay");
         conf.setString("restart-strategy.fixed-delay.attempts", "5");
         conf.setString("restart-strategy.fixed-delay.delay", "100 ms");
