@@ -332,8 +332,10 @@ NEW_TEXTS = {
 def test_a_value_that_a_newline_splits_anywhere(engine, client, xid, kind):
     """The newline comes between two bytes, or in the place of one."""
     chance = random.Random(f"{engine.name} {kind}")
+    # A sparse column stores -0 as 0, and a part's other rows decide whether it is sparse.
+    dense = "" if engine.is_old else "SETTINGS ratio_of_defaults_for_sparse_serialization = 1"
     for number, (type_name, text) in enumerate((OLD_TEXTS if engine.is_old else OLD_TEXTS | NEW_TEXTS).items()):
-        table = engine.make(f"t{number}", f"a {type_name}", "ENGINE = MergeTree ORDER BY tuple()")
+        table = engine.make(f"t{number}", f"a {type_name}", f"ENGINE = MergeTree ORDER BY tuple() {dense}")
         cuts = [(at, lost) for at in range(1, len(text)) for lost in (0, 1)]
         for at, lost in chance.sample(cuts, min(len(cuts), 3 * ROUNDS)):
             bodies = f"{'a=' * (kind == 'TSKV')}{text[:at]}\n".encode(), f"{text[at + lost :]}\n".encode()
