@@ -41,6 +41,14 @@ bool ch_refusal_passes(int ch_code)
     return has_code(codes, sizeof codes / sizeof codes[0], ch_code);
 }
 
+bool ch_lacks_keeper(int ch_code)
+{
+    /* NO_ZOOKEEPER, TABLE_IS_READ_ONLY, UNEXPECTED_ZOOKEEPER_ERROR, UNKNOWN_STATUS_OF_INSERT,
+     * KEEPER_EXCEPTION. */
+    static const int codes[] = {225, 242, 244, 319, 999};
+    return has_code(codes, sizeof codes / sizeof codes[0], ch_code);
+}
+
 bool ch_is_overloaded(int ch_code, const char *message)
 {
     /* Memory, quota, too many queries, disk space, cancelled (as by a shutdown), no thread, lock

@@ -17,6 +17,8 @@ bool ch_refusal_passes(int ch_code);
 /* The same for a client's INSERT, which may exceed limits of its own (time, memory) again and
  * again: true only if other load caused the exception. */
 bool ch_is_overloaded(int ch_code, const char *message);
+/* True if a replicated table has lost its own ZooKeeper, which passes too. */
+bool ch_lacks_keeper(int ch_code);
 /* ch_is_overloaded, unless a statement that reads was cancelled. A KILL QUERY looks like a shutdown,
  * and its client must not start that statement again by itself. */
 bool ch_may_repeat(int ch_code, const char *message, bool reads);

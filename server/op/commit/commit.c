@@ -755,13 +755,10 @@ void commit_send(struct op *op)
 
 /* ---- attach ---- */
 
-/* True for transient errors, where ClickHouse lost its own ZooKeeper: NO_ZOOKEEPER,
- * TABLE_IS_READ_ONLY, UNEXPECTED_ZOOKEEPER_ERROR, UNKNOWN_STATUS_OF_INSERT, KEEPER_EXCEPTION. Or
- * it is overloaded. They say nothing about the parts. */
+/* True for transient errors, which say nothing about the parts. */
 bool commit_refusal_passes(int ch_code, const char *message)
 {
-    return ch_code == 225 || ch_code == 242 || ch_code == 244 || ch_code == 319 || ch_code == 999 ||
-           ch_is_overloaded(ch_code, message);
+    return ch_lacks_keeper(ch_code) || ch_is_overloaded(ch_code, message);
 }
 
 static void commit_attached(void *arg, const struct ch_answer *answer)

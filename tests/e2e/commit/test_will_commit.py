@@ -97,17 +97,26 @@ def test_a_table_that_is_set_read_only(engine, client, xid):
 
 @pytest.mark.slow
 def test_a_replica_that_is_read_only(lab, engine, client, xid):
-    """It has lost its znodes."""
+    """An ordinary user's write finds it out, as does the prepare. A client repeats both."""
     path = f"/will-commit/{engine.database}"
     table = engine.make("t", COLUMNS, f"ENGINE = ReplicatedMergeTree('{path}', 'r') ORDER BY k")
-    engine.query(f"DETACH TABLE {table} SYNC")
-    zookeeper = KazooClient(lab.zookeeper.address)
-    zookeeper.start()
-    zookeeper.delete(path, recursive=True)
-    zookeeper.stop()
-    engine.query(f"ATTACH TABLE {table}")
-    assert "readonly" in refuses_insert(engine, table)
+
+    def lose_znodes():
+        engine.query(f"DETACH TABLE {table} SYNC")
+        zookeeper = KazooClient(lab.zookeeper.address)
+        zookeeper.start()
+        zookeeper.delete(path, recursive=True)
+        zookeeper.stop()
+        engine.query(f"ATTACH TABLE {table}")
+        assert "readonly" in refuses_insert(engine, table)
+
+    lose_znodes()
+    client.begin(f"{xid}-early").ok(201)
+    assert client.write(f"{xid}-early", f"INSERT INTO {table} FORMAT TSV", rows(1)).fails("CLICKHOUSE_UNAVAILABLE").error["retryable"]
+    client.rollback(f"{xid}-early").ok()
+    engine.query(f"SYSTEM RESTORE REPLICA {table}")
     client.written(xid, table, rows(1))
+    lose_znodes()
     assert "read-only" in client.prepare(xid).fails("CLICKHOUSE_UNAVAILABLE").error["message"]
     engine.query(f"SYSTEM RESTORE REPLICA {table}")
     client.prepare(xid).ok()
