@@ -98,6 +98,7 @@ def test_a_user_who_exists_on_one_server(start_guarded, xid, shard_access):
 
 
 @pytest.mark.slow
+@pytest.mark.own_account
 @pytest.mark.parametrize("batch", [False, True])
 def test_a_second_distributed_table_hides_no_table_from_the_check(start_guarded, xid, batch):
     shards = start_guarded()
