@@ -286,6 +286,7 @@ def test_a_view_leaves_columns_to_the_defaults(only_26, twins):
 
 
 @pytest.mark.slow
+@pytest.mark.own_account
 def test_a_distributed_table_over_distributed_ones(twins):
     twins("CREATE TABLE @top AS @d ENGINE = Distributed('all', #d, cityHash64(s))").load(
         "INSERT INTO @top FORMAT TSV"
@@ -448,7 +449,7 @@ def test_a_changed_key(twins):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("change", ["weights", "order", "fewer", "gone"])
+@pytest.mark.parametrize("change", ["weights", "order", "fewer", pytest.param("gone", marks=pytest.mark.own_account)])
 def test_a_changed_cluster(shards, twins, change):
     both = shards.clickhouses.shards
     shards.clickhouses.define(cluster_xml("moving", both))
