@@ -71,10 +71,11 @@ def test_the_self_test_finds_a_database_with_the_documented_grants(home, start_n
     documented = re.findall("^(GRANT .*) TO chxa;", page, re.MULTILINE)
     server = servers.ClickHouse26(home / "clickhouse")
     versions.skip_unless_users(server.version)
+    engines = "GRANT TABLE ENGINE ON MergeTree", "GRANT TABLE ENGINE ON ReplicatedMergeTree"
     server.users = (
         account("node", *documented, "GRANT SHOW TABLES ON *.*", "GRANT SELECT, INSERT ON web.*")
-        + account("loader", "GRANT INSERT ON shop.*")
-        + account("owner", "GRANT ALL ON web.*")
+        + account("loader", "GRANT INSERT ON shop.*", "GRANT INSERT ON chxa_s_by_loader.*", *engines)
+        + account("owner", "GRANT ALL ON web.*", "GRANT INSERT ON chxa_s_by_owner.*", *engines)
     )
     (home / "password").write_text("secret\n")
     server.start()
