@@ -308,7 +308,8 @@ def test_on_shards(only_26, start_shards):
         shards.query_all("TRUNCATE TABLE {db}.t_local")
         return rows
 
-    for user, marker in (("tokyo", "00:00:00"), ("dated", "\tb\t")):
+    keeps_zone = versions.numbers(shards.servers[0].version) <= (25, 8)  # of the server, for a column without one
+    for user, marker in (("tokyo", "09:00:00" if keeps_zone else "00:00:00"), ("dated", "\tb\t")):
         assert direct(shards.engines[0], user, insert, [body], insert_distributed_sync=1, async_insert=0) is None
         expected, client = stored(), client_of(shards.nodes[0], user)
         assert marker in expected[1]
