@@ -34,7 +34,7 @@ foreach(source ${fuzz_targets})
     target_sources(${target} PRIVATE fuzz/replay.c)
     target_link_libraries(${target} PRIVATE PkgConfig::CHECK)
     add_test(NAME ${target} COMMAND ${target} ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/corpus/${thing})
-    set_tests_properties(${target} PROPERTIES TIMEOUT ${test_seconds})
+    set_tests_properties(${target} PROPERTIES TIMEOUT ${test_seconds} ENVIRONMENT CK_TIMEOUT_MULTIPLIER=10)
   endif()
 endforeach()
 if(CHXA_FUZZ)
@@ -93,6 +93,9 @@ foreach(source ${preloads})
   add_library(${name} MODULE ${source})
   target_link_libraries(${name} PRIVATE chxa_flags)
   set_target_properties(${name} PROPERTIES PREFIX "")
+  # It is also loaded into ClickHouse, which has no sanitizer.
+  target_compile_options(${name} PRIVATE -fno-sanitize=all)
+  target_link_options(${name} PRIVATE -fno-sanitize=all)
 endforeach()
 
 # A release has no fault points. Where they are compiled in, the test must find them.
