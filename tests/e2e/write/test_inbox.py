@@ -348,12 +348,13 @@ def test_a_repeated_write_does_not_read_again(engine, node, xid):
     )
     client.begin(xid).ok(201)
     assert client.write(xid, statement, write_id="w").ok()["rows"] == 10
-    client.write(xid, f"INSERT INTO {table} VALUES", b"(rand())", write_id="v").ok()
+    value, other = (b"(length('a'))", b"(length('b'))") if engine.is_old else (b"(rand())", b"(rand(1))")
+    client.write(xid, f"INSERT INTO {table} VALUES", value, write_id="v").ok()
     engine.query(f"DROP TABLE {source}")
     again = client.write(xid, statement, write_id="w").ok()
     assert (again["replay"], again["rows"]) == (True, 10)
-    assert client.write(xid, f"INSERT INTO {table} VALUES", b"(rand())", write_id="v").ok()["replay"]
-    client.write(xid, f"INSERT INTO {table} VALUES", b"(rand(1))", write_id="v").fails("WRITE_ID_REUSED")
+    assert client.write(xid, f"INSERT INTO {table} VALUES", value, write_id="v").ok()["replay"]
+    client.write(xid, f"INSERT INTO {table} VALUES", other, write_id="v").fails("WRITE_ID_REUSED")
     if not engine.is_old:
         nothing = f"INSERT INTO {table} SELECT 1 WHERE {{p:UInt8}} > 9"
         client.write(xid, nothing, write_id="p", param_p=1).ok()
