@@ -9,7 +9,9 @@ class Disk:
 
     def __init__(self, link, *users):
         self.link = link
-        added = {"LD_PRELOAD": str(servers.BUILD / "tests" / "full_disk.so"), "FULL_DISK": str(link)}
+        library = servers.BUILD / "tests" / "full_disk.so"
+        assert library.exists(), f"{library} was not built, and the loader would pass over it"
+        added = {"LD_PRELOAD": str(library), "FULL_DISK": str(link)}
         for server in users:
             server.environment = lambda usual=server.environment: {**usual(), **added}
 
