@@ -70,9 +70,13 @@ def config(version, **values):
     return (CONFIG + (SERVER_CONFIG if is_whole(version) else "")).format(**values)
 
 
+def has_wildcards(version):
+    """Within the name of a grant's database."""
+    return numbers(version) >= (24, 10)
+
+
 def users(version, text):
-    """Before 24.10, a grant has no wildcards within a name."""
-    return re.sub(r" ON \w+\*\.\*", " ON *.*", text) if numbers(version) < (24, 10) else text
+    return text if has_wildcards(version) else re.sub(r" ON \w+\*\.\*", " ON *.*", text)
 
 
 def is_whole(version):
@@ -91,6 +95,11 @@ def has_users(version):
 def skip_unless_users(version):
     if not has_users(version):
         raise unittest.SkipTest(f"chDB's package of {version} has only one user")
+
+
+def skip_if_grants_widen(version):
+    if version != OLDEST and not has_wildcards(version):
+        raise unittest.SkipTest(f"on {version}, the tests' grants on db*.* cover every database")
 
 
 def skip_unless_possible(version, statement):

@@ -10,7 +10,7 @@ import urllib.parse
 import pytest
 
 from days import COLUMNS, LAYOUT, begin, deleter, held, insert, make, old, rows, slow_reader, staged
-from rest import until
+from rest import Client, until
 from sql_session import Session
 
 KINDS = ("MergeTree", "ReplicatedMergeTree")
@@ -238,8 +238,10 @@ def test_a_blocked_overwrite_is_neither_converted_nor_discarded(engine, client):
 @pytest.mark.slow
 @pytest.mark.versions
 @pytest.mark.both_pairs
+@pytest.mark.own_account  # the only one that may overwrite on 24.8
 @pytest.mark.parametrize("key", ["day", "toString(day)", "tuple()"])
-def test_it_does_not_wait_for_the_tables_next_cleanup(engine, client, key):
+def test_it_does_not_wait_for_the_tables_next_cleanup(engine, node, key):
+    client = Client(node.url)
     layout = f"PARTITION BY {key} ORDER BY k SETTINGS merge_tree_clear_old_parts_interval_seconds = 100000"
     table = make(engine, "t", layout=layout)
     engine.query(f"SYSTEM STOP MERGES {table}")

@@ -53,8 +53,11 @@ CASES = {
 
 
 def test_bytes_that_are_not_utf_8(engine, client):
+    # 24.8 cannot load a part whose serialization.json names such a column, nor one of a direct INSERT.
+    dense = " SETTINGS ratio_of_defaults_for_sparse_serialization = 1" * (engine.server.version == "24.8")
     for name, (statements, select) in CASES.items():
-        twins = Twins([engine], client, statements).load(INSERT, ROWS)
+        creates = [statements[0] + dense] if name == "column" else statements
+        twins = Twins([engine], client, creates).load(INSERT, ROWS)
         assert twins.read(select) == twins.read(select, twins.direct) != [[]], name
 
 

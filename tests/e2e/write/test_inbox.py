@@ -7,6 +7,7 @@ import re
 import pytest
 
 import type_samples
+import versions
 from callers import PLAIN, WAYS, insert, new_name, refused, taken
 from clickhouse_http import ask
 from inbox_users import KEEPER, engine, file_of, node, wait_for_no_inbox  # noqa: F401
@@ -214,6 +215,7 @@ def test_sessions(only_26, engine, node):
 
 
 def test_she_reads_only_what_she_can_read_directly(only_26, engine, node):
+    versions.skip_if_grants_widen(engine.server.version)
     for statement in (
         "CREATE DATABASE IF NOT EXISTS private",
         "CREATE OR REPLACE TABLE private.t ENGINE = MergeTree ORDER BY k AS SELECT 4711 AS k",
@@ -289,6 +291,7 @@ def test_quotas_and_limits_are_hers(only_26, engine, node):
 
 
 def test_without_the_grant(engine, start_node):
+    versions.skip_if_grants_widen(engine.server.version)
     node = start_node(engine, "sqlite", batch_body_bytes_max=1024)
     table = f"dbshared.{engine.database}"
     engine.query(f"CREATE TABLE {table} (k UInt32) {PLAIN}")
