@@ -34,11 +34,11 @@ def refuses_insert(engine, table):
 @pytest.mark.parametrize("behind_a_view", [False, True])
 def test_over_its_size_limit(engine, client, xid, limit, behind_a_view):
     other, table = engine.make("o", COLUMNS, PLAIN), engine.make("t", COLUMNS, f"{PLAIN} SETTINGS {limit}")
-    engine.query(f"INSERT INTO {table} FORMAT TSV", rows(*range(500)))
     if behind_a_view:
         engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {table} AS SELECT * FROM {other}")
-    assert "1016" in refuses_insert(engine, table)
     client.written(xid, [other] if behind_a_view else [other, table], rows(1))
+    engine.query(f"INSERT INTO {table} FORMAT TSV", rows(*range(500)))
+    assert "1016" in refuses_insert(engine, table)
     for end in (client.commit, client.prepare):
         assert limit.split()[0] in end(xid).fails("CLICKHOUSE_REJECTED").error["message"]
     assert (engine.count(other), engine.count(table)) == (0, 500)

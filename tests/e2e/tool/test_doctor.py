@@ -163,6 +163,7 @@ def test_the_tested_versions_are_those_that_the_tests_run():
 
 
 @pytest.mark.versions(since="26.9")
+@pytest.mark.own_account  # another user gets the refusal of ClickHouse itself
 def test_a_table_over_its_size_limit(engine, node):
     table = engine.make("t", COLUMNS, f"{PLAIN} SETTINGS max_table_size_rows = 1")
     engine.query(f"INSERT INTO {table} VALUES (1, 'a'), (2, 'b')")
