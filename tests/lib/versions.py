@@ -97,6 +97,12 @@ def skip_unless_users(version):
         raise unittest.SkipTest(f"chDB's package of {version} has only one user")
 
 
+def skip_unless_ports(version):
+    """For a test that needs sessions, the native port, or the very answers of ClickHouse's HTTP port."""
+    if version in VERSIONS and VERSIONS[version].mode == "front":
+        raise unittest.SkipTest(f"chDB's package of {version} has no ports of its own")
+
+
 def skip_if_grants_widen(version):
     if version != OLDEST and not has_wildcards(version):
         raise unittest.SkipTest(f"on {version}, the tests' grants on db*.* cover every database")

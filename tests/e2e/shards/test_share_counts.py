@@ -22,6 +22,7 @@ STATES = {
 @pytest.mark.parametrize("version", ["", "0, "], ids=["new", "of an old server"])
 @pytest.mark.sample(1)
 def test_aggregate_states(shards, version):
+    versions.skip_unless_ports(shards.servers[0].version)
     columns = ", ".join(f"{name} AggregateFunction({version}{kind})" for name, (kind, _) in STATES.items())
     columns += f", nested Array(Tuple(UInt8, AggregateFunction({version}{STATES['big'][0]})))"
     states = ", ".join(f"{state} AS {name}" for name, (_, state) in STATES.items())

@@ -3,6 +3,7 @@
 
 import pytest
 
+import versions
 from fixtures import store_of_engine as store_name  # noqa: F401
 from twins import Twins, tables
 
@@ -92,6 +93,7 @@ def test_names_that_are_not_utf_8_are_refused(engine, client, xid):
 
 
 def test_such_bytes_in_a_distributed_table(shards):
+    versions.skip_unless_ports(shards.servers[0].version)
     columns = r"k Int64, s String, d String DEFAULT '\xFE'"
     twins = Twins(shards.engines, shards.client, tables(r"position(s, '\xFF')", columns, cluster="all"))
     assert twins.load(body=ROWS).same("SELECT k, hex(s), hex(d) FROM @t") == [4, 1]

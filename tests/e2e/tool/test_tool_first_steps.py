@@ -17,6 +17,7 @@ COLUMNS, PLAIN = "n UInt64", "ENGINE = MergeTree ORDER BY n"
 @pytest.mark.versions
 def test_the_port_of_clickhouse_fails_at_once(engine, home):
     """A load that retries would run into the time-out."""
+    versions.skip_unless_ports(engine.server.version)
     (home / "a.csv").write_text("1\n")
     table, tool = engine.make("t", COLUMNS, PLAIN), Tool(engine.server.url)
     listed = tool("list", exit=1)

@@ -6,6 +6,7 @@ import re
 import pytest
 
 import servers
+import versions
 from callers import PLAIN, WAYS, engine, insert, new_name, node, post, refused, taken, users  # noqa: F401
 from clickhouse_http import ask
 from rest import Client
@@ -112,6 +113,7 @@ def test_roles(only_26, engine, node):
 def test_roles_on_shards_and_through_the_relay(only_26, start_shards, xid):
     """At the second shard, only the role `reader` may insert."""
     shards = start_shards(users=users(False), forward="true")
+    versions.skip_unless_users(shards.servers[0].version)
     second = shards.servers[1]
     table = shards.make("t", "k UInt8")
     second.users = users(False).replace("writer>", "third>").replace("reader>", "writer>").replace("third>", "reader>")

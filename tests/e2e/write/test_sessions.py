@@ -6,6 +6,7 @@ import time
 
 import pytest
 
+import versions
 from callers import PLAIN, WAYS, engine, insert, new_name, node, refused, taken  # noqa: F401
 from clickhouse_http import ask
 from rest import Client, at_once, until
@@ -201,6 +202,7 @@ def test_a_look_never_locks_out_a_proxied_query(only_26, engine, node):
 @pytest.mark.slow
 def test_sessions_on_shards_and_through_the_relay(start_shards, xid):
     shards = start_shards(forward="true")
+    versions.skip_unless_ports(shards.servers[0].version)
     table = shards.make("t", "k UInt8, s String")
     owner, other = (node.url for node in shards.nodes)
     write = {"query": "INSERT INTO t FORMAT CSV", "chxa_txn": xid}
