@@ -112,7 +112,8 @@ def test_names(spark, target):
     with fails("was used without batch-id"):
         target.save(numbers(spark, 1), name=name, batch_id=0)
     load = "import chxa, sys; chxa.transaction(chxa.Node(sys.argv[1]), 'by-python').commit()"
-    subprocess.run([sys.executable, "-B", "-c", load, target.node.url], check=True, cwd=servers.ROOT / "client" / "python")
+    subprocess.run([sys.executable, "-B", "-c", load, target.node.url], check=True,
+                   cwd=servers.ROOT / "client" / "python")
     with fails("was committed by another client", "chxa retire"):
         target.save(numbers(spark, 1), name="by-python")
 

@@ -112,7 +112,8 @@ def test_a_replica_that_is_read_only(lab, engine, client, xid):
 
     lose_znodes()
     client.begin(f"{xid}-early").ok(201)
-    assert client.write(f"{xid}-early", f"INSERT INTO {table} FORMAT TSV", rows(1)).fails("CLICKHOUSE_UNAVAILABLE").error["retryable"]
+    early = client.write(f"{xid}-early", f"INSERT INTO {table} FORMAT TSV", rows(1))
+    assert early.fails("CLICKHOUSE_UNAVAILABLE").error["retryable"]
     client.rollback(f"{xid}-early").ok()
     engine.query(f"SYSTEM RESTORE REPLICA {table}")
     client.written(xid, table, rows(1))

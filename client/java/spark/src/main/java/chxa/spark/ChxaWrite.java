@@ -47,7 +47,7 @@ final class ChxaWrite implements SupportsOverwrite, SupportsDynamicOverwrite {
     @Override
     public Write build() {
         Options.require(mode != Mode.APPEND || !options.has("overwrite"),
-            "the option overwrite needs mode(\"overwrite\") or INSERT OVERWRITE. To append, remove it; in SQL, with RESET");
+            "the option overwrite needs mode(\"overwrite\") or INSERT OVERWRITE. To append, remove or RESET it");
         Options.require(mode != Mode.APPEND || !"overwrite".equals(options.get("views")),
             "views=overwrite needs mode(\"overwrite\")");
         Options.require(mode != Mode.DYNAMIC || !"all".equals(options.get("overwrite")),
