@@ -312,6 +312,8 @@ def test_values_with_a_schema(engine, node, connect):
         ("Tuple(b DateTime, a String)", struct(a=union, b=millis), "('2024-06-10 06:13:20','hi')"),
         ("String", struct(a=noon, b=scaled), '{"a":"12:34:56","b":12.34}'),
     ]
+    if engine.name == "25.8":  # it reads no Time beside a DateTime
+        cases = [case for case in cases if not case[0].startswith("Time")]
     check(
         engine,
         node,
