@@ -134,6 +134,7 @@ def test_options(engine, node, sql):
     engine.make("t", "u UInt8, at DateTime64(3), a Array(String) DEFAULT ['none']", "ENGINE = MergeTree ORDER BY u")
     fields = "u SMALLINT NOT NULL, `at` TIMESTAMP_LTZ(3) NOT NULL, a ARRAY<STRING>"
     json = options(engine, node, "t", sink__format="json", sink__compression="gzip", sink__json__timestamp_format__standard="ISO-8601",
+                   sink__settings__date_time_input_format="best_effort",
                    sink__settings__input_format_null_as_default=1, sink__write_mode="round-robin").replace("_mode", "-mode").replace("timestamp_f", "timestamp-f")
     plain = options(engine, node, "t", **{"sink__delivery-guarantee": "at-least-once", "sink__restore-older": "allow", "sink__parallelism": 1})
     row = "CAST({} AS SMALLINT), TO_TIMESTAMP_LTZ({}, 3)"
@@ -144,7 +145,7 @@ def test_options(engine, node, sql):
         f"INSERT INTO p SELECT {row.format(2, 1002)}",
         f"INSERT INTO p SELECT {row.format(256, 0)}",
     ])
-    assert status == 1 and "column u: 256 does not fit into UInt8" in output
+    assert status == 1 and "column u: 256 does not fit into UInt8" in output, output[-3000:]
     assert engine.query(f"SELECT * FROM {engine.table('t')} ORDER BY u") == (
         "1\t1970-01-01 00:00:01.001\t['none']\n2\t1970-01-01 00:00:01.002\t['none']\n"
     )

@@ -3,10 +3,10 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.LockSupport;
 import org.apache.flink.table.functions.ScalarFunction;
 
-/** Lets numbers through, so slowly that there are checkpoints between them, and fails once. */
+/** Lets numbers through, so slowly that there are checkpoints between them, and fails once in each script. */
 public final class Slowly extends ScalarFunction {
     private static final long serialVersionUID = 1;
-    private static final AtomicBoolean FAILED = new AtomicBoolean();
+    static final AtomicBoolean FAILED = new AtomicBoolean();
     private int seen;
 
     public long eval(long n) {

@@ -29,6 +29,7 @@ public final class Sql {
     }
 
     private static void run(String mode, String restart, Path script) throws Exception {
+        Slowly.FAILED.set(false);
         Configuration conf = new Configuration();
         conf.setString("rest.bind-address", "127.0.0.1");
         conf.setString("jobmanager.bind-host", "127.0.0.1");
