@@ -257,10 +257,13 @@ class Rig:
 
 
 @pytest.fixture
-def rig(lab, home):
-    if "sweep" not in lab.running:
+def rig(lab, home, request):
+    """States have servers of their own: ClickHouse crashes if it starts with some of them in a dropped table."""
+    has_states = hasattr(request.node, "callspec") and request.node.callspec.params.get("kind") == "states"
+    name = "sweep-states" if has_states else "sweep"
+    if name not in lab.running:
         users = user_xml(CALLER, "default", CALLER_GRANTS)
-        lab.running["sweep"] = ClickHouses(lab.folder / "sweep", lab.zookeeper, "26.7", users=users)
-    rig = Rig(lab.running["sweep"].start(), lab.zookeeper, home)
+        lab.running[name] = ClickHouses(lab.folder / name, lab.zookeeper, "26.7", users=users)
+    rig = Rig(lab.running[name].start(), lab.zookeeper, home)
     yield rig
     rig.close()
