@@ -173,6 +173,23 @@ def test_the_reason_after_a_lost_answer(engine, store, home):
 
 
 @pytest.mark.parametrize("engine_name,store_name", PAIRS)
+def test_the_record_changes_before_the_reason_is_stored(engine, store, home):
+    """Whoever is told that the commit is blocked finds that in the record too, and may resolve it at once."""
+    life = Life(home, store, engine, commit_retry_ms=30000)
+    name = home.name.replace("-", "_")
+    table, away = engine.make(name, COLUMNS, DEFINITION), engine.table(f"{name}_away")
+    life.client.prepared("a", f"INSERT INTO {table} FORMAT CSV", rows_of(0, 20))
+    engine.query(f"RENAME TABLE {table} TO {away}")
+    life.arm("commit.block:sent:error")
+    life.client.commit("a").fails("BLOCKED")
+    assert life.fired()
+    record = life.client.get("a").ok()
+    assert record["blocked"] and name in record["reason"]
+    life.client.rollback("a").ok()
+    life.stop()
+
+
+@pytest.mark.parametrize("engine_name,store_name", PAIRS)
 def test_attached_and_altered_since(engine, store, home):
     """A replica's parts are others after the ALTER, which the staged ones do not suit. They are in the table all the same."""
     definition = f"ENGINE = ReplicatedMergeTree('/tables/{home.name}', '{{replica}}') PARTITION BY toYYYYMM(d) ORDER BY a" + forgets_soon(engine)

@@ -421,18 +421,16 @@ static void blocked_told(struct commit *commit)
         commit_wait(commit, commit_quiet);
 }
 
-/* The reason is reported even if storing it failed. The next attempt stores it. */
+/* After a conflict the record is another one, and does not say `blocked`: a resolve would be refused.
+ * If the store is away, the reason is reported all the same. The next attempt stores it. */
 static void block_stored(struct op *op, int code)
 {
     struct commit *commit = (struct commit *)op;
     enum chxa_state state = op->txn->record.state;
-    if (state != CHXA_COMMITTING && state != CHXA_PREPARED) {
+    if (code == CHXA_E_STORE_CONFLICT || (state != CHXA_COMMITTING && state != CHXA_PREPARED))
         commit_restart(commit);
-        return;
-    }
-    if (code == CHXA_E_STORE_CONFLICT)
-        commit_forget_tables(commit);
-    blocked_told(commit);
+    else
+        blocked_told(commit);
 }
 
 /* A one-phase commit or a branch's check has promised nothing: report the error and leave the transaction open. */
