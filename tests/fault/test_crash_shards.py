@@ -370,6 +370,18 @@ def test_matrix(pair, engine_name, role, story, kind):
     tell_all(pair, story, faults_of(visited_by(pair, story, (engine_name, role)), kind))
 
 
+@pytest.mark.parametrize("engine_name,role", [("25.8", "owner")])
+@pytest.mark.parametrize("prepared", [False, True])
+def test_a_second_rollback_waits_while_the_first_reads_the_branches(pair, prepared):
+    """The delay lets both requests arrive before the root asks the store."""
+    pair.transaction("x", *["prepare"] * prepared)
+    pair.owner.twice = True
+    with pair.fault("rollback.drain:before:delay=300"):
+        assert pair.call(lambda c: c.rollback("x")).ok()["state"] == "Aborted"
+    assert pair.owner.visits()["rollback.branches:before"] < 20
+    pair.check()
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("engine_name,role", [("18.16", "member")])
 @pytest.mark.parametrize("verb", ["commit", "rollback"])

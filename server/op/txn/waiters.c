@@ -147,6 +147,11 @@ void waiter_overtake(struct waiter *waiter)
         ch_request_cancel(txn->merge);
     TAILQ_REMOVE(&txn->waiters, waiter, link);
     TAILQ_INSERT_HEAD(&txn->waiters, waiter, link);
+    /* Only once. An operation that does not give way, such as another rollback, may pump before it
+     * sleeps again. Two timers that restart each other at once keep libuv from ever polling. */
+    if (waiter->has_woken || !op_sleeps(txn->op))
+        return;
+    waiter->has_woken = true;
     op_wake(txn->op);
 }
 
