@@ -83,6 +83,9 @@ class Pair:
                 if self.member.server.process.poll() == -signal.SIGKILL:
                     self.member.buried()
 
+        # A fault behind the member's last change of the store may come late. Its burial would take the new fault away.
+        self.member.arm("")
+        self.member.call(lambda c: c.list(unfinished=1)).ok()
         watcher = threading.Thread(target=watch)
         self.life.arm(fault)
         self.owner.twice, self.owner.refused = self.life.twice, self.life.refused
