@@ -58,10 +58,19 @@ class Life:
 
     def arm(self, faults):
         """From now on these; what happened before is forgotten."""
+        self._set_faults(faults)
+        self.trace.write_text("")
+
+    def _set_faults(self, faults):
         fresh = self.faults.with_suffix(".new")
         fresh.write_text(faults)
         fresh.rename(self.faults)
-        self.trace.write_text("")
+
+    def settle(self):
+        """A crash may come after the answer. When this returns, chxad runs, and no fault is left to kill it."""
+        self.call(lambda c: c.list(unfinished=1)).ok()
+        self._set_faults("")
+        self.call(lambda c: c.list(unfinished=1)).ok()
 
     def _trace(self):
         return [line.rsplit(":", 1) for line in self.trace.read_text().split()]

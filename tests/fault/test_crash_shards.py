@@ -83,9 +83,6 @@ class Pair:
                 if self.member.server.process.poll() == -signal.SIGKILL:
                     self.member.buried()
 
-        # A fault behind the member's last change of the store may come late. Its burial would take the new fault away.
-        self.member.arm("")
-        self.member.call(lambda c: c.list(unfinished=1)).ok()
         watcher = threading.Thread(target=watch)
         self.life.arm(fault)
         self.owner.twice, self.owner.refused = self.life.twice, self.life.refused
@@ -102,8 +99,7 @@ class Pair:
             over.set()
             watcher.join()
             self.owner.twice = self.owner.refused = False
-        if self.member.server.process.poll() == -signal.SIGKILL:
-            self.member.buried()
+        self.member.settle()
 
     def call(self, do):
         answer = self.owner.call(do)
