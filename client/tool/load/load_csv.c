@@ -467,18 +467,16 @@ static bool swallows_rows(const struct load_csv *csv)
     return true;
 }
 
-/* The NUL bytes of a damaged file, or NULL. A few may be a string's own, and exports put the padding
- * of a FixedString in quotes. */
+/* The NUL bytes of a damaged file, or NULL. */
 static const char *find_hole(const struct load_csv *csv)
 {
-    static const char nuls[256];
     for (size_t i = 0; i < csv->record.n; i++) {
         const struct load_field *field = &csv->record.fields[i];
         const char *end = field->at + field->len;
         if (i < csv->layout.width && csv->fields[i].column.is_binary &&
             csv->layout.columns[i] != LOAD_NO_COLUMN)
             continue;
-        const char *hole = memmem(field->at, field->len, nuls, field->quote ? sizeof nuls : 4);
+        const char *hole = load_text_hole(field->at, field->len, field->quote);
         if (hole || (field->len && end == load_text_end(csv->text) && end[-1] == '\0'))
             return hole ? hole : end - 1;
     }

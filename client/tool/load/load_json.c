@@ -99,6 +99,21 @@ static enum outcome check_value(struct load_json *json, const struct load_column
     }
 }
 
+/* The NUL bytes of a damaged file, or NULL. */
+static const char *find_hole(const struct load_json *json)
+{
+    const char *hole = NULL;
+    for (size_t i = 0; hole == NULL && i < json->object.n; i++) {
+        const struct load_member *member = &json->object.members[i];
+        const struct load_column *column = json->keys.keys[i].column;
+        bool has_quotes = member->is_string || *member->value == '[' || *member->value == '{';
+        hole = load_text_hole(member->key, member->key_len, true);
+        if (hole == NULL && !(column && column->is_binary))
+            hole = load_text_hole(member->value, member->value_len, has_quotes);
+    }
+    return hole;
+}
+
 static void pass_object(struct load_json *json)
 {
     struct load_text *text = json->text;
@@ -116,6 +131,12 @@ static bool take_object(struct load_json *json, struct load_rows *rows, struct l
     size_t before = rows->out.len;
     if (!load_keys_match(&json->keys, object, text->line, fault))
         return false;
+    const char *hole = json->has_nuls ? find_hole(json) : NULL;
+    if (hole) {
+        load_text_refuse_nuls(text, hole, fault);
+        pass_object(json);
+        return load_skips_take(&json->skips, json->reading, fault);
+    }
     if (json->objects == 0 && json->place == LOAD_JSON_TOP)
         load_document_doubt(&json->keys, object, text->line, &json->doubt);
     for (size_t i = 0; i < object->n; i++) {
@@ -152,7 +173,7 @@ static bool take_clean_lines(struct load_json *json, struct load_rows *rows)
     struct load_text *text = json->text;
     const char *at = load_text_begin(text);
     size_t n = 0;
-    if (rows->most || json->reading->is_thorough)
+    if (rows->most || json->has_nuls || json->reading->is_thorough)
         return false;
     json->nested.line = text->line;
     const char *next = load_pattern_follow(&json->pattern, &json->nested, &json->notation, at,
@@ -260,6 +281,8 @@ bool load_json_read(struct load_json *json, struct load_rows *rows, struct load_
 {
     struct load_text *text = json->text;
     const char *end = load_text_end(text);
+    json->has_nuls = !json->is_binary && !json->notation.is_earlier &&
+                     memchr(load_text_begin(text), '\0', text->window.len - text->at);
     while (text->at < text->window.len && json->place != LOAD_JSON_AFTER_DATA) {
         const char *at = load_text_begin(text);
         if (load_rows_are_enough(rows) || (!text->ended && *at != '\n' && end - at < 3))

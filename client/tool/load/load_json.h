@@ -33,6 +33,7 @@ struct load_json {
     uint64_t objects;     /* with the skipped ones */
     struct load_skips skips;
     bool is_binary;
+    bool has_nuls;           /* in the window */
     bool is_mended;          /* ClickHouse might have misread a value */
     struct load_fault doubt; /* about the first object; it counts if there is no other */
 };

@@ -256,6 +256,12 @@ bool load_text_check(const struct load_text *text, const char *value, size_t len
                        (unsigned char)value[valid]);
 }
 
+const char *load_text_hole(const char *value, size_t len, bool is_quoted)
+{
+    static const char nuls[256];
+    return memmem(value, len, nuls, is_quoted ? sizeof nuls : 4);
+}
+
 bool load_text_refuse_nuls(const struct load_text *text, const char *nul, struct load_fault *fault)
 {
     return load_refuse(fault, load_text_line_of(text, nul),

@@ -347,6 +347,22 @@ def test_lines_that_are_no_rows(make):
     people.refuses("crash.csv", b"name,city\nAnn,Oslo\nBo,Ro" + bytes(8), 3, "NUL bytes")
 
 
+def test_json_with_a_hole_is_refused_though_it_is_well_formed(make):
+    people, hole = make("people"), bytes(4096)
+    good = b'{"name": "Ann", "city": "Oslo"}\n{"name": "Bo", "city": "Rome"}\n'
+    damaged = (
+        b'{"name": "C' + hole + b'a", "city": "Bern"}\n',
+        b'{"name": "Cy", "city": "Bern", "no' + hole + b'te": 1}\n',
+        b'{"name": "Cy", "city": "Bern", "note": ["a' + hole + b'b"]}\n',
+        b'{"name": "Cy", "city": "Bern", "note": 1' + bytes(4) + b"2}\n",
+    )
+    for row in damaged:
+        people.refuses("crash.json", good + row, 3, "NUL bytes", advice="--encoding binary")
+    allowed = ("--setting", "input_format_allow_errors_num=1")
+    people.loads("crash.json", good + damaged[0], PEOPLE, *allowed, says="1 bad row skipped")
+    people.loads("own.json", b'{"name": "A\0\0\0\0n", "city": "Oslo"}\n', [["A\0\0\0\0n", "Oslo"]])
+
+
 def test_quotes_with_backslashes(make):
     people = make("people")
     rows = '"he said \\"hi\\"",Oslo\n"a\\\\b, \\"c\\"",Rome\n'

@@ -6,7 +6,8 @@
 #include "lib/loader.h"
 #include "lib/suite.h"
 
-#define ROUNDS 120
+#define ROUNDS  120
+#define COLUMNS "name String;n UInt8;day Date;x Float64"
 
 static const struct {
     const char *format, *header, *rows;
@@ -72,8 +73,7 @@ START_TEST(both_paths_agree)
         size_t rest = at + (round ? below(2) : 0);
         const char *text = tool_printf("%.*s%s%.*s", (int)at, clean.data, spoiler,
                                        (int)(clean.len - rest), clean.data + rest);
-        struct loader loader = {.columns = "name String;n UInt8;day Date;x Float64",
-                                .format = files[_i].format};
+        struct loader loader = {.columns = COLUMNS, .format = files[_i].format};
         struct loaded fast = loader_run(&loader, text, strlen(text));
         loader.is_thorough = true;
         loader.step = 1 + below(200);
@@ -89,7 +89,36 @@ START_TEST(both_paths_agree)
 }
 END_TEST
 
+/* A crash leaves NUL bytes. These begin in a string and end in a later one, so what is left is well
+ * formed, and only the rows between are missing. */
+START_TEST(a_hole_between_late_strings_is_refused)
+{
+    const char *rows = files[_i].rows;
+    struct load_bytes text = {0};
+    size_t hole = 0;
+    uint64_t line = 1;
+    load_bytes_add(&text, files[_i].header, strlen(files[_i].header));
+    while (text.len < 160000) {
+        if (text.len < 150000)
+            hole = text.len + (size_t)(strstr(rows, "oë") - rows);
+        load_bytes_add(&text, rows, strlen(rows));
+    }
+    memset(text.data + hole, '\0', 8 * strlen(rows));
+    for (size_t i = 0; i < hole; i++)
+        line += text.data[i] == '\n';
+    struct loader loader = {.columns = COLUMNS, .format = files[_i].format};
+    struct loaded loaded = loader_run(&loader, text.data, text.len);
+    ck_assert_int_ne(loaded.fault.code, 0);
+    ck_assert_uint_eq(loaded.fault.line, line);
+    ck_assert_msg(strstr(loaded.fault.cause, "NUL bytes"), "%s", loaded.fault.cause);
+    loader.options.encoding = "binary";
+    ck_assert_int_eq(loader_run(&loader, text.data, text.len).fault.code, 0);
+    load_bytes_free(&text);
+}
+END_TEST
+
 int main(void)
 {
-    return suite_main(60, NULL, NULL, {both_paths_agree, ROWS(files)});
+    return suite_main(60, NULL, NULL, {both_paths_agree, ROWS(files)},
+                      {a_hole_between_late_strings_is_refused, ROWS(files)});
 }
