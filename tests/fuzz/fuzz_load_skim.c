@@ -34,8 +34,10 @@ static void compare_csv(const struct load_reading *reading, struct load_text *te
     load_bytes_seal(&text->window);
     size_t bytes, n = load_skim(&csv, &bytes);
     uint64_t thorough = read_csv(&csv, bytes, &rows);
-    assert(thorough == n && text->line == n + 1 && rows.out.len == bytes);
-    assert(memcmp(rows.out.data, data, bytes) == 0);
+    if (!csv.has_nuls) { /* else the reader does not skim: test_load_paths.c */
+        assert(thorough == n && text->line == n + 1 && rows.out.len == bytes);
+        assert(memcmp(rows.out.data, data, bytes) == 0);
+    }
     load_rows_free(&rows);
     load_csv_close(&csv);
 }

@@ -11,7 +11,7 @@
 #include "load_csv.h"
 
 /* Returns how many rows from the text's position on are clean, and their bytes. Each is one line.
- * Consumes nothing. */
+ * Consumes nothing. It does not look for NUL bytes: a window that has some is not for it. */
 size_t load_skim(struct load_csv *csv, size_t *ret_bytes);
 
 #endif
