@@ -4,8 +4,8 @@
  * and a holder's node of the one that has its copy (op/copies/copies.h).
  */
 #include "api/api_private.h"
-#include "base/record_branch.h"
 #include "proto/member.h"
+#include "record/record_branch.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -4,7 +4,7 @@
  * compare the store with the disks, restore or clear set-aside rows.
  */
 #include "api/api_private.h"
-#include "base/record.h"
+#include "record/record.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -6,7 +6,7 @@
 #define CHXA_HTTP_API_PRIVATE_H
 
 #include "api/api.h"
-#include "base/record.h"
+#include "record/record.h"
 
 #include <jansson.h>
 

@@ -5,9 +5,9 @@
 #include "api/checked.h"
 
 #include "base/mem.h"
-#include "base/record_branch.h"
 #include "proto/advice.h"
 #include "proto/member.h"
+#include "record/record_branch.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -6,7 +6,7 @@
 
 #include "api/write_params.h"
 #include "base/mem.h"
-#include "base/record_overwrite.h"
+#include "record/record_overwrite.h"
 #include "sql/own_settings.h"
 
 #include <stdlib.h>

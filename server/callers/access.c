@@ -15,9 +15,9 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/mem.h"
-#include "base/record.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_denial.h"
+#include "record/record.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>

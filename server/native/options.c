@@ -5,9 +5,9 @@
 #include "native/options.h"
 
 #include "base/mem.h"
-#include "base/record.h"
-#include "base/record_overwrite.h"
 #include "proto/text.h"
+#include "record/record.h"
+#include "record/record_overwrite.h"
 #include "sql/insert_lexer.h"
 #include "sql/own_settings.h"
 #include "sql/txn_statement.h"

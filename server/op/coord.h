@@ -103,7 +103,7 @@ struct coord_begin {
     bool fails_over;  /* its client knows other nodes, see op/copies/unfit.h */
     const struct chxa_record
         *moved; /* the record that it replaces, see op/copies/move.h; or NULL */
-    /* A branch, as in base/record.def; else NULL */
+    /* A branch, as in record/record.def; else NULL */
     const char *token, *parent, *parent_owner, *copy_of;
 };
 void coord_begin(struct coord *coord, const char *xid, const struct coord_begin *params,
@@ -324,7 +324,8 @@ enum coord_views {
 };
 
 struct coord_overwrite {
-    const char *value; /* one that overwrite_parse accepts (base/record_overwrite.h); NULL: none */
+    const char
+        *value; /* one that overwrite_parse accepts (record/record_overwrite.h); NULL: none */
     enum coord_views views;
 };
 

@@ -13,7 +13,7 @@
 #include "base/buf.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "base/record.h"
+#include "record/record.h"
 
 #include <dirent.h>
 #include <stdbool.h>

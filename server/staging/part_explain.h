@@ -12,7 +12,7 @@
 #define CHXA_STAGING_PART_EXPLAIN_H
 
 #include "base/error.h"
-#include "base/record.h"
+#include "record/record.h"
 
 struct part_numbers {
     uint64_t *numbers; /* sorted; free() it */

@@ -21,7 +21,7 @@
 #define CHXA_CH_PART_FILES_H
 
 #include "base/error.h"
-#include "base/record.h"
+#include "record/record.h"
 #include "staging/staging_journal.h"
 
 #include <stdint.h>

@@ -16,7 +16,7 @@
 #define CHXA_CH_PART_MARK_H
 
 #include "base/error.h"
-#include "base/record.h"
+#include "record/record.h"
 #include "staging/part_checksums.h"
 
 /* ClickHouse 18.16 discards a part that contains an unknown file, listed or not, but it accepts

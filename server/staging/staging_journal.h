@@ -10,7 +10,7 @@
  *   format 2 ;                 the first line (staging_format.h)
  *   link 1000 ;                a write is about to stage this part; on the part's own disk
  *   begin 1766073600000 ;      start time; earlier lines belong to an older use of the same id
- *   write [{"write_id":…}] ;   an INSERT, with all its entries (base/record.def). Or entries
+ *   write [{"write_id":…}] ;   an INSERT, with all its entries (record/record.def). Or entries
  *                              with `merged`, which replace the earlier ones of their seq
  *
  * The prepare moves the writes into the store. Later lines are about the commit, and are synced. If
@@ -38,7 +38,7 @@
 
 #include "base/buf.h"
 #include "base/error.h"
-#include "base/record.h"
+#include "record/record.h"
 #include "staging/part_checksums.h"
 
 #include <stdbool.h>

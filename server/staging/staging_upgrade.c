@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
-#include "base/record_summary.h"
+#include "record/record_summary.h"
 #include "staging/part_dirs.h"
 #include "staging/part_mark.h"
 #include "staging/staging_journal.h"

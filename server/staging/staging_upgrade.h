@@ -18,7 +18,7 @@
 #define CHXA_STAGING_STAGING_UPGRADE_H
 
 #include "base/error.h"
-#include "base/record.h"
+#include "record/record.h"
 #include "staging/staging_survey.h"
 
 /* Sets *ret_may_be if nothing in the folder shows a later revision, or a finished conversion. */

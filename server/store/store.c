@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/metrics.h"
-#include "base/record_summary.h"
+#include "record/record_summary.h"
 
 #include <assert.h>
 #include <stdlib.h>

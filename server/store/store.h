@@ -34,7 +34,7 @@
 
 #include "base/config.h"
 #include "base/error.h"
-#include "base/record.h"
+#include "record/record.h"
 
 #include <uv.h>
 

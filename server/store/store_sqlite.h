@@ -11,7 +11,7 @@
 #define CHXA_STORE_STORE_SQLITE_H
 
 #include "base/error.h"
-#include "base/record.h"
+#include "record/record.h"
 
 #include <sqlite3.h>
 #include <stddef.h>

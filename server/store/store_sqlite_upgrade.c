@@ -12,8 +12,8 @@
 #include "store/store_sqlite.h"
 
 #include "base/log.h"
-#include "base/record_upgrade.h"
 #include "proto/errors.h"
+#include "record/record_upgrade.h"
 
 #include <stdlib.h>
 

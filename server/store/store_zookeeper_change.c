@@ -11,7 +11,7 @@
 #include "store/store_zookeeper.h"
 
 #include "base/mem.h"
-#include "base/record_summary.h"
+#include "record/record_summary.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -11,7 +11,7 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
-#include "base/record_upgrade.h"
+#include "record/record_upgrade.h"
 
 #include <stdlib.h>
 #include <string.h>

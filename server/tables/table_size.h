@@ -11,7 +11,7 @@
 #ifndef CHXA_CH_TABLE_SIZE_H
 #define CHXA_CH_TABLE_SIZE_H
 
-#include "base/record.h"
+#include "record/record.h"
 #include "tables/table.h"
 
 /* The parts that are going to be attached to a table. */

@@ -2,9 +2,9 @@
  *
  * Fuzz target of the record codec: what decodes must encode, and decode to the same text again.
  */
-#include "base/record.h"
 #include "fuzz/target.h"
 #include "proto/errors.h"
+#include "record/record.h"
 
 static void require(int good)
 {

@@ -18,7 +18,7 @@
 #include "op/shards/branch_round.h"
 
 #include "base/mem.h"
-#include "base/record_overwrite.h"
+#include "record/record_overwrite.h"
 
 #include <stdlib.h>
 

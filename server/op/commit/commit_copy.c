@@ -20,13 +20,13 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "base/record_branch.h"
 #include "op/commit/commit_state.h"
 #include "op/copies/cover.h"
 #include "op/copies/replica_view.h"
 #include "op/copies/stand_in.h"
 #include "op/txn/promise.h"
 #include "proto/member.h"
+#include "record/record_branch.h"
 
 #include <stdlib.h>
 

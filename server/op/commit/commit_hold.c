@@ -16,12 +16,12 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
-#include "base/record_overwrite.h"
 #include "op/commit/commit_state.h"
 #include "op/commit/footprint.h"
 #include "op/commit/quorum.h"
 #include "op/txn/txn_writes.h"
 #include "op/txn/waiters.h"
+#include "record/record_overwrite.h"
 
 #include <stdlib.h>
 

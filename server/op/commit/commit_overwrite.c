@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The commit steps for a table that is overwritten (base/record_overwrite.h). They take the place of
+ * The commit steps for a table that is overwritten (record/record_overwrite.h). They take the place of
  * those from "look" to "settle". The step table is in commit.c, the model in tests/model/overwrite.pml.
  *
  * The pass before the decision fills a carrier for each table. The second pass replaces the
@@ -24,7 +24,6 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "base/record_overwrite.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_sync.h"
 #include "op/commit/carrier.h"
@@ -32,6 +31,7 @@
 #include "op/commit/commit_state.h"
 #include "op/commit/merge_wake.h"
 #include "op/txn/txn_writes.h"
+#include "record/record_overwrite.h"
 #include "sql/sql.h"
 #include "staging/part_replaced.h"
 #include "tables/table_replace.h"

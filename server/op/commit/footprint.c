@@ -5,10 +5,10 @@
 #include "op/commit/footprint.h"
 
 #include "base/mem.h"
-#include "base/record_branch.h"
-#include "base/record_overwrite.h"
 #include "op/shards/share_overwrite.h"
 #include "proto/member.h"
+#include "record/record_branch.h"
+#include "record/record_overwrite.h"
 
 #include <stdlib.h>
 #include <string.h>

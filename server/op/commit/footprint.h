@@ -9,7 +9,7 @@
 #ifndef CHXA_OP_COMMIT_FOOTPRINT_H
 #define CHXA_OP_COMMIT_FOOTPRINT_H
 
-#include "base/record.h"
+#include "record/record.h"
 
 /* That of the tables on the record's own server. */
 json_t *footprint_here(const struct chxa_record *record);

@@ -36,7 +36,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "base/record_overwrite.h"
+#include "record/record_overwrite.h"
 #include "tables/table_room.h"
 #include "tables/table_size.h"
 #include "tables/table_types.h"

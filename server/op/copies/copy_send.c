@@ -7,10 +7,10 @@
 #include "op/copies/copy_send.h"
 
 #include "base/mem.h"
-#include "base/record_branch.h"
 #include "op/shards/peers.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
+#include "record/record_branch.h"
 #include "staging/stream/part_stream.h"
 #include "tables/replica.h"
 

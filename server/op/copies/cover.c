@@ -12,11 +12,11 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
-#include "base/record_branch.h"
 #include "ch/ch_sync.h"
 #include "op/shards/peers.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
+#include "record/record_branch.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -6,9 +6,9 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
-#include "base/record_branch.h"
 #include "op/shards/peers.h"
 #include "proto/member.h"
+#include "record/record_branch.h"
 #include "sql/sql.h"
 #include "staging/part_files.h"
 

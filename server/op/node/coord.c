@@ -8,7 +8,6 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
-#include "base/record_branch.h"
 #include "op/commit/commit.h"
 #include "op/copies/copies.h"
 #include "op/node/node.h"
@@ -23,6 +22,7 @@
 #include "op/txn/upward.h"
 #include "op/write/batch.h"
 #include "op/write/write.h"
+#include "record/record_branch.h"
 #include "store/store_settle.h"
 
 #include <assert.h>

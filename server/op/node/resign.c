@@ -13,10 +13,10 @@
 
 #include "base/clock.h"
 #include "base/log.h"
-#include "base/record_branch.h"
 #include "op/node/node_state.h"
 #include "op/shards/peers.h"
 #include "proto/member.h"
+#include "record/record_branch.h"
 
 #include <string.h>
 

@@ -32,8 +32,8 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "base/record_branch.h"
 #include "proto/text.h"
+#include "record/record_branch.h"
 #include "sql/sql.h"
 #include "tables/table_convert.h"
 

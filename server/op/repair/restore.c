@@ -34,10 +34,10 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "base/record_branch.h"
-#include "base/record_overwrite.h"
 #include "proto/advice.h"
 #include "proto/text.h"
+#include "record/record_branch.h"
+#include "record/record_overwrite.h"
 #include "staging/part_files.h"
 #include "store/store_settle.h"
 

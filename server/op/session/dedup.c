@@ -6,10 +6,10 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "base/record_summary.h"
 #include "op/session/part_fate.h"
 #include "op/txn/coordinator.h"
 #include "op/write/write_settings.h"
+#include "record/record_summary.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
 #include "tables/table_window.h"

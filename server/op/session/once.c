@@ -6,8 +6,8 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "base/record_branch.h"
 #include "op/session/session_state.h"
+#include "record/record_branch.h"
 #include "tables/table_window.h"
 
 #include <stdlib.h>

@@ -5,9 +5,9 @@
 #include "op/session/part_fate.h"
 
 #include "base/mem.h"
-#include "base/record.h"
 #include "ch/ch_ask.h"
 #include "proto/text.h"
+#include "record/record.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>

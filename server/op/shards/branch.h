@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One transaction over several nodes: a root and its branches (base/record_branch.h has the terms).
+ * One transaction over several nodes: a root and its branches (record/record_branch.h has the terms).
  * Private to server/op. tests/model/branch.pml is the model.
  *
  * The root's record alone decides. A branch reads it and obeys: when it is told to, at its node's
@@ -29,10 +29,10 @@
 #ifndef CHXA_OP_BRANCH_H
 #define CHXA_OP_BRANCH_H
 
-#include "base/record_branch.h"
 #include "op/txn/txn.h"
 #include "op/txn/txn_store.h"
 #include "op/txn/waiters.h"
+#include "record/record_branch.h"
 
 #define BRANCH_LOOK_MS 2000u /* between a branch's own looks at its root */
 #define BRANCH_GRACE_MS                                                                            \

@@ -5,7 +5,7 @@
  * At the member, a share is an ordinary write (write.c) into the root or the branch. Its body is
  * streamed from the outbox, part after part. Every attempt has a new write_id, and is never
  * repeated. A share that fails, or whose answer is lost, may be staged all the same: no write names
- * it, so the prepare drops it (base/record_branch.h).
+ * it, so the prepare drops it (record/record_branch.h).
  *
  * The rows are counted three times: in the outbox's parts, by the SELECTs that read them, and by the
  * member's INSERT. A difference fails the share.

@@ -12,7 +12,7 @@
 #define CHXA_OP_SHARDS_SHARE_OVERWRITE_H
 
 #include "base/error.h"
-#include "base/record.h"
+#include "record/record.h"
 
 /* Returns {share id: partition ids} for the shares with "written". The caller releases it. */
 json_t *shares_written(const struct chxa_record *root);

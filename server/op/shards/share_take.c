@@ -5,10 +5,10 @@
 #include "op/shards/share_take.h"
 
 #include "base/mem.h"
-#include "base/record_branch.h"
-#include "base/record_overwrite.h"
 #include "op/txn/known.h"
 #include "op/txn/write_limits.h"
+#include "record/record_branch.h"
+#include "record/record_overwrite.h"
 #include "scratch/outbox.h"
 #include "scratch/view_keys.h"
 

@@ -6,14 +6,14 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
-#include "base/record_branch.h"
-#include "base/record_overwrite.h"
 #include "op/shards/peers.h"
 #include "op/shards/shards_state.h"
 #include "op/shards/share_access.h"
 #include "op/shards/share_member.h"
 #include "op/txn/write_limits.h"
 #include "proto/member.h"
+#include "record/record_branch.h"
+#include "record/record_overwrite.h"
 #include "scratch/outbox.h"
 
 #include <stdlib.h>

@@ -5,7 +5,7 @@
 #include "op/txn/known.h"
 
 #include "base/mem.h"
-#include "base/record_branch.h"
+#include "record/record_branch.h"
 
 #include <search.h>
 #include <stdlib.h>

@@ -5,9 +5,9 @@
 #include "op/txn/saved.h"
 
 #include "base/mem.h"
-#include "base/record_branch.h"
 #include "op/txn/txn_writes.h"
 #include "proto/advice.h"
+#include "record/record_branch.h"
 #include "staging/part_files.h"
 
 #include <stdlib.h>

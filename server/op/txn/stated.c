@@ -6,8 +6,8 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "base/record_branch.h"
-#include "base/record_overwrite.h"
+#include "record/record_branch.h"
+#include "record/record_overwrite.h"
 
 #define WRITE_AGAIN "roll back and write the rows again"
 

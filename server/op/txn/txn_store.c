@@ -6,8 +6,8 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
-#include "base/record_branch.h"
 #include "op/txn/waiters.h"
+#include "record/record_branch.h"
 #include "store/store_settle.h"
 
 #include <assert.h>

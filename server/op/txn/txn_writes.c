@@ -5,8 +5,8 @@
 #include "op/txn/txn_writes.h"
 
 #include "base/mem.h"
-#include "base/record_branch.h"
 #include "op/txn/known.h"
+#include "record/record_branch.h"
 #include "staging/part_files.h"
 #include "tables/table_schema.h"
 

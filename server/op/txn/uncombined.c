@@ -5,9 +5,9 @@
 #include "op/txn/uncombined.h"
 
 #include "base/mem.h"
-#include "base/record_overwrite.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
+#include "record/record_overwrite.h"
 
 #include <string.h>
 

@@ -9,7 +9,7 @@
 #ifndef CHXA_OP_TXN_UNCOMBINED_H
 #define CHXA_OP_TXN_UNCOMBINED_H
 
-#include "base/record.h"
+#include "record/record.h"
 
 bool uncombined_engine_cancels(const char *engine);
 

@@ -34,7 +34,6 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
-#include "base/record_overwrite.h"
 #include "op/copies/unfit.h"
 #include "op/shards/branch.h"
 #include "op/shards/share_take.h"
@@ -43,6 +42,7 @@
 #include "op/txn/upward.h"
 #include "op/write/write.h"
 #include "op/write/write_state.h"
+#include "record/record_overwrite.h"
 
 #include <stdlib.h>
 

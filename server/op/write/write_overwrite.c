@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The steps of a write with `overwrite` (base/record_overwrite.h). They refuse, before the body is
+ * The steps of a write with `overwrite` (record/record_overwrite.h). They refuse, before the body is
  * read, whatever the commit could not do or the caller may not.
  */
 #include "op/write/write_private.h"
 
 #include "base/mem.h"
-#include "base/record_overwrite.h"
 #include "ch/ch_ask.h"
+#include "record/record_overwrite.h"
 #include "scratch/view_keys.h"
 #include "sql/sql.h"
 #include "staging/part_replaced.h"

@@ -9,11 +9,11 @@
 #include "op/write/write_private.h"
 
 #include "base/mem.h"
-#include "base/record_overwrite.h"
 #include "op/txn/txn_writes.h"
 #include "op/txn/uncombined.h"
 #include "op/write/write_state.h"
 #include "proto/member.h"
+#include "record/record_overwrite.h"
 
 #include <stdlib.h>
 #include <string.h>

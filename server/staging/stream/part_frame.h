@@ -6,7 +6,7 @@
 #define CHXA_STAGING_STREAM_PART_FRAME_H
 
 #include "base/buf.h"
-#include "base/record.h"
+#include "record/record.h"
 #include "staging/part_checksums.h"
 
 enum frame_kind {

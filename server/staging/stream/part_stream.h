@@ -27,7 +27,7 @@
 
 #include "base/buf.h"
 #include "base/error.h"
-#include "base/record.h"
+#include "record/record.h"
 
 #define PART_STREAM_FORMAT         1u
 #define PART_STREAM_HEAD_BYTES_MAX (16u << 20)

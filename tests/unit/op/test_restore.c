@@ -6,7 +6,7 @@
 #include "lib/suite.h"
 #include "op/txn/saved.h"
 #include "op/txn/txn.h"
-#include "unit/base/record_fixture.h"
+#include "unit/record/record_fixture.h"
 #include "unit/staging/part_lab.h"
 
 #define FOLDER "t-" XID

@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "lib/suite.h"
 #include "staging/staging_journal.h"
-#include "unit/base/record_fixture.h"
+#include "unit/record/record_fixture.h"
 #include "unit/staging/part_lab.h"
 
 #include <signal.h>

@@ -6,7 +6,7 @@
 #define CHXA_TESTS_RECORD_FIXTURE_H
 
 #include "base/mem.h"
-#include "base/record.h"
+#include "record/record.h"
 
 #define HASH_A "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 
@@ -32,7 +32,7 @@ static inline struct chxa_record fixture_record(void)
 {
     struct chxa_record record = {
 #define RECORD(kind, name, stored, shown) .name = FIXTURE_##kind(name),
-#include "base/record.def"
+#include "record/record.def"
         .version = 5,
         .discarded = mem_array(2, sizeof(struct chxa_range)),
         .n_discarded = 2,
@@ -46,7 +46,7 @@ static inline struct chxa_part fixture_part(const char *prefix, const char *part
 {
     struct chxa_part part = {
 #define PART(kind, name, stored, shown) .name = FIXTURE_##kind(name),
-#include "base/record.def"
+#include "record/record.def"
     };
     part.number = n;
     return part;
@@ -58,7 +58,7 @@ static inline struct chxa_write fixture_write(void)
     struct chxa_write write = {
 #define WRITE(kind, name, stored, shown)  .name = FIXTURE_##kind(name),
 #define TARGET(kind, name, stored, shown) .target.name = FIXTURE_##kind(name),
-#include "base/record.def"
+#include "record/record.def"
         .target.roots = mem_array(2, sizeof(char *)),
         .target.n_roots = 2,
         .parts = mem_array(2, sizeof(struct chxa_part)),

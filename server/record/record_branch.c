@@ -2,7 +2,7 @@
  *
  * See record_branch.h.
  */
-#include "base/record_branch.h"
+#include "record/record_branch.h"
 
 #include "base/mem.h"
 #include "proto/member.h"

@@ -7,8 +7,8 @@
  * the struct, and accepts a zeroed or half-built one. No globals; each function may be called from
  * any thread on distinct objects.
  */
-#ifndef CHXA_BASE_RECORD_H
-#define CHXA_BASE_RECORD_H
+#ifndef CHXA_RECORD_H
+#define CHXA_RECORD_H
 
 #include "proto/states.h"
 #include "proto/text.h"
@@ -47,13 +47,13 @@
 /* One staged part directory. */
 struct chxa_part {
 #define PART(kind, name, stored, shown) CHXA_FIELD_##kind(name);
-#include "base/record.def"
+#include "record/record.def"
 };
 
 /* The table a write goes to, as it was when the rows were staged. */
 struct chxa_target {
 #define TARGET(kind, name, stored, shown) CHXA_FIELD_##kind(name);
-#include "base/record.def"
+#include "record/record.def"
     char **roots; /* per disk: absolute, no trailing slash; staged parts are in <root>/chxa */
     size_t n_roots;
 };
@@ -61,7 +61,7 @@ struct chxa_target {
 /* One INSERT in a transaction. It is recorded completely or not at all. */
 struct chxa_write {
 #define WRITE(kind, name, stored, shown) CHXA_FIELD_##kind(name);
-#include "base/record.def"
+#include "record/record.def"
     struct chxa_target target;
     struct chxa_part *parts;
     size_t n_parts;
@@ -78,7 +78,7 @@ struct chxa_range {
 
 struct chxa_record {
 #define RECORD(kind, name, stored, shown) CHXA_FIELD_##kind(name);
-#include "base/record.def"
+#include "record/record.def"
     int64_t version;              /* the store's; not part of the encoded text */
     int64_t replaces;             /* for store_create only; not encoded either */
     unsigned format;              /* of the text that it was decoded from */

@@ -12,10 +12,10 @@
  * A number is the difference to the part before. The last two members are left out if they are 0
  * and the partition id.
  */
-#ifndef CHXA_BASE_RECORD_SUMMARY_H
-#define CHXA_BASE_RECORD_SUMMARY_H
+#ifndef CHXA_RECORD_SUMMARY_H
+#define CHXA_RECORD_SUMMARY_H
 
-#include "base/record.h"
+#include "record/record.h"
 
 /* True if the transaction ended as it was decided, so that nobody will look for its parts. */
 bool chxa_record_ended_normally(const struct chxa_record *record);

@@ -6,16 +6,16 @@
  * The stored text is JSON. The client's meta is embedded as a string, so that it comes back byte
  * for byte.
  */
-#include "base/record.h"
+#include "record/record.h"
 
 #include "base/buf.h"
 #include "base/mem.h"
-#include "base/record_branch.h"
-#include "base/record_overwrite.h"
-#include "base/record_summary.h"
 #include "proto/errors.h"
 #include "proto/json_exact.h"
 #include "proto/member.h"
+#include "record/record_branch.h"
+#include "record/record_overwrite.h"
+#include "record/record_summary.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -74,24 +74,24 @@ struct field {
 static const struct field record_fields[] = {
 #define RECORD(kind, name, stored, shown)                                                          \
     {#name, KIND_##kind, stored, shown, offsetof(struct chxa_record, name)},
-#include "base/record.def"
+#include "record/record.def"
     {0}};
 static const struct field write_fields[] = {
 #define WRITE(kind, name, stored, shown)                                                           \
     {#name, KIND_##kind, stored, shown, offsetof(struct chxa_write, name)},
 #define TARGET(kind, name, stored, shown)                                                          \
     {#name, KIND_##kind, stored, shown, offsetof(struct chxa_write, target.name)},
-#include "base/record.def"
+#include "record/record.def"
     {0}};
 static const struct field target_fields[] = {
 #define TARGET(kind, name, stored, shown)                                                          \
     {#name, KIND_##kind, stored, shown, offsetof(struct chxa_target, name)},
-#include "base/record.def"
+#include "record/record.def"
     {0}};
 static const struct field part_fields[] = {
 #define PART(kind, name, stored, shown)                                                            \
     {#name, KIND_##kind, stored, shown, offsetof(struct chxa_part, name)},
-#include "base/record.def"
+#include "record/record.def"
     {0}};
 
 static void *value_at(const struct field *field, const void *object)

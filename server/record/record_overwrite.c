@@ -2,11 +2,11 @@
  *
  * See record_overwrite.h.
  */
-#include "base/record_overwrite.h"
+#include "record/record_overwrite.h"
 
 #include "base/buf.h"
 #include "base/mem.h"
-#include "base/record_branch.h"
+#include "record/record_branch.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -2,12 +2,12 @@
  *
  * See record_upgrade.h.
  */
-#include "base/record_upgrade.h"
+#include "record/record_upgrade.h"
 
 #include "base/mem.h"
-#include "base/record_summary.h"
 #include "proto/errors.h"
 #include "proto/member.h"
+#include "record/record_summary.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -5,10 +5,10 @@
  * a record lacks has_writes. In ZooKeeper also if it has the flag: 7a0c8d8 did not see them, and
  * may have added writes of its own. Pure; any thread.
  */
-#ifndef CHXA_BASE_RECORD_UPGRADE_H
-#define CHXA_BASE_RECORD_UPGRADE_H
+#ifndef CHXA_RECORD_UPGRADE_H
+#define CHXA_RECORD_UPGRADE_H
 
-#include "base/record.h"
+#include "record/record.h"
 
 /* Adds one entry to the record's writes; give them in the order of their seq. They come before the
  * writes of later revisions, and are skipped if those have their write_id. 0 or INVALID_RECORD. */

@@ -3,9 +3,9 @@
  * The record codec: round trips, every field missing or of a wrong type, bounds on both ways,
  * mutated texts. Run under ASan for leaks (tests/run does).
  */
-#include "base/record.h"
 #include "lib/suite.h"
 #include "proto/errors.h"
+#include "record/record.h"
 #include "record_fixture.h"
 
 #include <jansson.h>
@@ -33,7 +33,7 @@ enum stored { NEVER, SOME, ALWAYS };
 static void same_record(const struct chxa_record *a, const struct chxa_record *b)
 {
 #define RECORD(kind, name, stored, shown) SAME(stored, name)
-#include "base/record.def"
+#include "record/record.def"
     ck_assert_uint_eq(a->n_discarded, b->n_discarded);
     ck_assert_mem_eq(a->discarded, b->discarded, a->n_discarded * sizeof *a->discarded);
 }
@@ -41,14 +41,14 @@ static void same_record(const struct chxa_record *a, const struct chxa_record *b
 static void same_part(const struct chxa_part *a, const struct chxa_part *b)
 {
 #define PART(kind, name, stored, shown) SAME(stored, name)
-#include "base/record.def"
+#include "record/record.def"
 }
 
 static void same_write(const struct chxa_write *a, const struct chxa_write *b)
 {
 #define WRITE(kind, name, stored, shown)  SAME(stored, name)
 #define TARGET(kind, name, stored, shown) SAME(stored, target.name)
-#include "base/record.def"
+#include "record/record.def"
     ck_assert_uint_eq(a->target.n_roots, b->target.n_roots);
     for (size_t i = 0; i < a->target.n_roots; i++)
         ck_assert_str_eq(a->target.roots[i], b->target.roots[i]);
@@ -382,7 +382,7 @@ static const char *const optional[] = {
 #define RECORD(kind, name, stored, shown) stored == SOME ? #name : "",
 #define WRITE                             RECORD
 #define TARGET                            RECORD
-#include "base/record.def"
+#include "record/record.def"
     "discarded"};
 
 static bool is_optional(const char *name)

@@ -2,7 +2,7 @@
  *
  * See record_summary.h.
  */
-#include "base/record_summary.h"
+#include "record/record_summary.h"
 
 #include "base/buf.h"
 #include "base/mem.h"

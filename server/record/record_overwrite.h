@@ -15,11 +15,11 @@
  *
  * Pure; any thread. The caller frees every result.
  */
-#ifndef CHXA_BASE_RECORD_OVERWRITE_H
-#define CHXA_BASE_RECORD_OVERWRITE_H
+#ifndef CHXA_RECORD_OVERWRITE_H
+#define CHXA_RECORD_OVERWRITE_H
 
 #include "base/error.h"
-#include "base/record.h"
+#include "record/record.h"
 
 #define OVERWRITE_ALL     "all"
 #define OVERWRITE_WRITTEN "written"

@@ -27,10 +27,10 @@
  *
  * Pure; any thread. The caller frees every result.
  */
-#ifndef CHXA_BASE_RECORD_BRANCH_H
-#define CHXA_BASE_RECORD_BRANCH_H
+#ifndef CHXA_RECORD_BRANCH_H
+#define CHXA_RECORD_BRANCH_H
 
-#include "base/record.h"
+#include "record/record.h"
 
 #define CHXA_TOKEN_BYTES 32u /* lower-case hex */
 

@@ -2,7 +2,7 @@
  *
  * The values of an overwrite, and the formats that keep it from nodes which would append it.
  */
-#include "base/record_overwrite.h"
+#include "record/record_overwrite.h"
 
 #include "base/mem.h"
 #include "lib/suite.h"
