@@ -33,7 +33,7 @@ add_library(chxa::chxa_static ALIAS chxa_static)
 
 # The tool carries the library in itself, so that it runs wherever it is copied to. Its files but main.c are a library of
 # their own, for the tests of the pure ones.
-file(GLOB tool_sources CONFIGURE_DEPENDS tool/*.c tool/load/*.c)
+file(GLOB_RECURSE tool_sources CONFIGURE_DEPENDS tool/*.c)
 list(FILTER tool_sources EXCLUDE REGEX "/main\\.c$")
 foreach(name advice advice_copies advice_shards human)
   list(APPEND tool_sources ${CMAKE_SOURCE_DIR}/proto/${name}.c)
@@ -46,7 +46,7 @@ foreach(library zlib libzstd liblz4 libbrotlidec)
   pkg_check_modules(${name} IMPORTED_TARGET ${library})
   if(${name}_FOUND)
     target_link_libraries(chxa_tool_files PRIVATE PkgConfig::${name})
-    set_property(SOURCE tool/load/load_unpack.c tool/load/load_codec.c APPEND PROPERTY COMPILE_DEFINITIONS CHXA_HAS_${name})
+    set_property(SOURCE tool/load/input/load_unpack.c tool/load/parquet/load_codec.c APPEND PROPERTY COMPILE_DEFINITIONS CHXA_HAS_${name})
   endif()
 endforeach()
 add_executable(chxa_tool tool/main.c)

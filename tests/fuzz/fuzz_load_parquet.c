@@ -2,7 +2,7 @@
  *
  * Fuzz target of the footer of a Parquet file: the names come from within it.
  */
-#include "client/tool/load/load_footer.h"
+#include "client/tool/load/parquet/load_footer.h"
 #include "client/tool/tool.h"
 #include "fuzz/target.h"
 

@@ -3,7 +3,7 @@
  * Fuzz target of the fast paths of chxa load: each accepts only rows that the thorough path would
  * copy unchanged. The first byte chooses the format.
  */
-#include "client/tool/load/load_skim.h"
+#include "client/tool/load/csv/load_skim.h"
 #include "fuzz/target.h"
 #include "lib/loader.h"
 

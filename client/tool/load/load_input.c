@@ -4,8 +4,8 @@
  */
 #include "load_input.h"
 
-#include "load_dialect.h"
-#include "load_spread.h"
+#include "client/tool/load/csv/load_dialect.h"
+#include "client/tool/load/csv/load_spread.h"
 
 #include <errno.h>
 #include <inttypes.h>

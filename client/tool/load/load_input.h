@@ -11,9 +11,9 @@
 #ifndef CHXA_TOOL_LOAD_INPUT_H
 #define CHXA_TOOL_LOAD_INPUT_H
 
-#include "load_csv.h"
-#include "load_json.h"
-#include "load_parquet.h"
+#include "client/tool/load/csv/load_csv.h"
+#include "client/tool/load/json/load_json.h"
+#include "client/tool/load/parquet/load_parquet.h"
 #include "load_plan.h"
 
 /* Starts zeroed. Its strings are kept (tool.h). */

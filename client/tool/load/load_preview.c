@@ -6,10 +6,10 @@
  * does not allow that, the rows are shown as they would be sent.
  */
 #include "client/tool/ask.h"
+#include "client/tool/load/csv/load_siblings.h"
 #include "client/tool/text.h"
 #include "load.h"
 #include "load_rejection.h"
-#include "load_siblings.h"
 
 #include <stdlib.h>
 

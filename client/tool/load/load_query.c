@@ -4,7 +4,7 @@
  */
 #include "load_query.h"
 
-#include "load_bytes.h"
+#include "client/tool/load/input/load_bytes.h"
 
 #include <strings.h>
 

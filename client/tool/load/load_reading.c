@@ -4,7 +4,7 @@
  */
 #include "load_reading.h"
 
-#include "load_text.h"
+#include "client/tool/load/input/load_text.h"
 #include "proto/text.h"
 
 #include <ctype.h>

@@ -5,8 +5,8 @@
 #ifndef CHXA_TOOL_LOAD_READING_H
 #define CHXA_TOOL_LOAD_READING_H
 
+#include "client/tool/load/values/load_value.h"
 #include "load_query.h"
-#include "load_value.h"
 
 enum load_family {
     LOAD_AS_IS, /* the tool does not look into the file */

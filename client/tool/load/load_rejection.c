@@ -9,8 +9,8 @@
  */
 #include "load_rejection.h"
 
+#include "client/tool/load/input/load_bytes.h"
 #include "client/tool/tool.h"
-#include "load_bytes.h"
 
 #include <stdlib.h>
 

@@ -6,7 +6,7 @@
 #ifndef CHXA_TOOL_LOAD_ROWS_H
 #define CHXA_TOOL_LOAD_ROWS_H
 
-#include "load_bytes.h"
+#include "client/tool/load/input/load_bytes.h"
 
 /* From this row on, rows and lines advance together. */
 struct load_place {

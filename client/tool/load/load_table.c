@@ -4,9 +4,9 @@
  */
 #include "load_table.h"
 
+#include "client/tool/load/input/load_bytes.h"
+#include "client/tool/load/values/load_type.h"
 #include "client/tool/tool.h"
-#include "load_bytes.h"
-#include "load_type.h"
 
 #include <strings.h>
 #include <wctype.h>

@@ -6,10 +6,10 @@
  * repeats a write that the node could not take; the body then starts again at its first file.
  */
 #include "client/tool/ask.h"
+#include "client/tool/load/csv/load_siblings.h"
 #include "client/tool/text.h"
 #include "load.h"
 #include "load_rejection.h"
-#include "load_siblings.h"
 
 #include <inttypes.h>
 

@@ -8,7 +8,7 @@
 #ifndef CHXA_TOOL_LOAD_VALUE_H
 #define CHXA_TOOL_LOAD_VALUE_H
 
-#include "load_bytes.h"
+#include "client/tool/load/input/load_bytes.h"
 #include "load_type.h"
 
 #include <endian.h>

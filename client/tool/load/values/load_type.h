@@ -5,7 +5,7 @@
 #ifndef CHXA_TOOL_LOAD_TYPE_H
 #define CHXA_TOOL_LOAD_TYPE_H
 
-#include "load_table.h"
+#include "client/tool/load/load_table.h"
 
 /* Fills in what follows from column->type and column->definition. The table is the column's own. */
 void load_type_read(struct load_column *column, const struct load_table *table);

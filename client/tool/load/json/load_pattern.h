@@ -8,7 +8,7 @@
 #ifndef CHXA_TOOL_LOAD_PATTERN_H
 #define CHXA_TOOL_LOAD_PATTERN_H
 
-#include "load_nested.h"
+#include "client/tool/load/values/load_nested.h"
 
 /* Starts zeroed. */
 struct load_pattern {

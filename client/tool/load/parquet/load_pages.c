@@ -5,7 +5,7 @@
  */
 #include "load_pages.h"
 
-#include "load_bytes.h"
+#include "client/tool/load/input/load_bytes.h"
 #include "load_codec.h"
 #include "load_delta.h"
 

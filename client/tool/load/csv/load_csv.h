@@ -6,9 +6,9 @@
 #ifndef CHXA_TOOL_LOAD_CSV_H
 #define CHXA_TOOL_LOAD_CSV_H
 
-#include "load_nested.h"
-#include "load_rows.h"
-#include "load_skips.h"
+#include "client/tool/load/load_rows.h"
+#include "client/tool/load/load_skips.h"
+#include "client/tool/load/values/load_nested.h"
 #include "load_strays.h"
 
 struct load_csv_field {

@@ -4,9 +4,9 @@
  */
 #include "load_spread.h"
 
+#include "client/tool/load/input/load_text.h"
 #include "client/tool/tool.h"
 #include "load_split.h"
-#include "load_text.h"
 
 #include <stdlib.h>
 

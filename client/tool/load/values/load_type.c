@@ -5,8 +5,8 @@
  */
 #include "load_type.h"
 
-#include "load_bytes.h"
-#include "load_query.h"
+#include "client/tool/load/input/load_bytes.h"
+#include "client/tool/load/load_query.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -6,7 +6,7 @@
 #ifndef CHXA_TOOL_LOAD_OBJECT_H
 #define CHXA_TOOL_LOAD_OBJECT_H
 
-#include "load_bytes.h"
+#include "client/tool/load/input/load_bytes.h"
 
 #define LOAD_MEMBERS_MAX 100000U
 

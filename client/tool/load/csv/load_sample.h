@@ -6,9 +6,9 @@
 #ifndef CHXA_TOOL_LOAD_SAMPLE_H
 #define CHXA_TOOL_LOAD_SAMPLE_H
 
-#include "load_reading.h"
+#include "client/tool/load/input/load_text.h"
+#include "client/tool/load/load_reading.h"
 #include "load_split.h"
-#include "load_text.h"
 
 struct load_sample {
     const struct load_text *text;

@@ -8,7 +8,7 @@
 #ifndef CHXA_TOOL_LOAD_SOURCE_H
 #define CHXA_TOOL_LOAD_SOURCE_H
 
-#include "load_fault.h"
+#include "client/tool/load/load_fault.h"
 
 #include <signal.h>
 #include <stddef.h>

@@ -4,9 +4,9 @@
  */
 #include "load_csv.h"
 
+#include "client/tool/load/values/load_gap.h"
 #include "load_dialect.h"
 #include "load_frame.h"
-#include "load_gap.h"
 #include "load_skim.h"
 
 #include <ctype.h>

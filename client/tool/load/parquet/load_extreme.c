@@ -4,10 +4,10 @@
  */
 #include "load_extreme.h"
 
+#include "client/tool/load/values/load_gap.h"
+#include "client/tool/load/values/load_stamp.h"
+#include "client/tool/load/values/load_time.h"
 #include "client/tool/tool.h"
-#include "load_gap.h"
-#include "load_stamp.h"
-#include "load_time.h"
 
 #include <inttypes.h>
 #include <math.h>

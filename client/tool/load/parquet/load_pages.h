@@ -5,8 +5,8 @@
 #ifndef CHXA_TOOL_LOAD_PAGES_H
 #define CHXA_TOOL_LOAD_PAGES_H
 
+#include "client/tool/load/input/load_source.h"
 #include "load_footer.h"
-#include "load_source.h"
 
 enum load_pages_end {
     LOAD_PAGES_DONE,

@@ -6,10 +6,10 @@
 #ifndef CHXA_TOOL_LOAD_PARQUET_H
 #define CHXA_TOOL_LOAD_PARQUET_H
 
+#include "client/tool/load/input/load_bytes.h"
+#include "client/tool/load/input/load_source.h"
+#include "client/tool/load/load_table.h"
 #include "client/tool/tool.h"
-#include "load_bytes.h"
-#include "load_source.h"
-#include "load_table.h"
 
 /* Starts zeroed. Its memory is kept (tool.h). */
 struct load_parquet {

@@ -8,8 +8,8 @@
 #ifndef CHXA_TOOL_LOAD_KEYS_H
 #define CHXA_TOOL_LOAD_KEYS_H
 
+#include "client/tool/load/load_table.h"
 #include "load_object.h"
-#include "load_table.h"
 
 /* What one key means. */
 struct load_key {

@@ -6,11 +6,11 @@
 #ifndef CHXA_TOOL_LOAD_JSON_H
 #define CHXA_TOOL_LOAD_JSON_H
 
+#include "client/tool/load/input/load_text.h"
+#include "client/tool/load/load_reading.h"
+#include "client/tool/load/load_rows.h"
+#include "client/tool/load/load_skips.h"
 #include "load_pattern.h"
-#include "load_reading.h"
-#include "load_rows.h"
-#include "load_skips.h"
-#include "load_text.h"
 
 enum load_json_place {
     LOAD_JSON_TOP,

@@ -5,7 +5,7 @@
 #ifndef CHXA_TOOL_LOAD_SPLIT_H
 #define CHXA_TOOL_LOAD_SPLIT_H
 
-#include "load_bytes.h"
+#include "client/tool/load/input/load_bytes.h"
 
 #define LOAD_FIELDS_MAX 100000U
 

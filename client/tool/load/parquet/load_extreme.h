@@ -6,8 +6,8 @@
 #ifndef CHXA_TOOL_LOAD_EXTREME_H
 #define CHXA_TOOL_LOAD_EXTREME_H
 
+#include "client/tool/load/load_table.h"
 #include "load_footer.h"
-#include "load_table.h"
 
 /* Its strings are kept (tool.h). */
 struct load_flaw {

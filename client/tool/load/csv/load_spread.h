@@ -7,8 +7,8 @@
 #ifndef CHXA_TOOL_LOAD_SPREAD_H
 #define CHXA_TOOL_LOAD_SPREAD_H
 
-#include "load_plan.h"
-#include "load_source.h"
+#include "client/tool/load/input/load_source.h"
+#include "client/tool/load/load_plan.h"
 
 /* The source is a file, and must be rewound afterwards. What cannot be read is left to ClickHouse. */
 bool load_spread_check(const struct load_reading *reading, const struct load_file *file,

@@ -7,7 +7,7 @@
 #ifndef CHXA_TOOL_LOAD_SIBLINGS_H
 #define CHXA_TOOL_LOAD_SIBLINGS_H
 
-#include "load_input.h"
+#include "client/tool/load/load_input.h"
 
 /* Call it after load_input_start, and again if the file is started again. `headers` is an array
  * that starts empty; `number` is the file's place in the load. */

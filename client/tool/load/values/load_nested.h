@@ -8,7 +8,7 @@
 #ifndef CHXA_TOOL_LOAD_NESTED_H
 #define CHXA_TOOL_LOAD_NESTED_H
 
-#include "load_keys.h"
+#include "client/tool/load/json/load_keys.h"
 #include "load_value.h"
 
 /* One for each file. Starts zeroed. */
