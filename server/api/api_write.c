@@ -57,7 +57,7 @@ static int read_share(const struct http_request *request, struct coord_share *sh
         return error_set(error, CHXA_E_INVALID_REQUEST,
                          "share_types and share_copies must be numbers");
     *share = (struct coord_share){.hop = (unsigned)number,
-                                  .copies = (size_t)n_copies,
+                                  .n_replicas = (size_t)n_copies,
                                   .types = fingerprint,
                                   .view = view,
                                   .is_ordered =

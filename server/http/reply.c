@@ -5,7 +5,7 @@
 #include "http/reply.h"
 
 #include "base/clock.h"
-#include "record/record.h"
+#include "proto/text.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -115,7 +115,7 @@ const char *coord_unfit(struct coord *coord);
 void coord_move(struct coord *coord, struct access_caller *caller, const char *xid, bool gives_up,
                 coord_cb *done, void *arg);
 /* coord_finish with TXN_ROLLBACK. checked: a person has looked in its tables, so it ends although it
- * may have been committed (set_back.h). */
+ * may have been committed (store_restored.h). */
 void coord_rollback(struct coord *coord, struct access_caller *caller, const char *xid,
                     const char *reason, bool checked, uint64_t wait_ms, coord_cb *done, void *arg);
 
@@ -286,12 +286,12 @@ struct coord_writer {
 
 /* Marks a write as a share: rows that an outbox sends to their shard (op/shards/share.h). */
 struct coord_share {
-    unsigned hop;     /* the Distributed tables that the rows have passed; 0: it is no share */
-    size_t copies;    /* cluster_shard_copies of the shard */
-    uint64_t types;   /* outbox_types of the last of them */
-    const char *view; /* the materialized view that made the rows, or NULL */
-    bool is_ordered;  /* its views must not miss earlier writes (op/write/write_unseen.c) */
-    bool batched;     /* the client has its answer already */
+    unsigned hop;      /* the Distributed tables that the rows have passed; 0: it is no share */
+    size_t n_replicas; /* cluster_shard_n_replicas of the shard */
+    uint64_t types;    /* outbox_types of the last of them */
+    const char *view;  /* the materialized view that made the rows, or NULL */
+    bool is_ordered;   /* its views must not miss earlier writes (op/write/write_unseen.c) */
+    bool batched;      /* the client has its answer already */
 };
 
 /* A caller that fills the inbox on a connection of its own. Each of its writes has an inbox. */

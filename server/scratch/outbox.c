@@ -334,7 +334,7 @@ bool outbox_replicates(const struct view_graph *graph)
     return false;
 }
 
-int outbox_check_copies(const struct view_graph *graph, size_t copies, struct error *error)
+int outbox_check_replicas(const struct view_graph *graph, size_t copies, struct error *error)
 {
     bool to_one = outbox_replicates(graph);
     for (size_t i = 0; copies > 1 && i < graph->n_tables; i++) {

@@ -58,7 +58,7 @@ bool outbox_replicates(const struct view_graph *graph);
 /* On a shard where a direct INSERT sends the rows to `copies` replicas, and relies on replicated
  * tables to drop the repeats. We send them to one replica or to all, so the graph's tables must all
  * need the same. TARGET_UNSUPPORTED if they do not. */
-int outbox_check_copies(const struct view_graph *graph, size_t copies, struct error *error);
+int outbox_check_replicas(const struct view_graph *graph, size_t copies, struct error *error);
 
 /* SETTING_REFUSED if the graph has an outbox, and this setting of the INSERT would make ClickHouse
  * place rows in another way. */

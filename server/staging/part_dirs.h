@@ -116,8 +116,8 @@ int dirs_put_file(int dir, const char *name, const char *data, size_t len, mode_
 int dirs_file_hash(int dir, const char *name, char ret_hex[HASH_HEX_BYTES + 1]);
 
 /* The inode of the directory `name` if that is the part or a whole copy of it, else 0. `failure` is
- * as for dirs_inode. In part_copy.c. */
-uint64_t part_copy_inode(int dir, const char *name, const struct chxa_part *part, int *failure);
+ * as for dirs_inode. In part_restored.c. */
+uint64_t part_restored_inode(int dir, const char *name, const struct chxa_part *part, int *failure);
 
 /* Counts the rows of an open part (part_rows.c). `path` is for messages. IO_FAILED if its files do
  * not give the number. */

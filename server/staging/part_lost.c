@@ -110,7 +110,7 @@ int staged_look(const char *root, bool in_lost, const char *name, const struct c
         for (size_t j = 0; j < record->writes[i].n_parts; j++, staged++) {
             const struct chxa_part *part = &record->writes[i].parts[j];
             struct staged_note note = staging_journal_note(&journal, part->number);
-            if (part_copy_inode(folder, staged_part_name(part->number).text, part, &number))
+            if (part_restored_inode(folder, staged_part_name(part->number).text, part, &number))
                 *staged = *staged || !note.done;
             else if (strcmp(record->writes[i].target.roots[part->disk], root) == 0)
                 *left = true;

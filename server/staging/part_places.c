@@ -182,7 +182,8 @@ static void place_read_staged(const struct disk_view *view, struct looked *looke
     place->note.seen = mem_strdup(place->note.seen);
     uint64_t inode = 0;
     if (view->staged >= 0)
-        inode = part_copy_inode(view->staged, staged_part_name(part->number).text, part, failure);
+        inode =
+            part_restored_inode(view->staged, staged_part_name(part->number).text, part, failure);
     place->staged = inode != 0;
     place->copy = inode == part->inode ? 0 : inode;
     place->untold = view->journal.lost;
@@ -192,8 +193,8 @@ static void place_read_staged(const struct disk_view *view, struct looked *looke
                                            failure) == place->inode;
     if (place->kept && !place->out && !place->note.sent)
         place->idle =
-            part_copy_inode(view->staged, staged_out_name(part->number).text, part, failure) ||
-            (view->detached >= 0 && part_copy_inode(view->detached, part->name, part, failure));
+            part_restored_inode(view->staged, staged_out_name(part->number).text, part, failure) ||
+            (view->detached >= 0 && part_restored_inode(view->detached, part->name, part, failure));
 }
 
 /* Locates a part that has left the staging area: in the table or in detached/. */

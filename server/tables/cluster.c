@@ -120,7 +120,7 @@ uint64_t cluster_weight(const struct cluster_route *route)
     return total;
 }
 
-size_t cluster_shard_copies(const struct cluster_shard *shard)
+size_t cluster_shard_n_replicas(const struct cluster_shard *shard)
 {
     return shard->replication == CLUSTER_INTERNAL ? 1 : shard->n_replicas;
 }

@@ -65,7 +65,7 @@ uint64_t cluster_weight(const struct cluster_route *route);
 #define CLUSTER_WEIGHT_MAX 32768u
 
 /* Returns how many replicas a direct INSERT may send the shard's rows to. */
-size_t cluster_shard_copies(const struct cluster_shard *shard);
+size_t cluster_shard_n_replicas(const struct cluster_shard *shard);
 
 /* Decides whether every replica of the shard must get its rows, or any one. replicated: the
  * rows end up in Replicated tables. TARGET_UNSUPPORTED if ClickHouse does not say. */

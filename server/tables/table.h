@@ -61,8 +61,8 @@ struct ch_caps {
     size_t n_guest_params;
     struct ch_param *share_params; /* the same, for rows from an outbox */
     size_t n_share_params;
-    struct ch_param *copy_params; /* the same, for rows from an inbox */
-    size_t n_copy_params;
+    struct ch_param *inbox_read_params; /* the same, for rows from an inbox */
+    size_t n_inbox_read_params;
     struct ch_param *fill_params; /* for a user's own INSERT into an inbox; has insert_params */
     size_t n_fill_params;
     struct ch_param *unlimited_params; /* lift the limit on partitions, if the account may */
@@ -233,8 +233,8 @@ bool table_schema_compatible(const char *staged, const char *now, char **ret_why
 bool table_schema_same_table(const char *staged, const char *now);
 
 /* Pure. Returns a malloc'd copy that says to how many replicas of its shard a direct INSERT may send
- * the rows (cluster_shard_copies). A conversion needs that: see table_schema_misplaced. */
-char *table_schema_add_copies(const char *schema, size_t copies);
+ * the rows (cluster_shard_n_replicas). A conversion needs that: see table_schema_misplaced. */
+char *table_schema_add_replicas(const char *schema, size_t copies);
 
 /* Pure. True if the table was tiered. */
 bool table_schema_is_tiered(const char *schema);

@@ -125,7 +125,7 @@ static const struct setting share_settings[] = {
 };
 
 /* How the node reads the rows of an inbox, besides share_settings. */
-static const struct setting copy_settings[] = {
+static const struct setting inbox_read_settings[] = {
     {"input_format_binary_read_json_as_string", "0"},
     {"format_binary_max_string_size", "0"},
     {"format_binary_max_array_size", "0"},
@@ -166,7 +166,7 @@ void ch_caps_clear(struct ch_caps *caps)
     ch_params_free(caps->one_thread_params, caps->n_one_thread_params);
     ch_params_free(caps->guest_params, caps->n_guest_params);
     ch_params_free(caps->share_params, caps->n_share_params);
-    ch_params_free(caps->copy_params, caps->n_copy_params);
+    ch_params_free(caps->inbox_read_params, caps->n_inbox_read_params);
     ch_params_free(caps->fill_params, caps->n_fill_params);
     ch_params_free(caps->unlimited_params, caps->n_unlimited_params);
     free(caps->views_trouble);
@@ -213,7 +213,7 @@ static char *caps_sql(void)
     put_names(&sql, one_thread_settings, COUNT(one_thread_settings));
     put_names(&sql, guest_settings, COUNT(guest_settings));
     put_names(&sql, share_settings, COUNT(share_settings));
-    put_names(&sql, copy_settings, COUNT(copy_settings));
+    put_names(&sql, inbox_read_settings, COUNT(inbox_read_settings));
     put_names(&sql, fill_settings, COUNT(fill_settings));
     put_names(&sql, unlimited_settings, COUNT(unlimited_settings));
     for (size_t i = 0; i < COUNT(query_settings); i++)
@@ -271,9 +271,10 @@ static void add_known(const char *body, const struct setting *settings, size_t n
 static void read_inbox_params(const char *body, struct ch_caps *caps)
 {
     static const char overflow[] = "\noverflow\t";
-    struct ch_param **copy = &caps->copy_params, **fill = &caps->fill_params;
-    add_known(body, share_settings, COUNT(share_settings), copy, &caps->n_copy_params);
-    add_known(body, copy_settings, COUNT(copy_settings), copy, &caps->n_copy_params);
+    struct ch_param **copy = &caps->inbox_read_params, **fill = &caps->fill_params;
+    add_known(body, share_settings, COUNT(share_settings), copy, &caps->n_inbox_read_params);
+    add_known(body, inbox_read_settings, COUNT(inbox_read_settings), copy,
+              &caps->n_inbox_read_params);
     add_known(body, insert_settings, COUNT(insert_settings), fill, &caps->n_fill_params);
     add_known(body, fill_settings, COUNT(fill_settings), fill, &caps->n_fill_params);
     for (const char *at = body; (at = strstr(at, overflow)) != NULL; at++)

@@ -264,7 +264,7 @@ char *table_schema_add_route(const char *schema, const char *fingerprint)
     return mem_printf("{\"route\":\"%s\",%s", fingerprint, schema + 1);
 }
 
-char *table_schema_add_copies(const char *schema, size_t copies)
+char *table_schema_add_replicas(const char *schema, size_t copies)
 {
     return copies > 1 ? mem_printf("{\"copies\":%zu,%s", copies, schema + 1) : mem_strdup(schema);
 }

@@ -59,7 +59,7 @@
 #include "op/shards/shards.h"
 #include "op/txn/promise.h"
 #include "op/txn/saved.h"
-#include "op/txn/set_back.h"
+#include "op/txn/store_restored.h"
 #include "op/txn/txn_writes.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
@@ -328,7 +328,7 @@ static void copy_known(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     commit->copy_known = true;
-    op->txn->copied = commit->is_copy;
+    op->txn->is_from_backup = commit->is_copy;
     op_goto(op, commit_check);
 }
 
@@ -362,7 +362,7 @@ static void commit_checked(void *arg, int code, struct error *error, struct ch_t
         return;
     }
     table->refused = txn_check_schema(op->txn, table->target, found, &op->error) != 0;
-    if (table->refused && !commit->copy_known && !op->txn->copied &&
+    if (table->refused && !commit->copy_known && !op->txn->is_from_backup &&
         !table_schema_same_table(table->target->schema, found->schema)) {
         op_blocking(op, copy_work, copy_known); /* it may be the same table in a copied folder */
         return;
@@ -385,7 +385,7 @@ static void commit_checked(void *arg, int code, struct error *error, struct ch_t
 void commit_check(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
-    if (restore_moves(op->coord, op->xid)) {
+    if (saved_is_moving_back(op->coord, op->xid)) {
         op_retry(op, NULL, RESTORE_POLL_MS);
         return;
     }
@@ -411,8 +411,8 @@ void commit_check(struct op *op)
     struct commit_table *table = commit_table(commit);
     if (op->txn->lost_disk && !commit_is_decided(commit)) { /* its table is a new one, too */
         error_set(&op->error, CHXA_E_PARTS_LOST,
-                  "the staged rows of %s.%s are gone: " SET_BACK_DISK_LOST, table->target->database,
-                  table->target->table);
+                  "the staged rows of %s.%s are gone: " STORE_RESTORED_DISK_LOST,
+                  table->target->database, table->target->table);
         commit_trouble(commit, &op->error);
         return;
     }
@@ -466,7 +466,7 @@ static void read_places(struct op *op, const size_t *indexes, size_t n)
         part->place = places[i];
         if (places[i].copy) {
             part->part.inode = places[i].copy;
-            part->copied = true;
+            part->is_from_backup = true;
         }
         plan_part(table, part);
     }

@@ -28,7 +28,7 @@
 #include "op/commit/commit_state.h"
 #include "op/txn/promise.h"
 #include "op/txn/saved.h"
-#include "op/txn/set_back.h"
+#include "op/txn/store_restored.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
@@ -360,8 +360,8 @@ static char *whole_reason(const struct commit *commit)
 {
     struct buf text = {0};
     size_t n = 0;
-    if (set_back_reason(commit->op.txn))
-        buf_printf(&text, "%s; ", set_back_reason(commit->op.txn));
+    if (store_restored_reason(commit->op.txn))
+        buf_printf(&text, "%s; ", store_restored_reason(commit->op.txn));
     for (size_t i = 0; i < commit->n_tables; i++) {
         if (commit->tables[i].trouble.code == 0)
             continue;
@@ -398,7 +398,7 @@ static void blocked_told(struct commit *commit)
     bool decided = commit_is_decided(commit);
     /* Only the words of a branch tell of its doubt. */
     bool may_be_visible =
-        set_back_reason(txn) || (commit->round && strstr(commit->block, "hazard"));
+        store_restored_reason(txn) || (commit->round && strstr(commit->block, "hazard"));
     error_set(&blocked, CHXA_E_BLOCKED,
               decided          ? "the commit is decided but blocked: %s"
               : may_be_visible ? "the commit is blocked: %s"
@@ -567,7 +567,7 @@ static void followed(void *arg, const struct coord_reply *reply)
  * case the store is lost. */
 static void follow_work(struct op *op)
 {
-    op->work_code = restore_note(op->txn, NULL, &op->work_error);
+    op->work_code = saved_write(op->txn, NULL, &op->work_error);
 }
 
 static void follow_noted(struct op *op)
@@ -710,10 +710,10 @@ int commit_set_aside(struct commit *commit, struct error *error)
     /* The folder must show that the parts were given up, even after the record has expired. But
      * its own record may be the only one that names unexplained parts. */
     const struct chxa_record *record = &commit->op.txn->record;
-    int code = record->n_discarded || commit->obey ? restore_note(commit->op.txn, NULL, error) : 0;
+    int code = record->n_discarded || commit->obey ? saved_write(commit->op.txn, NULL, error) : 0;
     for (size_t i = 0; code == 0 && i < commit->n_roots; i++) {
         bool kept;
-        code = restore_put_away(commit->roots[i], commit->op.xid, record, &kept, error);
+        code = saved_put_away(commit->roots[i], commit->op.xid, record, &kept, error);
     }
     return code;
 }

@@ -4,7 +4,7 @@
  *
  * While a commit waits, a table that has got its parts may be dropped and restored from a backup.
  * Nothing tells whether the new table has the rows. So the parts are listed as discarded, the outcome
- * is `hazard`, and they move to lost/ (restore_put_away). If no table has the name, nothing changes:
+ * is `hazard`, and they move to lost/ (saved_put_away). If no table has the name, nothing changes:
  * that is the same as a DROP after the commit.
  *
  * The same holds for a replica that was restored in ZooKeeper since it got a part, or whose table has
@@ -98,7 +98,7 @@ static struct commit_table *next_suspect(const struct commit *commit)
 /* In a copied data folder, the same table has another folder. */
 static bool is_another(const struct commit *commit, const char *staged, const char *now)
 {
-    bool is_copy = staged && (commit->is_copy || commit->op.txn->copied);
+    bool is_copy = staged && (commit->is_copy || commit->op.txn->is_from_backup);
     char *copied = is_copy ? table_schema_take_folder(staged, now) : NULL;
     bool same = table_schema_same_table(copied ? copied : staged, now);
     free(copied);

@@ -30,7 +30,7 @@ struct commit_part {
     enum replica_proof proof;   /* the same, for a published part that is not in its place */
     struct part_room room;      /* where a plain table may have it by now */
     bool shared;                /* after a reboot: its files have other links */
-    bool copied;                /* what is staged is a copy; part.inode is the copy's */
+    bool is_from_backup;        /* it was restored from files; part.inode is the new one */
     bool hopeless;              /* this attempt showed that the part cannot be attached */
 };
 

@@ -22,7 +22,8 @@ void commit_give_verdict(struct commit_part *part, enum verdict verdict, struct 
 {
     /* In a copied folder the clone has another inode, so we may have overlooked it. */
     const struct staged_note *note = &part->place.note;
-    if (verdict == VERDICT_AGAIN && part->copied && note->sent && (note->plain || !note->hash[0]))
+    if (verdict == VERDICT_AGAIN && part->is_from_backup && note->sent &&
+        (note->plain || !note->hash[0]))
         verdict = VERDICT_UNKNOWN;
     part->fate = verdict == VERDICT_ATTACHED ? FATE_SURE
                  : verdict == VERDICT_AGAIN  ? FATE_AGAIN
@@ -178,7 +179,7 @@ static int take_back(const struct commit *commit, const struct commit_part *part
     if (part->place.waits)
         code = staged_move_back(root, commit->op.xid, &part->part, table->paths[part->part.disk],
                                 part->place.waits, error);
-    else if (part->copied)
+    else if (part->is_from_backup)
         code = detached_remove_copy(table->paths[part->part.disk], &part->part, error);
     if (code == 0 && (part->place.waits == NULL || part->fate == FATE_ANEW))
         code = staged_note_back(root, commit->op.xid, &part->part, part->fate == FATE_ANEW, fsync,

@@ -26,7 +26,7 @@
 #include "op/copies/copy_make.h"
 #include "op/copies/unfit.h"
 #include "op/shards/branch_prepare.h"
-#include "op/txn/known.h"
+#include "op/txn/answered_writes.h"
 #include "op/txn/saved.h"
 #include "op/txn/txn.h"
 #include "op/txn/txn_writes.h"
@@ -118,7 +118,7 @@ void prepare_start(struct txn *txn, bool one_phase)
     prepare->drain_until_ms = clock_monotonic_ms() + txn->coord->config->drain_timeout_ms;
     prepare->again = txn->noted != NULL;
     if (prepare->again && txn->new_meta == NULL)
-        txn->new_meta = restore_meta(txn->noted); /* from the prepare that the store lost */
+        txn->new_meta = saved_meta(txn->noted); /* from the prepare that the store lost */
     if (txn->record.parent) /* the shares that count were answered before the root asked */
         write_cancel_all(txn);
     else if (txn->named)
@@ -568,7 +568,7 @@ static void sync_work(struct op *op)
     /* A root may have all its rows at other nodes. Only its record then holds them together. */
     if (op->work_code == 0 && prepare->round && !prepare->noted &&
         chxa_record_totals(record).parts == 0) {
-        op->work_code = restore_note(op->txn, NULL, &op->work_error);
+        op->work_code = saved_write(op->txn, NULL, &op->work_error);
         prepare->noted = op->work_code == 0;
     }
     if (op->work_code || prepare->n_parts == 0)
@@ -586,7 +586,7 @@ static void sync_work(struct op *op)
                 (unsigned long long)prepare->parts[i].number, target->database, target->table,
                 places[i].copy ? "a copy from before the prepare" : "missing on disk");
     if (op->work_code == 0 && !prepare->noted) {
-        op->work_code = restore_note(op->txn, *encoded, &op->work_error);
+        op->work_code = saved_write(op->txn, *encoded, &op->work_error);
         prepare->noted = op->work_code == 0;
     }
     if (op->work_code == 0 && config->fsync) {

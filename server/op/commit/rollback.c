@@ -10,17 +10,17 @@
  *
  * A root tells its branches after the decision (branch.h). A root or a branch may hold promised rows
  * if the store has lost its prepare, or the branch's root. Its record then lists them as discarded,
- * and "clear" moves them to lost/. set_back.h has the rules for a transaction that may have been
+ * and "clear" moves them to lost/. store_restored.h has the rules for a transaction that may have been
  * committed.
  */
 #include "op/commit/commit.h"
 #include "op/commit/unbind.h"
 #include "op/shards/branch_prepare.h"
 #include "op/shards/shards.h"
-#include "op/txn/known.h"
+#include "op/txn/answered_writes.h"
 #include "op/txn/promise.h"
 #include "op/txn/saved.h"
-#include "op/txn/set_back.h"
+#include "op/txn/store_restored.h"
 #include "op/txn/txn.h"
 #include "op/txn/txn_writes.h"
 #include "op/write/batch.h"
@@ -36,7 +36,7 @@ struct rollback {
     struct op op;
     char *reason;
     bool is_unasked; /* and it drops answered writes */
-    enum set_back_asker asker;
+    enum store_restored_asker asker;
     struct branch_round *round; /* while "branches" reads; else NULL */
     char **roots;               /* every disk that may have staged parts */
     size_t n_roots;
@@ -92,7 +92,7 @@ void rollback_start(struct txn *txn, const char *reason)
     struct rollback *rollback = mem_alloc(sizeof *rollback);
     rollback->reason = whole_reason(txn, reason);
     rollback->is_unasked = reason && has_answered_writes(txn);
-    rollback->asker = set_back_asker(txn);
+    rollback->asker = store_restored_asker(txn);
     txn->op = &rollback->op;
     op_start(&rollback->op, &rollback_kind, txn->coord, txn,
              txn->record.state == CHXA_ABORTING ? rollback_clear : rollback_drain);
@@ -128,7 +128,7 @@ static int judge_branches(struct op *op, struct branch_round *round, enum txn_do
         if (reply->error.code)
             return error_set(&op->error, reply->error.code, "%s: %s", reply->name,
                              error_message(&reply->error));
-        enum txn_doubt doubt = set_back_judge_branch(op->txn, reply->state, reply->reason);
+        enum txn_doubt doubt = store_restored_judge_branch(op->txn, reply->state, reply->reason);
         if (doubt != DOUBT_NONE && *ret_doubt != DOUBT_DECIDED)
             *ret_doubt = doubt;
     }
@@ -151,7 +151,7 @@ static void rollback_branches(struct op *op)
     branch_round_free(rollback->round);
     rollback->round = NULL;
     if (code == 0)
-        code = set_back_check_root(txn, doubt, rollback->asker, &op->error);
+        code = store_restored_check_root(txn, doubt, rollback->asker, &op->error);
     if (code == 0) {
         txn_note(txn, NULL);
         op_next(op);
@@ -197,7 +197,7 @@ static void amend_outcome(struct op *op, struct chxa_record *record)
     const struct txn *txn = op->txn;
     bool promised =
         txn->record.state == CHXA_PREPARED ? branch_is_orphaned(txn) : txn->noted != NULL;
-    set_back_amend(op, record);
+    store_restored_amend(op, record);
     if (!promised || (!shares_matter(txn) && !op->coord->history.rebooted))
         return;
     record_discard_all(record, &txn->record);
@@ -241,8 +241,7 @@ static void clear_work(struct op *op)
         op->work_code = staged_remove(op->xid, rollback->roots, rollback->n_roots, &op->work_error);
     for (size_t i = 0; record->n_discarded && op->work_code == 0 && i < rollback->n_roots; i++) {
         bool kept;
-        op->work_code =
-            restore_put_away(rollback->roots[i], op->xid, record, &kept, &op->work_error);
+        op->work_code = saved_put_away(rollback->roots[i], op->xid, record, &kept, &op->work_error);
     }
 }
 
@@ -262,7 +261,7 @@ static void rollback_clear(struct op *op)
     struct rollback *rollback = (struct rollback *)op;
     if (promise_delays(op) || unbind_delays(op))
         return;
-    if (restore_moves(op->coord, op->xid)) {
+    if (saved_is_moving_back(op->coord, op->xid)) {
         op_retry(op, NULL, RESTORE_POLL_MS);
         return;
     }

@@ -18,7 +18,7 @@
 #include "op/shards/branch.h"
 #include "op/shards/peers.h"
 #include "op/txn/saved.h"
-#include "op/txn/set_back.h"
+#include "op/txn/store_restored.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
 
@@ -56,7 +56,7 @@ OP_KIND(copy_audit);
 
 static bool says_gone(const char *reason)
 {
-    return reason && (strcmp(reason, FILES_GONE) == 0 || set_back_says_no_folder(reason));
+    return reason && (strcmp(reason, FILES_GONE) == 0 || store_restored_says_no_folder(reason));
 }
 
 enum coord_files coord_files(const struct coord *coord, const struct chxa_record *stored)
@@ -109,7 +109,7 @@ void copy_audit_sweep(struct txn *txn, uint64_t now_ms)
     if (now_ms < state->audit_ms)
         return;
     struct copy_audit *audit = mem_alloc(sizeof *audit);
-    char *text = restore_text(&txn->record, NULL);
+    char *text = saved_text(&txn->record, NULL);
     state->audit_ms = UINT64_MAX;
     if (text && saved_parse(text, &audit->record) == 0) {
         audit->record.version = txn->record.version;
@@ -123,15 +123,15 @@ void copy_audit_sweep(struct txn *txn, uint64_t now_ms)
 
 /* ---- files, copy ---- */
 
-/* A reason of set_back.h stays until the files are back. */
+/* A reason of store_restored.h stays until the files are back. */
 static const char *reason_to_store(const struct copy_audit *audit, const struct txn *txn)
 {
     const struct txn_copies *state = txn->copies;
     const char *stored = txn->record.reason;
     if (txn->doubt)
-        return set_back_reason(txn);
+        return store_restored_reason(txn);
     if (!audit->has_files && txn->lost_disk)
-        return SET_BACK_DISK_LOST;
+        return STORE_RESTORED_DISK_LOST;
     if (!audit->has_files)
         return says_gone(stored) ? stored : FILES_GONE;
     if (txn->record.copy_of == NULL || !state->has_looked)

@@ -14,7 +14,7 @@
 #include "op/copies/move.h"
 #include "op/shards/branch_round.h"
 #include "op/shards/peers.h"
-#include "op/txn/set_back.h"
+#include "op/txn/store_restored.h"
 #include "op/txn/txn_writes.h"
 #include "store/store_settle.h"
 
@@ -192,7 +192,7 @@ static void commit(struct stand_in *stand_in)
     const struct chxa_record *record = &stand_in->record;
     bool is_operators = record->discarding || record->converted_to;
     if ((has_parts(record) && record->copy == NULL) || (is_operators && !record->picked) ||
-        (record->state == CHXA_PREPARED && set_back_is_noted(record) && !is_own(stand_in))) {
+        (record->state == CHXA_PREPARED && store_restored_is_noted(record) && !is_own(stand_in))) {
         leave_to_owner(stand_in);
         return;
     }
@@ -324,13 +324,14 @@ static void stand_in_parent(struct op *op)
 /* ---- history, branches ---- */
 
 /* Only its folder shows whether a transaction that the store may have forgotten was committed
- * (set_back.h). */
+ * (store_restored.h). */
 static void history_read(void *arg, const struct store_result *result)
 {
     struct stand_in *stand_in = arg;
     if (read_failed(stand_in, result->code))
         return;
-    if (stand_in->record.created_ms < result->version || set_back_is_noted(&stand_in->record)) {
+    if (stand_in->record.created_ms < result->version ||
+        store_restored_is_noted(&stand_in->record)) {
         leave_to_owner(stand_in);
         return;
     }

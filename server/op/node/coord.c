@@ -17,7 +17,7 @@
 #include "op/shards/branch.h"
 #include "op/shards/peers.h"
 #include "op/shards/shards.h"
-#include "op/txn/stated.h"
+#include "op/txn/expected_writes.h"
 #include "op/txn/txn.h"
 #include "op/txn/upward.h"
 #include "op/write/batch.h"
@@ -341,7 +341,7 @@ static void stop_check(uv_timer_t *timer)
     *leaving = (struct leaving){coord, 1};
     TAILQ_FOREACH (txn, &coord->txns, link) {
         write_cancel_all(txn);
-        leaving->n_changes += stated_leave(txn, left_in_store, leaving);
+        leaving->n_changes += expected_writes_leave(txn, left_in_store, leaving);
     }
     /* Save the age, so that records expire even if the node restarts between retention rounds. */
     if (store_is_ready(coord->store))

@@ -22,10 +22,10 @@
 #include "op/node/upgrade.h"
 #include "op/session/session.h"
 #include "op/shards/peers.h"
+#include "op/txn/expected_writes.h"
 #include "op/txn/promise.h"
 #include "op/txn/saved.h"
-#include "op/txn/set_back.h"
-#include "op/txn/stated.h"
+#include "op/txn/store_restored.h"
 #include "op/txn/txn.h"
 #include "op/txn/txn_writes.h"
 #include "op/txn/upward.h"
@@ -61,7 +61,7 @@ struct folder { /* a staging folder without an open transaction, or one in lost/
     bool came_back;    /* "clean" has moved it back from lost/ */
     char *newer;       /* the message if it is of a newer format */
     char *request;     /* a commit that got 202 (promise.h), or NULL */
-    char *promises[2]; /* in lost/: open transactions that may need it (restore_text), or NULL */
+    char *promises[2]; /* in lost/: open transactions that may need it (saved_text), or NULL */
     enum { FOLDER_NEEDED, FOLDER_ORPHAN, FOLDER_ENDED } fate;
     struct chxa_record ended; /* FOLDER_ENDED: the store's record */
 };
@@ -70,7 +70,7 @@ struct unread { /* a journal to read; staged_writes_read fills it in by xid and 
     struct chxa_record record;
     const char *home;
     bool newer;  /* its format is newer: "folders" sees to it */
-    char *noted; /* the record that a prepare left beside it (restore_text), or NULL */
+    char *noted; /* the record that a prepare left beside it (saved_text), or NULL */
 };
 
 struct recover {
@@ -87,7 +87,7 @@ struct recover {
     size_t n_unread;
     struct folder *folders;
     size_t n_folders, next_folder, n_cleaned;
-    int64_t touched_ms; /* see set_back_survey */
+    int64_t touched_ms; /* see store_restored_survey */
     bool went_back;     /* the store did, as more than a folder without a record shows */
     bool relocks;       /* the store has changed under this process */
     bool surveyed;
@@ -590,7 +590,7 @@ static void journal_taken(struct txn *txn, struct unread *unread)
     for (size_t i = 0; i < unread->record.n_writes; i++)
         txn_add_write(txn, &unread->record.writes[i]);
     if (unread->home)
-        stated_resume(txn);
+        expected_writes_resume(txn);
     if (unread->home || txn->lost)
         return;
     txn->lost = mem_strdup("the journal that lists the transaction's writes is missing or damaged: "
@@ -618,7 +618,7 @@ static void recover_journals(struct op *op)
     struct recover *recover = (struct recover *)op;
     struct txn *txn;
     TAILQ_FOREACH (txn, &op->coord->txns, link) {
-        if (txn->unread ? restore_is_incomplete(&txn->record) : !has_none_yet(txn))
+        if (txn->unread ? saved_is_half_restored(&txn->record) : !has_none_yet(txn))
             continue;
         recover->unread = mem_grow(recover->unread, recover->n_unread, sizeof *recover->unread);
         recover->unread[recover->n_unread++] = (struct unread){
@@ -688,7 +688,7 @@ static bool is_to_put_back(struct coord *coord, struct folder *folder)
         const struct txn *txn = txn_find(coord, xid);
         if (txn && txn->loaded && txn_is_ours(txn) &&
             (txn->record.state == CHXA_PREPARED || txn->record.state == CHXA_COMMITTING))
-            folder->promises[i] = restore_text(&txn->record, NULL);
+            folder->promises[i] = saved_text(&txn->record, NULL);
         free(xid);
     }
     return folder->promises[0] || folder->promises[1];
@@ -699,7 +699,7 @@ static void take_folder(struct txn *txn, const struct folder *folder)
     if (txn->home == NULL)
         txn->home = mem_strdup(folder->root); /* so that it is removed, even without writes */
     if (folder->decided)
-        set_back_decided(txn);
+        store_restored_decided(txn);
 }
 
 static void folders_listed(struct op *op)
@@ -827,7 +827,7 @@ static int put_back(struct folder *folder, struct error *error)
     int code = 0;
     for (size_t i = 0; code == 0 && !done && i < 2; i++)
         if (folder->promises[i])
-            code = restore_put_back(folder->root, folder->name, folder->promises[i], &done, error);
+            code = saved_put_back(folder->root, folder->name, folder->promises[i], &done, error);
     folder->came_back = code == 0 && done;
     if (folder->came_back)
         log_warn("rows of an open transaction put back from lost/",
@@ -840,10 +840,10 @@ static int clean_folder(const struct coord *coord, const struct folder *folder, 
     bool kept = true;
     const struct chxa_record *ended = folder->fate == FOLDER_ENDED ? &folder->ended : NULL;
     /* Without an owner file, the store is a new one: it has not dropped anything. */
-    int code = restore_note_unprepared(coord, folder->root, folder->xid, ended,
-                                       coord->history.nobodys ? 0 : coord->history_ms, error);
+    int code = saved_write_unprepared(coord, folder->root, folder->xid, ended,
+                                      coord->history.nobodys ? 0 : coord->history_ms, error);
     if (code == 0)
-        code = restore_put_away(folder->root, folder->xid, ended, &kept, error);
+        code = saved_put_away(folder->root, folder->xid, ended, &kept, error);
     if (code && kept && ended == NULL)
         return code; /* a new transaction with this xid would delete the rows */
     if (code)
@@ -930,7 +930,7 @@ static void resume(struct op *op)
             txn->record.state == CHXA_INITIALIZED && txn->record.parent == NULL)
             prepare_again(txn);
         promise_resume(txn);
-        set_back_resume(txn);
+        store_restored_resume(txn);
         txn_pump(txn);
     }
     op_next(op);
@@ -992,7 +992,7 @@ static bool survey_doubts(struct recover *recover)
             free(xid);
         }
     }
-    set_back_survey(coord, recover->went_back, recover->touched_ms);
+    store_restored_survey(coord, recover->went_back, recover->touched_ms);
     return coord->history.records_lost;
 }
 

@@ -15,10 +15,10 @@
 #include "op/repair/repair.h"
 #include "op/shards/branch.h"
 #include "op/shards/shards.h"
-#include "op/txn/known.h"
+#include "op/txn/answered_writes.h"
+#include "op/txn/expected_writes.h"
 #include "op/txn/promise.h"
-#include "op/txn/set_back.h"
-#include "op/txn/stated.h"
+#include "op/txn/store_restored.h"
 #include "op/txn/txn.h"
 #include "op/txn/upward.h"
 #include "op/write/batch.h"
@@ -386,8 +386,8 @@ static bool refuse_other_user(struct waiter *waiter)
 static bool refuse_at_once(struct waiter *waiter)
 {
     struct error error = {0};
-    if (branch_refuses(waiter, &error) == 0 && stated_check(waiter, &error) == 0 &&
-        set_back_check(waiter, &error) == 0)
+    if (branch_refuses(waiter, &error) == 0 && expected_writes_check(waiter, &error) == 0 &&
+        store_restored_check(waiter, &error) == 0)
         return false;
     waiter_answer_error(waiter, error.code, "%s", error_message(&error));
     error_clear(&error);

@@ -16,7 +16,7 @@
 #include "op/repair/repair_state.h"
 #include "op/shards/peers.h"
 #include "op/txn/saved.h"
-#include "op/txn/set_back.h"
+#include "op/txn/store_restored.h"
 #include "proto/advice.h"
 #include "proto/member.h"
 #include "proto/text.h"
@@ -676,7 +676,7 @@ static void compare_all(struct fsck *fsck)
         if (folder->newer)
             tell_newer(fsck, folder);
         else if (folder->kind == STAGING_FOLDER && !record_of_folder(fsck, folder))
-            folder->promised = restore_has_parts(folder->root, folder->name);
+            folder->promised = saved_has_parts(folder->root, folder->name);
         else if (folder->kind == STAGING_FOLDER)
             compare_folder(fsck, folder);
         else if (folder->kind == STAGING_SET_ASIDE)
@@ -707,8 +707,8 @@ static void note_doubt(struct coord *coord, struct chxa_record *record)
 {
     const struct txn *txn = txn_find(coord, record->xid);
     if (record->state == CHXA_INITIALIZED && txn && txn->doubt == DOUBT_DECIDED &&
-        set_back_reason(txn))
-        mem_replace(&record->reason, set_back_reason(txn));
+        store_restored_reason(txn))
+        mem_replace(&record->reason, store_restored_reason(txn));
 }
 
 static void one_loaded(void *arg, const struct store_result *result)

@@ -63,7 +63,7 @@ struct restore {
     bool given_up;   /* an operator gave the parts up, and now decides about them again */
     bool has_root;   /* it is a branch, and its root can still commit it */
     bool is_early;   /* it is a branch, and its root may still be restored */
-    bool unprepared; /* no prepare has saved its record: see restore_note_unprepared */
+    bool unprepared; /* no prepare has saved its record: see saved_write_unprepared */
     bool gone;       /* there is no such folder: it may be back already */
 };
 
@@ -274,7 +274,7 @@ static void root_read(void *arg, const struct store_result *result)
                 restore->record.parent, chxa_error_text(result->code));
         return;
     }
-    restore->is_early = restore_lacks_root(root);
+    restore->is_early = saved_lacks_root(root);
     restore->has_root = root && chxa_record_is_root(root) && restore->record.token &&
                         strcmp(root->token, restore->record.token) == 0 &&
                         (root->state == CHXA_INITIALIZED ||
@@ -340,7 +340,7 @@ static bool is_another(const char *xid)
 static void judge_gone(struct restore *restore, const struct chxa_record *record)
 {
     if (record && record->given_reason &&
-        (strcmp(record->given_reason, RESTORED) == 0 || restore_was_before_root(record))) {
+        (strcmp(record->given_reason, RESTORED) == 0 || saved_was_restored_before_root(record))) {
         op_end(&restore->op, 0);
     } else if (is_another(restore->xid)) {
         restore->xid[strlen(restore->xid) - strlen(AGAIN)] = '\0';
@@ -402,10 +402,10 @@ static void judge_record(struct restore *restore, struct chxa_record *record, in
     const char *state = chxa_state_name(record->state);
     bool is_ours = strcmp(record->owner, op->coord->config->node) == 0;
     bool is_final = chxa_state_kind(record->state) == CHXA_KIND_FINAL;
-    if (record->state == CHXA_ABORTED && restore_is_incomplete(record)) {
+    if (record->state == CHXA_ABORTED && saved_is_half_restored(record)) {
         store_settle_remove(op->coord->store, restore->xid, version, store_deadline_ms(op),
                             forgotten, restore);
-    } else if (record->state == CHXA_INITIALIZED && restore_is_incomplete(record) && is_ours) {
+    } else if (record->state == CHXA_INITIALIZED && saved_is_half_restored(record) && is_ours) {
         begin_anew(restore);
         restore->record.version = version;
         restore->record.sink_number = record->sink_number;
@@ -571,11 +571,11 @@ static void restore_promise(struct op *op)
 static void move_work(struct op *op)
 {
     struct restore *restore = (struct restore *)op;
-    char *text = restore_text(&restore->record, NULL);
+    char *text = saved_text(&restore->record, NULL);
     for (size_t i = 0; op->work_code == 0 && i < op->coord->n_roots; i++) {
         bool done;
         op->work_code =
-            restore_put_back(op->coord->roots[i], restore->name, text, &done, &op->work_error);
+            saved_put_back(op->coord->roots[i], restore->name, text, &done, &op->work_error);
     }
     free(text);
 }

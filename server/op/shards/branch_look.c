@@ -127,12 +127,12 @@ enum branch_verdict branch_judge(const struct chxa_record *branch, const struct 
         return BRANCH_COMMITS;
     if (branch->state == CHXA_ABORTING)
         return BRANCH_ROLLS_BACK;
-    if (restore_lacks_root(root) &&
-        (restore_was_before_root(branch) || restore_is_incomplete(branch)))
+    if (saved_lacks_root(root) &&
+        (saved_was_restored_before_root(branch) || saved_is_half_restored(branch)))
         return BRANCH_WAITS;
     if (!chxa_record_is_root(root) || strcmp(root->token, branch->token) != 0)
         return BRANCH_IS_ORPHAN;
-    if (root->state == CHXA_INITIALIZED || restore_is_incomplete(branch))
+    if (root->state == CHXA_INITIALIZED || saved_is_half_restored(branch))
         return BRANCH_WAITS;
     if (root->state == CHXA_ABORTING || root->state == CHXA_ABORTED ||
         !chxa_branches_list(root, branch->xid))
@@ -178,7 +178,7 @@ static void look_obey(struct op *op)
     bool is_known = txn && txn->loaded && txn->record.parent && txn_is_open(txn);
     enum branch_verdict verdict = is_known ? branch_judge(&txn->record, root) : BRANCH_WAITS;
     if (is_known)
-        txn->shards->has_root = !restore_lacks_root(root);
+        txn->shards->has_root = !saved_lacks_root(root);
     bool blocked = is_known && txn->record.blocked;
     /* An operator's discard at the root is meant for all of the transaction. */
     bool discards =
@@ -230,7 +230,7 @@ void coord_try_branch(struct coord *coord, const char *xid, uint64_t wait_ms, co
 
 bool branch_lacks_root(const struct txn *txn)
 {
-    return restore_was_before_root(&txn->record) && !txn->shards->has_root;
+    return saved_was_restored_before_root(&txn->record) && !txn->shards->has_root;
 }
 
 int branch_refuses(const struct waiter *waiter, struct error *error)

@@ -11,7 +11,7 @@
 #include "op/shards/peers.h"
 #include "op/shards/shards_state.h"
 #include "op/shards/share_overwrite.h"
-#include "op/txn/stated.h"
+#include "op/txn/expected_writes.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
 
@@ -139,7 +139,7 @@ int shares_choose(struct txn *txn, struct error *error)
 {
     struct chxa_record *record = &txn->record;
     if (txn->named)
-        stated_drop_others(txn, txn->named);
+        expected_writes_drop_others(txn, txn->named);
     if (!shares_matter(txn))
         return 0;
     if (record->token == NULL)

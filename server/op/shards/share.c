@@ -507,7 +507,7 @@ static void write_there(struct share *share, const struct coord_write_params *wr
     char hop[16], types[24], copies[24];
     snprintf(hop, sizeof hop, "%u", write->share.hop);
     snprintf(types, sizeof types, "%llu", (unsigned long long)write->share.types);
-    snprintf(copies, sizeof copies, "%zu", write->share.copies);
+    snprintf(copies, sizeof copies, "%zu", write->share.n_replicas);
     const struct ch_param own[] = {
         {"query", write->query},
         {"write_id", write->write_id},
@@ -574,7 +574,7 @@ static void share_send(struct op *op)
         .settings = origin->settings,
         .n_settings = origin->n_settings,
         .share = {.hop = origin->as_share.hop + 1,
-                  .copies = cluster_shard_copies(share->rows->shard),
+                  .n_replicas = cluster_shard_n_replicas(share->rows->shard),
                   .types = outbox_types(share->rows->table),
                   .view = share->rows->view,
                   .is_ordered = origin->as_share.is_ordered,

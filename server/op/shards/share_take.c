@@ -5,7 +5,7 @@
 #include "op/shards/share_take.h"
 
 #include "base/mem.h"
-#include "op/txn/known.h"
+#include "op/txn/answered_writes.h"
 #include "op/txn/write_limits.h"
 #include "record/record_branch.h"
 #include "record/record_overwrite.h"

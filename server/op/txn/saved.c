@@ -15,7 +15,7 @@
 
 /* ---- the text beside the rows: a line with the record, and one with its writes ---- */
 
-char *restore_text(const struct chxa_record *record, const char *writes)
+char *saved_text(const struct chxa_record *record, const char *writes)
 {
     char *line = NULL, *lines = mem_strdup(writes), *text = NULL;
     if (chxa_record_encode(record, &line) == 0 &&
@@ -26,14 +26,14 @@ char *restore_text(const struct chxa_record *record, const char *writes)
     return text;
 }
 
-int restore_note(const struct txn *txn, const char *writes, struct error *error)
+int saved_write(const struct txn *txn, const char *writes, struct error *error)
 {
     struct chxa_record record = txn->record; /* borrows everything */
     if (txn->new_meta)
         record.meta = txn->new_meta;
     size_t n_roots;
     char **roots = txn_roots(txn, false, &n_roots);
-    char *text = restore_text(&record, writes);
+    char *text = saved_text(&record, writes);
     bool durable =
         writes == NULL && txn->coord->config->fsync; /* a prepare syncs the file itself */
     int code = text ? staged_note_record(txn_xid(txn), roots, n_roots, text, durable, error) : 0;
@@ -42,7 +42,7 @@ int restore_note(const struct txn *txn, const char *writes, struct error *error)
     return code;
 }
 
-char *restore_meta(const char *text)
+char *saved_meta(const char *text)
 {
     struct chxa_record record = {0};
     char *meta = NULL;
@@ -79,7 +79,7 @@ bool saved_was_given_up(const struct chxa_record *record)
 /* The folder must show that the parts were given up, even after the record has expired. */
 static int note_given_up(char *const *roots, const struct chxa_record *ended, struct error *error)
 {
-    char *text = restore_text(ended, NULL);
+    char *text = saved_text(ended, NULL);
     int code = text ? staged_note_record(ended->xid, roots, 1, text, true, error) : 0;
     free(text);
     return code;
@@ -97,7 +97,7 @@ static int has_staged(const char *root, const char *name, const struct chxa_reco
     return code;
 }
 
-bool restore_has_parts(const char *root, const char *name)
+bool saved_has_parts(const char *root, const char *name)
 {
     char *text;
     struct chxa_record record = {0};
@@ -136,8 +136,8 @@ static int keep_orphaned(const char *root, const struct chxa_record *ended, stru
     return code;
 }
 
-int restore_put_away(const char *root, const char *xid, const struct chxa_record *ended,
-                     bool *ret_kept, struct error *error)
+int saved_put_away(const char *root, const char *xid, const struct chxa_record *ended,
+                   bool *ret_kept, struct error *error)
 {
     char name[STAGING_DIR_BYTES_MAX + 1], *text;
     char *const roots[] = {(char *)(uintptr_t)root};
@@ -200,8 +200,8 @@ int saved_is_folder_of(const char *root, const char *name, const struct chxa_rec
     return code;
 }
 
-int restore_put_back(const char *root, const char *name, const char *text, bool *ret_done,
-                     struct error *error)
+int saved_put_back(const char *root, const char *name, const char *text, bool *ret_done,
+                   struct error *error)
 {
     struct chxa_record record;
     int code = saved_parse(text, &record);
@@ -242,9 +242,9 @@ static void sort_writes(struct chxa_record *record)
     }
 }
 
-int restore_note_unprepared(const struct coord *coord, const char *root, const char *xid,
-                            const struct chxa_record *ended, int64_t forgotten_ms,
-                            struct error *error)
+int saved_write_unprepared(const struct coord *coord, const char *root, const char *xid,
+                           const struct chxa_record *ended, int64_t forgotten_ms,
+                           struct error *error)
 {
     char name[STAGING_DIR_BYTES_MAX + 1], *text;
     const char *home = NULL;
@@ -266,7 +266,7 @@ int restore_note_unprepared(const struct coord *coord, const char *root, const c
         record.user = mem_strdup(is_same ? ended->user : NULL);
         sort_writes(&record);
         saved_stand_alone(&record);
-        text = restore_text(&record, NULL);
+        text = saved_text(&record, NULL);
         code = text ? staged_note_record(xid, coord->roots, coord->n_roots, text, true, error)
                     : error_set(error, CHXA_E_INVALID_RECORD, "the writes of %s cannot be listed",
                                 xid);
@@ -276,23 +276,23 @@ int restore_note_unprepared(const struct coord *coord, const char *root, const c
     return code;
 }
 
-bool restore_is_incomplete(const struct chxa_record *record)
+bool saved_is_half_restored(const struct chxa_record *record)
 {
     return record->given_reason && strcmp(record->given_reason, RESTORING) == 0;
 }
 
-bool restore_was_before_root(const struct chxa_record *record)
+bool saved_was_restored_before_root(const struct chxa_record *record)
 {
     return record->given_reason && strcmp(record->given_reason, ADVICE_BEFORE_ROOT) == 0;
 }
 
-bool restore_lacks_root(const struct chxa_record *root)
+bool saved_lacks_root(const struct chxa_record *root)
 {
     return root == NULL || root->state == CHXA_UNKNOWN ||
            (root->state == CHXA_INITIALIZED && root->token == NULL);
 }
 
-bool restore_moves(const struct coord *coord, const char *xid)
+bool saved_is_moving_back(const struct coord *coord, const char *xid)
 {
     return coord->moving_back && strcmp(coord->moving_back, xid) == 0;
 }

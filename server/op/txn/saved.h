@@ -4,9 +4,9 @@
  *
  * The prepare adds the file "record" to a folder, and removal deletes that file first. So
  * recovery need not know why a transaction is not open: a lost store, an old backup, or an
- * operator. restore_put_away keeps all prepared rows that are in no table. The exception is a
+ * operator. saved_put_away keeps all prepared rows that are in no table. The exception is a
  * rolled-back transaction, even if a power cut brings its folder back. A disk that went back to
- * before the prepare lacks that file; restore_note_unprepared makes it from the journal.
+ * before the prepare lacks that file; saved_write_unprepared makes it from the journal.
  *
  * So a promised part is deleted here on two proofs only: the journal has it as done and the store has
  * its transaction as finished, or the store says that this very transaction was rolled back.
@@ -26,41 +26,41 @@ bool saved_has_orphans(const struct chxa_record *ended);
 
 /* Saves the record, with its new meta, beside the staged rows, in case the store is lost.
  * writes: encoded, or NULL for the record's own. Worker thread. */
-int restore_note(const struct txn *txn, const char *writes, struct error *error);
-/* Returns the text that restore_note saves, malloc'd. */
-char *restore_text(const struct chxa_record *record, const char *writes);
+int saved_write(const struct txn *txn, const char *writes, struct error *error);
+/* Returns the text that saved_write saves, malloc'd. */
+char *saved_text(const struct chxa_record *record, const char *writes);
 /* The meta in the first line of that text, malloc'd; or NULL. */
-char *restore_meta(const char *text);
+char *saved_meta(const char *text);
 /* Disposes of the folder of a transaction that is not open. Moves it to lost/ (*ret_kept) if it has
  * prepared rows that are in no table; otherwise removes it. ended: the store's finished record with
  * this xid, or NULL. On failure, *ret_kept says whether it may have such rows. Worker thread. */
-int restore_put_away(const char *root, const char *xid, const struct chxa_record *ended,
-                     bool *ret_kept, struct error *error);
-/* Call it before restore_put_away. If the folder is from before the prepare, and its rows may have
+int saved_put_away(const char *root, const char *xid, const struct chxa_record *ended,
+                   bool *ret_kept, struct error *error);
+/* Call it before saved_put_away. If the folder is from before the prepare, and its rows may have
  * been committed, saves a record beside them, so that they are kept. forgotten_ms: the store may have
  * dropped the records of transactions that began before that. Worker thread. */
-int restore_note_unprepared(const struct coord *coord, const char *root, const char *xid,
-                            const struct chxa_record *ended, int64_t forgotten_ms,
-                            struct error *error);
+int saved_write_unprepared(const struct coord *coord, const char *root, const char *xid,
+                           const struct chxa_record *ended, int64_t forgotten_ms,
+                           struct error *error);
 /* True if the staging folder `name` may have prepared rows that are in no table. Worker thread. */
-bool restore_has_parts(const char *root, const char *name);
+bool saved_has_parts(const char *root, const char *name);
 /* Moves lost/<name> back to the staging area (*ret_done) if it belongs to the transaction in `text`
- * (restore_text). Worker thread. */
-int restore_put_back(const char *root, const char *name, const char *text, bool *ret_done,
-                     struct error *error);
-/* restore_moves is true while the folder is being moved back from lost/. Poll at this interval. */
+ * (saved_text). Worker thread. */
+int saved_put_back(const char *root, const char *name, const char *text, bool *ret_done,
+                   struct error *error);
+/* saved_is_moving_back is true while the folder is being moved back from lost/. Poll at this interval. */
 #define RESTORE_POLL_MS 20u
-bool restore_moves(const struct coord *coord, const char *xid);
+bool saved_is_moving_back(const struct coord *coord, const char *xid);
 /* A restore made this record and did not finish: its rows are in lost/. */
-bool restore_is_incomplete(const struct chxa_record *record);
+bool saved_is_half_restored(const struct chxa_record *record);
 /* It is a branch that was restored while the store lacked its root. */
-bool restore_was_before_root(const struct chxa_record *record);
+bool saved_was_restored_before_root(const struct chxa_record *record);
 /* The store has no such root, or one from before its first write to shards. root may be NULL. */
-bool restore_lacks_root(const struct chxa_record *root);
+bool saved_lacks_root(const struct chxa_record *root);
 
 /* A root without parts has only its token to be recognized by. */
 bool saved_is_same_root(const struct chxa_record *a, const struct chxa_record *b);
-/* Reads a text of restore_text. 0 or INVALID_RECORD. */
+/* Reads a text of saved_text. 0 or INVALID_RECORD. */
 int saved_parse(const char *text, struct chxa_record *ret_record);
 /* True if an operator gave up parts of the record. */
 bool saved_was_given_up(const struct chxa_record *record);

@@ -3,9 +3,9 @@
  * The table of transactions in memory, with each one's record and reason.
  */
 #include "op/txn/txn.h"
-#include "op/txn/known.h"
+#include "op/txn/answered_writes.h"
 #include "op/txn/promise.h"
-#include "op/txn/set_back.h"
+#include "op/txn/store_restored.h"
 #include "op/txn/upward.h"
 
 #include "base/clock.h"
@@ -78,7 +78,7 @@ void txn_free(struct txn *txn)
         free(target);
     }
     requests_txn_free(txn);
-    known_clear(txn);
+    answered_writes_clear(txn);
     error_clear(&txn->load_error);
     chxa_record_clear(&txn->record);
     free(txn->home);
@@ -163,7 +163,7 @@ void txn_take_record(struct txn *txn, struct chxa_record *record)
         (record->state == CHXA_UNKNOWN || record->abandoned_by ||
          (record->ended_by_node && chxa_state_kind(record->state) == CHXA_KIND_FINAL)))
         txn->ended_elsewhere = true;
-    set_back_notice(txn, record);
+    store_restored_notice(txn, record);
     /* The store does not have the writes yet. They are in memory or in the journal. */
     bool is_same = txn->record.state == CHXA_INITIALIZED && record->state == CHXA_INITIALIZED &&
                    txn->record.created_ms == record->created_ms && !txn->record.old_writes &&
@@ -235,8 +235,8 @@ char *txn_reason(const struct txn *txn)
     struct error lost = {0};
     if (txn->newer || txn->note)
         return mem_strdup(txn->newer ? txn->newer : txn->note);
-    if (set_back_reason(txn) && !txn->record.blocked)
-        return mem_strdup(set_back_reason(txn));
+    if (store_restored_reason(txn) && !txn->record.blocked)
+        return mem_strdup(store_restored_reason(txn));
     if (txn->record.state != CHXA_INITIALIZED || !txn_is_ours(txn) || !batch_check(txn, &lost))
         return mem_strdup(txn->record.reason);
     char *reason = mem_strdup(error_message(&lost));

@@ -57,9 +57,14 @@ struct txn {
     enum { REQUEST_NONE, REQUEST_NOTED, REQUEST_UNSURE } request_note;
     bool request_void; /* take the note back when `promise` has ended */
     char *request;     /* the note that recovery has found, or NULL */
-    enum txn_doubt { DOUBT_NONE, DOUBT_DECIDED, DOUBT_GONE, DOUBT_BRANCH } doubt; /* set_back.h */
+    enum txn_doubt {
+        DOUBT_NONE,
+        DOUBT_DECIDED,
+        DOUBT_GONE,
+        DOUBT_BRANCH
+    } doubt;        /* store_restored.h */
     bool lost_disk; /* its folder went with the node's disk, and it has copies: there is no doubt */
-    bool copied;    /* its staged parts are copies, so its tables' folders have new inodes, too */
+    bool is_from_backup;  /* restored from files, so its tables' folders have new inodes, too */
     bool ended_elsewhere; /* through another node, as a reread showed: recovery cleans its folder */
     struct error load_error;
     struct op *op;      /* the exclusive operation, or NULL */
@@ -71,7 +76,7 @@ struct txn {
     char *home;  /* root of the disk with the journal that lists its writes, or NULL */
     bool unread; /* recovery has not read that journal yet */
     char *newer; /* the message if its folder is of a newer format: nothing may change it then */
-    /* The record that a prepare saved beside the rows (restore_text), or NULL. Kept after recovery
+    /* The record that a prepare saved beside the rows (saved_text), or NULL. Kept after recovery
      * only if the store may have lost that prepare; it then disables the timeouts. */
     char *noted;
     bool announcing; /* the first write is creating the journal and setting has_writes */
@@ -80,12 +85,12 @@ struct txn {
     /* The encoded writes, for the change that ends Initialized. Only txn->op and its worker threads
      * use them. */
     char *encoded;
-    json_t *named;    /* the writes that the last prepare listed, see stated.h; or NULL */
+    json_t *named;    /* the writes that the last prepare listed, see expected_writes.h; or NULL */
     bool has_dropped; /* a prepare has dropped writes of the client */
     /* See op/copies/unfit.h */
     bool fails_over; /* its client knows other nodes */
     char *unfit;     /* why it is to be rolled back, until that has ended; or NULL */
-    /* Acknowledged writes, see known.h */
+    /* Acknowledged writes, see answered_writes.h */
     int64_t begun_ms; /* created_ms of the record that this process created, or 0 */
     void *known;      /* tsearch tree of struct batch_known */
     size_t n_known;

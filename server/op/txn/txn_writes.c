@@ -5,7 +5,7 @@
 #include "op/txn/txn_writes.h"
 
 #include "base/mem.h"
-#include "op/txn/known.h"
+#include "op/txn/answered_writes.h"
 #include "record/record_branch.h"
 #include "staging/part_files.h"
 #include "tables/table_schema.h"
@@ -85,7 +85,7 @@ static int check_schema(const struct txn *txn, const struct chxa_target *target,
     if (schema == NULL)
         return 0;
     char *why = NULL;
-    char *copied = txn->copied ? table_schema_take_folder(schema, now->schema) : NULL;
+    char *copied = txn->is_from_backup ? table_schema_take_folder(schema, now->schema) : NULL;
     bool fits = table_schema_compatible_on(txn->coord->caps.version, copied ? copied : schema,
                                            now->schema, &why);
     free(copied);

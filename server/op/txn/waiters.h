@@ -30,7 +30,7 @@ struct waiter {
     bool checked;    /* see coord_rollback */
     enum waiter_role role;
     json_t *keep;               /* WAITER_KEEPS: an object with the shares' write ids as its keys */
-    struct coord_stated stated; /* prepare, commit; see stated.h */
+    struct coord_stated stated; /* prepare, commit; see expected_writes.h */
     enum coord_resolve resolve; /* the operator's action; event is then TXN_COMMIT */
     bool started;               /* it started the operation, so its answer is not a replay */
     bool joined;                /* it waits for an operation that another request started */

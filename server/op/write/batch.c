@@ -8,7 +8,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
-#include "op/txn/known.h"
+#include "op/txn/answered_writes.h"
 #include "op/write/write_private.h"
 #include "op/write/write_state.h"
 
@@ -365,7 +365,7 @@ void batch_end_all(struct coord *coord)
 void batch_begin(struct txn *txn)
 {
     assert(TAILQ_EMPTY(&txn->write->batches));
-    known_clear(txn);
+    answered_writes_clear(txn);
     txn->begun_ms = txn->record.created_ms;
 }
 

@@ -37,7 +37,7 @@
 #include "op/copies/unfit.h"
 #include "op/shards/branch.h"
 #include "op/shards/share_take.h"
-#include "op/txn/known.h"
+#include "op/txn/answered_writes.h"
 #include "op/txn/txn_writes.h"
 #include "op/txn/upward.h"
 #include "op/write/write.h"

@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "op/copies/stand_in.h"
 #include "op/shards/share_take.h"
-#include "op/txn/known.h"
+#include "op/txn/answered_writes.h"
 #include "op/write/write_state.h"
 
 #include <stdlib.h>

@@ -11,7 +11,7 @@
 #include "base/budget.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
-#include "op/txn/known.h"
+#include "op/txn/answered_writes.h"
 #include "op/txn/write_limits.h"
 #include "op/write/write_names.h"
 #include "scratch/outbox.h"

@@ -24,8 +24,8 @@ void write_inbox_drop(struct coord *coord, struct write_inbox *inbox)
 {
     if (inbox)
         session_turn_leave(&inbox->turn);
-    if (inbox && inbox->copy)
-        write_copy_end(inbox->copy);
+    if (inbox && inbox->reader)
+        inbox_read_end(inbox->reader);
     if (inbox && inbox->table)
         scratch_retire(coord->pool, inbox->table, inbox->running);
 }
@@ -320,7 +320,7 @@ static void counted(struct op *op)
         op_worked(op);
         return;
     }
-    write->inbox->copy = write_copy_start(write);
+    write->inbox->reader = inbox_read_start(write);
     go_to_scratch(write);
 }
 

@@ -4,10 +4,10 @@
  *
  *   write_source.c  decides whether the write needs an inbox, and of which kind
  *   write_inbox.c   creates it, and runs the caller's statement into it with her login
- *   write_copy.c    reads a plain inbox, as the body of an ordinary write
+ *   inbox_read.c    reads a plain inbox, as the body of an ordinary write
  *
  * A full inbox becomes the write's scratch table. For a plain one, the other steps see the INSERT in
- * `query` (insert_of) and get their body from write_copy.c. That INSERT runs with the node's account.
+ * `query` (insert_of) and get their body from inbox_read.c. That INSERT runs with the node's account.
  * So it has none of her text but the parsed names of columns, and her settings only as parameters.
  */
 #ifndef CHXA_OP_WRITE_WRITE_INBOX_H
@@ -29,7 +29,7 @@ struct write_inbox {
     struct scratch *table;  /* NULL: not made yet, or it is write->scratch now */
     char *running;          /* her statement's id, while ClickHouse may be running it */
     struct part_list parts; /* of a plain inbox, in the order of their rows */
-    struct write_copy *copy;
+    struct inbox_read *reader;
     struct session_turn turn; /* of her statement, if that runs in her session */
 };
 
@@ -41,8 +41,8 @@ void write_inbox_free(struct write_inbox *inbox);
 int write_inbox_refuse(const struct coord_write *write, struct error *error);
 
 /* From now on, the write's body is the rows of its inbox. */
-struct write_copy *write_copy_start(struct coord_write *write);
+struct inbox_read *inbox_read_start(struct coord_write *write);
 /* Frees it. It makes no more calls. */
-void write_copy_end(struct write_copy *copy);
+void inbox_read_end(struct inbox_read *reader);
 
 #endif

@@ -379,7 +379,7 @@ static struct insert_quorum quorum_asked(const struct coord_write *write)
         .tables = write->graph->tables,
         .n_tables = write->graph->n_tables,
         .at_least = write->op.txn->record.quorum,
-        .listed = write->share.copies,
+        .listed = write->share.n_replicas,
         .copies = write->op.txn->record.copies_min,
         .quorum = write_setting(&insert, NULL, "insert_quorum"),
         .parallel = write_setting(&insert, NULL, "insert_quorum_parallel"),
@@ -424,7 +424,7 @@ void write_quorum(struct op *op)
     struct coord_write *write = (struct coord_write *)op;
     struct insert_quorum asked = quorum_asked(write);
     bool asks = false;
-    int code = outbox_check_copies(write->graph, write->share.copies, &op->error);
+    int code = outbox_check_replicas(write->graph, write->share.n_replicas, &op->error);
     for (size_t i = 0; code == 0 && i < asked.n_tables; i++) {
         code = ch_table_check_writable(&asked.tables[i], &op->error);
         code = code ? code : copies_check_table(op->txn, &asked.tables[i], &op->error);

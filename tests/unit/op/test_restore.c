@@ -30,7 +30,7 @@ static void prepare(void)
     chxa_part_clear(&write->parts[0]);
     write->parts[0] = link_part("all_1_1_0", 5);
     write->n_parts = 1;
-    char *text = restore_text(&record, NULL), *const roots[] = {root};
+    char *text = saved_text(&record, NULL), *const roots[] = {root};
     ck_assert_int_eq(staged_note_record(XID, roots, 1, text, false, &err), 0);
     free(text);
 }
@@ -44,7 +44,7 @@ static void clean(void)
 static bool put_away(const struct chxa_record *ended)
 {
     bool kept;
-    ck_assert_int_eq(restore_put_away(root, XID, ended, &kept, &err), 0);
+    ck_assert_int_eq(saved_put_away(root, XID, ended, &kept, &err), 0);
     ck_assert(!exists(path_of(root, "chxa/" FOLDER)));
     ck_assert_int_eq(exists(path_of(root, "chxa/lost/" FOLDER "/5")), kept);
     return kept;
@@ -53,8 +53,8 @@ static bool put_away(const struct chxa_record *ended)
 static bool put_back(void)
 {
     bool done;
-    char *text = restore_text(&record, NULL);
-    ck_assert_int_eq(restore_put_back(root, FOLDER, text, &done, &err), 0);
+    char *text = saved_text(&record, NULL);
+    ck_assert_int_eq(saved_put_back(root, FOLDER, text, &done, &err), 0);
     free(text);
     ck_assert_int_eq(exists(path_of(root, "chxa/" FOLDER "/record")), done);
     return done;
@@ -102,7 +102,7 @@ START_TEST(moved_out)
 {
     bool kept, staged = false, left = false;
     ck_assert_int_eq(staged_move_out(root, XID, record.writes[0].parts, 1, target, &err), 0);
-    ck_assert_int_eq(restore_put_away(root, XID, NULL, &kept, &err), 0);
+    ck_assert_int_eq(saved_put_away(root, XID, NULL, &kept, &err), 0);
     ck_assert(kept);
     ck_assert_int_eq(staged_look(root, true, FOLDER, &record, &staged, &left, &err), 0);
     ck_assert(!staged && left);

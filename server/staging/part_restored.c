@@ -32,7 +32,7 @@ static int check_files(int dir)
     return number == -EBADMSG ? 0 : number; /* the original's list was no better */
 }
 
-uint64_t part_copy_inode(int dir, const char *name, const struct chxa_part *part, int *failure)
+uint64_t part_restored_inode(int dir, const char *name, const struct chxa_part *part, int *failure)
 {
     uint64_t inode = dirs_inode(dir, name, failure);
     if (inode == 0 || inode == part->inode)
@@ -52,7 +52,7 @@ int detached_remove_copy(const char *table_path, const struct chxa_part *part, s
 {
     int detached = dirs_open_below(table_path, DETACHED);
     int number = detached < 0 && detached != -ENOENT ? detached : 0;
-    if (detached >= 0 && part_copy_inode(detached, part->name, part, &number))
+    if (detached >= 0 && part_restored_inode(detached, part->name, part, &number))
         number = dirs_remove_tree(detached, part->name);
     dirs_close(&detached);
     return dirs_failed(error, number, "remove a clone from", table_path, part->name);
@@ -64,7 +64,7 @@ static bool is_whole(const char *root, const char *xid, struct chxa_part part)
     int staged = -1, failure = 0;
     part.inode = 0; /* so that its files are compared */
     bool is = dirs_open_staged(root, xid, false, &staged, &ignored) == 0 && staged >= 0 &&
-              part_copy_inode(staged, staged_part_name(part.number).text, &part, &failure);
+              part_restored_inode(staged, staged_part_name(part.number).text, &part, &failure);
     dirs_close(&staged);
     error_clear(&ignored);
     return is;
@@ -96,7 +96,7 @@ bool staged_is_copy(const struct chxa_record *record)
             staged < 0)
             continue;
         uint64_t inode =
-            part_copy_inode(staged, staged_part_name(part->number).text, part, &failure);
+            part_restored_inode(staged, staged_part_name(part->number).text, part, &failure);
         is_copy = inode && inode != part->inode;
         dirs_close(&staged);
     }

@@ -11,7 +11,7 @@
 
 #include <stdlib.h>
 
-struct write_copy {
+struct inbox_read {
     struct coord_write *write; /* NULL: it has ended */
     struct ch_request *download;
     size_t at;           /* the part that is being read */
@@ -22,17 +22,18 @@ struct write_copy {
 
 static bool rows_came(void *arg, const void *data, size_t len)
 {
-    struct write_copy *copy = arg;
-    copy->part_bytes += len;
-    if (copy->write)
-        write_send(copy->write, data, len); /* may call flow */
-    return copy->is_wanted;
+    struct inbox_read *reader = arg;
+    reader->part_bytes += len;
+    if (reader->write)
+        write_send(reader->write, data, len); /* may call flow */
+    return reader->is_wanted;
 }
 
 /* A row policy or a limit of the node's account can shorten a SELECT without an error. */
-static int check_part(struct write_copy *copy, const struct ch_answer *answer, struct error *error)
+static int check_part(struct inbox_read *reader, const struct ch_answer *answer,
+                      struct error *error)
 {
-    const struct write_inbox *inbox = copy->write->inbox;
+    const struct write_inbox *inbox = reader->write->inbox;
     const struct scratch *table = inbox->table;
     const char *text = answer->code ? error_message(answer->error) : "";
     uint64_t n = 0;
@@ -47,86 +48,87 @@ static int check_part(struct write_copy *copy, const struct ch_answer *answer, s
                          "cannot read the rows from the scratch table %s.%s: %s", table->database,
                          table->name, text);
     bool is_told = ch_answer_count(answer, "result_rows", &n);
-    bool is_last = copy->at + 1 == inbox->parts.n_entries;
-    copy->rows += n;
-    if (copy->part_bytes == 0 && n) /* ClickHouse could not buffer its answer */
+    bool is_last = reader->at + 1 == inbox->parts.n_entries;
+    reader->rows += n;
+    if (reader->part_bytes == 0 && n) /* ClickHouse could not buffer its answer */
         return error_set(error, CHXA_E_BUSY,
                          "ClickHouse sent none of %llu rows: try again, and check that its "
                          "tmp_path has room",
                          (unsigned long long)n);
-    if (copy->part_bytes == 0 || (is_told && is_last && copy->rows != copy->write->rows_sent))
+    if (reader->part_bytes == 0 || (is_told && is_last && reader->rows != reader->write->rows_sent))
         return error_set(error, CHXA_E_CLICKHOUSE_REJECTED,
                          "chxad's account sees only some of the %llu rows in the scratch table "
                          "%s.%s: exempt it from row policies and limits on that database",
-                         (unsigned long long)copy->write->rows_sent, table->database, table->name);
+                         (unsigned long long)reader->write->rows_sent, table->database,
+                         table->name);
     return 0;
 }
 
-static void read_on(struct write_copy *copy);
+static void read_on(struct inbox_read *reader);
 
 static void part_read(void *arg, const struct ch_answer *answer)
 {
-    struct write_copy *copy = arg;
+    struct inbox_read *reader = arg;
     struct error error = {0};
-    copy->download = NULL;
-    if (copy->write == NULL) {
-        free(copy);
-    } else if (check_part(copy, answer, &error)) {
-        coord_write_fail(copy->write, error.code, error_message(&error));
+    reader->download = NULL;
+    if (reader->write == NULL) {
+        free(reader);
+    } else if (check_part(reader, answer, &error)) {
+        coord_write_fail(reader->write, error.code, error_message(&error));
     } else {
-        copy->at++;
-        write_watch_copied(copy->write->watch, copy->rows, copy->write->rows_sent);
-        read_on(copy);
+        reader->at++;
+        write_watch_copied(reader->write->watch, reader->rows, reader->write->rows_sent);
+        read_on(reader);
     }
     error_clear(&error);
 }
 
-static void read_on(struct write_copy *copy)
+static void read_on(struct inbox_read *reader)
 {
-    struct coord_write *write = copy->write;
+    struct coord_write *write = reader->write;
     const struct write_inbox *inbox = write->inbox;
     if (write->abort.code || write->body_ended || write->upload == NULL)
         return;
-    if (copy->at == inbox->parts.n_entries) {
+    if (reader->at == inbox->parts.n_entries) {
         coord_write_end(write);
-    } else if (copy->is_wanted && copy->download) {
-        ch_download_resume(copy->download);
-    } else if (copy->is_wanted) {
+    } else if (reader->is_wanted && reader->download) {
+        ch_download_resume(reader->download);
+    } else if (reader->is_wanted) {
         struct buf sql = {0};
-        inbox_put_select(inbox->table, &inbox->listed, inbox->parts.entries[copy->at].name,
+        inbox_put_select(inbox->table, &inbox->listed, inbox->parts.entries[reader->at].name,
                          inbox->format, &sql);
         const struct ch_statement statement = {.sql = buf_str(&sql)};
-        copy->part_bytes = 0;
-        copy->download =
-            ch_download(write->op.coord->client, &statement, rows_came, part_read, copy);
+        reader->part_bytes = 0;
+        reader->download =
+            ch_download(write->op.coord->client, &statement, rows_came, part_read, reader);
         buf_clear(&sql);
     }
 }
 
 static void flow(void *arg, bool want)
 {
-    struct write_copy *copy = arg;
-    copy->is_wanted = want;
+    struct inbox_read *reader = arg;
+    reader->is_wanted = want;
     if (want)
-        read_on(copy);
+        read_on(reader);
 }
 
-struct write_copy *write_copy_start(struct coord_write *write)
+struct inbox_read *inbox_read_start(struct coord_write *write)
 {
-    struct write_copy *copy = mem_alloc(sizeof *copy);
-    copy->write = write;
+    struct inbox_read *reader = mem_alloc(sizeof *reader);
+    reader->write = write;
     write->flow = flow;
-    write->flow_arg = copy;
+    write->flow_arg = reader;
     write->body_ended = false;
     write_watch_copied(write->watch, 0, write->rows_sent);
-    return copy;
+    return reader;
 }
 
-void write_copy_end(struct write_copy *copy)
+void inbox_read_end(struct inbox_read *reader)
 {
-    copy->write = NULL;
-    if (copy->download)
-        ch_request_cancel(copy->download);
+    reader->write = NULL;
+    if (reader->download)
+        ch_request_cancel(reader->download);
     else
-        free(copy);
+        free(reader);
 }

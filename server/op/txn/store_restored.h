@@ -22,8 +22,8 @@
  * A process that has had the transaction in memory all along knows that it has not ended, whatever
  * became of its folder. Nor is there doubt about one with copies whose node starts with a new disk.
  */
-#ifndef CHXA_OP_SET_BACK_H
-#define CHXA_OP_SET_BACK_H
+#ifndef CHXA_OP_STORE_RESTORED_H
+#define CHXA_OP_STORE_RESTORED_H
 
 #include "op/txn/txn.h"
 #include "op/txn/txn_store.h"
@@ -31,44 +31,44 @@
 #include "proto/advice.h"
 
 /* Call it before `record` replaces the one in memory. Notices a state that has gone back. */
-void set_back_notice(struct txn *txn, const struct chxa_record *record);
+void store_restored_notice(struct txn *txn, const struct chxa_record *record);
 
 /* For recovery: the transaction's folder has the journal of a commit. */
-void set_back_decided(struct txn *txn);
+void store_restored_decided(struct txn *txn);
 
 /* For recovery, once each transaction that has a folder has its `home`. Sets txn->doubt, and
  * history.records_lost. is_known: other evidence says that the store went back. touched_ms: the last
  * time that a folder was created or removed in a staging area. */
-void set_back_survey(struct coord *coord, bool is_known, int64_t touched_ms);
+void store_restored_survey(struct coord *coord, bool is_known, int64_t touched_ms);
 
 /* Continues a commit that the store has forgotten, or stores the reason for all nodes to show. */
-void set_back_resume(struct txn *txn);
+void store_restored_resume(struct txn *txn);
 
 /* Why the transaction may have been committed; NULL if it is decided, or there is no doubt. */
-const char *set_back_reason(const struct txn *txn);
+const char *store_restored_reason(const struct txn *txn);
 
 /* True if the record's owner has stored such a reason. */
-bool set_back_is_noted(const struct chxa_record *record);
+bool store_restored_is_noted(const struct chxa_record *record);
 
 /* Tells later starts, which cannot see that the disk was new, why there is no folder. */
-#define SET_BACK_DISK_LOST "its node has started with an empty disk since"
+#define STORE_RESTORED_DISK_LOST "its node has started with an empty disk since"
 /* True for that stored reason, and for that of DOUBT_GONE. */
-bool set_back_says_no_folder(const char *reason);
+bool store_restored_says_no_folder(const char *reason);
 
 /* WRONG_STATE for a rollback that must not be decided. */
-int set_back_check(const struct waiter *waiter, struct error *error);
+int store_restored_check(const struct waiter *waiter, struct error *error);
 
 /* Who wants the rollback that is starting. */
-enum set_back_asker { ASKER_NODE, ASKER_CLIENT, ASKER_PERSON };
-enum set_back_asker set_back_asker(const struct txn *txn);
+enum store_restored_asker { ASKER_NODE, ASKER_CLIENT, ASKER_PERSON };
+enum store_restored_asker store_restored_asker(const struct txn *txn);
 /* What a branch's record says about its undecided root. state: UNKNOWN if there is no record. */
-enum txn_doubt set_back_judge_branch(const struct txn *root, enum chxa_state state,
-                                     const char *reason);
-/* Gives the root the doubt that its branches have raised. WRONG_STATE, as from set_back_check. */
-int set_back_check_root(struct txn *root, enum txn_doubt doubt, enum set_back_asker asker,
-                        struct error *error);
+enum txn_doubt store_restored_judge_branch(const struct txn *root, enum chxa_state state,
+                                           const char *reason);
+/* Gives the root the doubt that its branches have raised. WRONG_STATE, as from store_restored_check. */
+int store_restored_check_root(struct txn *root, enum txn_doubt doubt,
+                              enum store_restored_asker asker, struct error *error);
 
 /* Marks a rollback in doubt as `hazard`. */
-txn_amend set_back_amend;
+txn_amend store_restored_amend;
 
 #endif

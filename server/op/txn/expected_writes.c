@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See stated.h.
+ * See expected_writes.h.
  */
-#include "op/txn/stated.h"
+#include "op/txn/expected_writes.h"
 
 #include "base/log.h"
 #include "base/mem.h"
@@ -84,7 +84,7 @@ static int check_names(const struct txn *txn, const json_t *names, struct error 
     return code ? code : overwrite_check_kept(record, names, error);
 }
 
-int stated_check(const struct waiter *waiter, struct error *error)
+int expected_writes_check(const struct waiter *waiter, struct error *error)
 {
     const struct txn *txn = waiter->txn;
     enum chxa_state state = txn->record.state;
@@ -106,7 +106,7 @@ int stated_check(const struct waiter *waiter, struct error *error)
     return waiter->stated.count ? check_count(txn, waiter->stated.count, error) : 0;
 }
 
-void stated_drop_others(struct txn *txn, const json_t *names)
+void expected_writes_drop_others(struct txn *txn, const json_t *names)
 {
     struct chxa_record *record = &txn->record;
     for (size_t i = 0; i < record->n_writes; i++) {
@@ -118,7 +118,7 @@ void stated_drop_others(struct txn *txn, const json_t *names)
     }
 }
 
-bool stated_leave(struct txn *txn, store_result_cb *done, void *arg)
+bool expected_writes_leave(struct txn *txn, store_result_cb *done, void *arg)
 {
     struct coord *coord = txn->coord;
     const struct chxa_record *now = &txn->record;
@@ -137,7 +137,7 @@ bool stated_leave(struct txn *txn, store_result_cb *done, void *arg)
     return true;
 }
 
-void stated_resume(struct txn *txn)
+void expected_writes_resume(struct txn *txn)
 {
     const struct chxa_record *record = &txn->record;
     if (txn->lost || record->n_writes >= record->stopped_entries)

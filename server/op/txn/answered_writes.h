@@ -3,8 +3,8 @@
  * The acknowledged writes of an Initialized transaction, batched or recorded, and whether any of them
  * may be lost.
  */
-#ifndef CHXA_OP_TXN_KNOWN_H
-#define CHXA_OP_TXN_KNOWN_H
+#ifndef CHXA_OP_ANSWERED_WRITES_H
+#define CHXA_OP_ANSWERED_WRITES_H
 
 #include "op/txn/txn.h"
 
@@ -24,6 +24,6 @@ const struct batch_known *batch_find(const struct txn *txn, const char *write_id
 /* Adds a copy to the index, unless the write_id is already there. */
 void batch_remember(struct txn *txn, const struct batch_known *known);
 /* Empties the index, and forgets that writes were lost. */
-void known_clear(struct txn *txn);
+void answered_writes_clear(struct txn *txn);
 
 #endif

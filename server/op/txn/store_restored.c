@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See set_back.h.
+ * See store_restored.h.
  */
-#include "op/txn/set_back.h"
+#include "op/txn/store_restored.h"
 
 #include "base/log.h"
 #include "base/mem.h"
@@ -27,9 +27,9 @@ static const char *const reasons[] = {
                              "lost/, restore it. If not, look for its rows in its tables",
 };
 
-bool set_back_says_no_folder(const char *reason)
+bool store_restored_says_no_folder(const char *reason)
 {
-    return strstr(reason, SET_BACK_DISK_LOST) || strstr(reason, ADVICE_FOLDER_GONE);
+    return strstr(reason, STORE_RESTORED_DISK_LOST) || strstr(reason, ADVICE_FOLDER_GONE);
 }
 
 static bool is_undecided(const struct chxa_record *record)
@@ -37,12 +37,12 @@ static bool is_undecided(const struct chxa_record *record)
     return record->state == CHXA_INITIALIZED || record->state == CHXA_PREPARED;
 }
 
-const char *set_back_reason(const struct txn *txn)
+const char *store_restored_reason(const struct txn *txn)
 {
     return is_undecided(&txn->record) ? reasons[txn->doubt] : NULL;
 }
 
-bool set_back_is_noted(const struct chxa_record *record)
+bool store_restored_is_noted(const struct chxa_record *record)
 {
     for (size_t i = DOUBT_DECIDED; record->reason && i <= DOUBT_BRANCH; i++)
         if (strstr(record->reason, reasons[i]))
@@ -60,17 +60,17 @@ static bool has_come_back(const struct txn *txn, const struct chxa_record *recor
            strcmp(record->owner, coord->config->node) == 0;
 }
 
-void set_back_notice(struct txn *txn, const struct chxa_record *record)
+void store_restored_notice(struct txn *txn, const struct chxa_record *record)
 {
     const struct chxa_record *before = &txn->record;
     if (before->created_ms != record->created_ms) {
         txn->doubt = DOUBT_NONE;
-        txn->copied = txn->lost_disk = false;
+        txn->is_from_backup = txn->lost_disk = false;
         if (has_come_back(txn, record))
             txn->coord->history.records_lost = true;
         return;
     }
-    if (!txn_is_ours(txn) || !is_undecided(record) || restore_is_incomplete(record))
+    if (!txn_is_ours(txn) || !is_undecided(record) || saved_is_half_restored(record))
         return;
     bool was_decided = before->state == CHXA_COMMITTING || before->state == CHXA_COMMITTED;
     if (was_decided)
@@ -86,7 +86,7 @@ void set_back_notice(struct txn *txn, const struct chxa_record *record)
 
 /* A restored transaction has the journal of the one whose rows it got. A copy notes its holder's
  * commit there. */
-void set_back_decided(struct txn *txn)
+void store_restored_decided(struct txn *txn)
 {
     if (txn->loaded && txn_is_ours(txn) && is_undecided(&txn->record) && !txn->deciding &&
         txn->record.given_reason == NULL && txn->record.copy_of == NULL &&
@@ -98,14 +98,14 @@ static bool lacks_folder(const struct txn *txn)
 {
     return txn->loaded && txn_is_ours(txn) && is_undecided(&txn->record) && txn->home == NULL &&
            txn->op == NULL && txn->writes_in_flight == 0 && !txn->newer &&
-           !restore_is_incomplete(&txn->record);
+           !saved_is_half_restored(&txn->record);
 }
 
 /* That is the loss which copies are for. */
 static bool lost_disk(const struct txn *txn)
 {
     const struct chxa_record *record = &txn->record;
-    if (record->reason && strstr(record->reason, SET_BACK_DISK_LOST))
+    if (record->reason && strstr(record->reason, STORE_RESTORED_DISK_LOST))
         return true;
     return !txn->coord->history.ours && txn->coord->noted_epoch == 0 &&
            (record->copies || record->copy_of);
@@ -138,7 +138,7 @@ static void doubt_gone(struct txn *txn)
               "xid=%s state=%s", txn_xid(txn), chxa_state_name(txn->record.state));
 }
 
-void set_back_survey(struct coord *coord, bool is_known, int64_t touched_ms)
+void store_restored_survey(struct coord *coord, bool is_known, int64_t touched_ms)
 {
     struct txn *txn;
     TAILQ_FOREACH (txn, &coord->txns, link) {
@@ -184,11 +184,11 @@ static void store_reason(struct txn *txn, const char *reason)
     txn->stale = true;
 }
 
-void set_back_resume(struct txn *txn)
+void store_restored_resume(struct txn *txn)
 {
-    if (set_back_reason(txn) == NULL || txn->doubt == DOUBT_BRANCH) {
+    if (store_restored_reason(txn) == NULL || txn->doubt == DOUBT_BRANCH) {
         if (txn->lost_disk && is_undecided(&txn->record))
-            store_reason(txn, SET_BACK_DISK_LOST);
+            store_reason(txn, STORE_RESTORED_DISK_LOST);
     } else if (txn->doubt == DOUBT_DECIDED && txn->record.parent == NULL) {
         log_warn("the store has forgotten a commit: continuing it", "xid=%s", txn_xid(txn));
         txn_request(txn->coord, NULL, txn_xid(txn), TXN_COMMIT, NULL, NULL, 0, committed, NULL);
@@ -206,15 +206,15 @@ void coord_rollback(struct coord *coord, struct access_caller *caller, const cha
         checked;
 }
 
-static enum set_back_asker asker_of(const struct waiter *waiter)
+static enum store_restored_asker asker_of(const struct waiter *waiter)
 {
     return waiter->checked ? ASKER_PERSON : ASKER_CLIENT;
 }
 
-static int check(const struct txn *txn, enum set_back_asker asker, struct error *error)
+static int check(const struct txn *txn, enum store_restored_asker asker, struct error *error)
 {
     const struct chxa_record *record = &txn->record;
-    const char *reason = set_back_reason(txn);
+    const char *reason = store_restored_reason(txn);
     if (reason == NULL || record->parent || asker == ASKER_PERSON ||
         (asker == ASKER_CLIENT && record->state == CHXA_INITIALIZED && record->sink == NULL))
         return 0;
@@ -223,14 +223,14 @@ static int check(const struct txn *txn, enum set_back_asker asker, struct error 
                      txn_xid(txn), reason, chxa_dashes(txn_xid(txn)), txn_xid(txn));
 }
 
-int set_back_check(const struct waiter *waiter, struct error *error)
+int store_restored_check(const struct waiter *waiter, struct error *error)
 {
     if (waiter->event != TXN_ROLLBACK || waiter->started || waiter->txn->doubt == DOUBT_BRANCH)
         return 0;
     return check(waiter->txn, asker_of(waiter), error);
 }
 
-enum set_back_asker set_back_asker(const struct txn *txn)
+enum store_restored_asker store_restored_asker(const struct txn *txn)
 {
     const struct waiter *waiter;
     TAILQ_FOREACH (waiter, &txn->waiters, link)
@@ -240,8 +240,8 @@ enum set_back_asker set_back_asker(const struct txn *txn)
 }
 
 /* No branch of a root that was never prepared has committed, whatever became of it. */
-enum txn_doubt set_back_judge_branch(const struct txn *root, enum chxa_state state,
-                                     const char *reason)
+enum txn_doubt store_restored_judge_branch(const struct txn *root, enum chxa_state state,
+                                           const char *reason)
 {
     if (state == CHXA_COMMITTING || state == CHXA_COMMITTED ||
         (reason && strstr(reason, ADVICE_FORGOTTEN)))
@@ -251,22 +251,22 @@ enum txn_doubt set_back_judge_branch(const struct txn *root, enum chxa_state sta
                                                                            : DOUBT_NONE;
 }
 
-int set_back_check_root(struct txn *root, enum txn_doubt doubt, enum set_back_asker asker,
-                        struct error *error)
+int store_restored_check_root(struct txn *root, enum txn_doubt doubt,
+                              enum store_restored_asker asker, struct error *error)
 {
     if (root->doubt != DOUBT_NONE && root->doubt != DOUBT_BRANCH)
-        return 0; /* set_back_check has let it pass */
+        return 0; /* store_restored_check has let it pass */
     root->doubt = doubt;
     int code = check(root, asker, error);
     if (code)
-        set_back_resume(root);
+        store_restored_resume(root);
     return code;
 }
 
-void set_back_amend(struct op *op, struct chxa_record *record)
+void store_restored_amend(struct op *op, struct chxa_record *record)
 {
     const struct txn *txn = op->txn;
-    if (set_back_reason(txn) == NULL)
+    if (store_restored_reason(txn) == NULL)
         return;
     record->heuristic = CHXA_HEURISTIC_HAZARD;
     mem_replace(&record->reason, "hazard: it may have been committed before the store went back to "

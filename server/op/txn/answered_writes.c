@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See known.h.
+ * See answered_writes.h.
  */
-#include "op/txn/known.h"
+#include "op/txn/answered_writes.h"
 
 #include "base/mem.h"
 #include "record/record_branch.h"
@@ -65,7 +65,7 @@ static void known_free(void *item)
     free(known);
 }
 
-void known_clear(struct txn *txn)
+void answered_writes_clear(struct txn *txn)
 {
     tdestroy(txn->known, known_free);
     txn->known = NULL;

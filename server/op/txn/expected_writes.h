@@ -11,23 +11,23 @@
  * shares of failed writes (branch_prepare.h). The journal still lists them. So after a crash, a
  * prepare without names gets all writes, or finds that parts are missing: never some of them.
  */
-#ifndef CHXA_OP_STATED_H
-#define CHXA_OP_STATED_H
+#ifndef CHXA_OP_EXPECTED_WRITES_H
+#define CHXA_OP_EXPECTED_WRITES_H
 
 #include "op/txn/txn.h"
 #include "op/txn/waiters.h"
 
 /* For a prepare or commit that has not started. PARTS_LOST if the transaction does not have what
  * the request states, INVALID_REQUEST if it cannot have names. Changes nothing. */
-int stated_check(const struct waiter *waiter, struct error *error);
+int expected_writes_check(const struct waiter *waiter, struct error *error);
 
 /* Marks the client's writes that are not in `names` as dropped, and forgets their shares. */
-void stated_drop_others(struct txn *txn, const json_t *names);
+void expected_writes_drop_others(struct txn *txn, const json_t *names);
 
 /* For a node that stops: notes in the store how many entries the journal has. Returns false, without
  * a callback, if there is nothing to note. */
-bool stated_leave(struct txn *txn, store_result_cb *done, void *arg);
+bool expected_writes_leave(struct txn *txn, store_result_cb *done, void *arg);
 /* Call it when the journal was read. Makes the transaction rollback-only if that has fewer. */
-void stated_resume(struct txn *txn);
+void expected_writes_resume(struct txn *txn);
 
 #endif
