@@ -225,7 +225,7 @@ const char *write_params_login(struct api_call *call)
     return header_wins ? in_header : in_url;
 }
 
-/* True if a statement that runs with the caller's own login can run in her session. The look has
+/* True if a statement that runs with the caller's own login can run in its session. The look has
  * closed one with close_session, and that of a relayed request is on another server. */
 static bool keeps_session(const struct api_call *call)
 {

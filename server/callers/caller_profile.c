@@ -278,8 +278,8 @@ const struct caller_profile *caller_profile_get(struct caller_profiles *profiles
     *waiter = (struct waiter){.done = done, .arg = arg};
     STAILQ_INSERT_TAIL(&entry->waiters, waiter, link);
     if (entry->n_running == 0) {
-        /* Hers first, to get the connection of her last query. On another one, ClickHouse may still
-         * count that query against her max_concurrent_queries_for_user. */
+        /* The caller's first, to reuse the connection of its last query. On another one, ClickHouse may still
+         * count that query against the caller's max_concurrent_queries_for_user. */
         if (guest || entry->n_params)
             reading_start(&entry->of_caller, entry, guest);
         reading_start(&entry->of_node, entry, NULL);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Asks ClickHouse, with a user's login and roles, whether she may fill her inboxes
- * (scratch/inbox.h). It creates nothing. Her statement has the last word, so a doubt counts as yes.
+ * Asks ClickHouse, with a user's login and roles, whether that user may fill inboxes
+ * (scratch/inbox.h). It creates nothing. The INSERT has the last word, so a doubt counts as yes.
  *
  * Threads: the loop's. The callback comes on a later turn, exactly once.
  */
@@ -11,7 +11,7 @@
 #include "callers/access.h"
 
 typedef void inbox_grant_cb(void *arg, bool is_granted);
-/* database: that of her inboxes; copied. The caller must live until the callback. */
+/* database: that of the user's inboxes; copied. The caller must live until the callback. */
 void inbox_grant_check(struct ch_client *client, const struct access_caller *caller,
                        const char *database, inbox_grant_cb *done, void *arg);
 

@@ -72,7 +72,7 @@ bool session_read(struct sessions *sessions, const struct access_caller *caller,
 /* Makes the next session_read look, even if the session was just found empty. */
 void session_doubt(struct sessions *sessions, const struct access_caller *caller, const char *id);
 
-/* For a look that the caller has made herself, with session_answer_sql. Call it as soon as
+/* For a look that the calling code has made itself, with session_answer_sql. Call it as soon as
  * session_read without an id has succeeded. It replaces *session. */
 void session_compare(struct sessions *sessions, const struct access_caller *caller,
                      const struct buf *answer, struct session *session);

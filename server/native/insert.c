@@ -280,7 +280,7 @@ static int name_target(struct native_statement *statement, struct error *error)
     return error->code;
 }
 
-/* Her own statement has all of it anyway. This is for the checks, and for views and shards. */
+/* The caller's own statement has all of it anyway. This is for the checks, and for views and shards. */
 static int take_session(const struct session *session, struct access_caller *caller,
                         struct error *error)
 {

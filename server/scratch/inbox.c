@@ -202,7 +202,7 @@ static char *default_of(const struct ch_table *table, const char *name, const js
     return found;
 }
 
-/* She sees the inbox's definition. So it has no column that her statement does not need. */
+/* Leaves out the columns that the statement does not need, for the user sees the definition. */
 static void put_columns(const struct ch_table *table, const struct inbox_columns *listed,
                         struct buf *sql)
 {

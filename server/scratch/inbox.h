@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * An inbox: a scratch table that a user fills with her own login. So her statement reads with her
- * rights, row policies and quotas, and never with the node's. Each user has a database for her
+ * An inbox: a scratch table that a user fills with their own login. So the SELECT reads with their
+ * rights, row policies and quotas, and never with the node's. Each user has a database for their
  * inboxes, and needs INSERT on it. An inbox serves one statement, and is then dropped.
  *
  * There are two kinds:
  *
  *   full   a copy of the target like any scratch table. Its parts are staged as they are.
- *   plain  only the columns that her statement lists, with what their defaults need. It neither
+ *   plain  only the columns that the statement lists, with what their defaults need. It neither
  *          sorts nor merges. The node reads it part by part, and inserts those rows itself.
  *
  * Pure; any thread.

@@ -79,7 +79,7 @@ static void gather(struct gathering *gathering, size_t column, const char *holde
     }
 }
 
-/* ClickHouse has no fixed order among a user's roles, nor among the profiles that name her. */
+/* ClickHouse has no fixed order among a user's roles, nor among the profiles that name the user. */
 static void gather_each(struct gathering *gathering, size_t column, const json_t *holders,
                         bool backwards)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See view_policies.h. A user sees the rows that pass any of her permissive filters, and all of her
+ * See view_policies.h. A user sees the rows that pass any of their permissive filters, and all
  * restrictive ones. We compare the texts of these filters. Equal filters still differ if they ask who
  * the user is, or read a table whose own policies differ.
  */

@@ -653,7 +653,7 @@ static void flush_work(struct op *op)
                                       &op->work_error);
 }
 
-/* A second fsync could falsely succeed. New folders have no such past. */
+/* After a failed fsync, replace again: a second fsync could falsely succeed. */
 static void flushed(struct op *op)
 {
     overwrite_of(op)->replaced = op->work_code == 0;

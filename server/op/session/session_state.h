@@ -38,7 +38,7 @@ struct coord_sessions {
     LIST_HEAD(, binding) orphans;
     TAILQ_HEAD(, once) onces; /* implicit transactions that are being deduplicated */
     size_t n_active, n_committed, n_places;
-    json_t *places; /* {user: how many she has} */
+    json_t *places; /* {user: how many are taken} */
     enum {
         MARKERS_UNREAD,
         MARKERS_READ, /* before recovery, which will read them again */

@@ -100,7 +100,7 @@ static bool is_about_inbox(const struct write_inbox *inbox, const struct ch_answ
     return is_about;
 }
 
-/* Returns the setting of ours that her profile forbids, or NULL. */
+/* Returns the setting of ours that the caller's profile forbids, or NULL. */
 static const struct ch_param *forbidden_setting(const struct ch_caps *caps,
                                                 const struct ch_answer *answer)
 {
@@ -139,7 +139,7 @@ static int read_refusal(const struct coord_write *write, const struct ch_answer 
     return error->code;
 }
 
-/* Her statement has ended, or we have lost it. */
+/* The caller's statement has ended, or we have lost it. */
 static void filled(void *arg, const struct ch_answer *answer)
 {
     struct coord_write *write = arg;
@@ -170,7 +170,7 @@ static void filled(void *arg, const struct ch_answer *answer)
     }
 }
 
-/* Returns the profile, the compatibility or the session that her request names, or NULL. */
+/* Returns the profile, the compatibility or the session that the request names, or NULL. */
 static const char *selected(const struct coord_write *write, const char *name)
 {
     const struct write_insert sent = {
@@ -178,7 +178,7 @@ static const char *selected(const struct coord_write *write, const char *name)
     return write_setting(&sent, NULL, name);
 }
 
-/* ClickHouse drops a parameter that her account has anyway, before it applies a named profile. So
+/* ClickHouse drops a parameter that the account has anyway, before it applies a named profile. So
  * behind one, our settings go into the statement. */
 static void put_statement(const struct coord_write *write, struct buf *sql)
 {
@@ -256,7 +256,7 @@ void coord_write_filled(struct coord_write *write, const struct ch_answer *answe
     filled(write, answer);
 }
 
-/* The only place where her statement runs. It ends in `filled`; write_watch_stop stops it. */
+/* The only place where the caller's statement runs. It ends in `filled`; write_watch_stop stops it. */
 static void fill(void *arg)
 {
     struct coord_write *write = arg;

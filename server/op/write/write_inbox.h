@@ -3,12 +3,12 @@
  * A write through an inbox (scratch/inbox.h). Private to the files with its steps:
  *
  *   write_source.c  decides whether the write needs an inbox, and of which kind
- *   write_inbox.c   creates it, and runs the caller's statement into it with her login
+ *   write_inbox.c   creates it, and runs the statement into it with the caller's login
  *   inbox_read.c    reads a plain inbox, as the body of an ordinary write
  *
  * A full inbox becomes the write's scratch table. For a plain one, the other steps see the INSERT in
  * `query` (insert_of) and get their body from inbox_read.c. That INSERT runs with the node's account.
- * So it has none of her text but the parsed names of columns, and her settings only as parameters.
+ * So it has none of the caller's text but the parsed names of columns, and settings only as parameters.
  */
 #ifndef CHXA_OP_WRITE_WRITE_INBOX_H
 #define CHXA_OP_WRITE_WRITE_INBOX_H
@@ -26,11 +26,11 @@ struct write_inbox {
     const char *format; /* of the copy */
     char *query;        /* the copy's INSERT */
     struct insert_head head;
-    struct scratch *table;  /* NULL: not made yet, or it is write->scratch now */
-    char *running;          /* her statement's id, while ClickHouse may be running it */
+    struct scratch *table; /* NULL: not made yet, or it is write->scratch now */
+    char *running; /* the id of the caller's statement, while ClickHouse may be running it */
     struct part_list parts; /* of a plain inbox, in the order of their rows */
     struct inbox_read *reader;
-    struct session_turn turn; /* of her statement, if that runs in her session */
+    struct session_turn turn; /* of that statement, if it runs in the caller's session */
 };
 
 /* Drops the inbox, and stops its copy. NULL is fine, here and below. */

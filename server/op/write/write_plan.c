@@ -327,7 +327,7 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
     if (user && strcmp(user, config->clickhouse_user) == 0 &&
         !(write->caller && write->caller->n_roles))
         user = NULL;
-    if (write->inbox && write->inbox->is_full) /* her own statement computes all of the rows */
+    if (write->inbox && write->inbox->is_full) /* the caller's statement computes all rows */
         user = NULL;
     if (write_settings_check(&insert, profile, user, &op->error) ||
         write_settings_check_request(&insert, profile, write->caller, &op->error) ||

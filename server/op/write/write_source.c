@@ -246,8 +246,8 @@ static void columns_told(void *arg, int code, struct error *error)
         use_kind(arg, code == 0);
 }
 
-/* She may insert into all columns of a full inbox, and its parts reach the target as they are. Views
- * in her database would run with her rights, or lend her those of their definer. */
+/* The caller may insert into all columns of a full inbox, and its parts reach the target as they are. Views
+ * in the inbox's database would run with the caller's rights, or lend out those of their definer. */
 void write_inbox_kind(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;

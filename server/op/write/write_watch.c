@@ -35,7 +35,7 @@ struct write_watch {
     struct ch_request *poll, *stop;
     uint64_t started_ms, stop_until_ms; /* 0: it is not being stopped */
     bool is_closed, copies;
-    bool lifts_limit; /* her statement has taken the last query that she may run at once */
+    bool lifts_limit; /* the statement is the last one that the caller may run at once */
     char *progress;
 };
 
