@@ -11,7 +11,7 @@
 #include "scratch/outbox.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
-#include "sql/table_engine.h"
+#include "sql/table_text.h"
 #include "tables/table_file.h"
 
 #include <stdlib.h>

@@ -11,6 +11,7 @@
 #include "sql/sql.h"
 #include "sql/sql_same.h"
 #include "sql/table_engine.h"
+#include "sql/table_text.h"
 #include "sql/view_text.h"
 
 #include <stdlib.h>

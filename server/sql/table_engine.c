@@ -7,6 +7,7 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "sql/sql.h"
+#include "sql/table_text.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -17,94 +18,11 @@
 #define REPLICA_STRINGS 2u /* path and replica name */
 #define OLD_ARGUMENTS   3u /* date, key, granularity at least */
 
-static bool is_word(char c)
-{
-    return isalnum((unsigned char)c) || c == '_';
-}
-
 static const char *skip_spaces(const char *p)
 {
     while (isspace((unsigned char)*p))
         p++;
     return p;
-}
-
-/* Returns the position after the quoted text at p, or NULL if it is unterminated. */
-static const char *skip_quoted(const char *p)
-{
-    char quote = *p++;
-    for (; *p; p++) {
-        if (*p == '\\' && p[1])
-            p++;
-        else if (*p == quote && p[1] == quote)
-            p++;
-        else if (*p == quote)
-            return p + 1;
-    }
-    return NULL;
-}
-
-char *table_text_trimmed(const char *p, const char *end)
-{
-    while (p < end && isspace((unsigned char)*p))
-        p++;
-    while (end > p && isspace((unsigned char)end[-1]))
-        end--;
-    return mem_strndup(p, (size_t)(end - p));
-}
-
-static bool is_quote(char c)
-{
-    return c == '\'' || c == '`' || c == '"';
-}
-
-const char *table_text_token(const char *p)
-{
-    if (is_quote(*p))
-        return skip_quoted(p);
-    if (is_word(*p)) {
-        while (is_word(*p))
-            p++;
-        return p;
-    }
-    if (*p != '(' && *p != '[' && *p != '{')
-        return p + 1;
-    size_t depth = 0;
-    while (*p) {
-        if (is_quote(*p)) {
-            p = skip_quoted(p);
-            if (p == NULL)
-                return NULL;
-            continue;
-        }
-        if (strchr("([{", *p))
-            depth++;
-        else if (strchr(")]}", *p) && --depth == 0)
-            return p + 1;
-        p++;
-    }
-    return NULL;
-}
-
-const char *table_text_element(const char *p, const char *end)
-{
-    while (p < end && *p != ',') {
-        p = table_text_token(p);
-        if (p == NULL || p > end)
-            return NULL;
-    }
-    return p;
-}
-
-const char *table_text_behind(const char *p, const char *end, const char *word)
-{
-    while (p && p < end) {
-        const char *next = table_text_token(p);
-        if (next && (size_t)(next - p) == strlen(word) && strncmp(p, word, strlen(word)) == 0)
-            return next;
-        p = next;
-    }
-    return NULL;
 }
 
 struct engine_text {
@@ -118,7 +36,7 @@ struct engine_text {
 static bool engine_read(const char *text, struct engine_text *ret)
 {
     struct engine_text engine = {.name = text};
-    while (is_word(text[engine.name_len]))
+    while (table_text_is_word(text[engine.name_len]))
         engine.name_len++;
     if (engine.name_len == 0 || isdigit((unsigned char)*text))
         return false;
@@ -149,7 +67,7 @@ static bool element_is_string(const char *p, const char *end)
     p = skip_spaces(p);
     if (p >= end || *p != '\'')
         return false;
-    p = skip_quoted(p);
+    p = table_text_token(p);
     return p && skip_spaces(p) >= end;
 }
 
@@ -226,7 +144,7 @@ static bool setting_name(const char *p, const char *end, const char **ret_name, 
 {
     p = skip_spaces(p);
     const char *name = p;
-    while (p < end && is_word(*p))
+    while (p < end && table_text_is_word(*p))
         p++;
     *ret_name = name;
     *ret_len = (size_t)(p - name);
@@ -420,7 +338,7 @@ static char *read_string(const char *p, const char *end)
     if (!element_is_string(p, end))
         return NULL;
     p = skip_spaces(p);
-    char *text = mem_strndup(p + 1, (size_t)(skip_quoted(p) - p) - 2);
+    char *text = mem_strndup(p + 1, (size_t)(table_text_token(p) - p) - 2);
     sql_tsv_unescape(text);
     return text;
 }

@@ -11,16 +11,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Skips one token: a word, a quoted text, a balanced pair of brackets with its content, or a
- * character. NULL if the token is unterminated. */
-const char *table_text_token(const char *p);
-/* Skips the list element at p, up to the next top-level comma or `end`. NULL: malformed. */
-const char *table_text_element(const char *p, const char *end);
-/* Returns the position after the first top-level `word`, or NULL. */
-const char *table_text_behind(const char *p, const char *end, const char *word);
-/* Returns a malloc'd copy of [p, end) without surrounding spaces. */
-char *table_text_trimmed(const char *p, const char *end);
-
 /* Removes Replicated and its two string arguments from system.tables.engine_full. Returns
  * malloc'd text, or NULL if the clause cannot be parsed. */
 char *table_engine_plain(const char *engine_full);

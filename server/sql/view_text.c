@@ -9,6 +9,7 @@
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
+#include "sql/table_text.h"
 
 #include <stdlib.h>
 #include <string.h>

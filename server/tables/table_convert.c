@@ -10,6 +10,7 @@
 #include "proto/text.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
+#include "sql/table_text.h"
 #include "tables/table.h"
 #include "tables/table_renames.h"
 #include "tables/table_schema_private.h"

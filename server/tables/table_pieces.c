@@ -14,6 +14,7 @@
 #include "proto/text.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
+#include "sql/table_text.h"
 #include "tables/table_schema.h"
 
 #include <stdlib.h>

@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "proto/text.h"
 #include "sql/sql.h"
-#include "sql/table_engine.h"
+#include "sql/table_text.h"
 
 #include <limits.h>
 #include <stdlib.h>

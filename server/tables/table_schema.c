@@ -10,6 +10,7 @@
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
+#include "sql/table_text.h"
 #include "tables/table.h"
 #include "tables/table_schema_private.h"
 
