@@ -4,6 +4,8 @@
  */
 #include "base/mem.h"
 
+#include "proto/text.h"
+
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -90,4 +92,13 @@ void mem_replace(char **slot, const char *text)
     char *copy = mem_strdup(text);
     free(*slot);
     *slot = copy;
+}
+
+char *chxa_text_repair(const char *text, size_t bytes_max)
+{
+    char *copy = mem_strndup(text, bytes_max);
+    for (size_t i = 0, step; copy[i]; i += step ? step : 1)
+        if ((step = chxa_utf8_step(copy + i)) == 0)
+            copy[i] = '?';
+    return copy;
 }

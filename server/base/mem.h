@@ -31,4 +31,8 @@ void mem_free_text(const char *text);
 /* Replaces *slot with a copy of text, freeing what was there. */
 void mem_replace(char **slot, const char *text);
 
+/* Returns a malloc'd copy that is safe for JSON: invalid UTF-8 becomes '?', and the text is
+ * truncated to bytes_max. */
+char *chxa_text_repair(const char *text, size_t bytes_max);
+
 #endif

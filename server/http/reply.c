@@ -5,6 +5,7 @@
 #include "http/reply.h"
 
 #include "base/clock.h"
+#include "base/mem.h"
 #include "proto/text.h"
 
 #include <inttypes.h>

@@ -455,15 +455,6 @@ static bool write_is_good(const struct chxa_write *write)
 
 /* ---- to JSON ---- */
 
-char *chxa_text_repair(const char *text, size_t bytes_max)
-{
-    char *copy = mem_strndup(text, bytes_max);
-    for (size_t i = 0, step; copy[i]; i += step ? step : 1)
-        if ((step = chxa_utf8_step(copy + i)) == 0)
-            copy[i] = '?';
-    return copy;
-}
-
 static json_t *text_to_json(const char *text)
 {
     return text ? json_string(text) : json_null();

@@ -154,8 +154,4 @@ json_t *chxa_record_to_json(const struct chxa_record *record, enum chxa_shown sh
 /* Shows only the number of parts. */
 json_t *chxa_write_to_json(const struct chxa_write *write);
 
-/* Returns a malloc'd copy that is safe for JSON: invalid UTF-8 becomes '?', and the text is
- * truncated to bytes_max. */
-char *chxa_text_repair(const char *text, size_t bytes_max);
-
 #endif

@@ -101,7 +101,7 @@ static bool lacks_folder(const struct txn *txn)
            !saved_is_half_restored(&txn->record);
 }
 
-/* That is the loss which copies are for. */
+/* True if the node started with an empty disk, and the transaction has copies. */
 static bool lost_disk(const struct txn *txn)
 {
     const struct chxa_record *record = &txn->record;
