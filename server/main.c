@@ -192,6 +192,7 @@ static int start_client(struct daemon *daemon, struct error *error)
         .user = none_if_empty(config->clickhouse_user),
         .password = none_if_empty(config->clickhouse_password),
         .connect_timeout_ms = config->clickhouse_connect_timeout_ms,
+        .timeout_ms = config->clickhouse_timeout_ms,
         .connections_max = config->clickhouse_connections_max,
         .proxy_connections_max = config->proxy_connections_max,
         .queue_max = config->clickhouse_queue_max,

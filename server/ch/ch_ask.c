@@ -5,12 +5,12 @@
 #include "ch/ch_ask.h"
 
 #include "base/mem.h"
+#include "ch/ch_codes.h"
+#include "sql/sql.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
-
-#define CH_MEMORY_LIMIT_EXCEEDED 241
-#define CH_QUERY_WAS_CANCELLED   394
 
 /* With 150 tables, and five clients constantly creating and dropping more, two queries in three
  * failed. */
@@ -18,45 +18,27 @@
 
 struct ask {
     struct ch_client *client;
-    char *sql;
-    uint64_t timeout_ms;
+    struct ch_statement statement; /* its sql is owned */
     size_t tries;
     ch_answer_cb *done;
     void *arg;
 };
 
-static bool has_code(const int *codes, size_t n_codes, int code)
-{
-    for (size_t i = 0; i < n_codes; i++)
-        if (codes[i] == code)
-            return true;
-    return false;
-}
-
 bool ch_refusal_passes(int ch_code)
 {
-    /* Timeout, memory, too many queries, sockets (2), memory limit, disk space, cancelled, no
-     * thread, lock timeout, processor overloaded. */
-    static const int codes[] = {159, 173, 202, 209, 210, 241, 243, 394, 439, 473, 745};
-    return has_code(codes, sizeof codes / sizeof codes[0], ch_code);
+    return ch_code_is(ch_code, CH_KIND_TRANSIENT);
 }
 
 bool ch_lacks_keeper(int ch_code)
 {
-    /* NO_ZOOKEEPER, TABLE_IS_READ_ONLY, UNEXPECTED_ZOOKEEPER_ERROR, UNKNOWN_STATUS_OF_INSERT,
-     * KEEPER_EXCEPTION. */
-    static const int codes[] = {225, 242, 244, 319, 999};
-    return has_code(codes, sizeof codes / sizeof codes[0], ch_code);
+    return ch_code_is(ch_code, CH_KIND_KEEPER);
 }
 
 bool ch_is_overloaded(int ch_code, const char *message)
 {
-    /* Memory, quota, too many queries, disk space, cancelled (as by a shutdown), no thread, lock
-     * timeout, processor overloaded. */
-    static const int codes[] = {173, 201, 202, 243, 394, 439, 473, 745};
     if (ch_code == CH_MEMORY_LIMIT_EXCEEDED) /* of the server or the user, not of this query */
         return !strstr(message, "(for query)") && !strstr(message, "Query memory limit");
-    return has_code(codes, sizeof codes / sizeof codes[0], ch_code);
+    return ch_code_is(ch_code, CH_KIND_OVERLOADED);
 }
 
 bool ch_may_repeat(int ch_code, const char *message, bool reads)
@@ -75,11 +57,21 @@ bool ch_answer_count(const struct ch_answer *answer, const char *name, uint64_t 
     return at != NULL;
 }
 
-static bool stumbled(int ch_code)
+/* A caller's profile may end the line with CRLF, or add the extremes. */
+static bool says(const struct ch_answer *answer, char digit)
 {
-    /* No such table, no such database, definition file missing (3), table being dropped. */
-    static const int codes[] = {60, 81, 76, 107, 1000, 218};
-    return has_code(codes, sizeof codes / sizeof codes[0], ch_code);
+    const char *body = answer->body;
+    return answer->code == 0 && body[0] == digit && (body[1] == '\n' || body[1] == '\r');
+}
+
+bool ch_grants(const struct ch_answer *answer)
+{
+    return says(answer, '1');
+}
+
+bool ch_denies(const struct ch_answer *answer)
+{
+    return says(answer, '0');
 }
 
 static void ask_send(struct ask *ask);
@@ -88,7 +80,7 @@ static void answered(void *arg, const struct ch_answer *answer)
 {
     struct ask *ask = arg;
     struct ch_answer last = *answer;
-    bool again = answer->code && stumbled(answer->ch_code);
+    bool again = answer->code && ch_code_is(answer->ch_code, CH_KIND_DROPPED);
     if (again && ask->tries < TRIES_MAX) {
         ask_send(ask);
         return;
@@ -101,25 +93,72 @@ static void answered(void *arg, const struct ch_answer *answer)
         last.code = answer->error->code = CHXA_E_CLICKHOUSE_UNAVAILABLE;
     }
     ask->done(ask->arg, &last);
-    free(ask->sql);
+    mem_free_text(ask->statement.sql);
     free(ask);
 }
 
 static void ask_send(struct ask *ask)
 {
-    struct ch_statement statement = {.sql = ask->sql, .timeout_ms = ask->timeout_ms};
     ask->tries++;
-    ch_query(ask->client, &statement, answered, ask);
+    ch_query(ask->client, &ask->statement, answered, ask);
+}
+
+void ch_query_tables(struct ch_client *client, const struct ch_statement *statement,
+                     ch_answer_cb *done, void *arg)
+{
+    assert(statement->query_id == NULL && statement->n_params == 0 && statement->n_account == 0);
+    struct ask *ask = mem_alloc(sizeof *ask);
+    *ask = (struct ask){.client = client, .statement = *statement, .done = done, .arg = arg};
+    ask->statement.sql = mem_strdup(statement->sql);
+    ask_send(ask);
 }
 
 void ch_ask_tables(struct ch_client *client, const char *sql, uint64_t timeout_ms,
                    ch_answer_cb *done, void *arg)
 {
-    struct ask *ask = mem_alloc(sizeof *ask);
-    *ask = (struct ask){.client = client,
-                        .sql = mem_strdup(sql),
-                        .timeout_ms = timeout_ms,
-                        .done = done,
-                        .arg = arg};
-    ask_send(ask);
+    ch_query_tables(client, &(struct ch_statement){.sql = sql, .timeout_ms = timeout_ms}, done,
+                    arg);
+}
+
+struct ch_request *ch_select(struct ch_client *client, struct ch_shape shape, ch_answer_cb *done,
+                             void *arg, const char *format, ...)
+{
+    struct buf sql = {0};
+    va_list args;
+    va_start(args, format);
+    sql_vput(&sql, format, args);
+    va_end(args);
+    const struct ch_statement statement = {.sql = buf_str(&sql), .shape = shape};
+    struct ch_request *request = ch_query(client, &statement, done, arg);
+    buf_clear(&sql);
+    return request;
+}
+
+void ch_select_tables(struct ch_client *client, struct ch_shape shape, ch_answer_cb *done,
+                      void *arg, const char *format, ...)
+{
+    struct buf sql = {0};
+    va_list args;
+    va_start(args, format);
+    sql_vput(&sql, format, args);
+    va_end(args);
+    const struct ch_statement statement = {.sql = buf_str(&sql), .shape = shape};
+    ch_query_tables(client, &statement, done, arg);
+    buf_clear(&sql);
+}
+
+struct ch_request *ch_run(struct ch_client *client, const struct ch_params *settings,
+                          ch_answer_cb *done, void *arg, const char *format, ...)
+{
+    struct buf sql = {0};
+    va_list args;
+    va_start(args, format);
+    sql_vput(&sql, format, args);
+    va_end(args);
+    const struct ch_statement statement = {.sql = buf_str(&sql),
+                                           .params = settings ? settings->items : NULL,
+                                           .n_params = settings ? settings->n : 0};
+    struct ch_request *request = ch_query(client, &statement, done, arg);
+    buf_clear(&sql);
+    return request;
 }

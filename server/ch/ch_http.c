@@ -29,6 +29,7 @@
 #include "base/fault.h"
 #include "base/mem.h"
 #include "base/metrics.h"
+#include "ch/ch_codes.h"
 #include "ch/ch_response.h"
 #include "proto/socket.h"
 #include "proto/text.h"
@@ -91,6 +92,7 @@ struct ch_request {
     uint64_t started_us;
     bool is_call; /* see ch_call */
     bool is_health_check;
+    struct ch_shape shape;
 
     CURL *easy;
     struct curl_slist *own_headers; /* for a proxied request or another account; owned */
@@ -207,12 +209,17 @@ static void request_deliver(struct ch_request *request)
     if (request->verb &&
         (request->code == 0 || request->code == CHXA_E_CLICKHOUSE_REJECTED || ch_code))
         request->client->n_answers++;
+    json_t *rows = NULL;
+    if (request->code == 0 && request->shape.columns)
+        request->code = ch_rows_read(request->shape, buf_str(&response->body), response->body.len,
+                                     &rows, &request->error);
     struct ch_answer answer = {
         .code = request->code,
         .http_status = response->status,
         .ch_code = ch_code,
         .body = buf_str(&response->body),
         .body_bytes = response->body.len,
+        .rows = rows,
         .summary = response->summary ? response->summary : "",
         .reason = request->reason,
         .error = &request->error,
@@ -223,6 +230,7 @@ static void request_deliver(struct ch_request *request)
         metrics_clickhouse(request->verb, request->code,
                            clock_monotonic_us() - request->started_us);
     request->done(request->arg, &answer);
+    json_decref(rows);
     uv_close((uv_handle_t *)&request->timer, request_free);
 }
 
@@ -328,10 +336,9 @@ static int classify_failure(struct ch_request *request, CURLcode result)
     return error_set(error, CHXA_E_CLICKHOUSE_UNKNOWN, "ClickHouse's answer was lost: %s", reason);
 }
 
-/* 18.16 has one code per reason; newer servers use 516. */
 bool ch_refuses_login(int ch_code)
 {
-    return (ch_code >= 192 && ch_code <= 195) || ch_code == 516;
+    return ch_code_is(ch_code, CH_KIND_LOGIN);
 }
 
 static int classify(struct ch_request *request, CURLcode result)
@@ -925,7 +932,10 @@ static struct ch_request *statement_new(struct ch_client *client, enum request_k
                                         void *arg)
 {
     struct ch_request *request = request_new(client, kind, done, arg);
-    request->timeout_ms = statement->timeout_ms;
+    if (statement->timeout_ms != CH_NO_TIMEOUT)
+        request->timeout_ms =
+            statement->timeout_ms ? statement->timeout_ms : client->config.timeout_ms;
+    request->shape = statement->shape;
     request->verb = sql_verb(statement->sql);
     request->is_health_check = statement->is_health_check;
     request->end = fault_effect_starts(FAULT_CLICKHOUSE);
@@ -933,7 +943,7 @@ static struct ch_request *statement_new(struct ch_client *client, enum request_k
         request->end = FAULT_ANSWER_LOST;
     request->slow_ms = fault_slow_ms();
     if (kind != REQUEST_UPLOAD)
-        request->sql = mem_strdup(statement->sql);
+        request->sql = mem_printf("%s%s", statement->sql, ch_shape_format(statement->shape));
     return request;
 }
 

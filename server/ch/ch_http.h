@@ -29,7 +29,7 @@
  *                           have written some blocks into the scratch table.
  *   CLICKHOUSE_UNAVAILABLE  Outcome known: nothing ran. Connection refused, DNS, the node's login
  *                           refused, queue full, or timeout while queued for a connection or
- *                           memory.
+ *                           memory. Also a SELECT whose answer lacks the statement's shape.
  *   CLICKHOUSE_UNKNOWN      Outcome unknown: the answer was lost, timed out, was truncated, exceeds
  *                           answer_bytes_max, or is a 5xx without a ClickHouse exception.
  *   CANCELLED               By ch_request_cancel or ch_client_close. Outcome unknown if sent.
@@ -40,6 +40,8 @@
 #include "base/budget.h"
 #include "base/buf.h"
 #include "base/error.h"
+#include "ch/ch_params.h"
+#include "ch/ch_rows.h"
 
 #include <stdint.h>
 #include <uv.h>
@@ -54,6 +56,7 @@ struct ch_client_config {
     const char *user; /* service account or NULL: sent as X-ClickHouse-User / X-ClickHouse-Key */
     const char *password; /* or NULL */
     uint64_t connect_timeout_ms;
+    uint64_t timeout_ms; /* of a statement that names no other; 0: none */
     /* Concurrent requests; more are queued. A quarter is reserved for ch_query, so that slow
      * uploads do not delay the statements that finish a transaction. */
     size_t connections_max;
@@ -80,11 +83,6 @@ void ch_client_give_up(struct ch_client *client, const char *why);
 /* Cancels all requests, runs their callbacks, frees the client, then calls on_closed. */
 void ch_client_close(struct ch_client *client, void (*on_closed)(void *arg), void *arg);
 
-/* A URL parameter or a header. This module percent-encodes parameters. */
-struct ch_param {
-    const char *name;
-    const char *value;
-};
 /* A deep copy; free it with ch_params_free. */
 struct ch_param *ch_params_copy(const struct ch_param *params, size_t n_params);
 void ch_params_free(struct ch_param *params, size_t n_params);
@@ -100,6 +98,7 @@ struct ch_answer {
     int ch_code;      /* ClickHouse's exception number, 0: none */
     const char *body; /* NUL-terminated; valid during the callback */
     size_t body_bytes;
+    json_t *rows;        /* if the statement has a shape, and code is 0; incref to keep them */
     const char *summary; /* X-ClickHouse-Summary or "" */
     const char *reason;  /* curl's words for a failed connection, or "" */
     struct error *error; /* set if code is not 0; may be moved out */
@@ -116,12 +115,14 @@ struct ch_statement {
     size_t n_params;
     const struct ch_param *account; /* ch_query only: login headers of another user; copied */
     size_t n_account;
-    bool is_health_check; /* ch_query only: it is never queued */
-    bool is_own;          /* ch_upload only: no client has sent it, so it gets all overrides */
-    /* For the whole request, including time in the queue; 0: none. An upload gets this long in the
-     * queue, and again as described at ch_upload. */
+    struct ch_shape shape; /* ch_query only: adds the FORMAT clause, and reads the rows */
+    bool is_health_check;  /* ch_query only: it is never queued */
+    bool is_own;           /* ch_upload only: no client has sent it, so it gets all overrides */
+    /* For the whole request, including time in the queue; 0: the client's. An upload gets this long
+     * in the queue, and again as described at ch_upload. */
     uint64_t timeout_ms;
 };
+#define CH_NO_TIMEOUT UINT64_MAX
 
 /* Runs a statement without a streamed body. Never NULL. */
 struct ch_request *ch_query(struct ch_client *client, const struct ch_statement *statement,
@@ -171,7 +172,7 @@ struct ch_call {
     const char *body; /* or NULL */
     bool streams;     /* the body follows, as after ch_upload */
     void (*on_drain)(void *arg);
-    uint64_t timeout_ms; /* as in ch_statement */
+    uint64_t timeout_ms; /* as in ch_statement, but 0: none */
 };
 /* Queued and limited like a statement; `call` is copied. done gets 0 for an answer of any status. */
 struct ch_request *ch_call(struct ch_client *client, const struct ch_call *call, ch_answer_cb *done,

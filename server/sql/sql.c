@@ -49,6 +49,12 @@ void sql_vput(struct buf *out, const char *format, va_list args)
 {
     for (const char *at; (at = strchr(format, '%')) != NULL; format = at + 2) {
         buf_append(out, format, (size_t)(at - format));
+        if (at[1] == 'b') {
+            struct buf *piece = va_arg(args, struct buf *);
+            buf_puts(out, buf_str(piece));
+            buf_clear(piece);
+            continue;
+        }
         const char *text = va_arg(args, const char *);
         if (at[1] == 't') {
             sql_table(out, text, va_arg(args, const char *));

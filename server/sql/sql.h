@@ -15,8 +15,8 @@ void sql_identifier(struct buf *out, const char *name);
 void sql_string(struct buf *out, const char *text);
 /* Appends `db`.`table`. */
 void sql_table(struct buf *out, const char *database, const char *table);
-/* Appends formatted SQL. All arguments are strings: %t `db`.`table` (two arguments), %i `name`, %q
- * 'text', %s unquoted text. */
+/* Appends formatted SQL. These take strings: %t `db`.`table` (two arguments), %i `name`, %q 'text',
+ * %s unquoted text. %b takes the unquoted text out of a struct buf *, and clears that. */
 void sql_put(struct buf *out, const char *format, ...);
 void sql_vput(struct buf *out, const char *format, va_list args);
 /* Undoes TSV/TSVRaw escaping of one field in place (\t \n \\ \' \0 …); returns the new length. */

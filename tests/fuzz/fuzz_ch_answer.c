@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Fuzz target of what ClickHouse answers: a whole response as it was left in a socket; the same as curl hands it over, the head
- * by lines and the body in pieces, which must read the same; a field of a TSV; an engine's clause. The first byte chooses how much
+ * by lines and the body in pieces, which must read the same; rows; a field of a TSV; an engine's clause. The first byte chooses how much
  * of a body is kept.
  */
 #include "ch/ch_response.h"
+#include "ch/ch_rows.h"
 #include "fuzz/target.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
@@ -66,6 +67,20 @@ static void read_engine(const char *engine_full)
     free(plain);
 }
 
+static void read_rows(struct ch_shape shape, const char *body, size_t body_bytes)
+{
+    json_t *rows = NULL;
+    struct error error = {0};
+    int code = ch_rows_read(shape, body, body_bytes, &rows, &error);
+    assert((code == 0) == (rows != NULL));
+    for (size_t i = 0; i < ch_row_count(rows); i++) { /* they assert the cells' types */
+        (void)ch_text(rows, i, 0);
+        (void)ch_number(rows, i, 1);
+    }
+    json_decref(rows);
+    error_clear(&error);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size == 0)
@@ -81,6 +96,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     ch_response_clear(&raw);
     ch_response_clear(&lines);
     read_engine(text);
+    read_rows(CH_ROWS("tn"), text, size - 1);
+    read_rows(CH_JSON_ROWS("ti"), text, size - 1);
     size_t len = strlen(text);
     assert(sql_tsv_unescape(text) <= len);
     free(text);

@@ -318,7 +318,8 @@ static void compact_merge(struct op *op)
     struct compact *compact = (struct compact *)op;
     struct buf sql = {0};
     sql_put(&sql, "OPTIMIZE TABLE %t FINAL", op->coord->config->database, compact->carrier);
-    const struct ch_statement statement = {.sql = buf_str(&sql), .params = params, .n_params = 1};
+    const struct ch_statement statement = {
+        .sql = buf_str(&sql), .params = params, .n_params = 1, .timeout_ms = CH_NO_TIMEOUT};
     op->txn->merge = ch_query(op->coord->client, &statement, merged, compact);
     op_sent(op);
     buf_clear(&sql);

@@ -97,7 +97,7 @@ static void read_on(struct inbox_read *reader)
         struct buf sql = {0};
         inbox_put_select(inbox->table, &inbox->listed, inbox->parts.entries[reader->at].name,
                          inbox->format, &sql);
-        const struct ch_statement statement = {.sql = buf_str(&sql)};
+        const struct ch_statement statement = {.sql = buf_str(&sql), .timeout_ms = CH_NO_TIMEOUT};
         reader->part_bytes = 0;
         reader->download =
             ch_download(write->op.coord->client, &statement, rows_came, part_read, reader);

@@ -246,7 +246,7 @@ void write_upload(struct coord_write *write, struct ch_statement *statement, ch_
     struct op *op = &write->op;
     write_name_statement(write, statement->n_account > 0);
     statement->query_id = write->query_id;
-    statement->timeout_ms = write->is_long ? 0 : op->coord->config->clickhouse_timeout_ms;
+    statement->timeout_ms = write->is_long ? CH_NO_TIMEOUT : 0;
     if (write->is_long)
         write_watch_statement(write, statement->n_account ? write->caller : NULL);
     write->upload = ch_upload(op->coord->client, statement, upload_drained, done, write);

@@ -169,6 +169,7 @@ static inline void lab_setup(void)
 {
     struct ch_client_config config = {.url = getenv("CHXA_TEST_CLICKHOUSE"),
                                       .connect_timeout_ms = 5000,
+                                      .timeout_ms = LAB_TIMEOUT_MS,
                                       .connections_max = 16,
                                       .queue_max = 1000,
                                       .answer_bytes_max = 16u << 20,

@@ -33,6 +33,7 @@ static struct fake fake;
 static struct ch_client *client;
 static struct result results[200];
 static bool client_closed;
+static uint64_t client_timeout_ms; /* set it before START */
 
 #define OK_ANSWER(text, n)                                                                         \
     "HTTP/1.1 200 OK\r\nContent-Length: " #n "\r\nX-ClickHouse-Summary: "                          \
@@ -61,6 +62,7 @@ static inline struct ch_client_config config_for(const char *url)
     return (struct ch_client_config){
         .url = url,
         .connect_timeout_ms = 2000,
+        .timeout_ms = client_timeout_ms,
         .connections_max = 4,
         .proxy_connections_max = 4,
         .queue_max = 100,

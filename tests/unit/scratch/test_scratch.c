@@ -306,6 +306,7 @@ static void setup(void)
     char *url = mem_printf("http://127.0.0.1:%d", ntohs(address.sin_port));
     struct ch_client_config config = {.url = url,
                                       .connect_timeout_ms = 1000,
+                                      .timeout_ms = TIMEOUT_MS,
                                       .connections_max = 8,
                                       .queue_max = 100,
                                       .answer_bytes_max = 1u << 20,
