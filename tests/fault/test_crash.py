@@ -27,7 +27,7 @@ from rest import until
 import servers
 from fixtures import renew_time_limit, store_uri
 from life import EFFECTS, Life, PLACES, abandon
-from servers import ROOT
+from steps import steps_in_code
 
 KINDS = ("crash", "error", "lost", "delay")
 DELAY_MS = 40
@@ -35,71 +35,10 @@ PARTS_OF_AN_ALTER = 4  # of three for a write: a second one needs another ALTER
 CASES_PER_TABLE = 40
 PROBLEMS_MAX = 8
 VISITS_MAX = 200
-# Steps without an effect of their own: they only decide, or wait for other operations.
-WITHOUT_EFFECT = {
-    "write.admit", "write.compare", "write.access", "write.batch", "prepare.drain", "prepare.limits",
-    "rollback.drain", "recover.sweep", "recover.upgrade", "recover.resume", "sink_recover.end", "convert.hold", "convert.clean", "convert.forget",
-    "convert.begin", "convert.write", "convert.prepare", "convert.undo", "quorum_request.read", "quorum_request.commit",
-    "write.profile", "write.shards", "write.turn", "write.forward", "share.choose", "share.grant", "share.turn", "look.branch", "look.obey",
-    "write.source", "write.kind", "prepare.compact", "compact.carry", "compact.compare",
-    "prepare.branches", "rollback.branches", "commit.gather", "convert.create", "commit.carry", "write.overwrite",
-    "prepare.copy", "copy_make.send", "write.head", "copy_look.copy", "copy_look.cover", "copy_look.obey",
-    "stand_in.branches", "commit.yield", "commit.outlast", "copy_audit.renew",
-}
-# Effects that are not announced (op_sent): a question, or work on a thread that can be killed at its end only.
-WITHOUT_SENT = WITHOUT_EFFECT - {"sink_recover.end"} | {
-    "write.fence", "write.target", "write.views", "write.scratch", "prepare.check", "prepare.recount", "commit.quiet", "commit.check", "commit.replica", "commit.look", "commit.verify", "commit.confirm", "commit.explain",
-    "recover.probe", "recover.lock", "recover.sessions", "recover.views", "recover.pool", "recover.history", "recover.list", "recover.load", "recover.journals", "recover.folders",
-    "recover.judge", "recover.gap", "recover.clean", "sink_recover.list", "sink_recover.owners", "sink_recover.read",
-    "commit.discard", "restore.judge", "abandon.read", "fsck.load", "fsck.tables", "fsck.look", "fsck.judge",
-    "fsck.revisit", "fsck.recheck", "convert.target", "convert.look", "carrier.path",
-    "write.database", "write.account", "write.key", "commit.survey", "commit.list", "commit.count", "commit.outlive",
-    "write.grant", "write.inbox", "write.count",
-    "compact.look", "compact.time", "compact.count", "compact.list",
-    "write.quorum", "commit.quorum", "quorum_request.check", "quorum_request.wait",
-    "look.root", "convert.branches", "restore.root", "quorum_request.branches", "share.branch", "write.root",
-    "copy_make.note", "copy_make.place", "copy_send.table", "write.replica", "copy_look.holder", "commit.vet",
-    "cover.read", "cover.find", "cover.table", "cover.replica", "cover.source", "cover.counts", "cover.traces", "cover.gap",
-    "cover.log", "cover.queue", "cover.prove", "cover.losses", "copy_audit.files", "copy_audit.copy",
-    "stand_in.read", "stand_in.parent", "stand_in.history",
-}
-# They ask ClickHouse about a table only while it is new, or was changed (ch/table_cache.h): not each time.
-ASK_ONCE = {"write.target", "write.profile", "prepare.check", "prepare.limits", "prepare.recount", "commit.check", "compact.compare", "copy_make.place", "cover.table"}
-# Retention runs beside all, and begins anew after each start: in test_retention.c.
-# The migrations have their faults in tests/upgrade.
-# Transactions in SQL have theirs in test_crash_sql.py.
-ELSEWHERE = ("retention.", "upgrade_node.", "upgrade_store.", "statement.", "bindings.")
-# Only an ordinary user has these: test_crash_inbox.py.
-OF_INBOX = ("write.grant", "write.kind", "write.inbox", "write.fill", "write.count")
-# Only a transaction over several shards has these.
-ON_SHARDS = (
-    "write.shards", "write.root", "write.turn", "write.forward", "share.", "prepare.keep", "prepare.branches", "commit.ask", "commit.gather",
-    "look.", "convert.branches", "restore.root", "quorum_request.branches", "rollback.branches",
-)
-# Only an overwrite has these: see test_crash_overwrite.py.
-OF_OVERWRITE = (
-    "write.overwrite", "write.database", "write.account", "write.key", "commit.survey", "commit.list", "commit.unload", "commit.carry",
-    "commit.count", "commit.mark", "commit.replace", "commit.outlive", "commit.shed", "commit.flush", "commit.seal",
-)
-# Only a transaction with `compact` has these: see test_crash_compact.py.
-OF_COMPACT = ("prepare.compact", "compact.")
-# Only copies and takeovers have these: see test_crash_copies.py.
-OF_COPIES = (
-    "prepare.copy", "copy_make.", "copy_send.", "write.head", "write.replica", "write.unpack", "write.enter", "copy_look.", "cover.",
-    "copy_audit.", "stand_in.", "commit.vet", "commit.part", "commit.yield", "commit.outlast",
-)
+# These have their faults in test_retention.c, tests/upgrade and test_crash_sql.py.
+ELSEWHERE = steps_in_code("FOR_RETENTION", "FOR_UPGRADE", "FOR_SQL")
 
 _numbers = itertools.count(1)
-
-
-def steps_in_code():
-    """{"commit.attach", …} from the tables in server/op."""
-    found = set()
-    for path in sorted((ROOT / "server" / "op").rglob("*.c")):
-        text = path.read_text()
-        for name, table in re.findall(r"struct op_step (\w+)_steps\[\] = \{(.*?)\n\};", text, re.S):
-            found |= {f"{name}.{step}" for step in re.findall(r'\{"(\w+)",', table)}
-    return found
 
 
 def rows_of(first, n):
@@ -692,7 +631,7 @@ def tell(world, story, fault):
     world.stories[story](world, fault)
     life.twice = life.refused = False
     fired = life.fired()
-    at_most = fault.split(":")[0] in ASK_ONCE and re.search(":(error|lost):", fault)
+    at_most = fault.split(":")[0] in steps_in_code("STEP_CACHED") and re.search(":(error|lost):", fault)
     assert fired or at_most or not fault.endswith(":1"), f"{fault} was not visited"
     world.check()
     if life.deaths > deaths + (story in world.dies):
@@ -743,8 +682,8 @@ def assert_visited(visits, steps):
     for step in sorted(steps):
         assert visits[f"{step}:before"], f"{step} is in no story"
         has_effect = any(visits[f"{step}:{effect}"] for effect in EFFECTS)
-        assert has_effect or step in WITHOUT_EFFECT, f"{step} started no effect; if it has none, add it to WITHOUT_EFFECT"
-        assert visits[f"{step}:sent"] or step in WITHOUT_SENT, f"{step} does not call op_sent; if it only reads, add it to WITHOUT_SENT"
+        assert has_effect or step in steps_in_code("STEP_LEADS"), f"{step} started no effect, and is not STEP_LEADS"
+        assert visits[f"{step}:sent"] or step not in steps_in_code("STEP_SENDS"), f"{step} does not call op_sent"
 
 
 @pytest.mark.parametrize("engine_name,store_name", [*PAIRS[:2], pytest.param(*PAIRS[2], marks=pytest.mark.slow)])
@@ -752,7 +691,7 @@ def test_every_step_of_the_tables_is_visited(world, engine_name, store_name):
     visits = collections.Counter()
     for story in STORIES:
         visits += visited_by(world, story, (engine_name, store_name))
-    assert_visited(visits, (step for step in steps_in_code() if not step.startswith(ELSEWHERE + ON_SHARDS + OF_INBOX + OF_OVERWRITE + OF_COMPACT + OF_COPIES)))
+    assert_visited(visits, steps_in_code("FOR_ALL", "FOR_SOME"))
     world.life.stop()
 
 

@@ -18,23 +18,13 @@ import versions
 from fixtures import renew_time_limit
 from life import PLACES
 from rest import until
-from test_crash import (  # noqa: F401
-    KINDS,
-    OF_COMPACT,
-    ONLY_THESE,
-    assert_visited,
-    faults_of,
-    second,
-    steps_in_code,
-    tell_all,
-    visited_by,
-    world,
-)
+from steps import steps_in_code
+from test_crash import KINDS, ONLY_THESE, assert_visited, faults_of, second, tell_all, visited_by, world  # noqa: F401
 from test_crash_overwrite import life  # noqa: F401
 from test_crash_shards import ROLES, pair  # noqa: F401
 from test_power import machine  # noqa: F401
 
-STEPS = (*OF_COMPACT, "carrier.", "prepare.sync", "prepare.record")
+STEPS = (*steps_in_code("FOR_COMPACT"), "carrier.", "prepare.sync", "prepare.record")
 
 pytestmark = pytest.mark.own_account
 _numbers = itertools.count(1)

@@ -15,16 +15,8 @@ from copy_cluster import Cluster
 from fixtures import renew_time_limit
 from rest import until
 from shards import ClickHouses, Shards
-from test_crash import (
-    KINDS,
-    OF_COPIES,
-    ONLY_THESE,
-    assert_visited,
-    faults_of,
-    steps_in_code,
-    tell_all,
-    visited_by,
-)
+from steps import steps_in_code
+from test_crash import KINDS, ONLY_THESE, assert_visited, faults_of, tell_all, visited_by
 
 OWNER, SECOND, MEMBER, MEMBERS_SECOND = range(4)
 
@@ -286,7 +278,7 @@ def start_cluster(lab, home, engine_name):
 
 @pytest.mark.parametrize("engine_name", ["25.8"])
 def test_sample(start_cluster):
-    """Every step of OF_COPIES is visited at one of the nodes. The stories of SAMPLE have a fault."""
+    """Every step FOR_COPIES is visited at one of the nodes. The stories of SAMPLE have a fault."""
     cluster = start_cluster()
     visits = collections.Counter()
     for name in VISITED:
@@ -297,7 +289,7 @@ def test_sample(start_cluster):
         assert cluster.life.fired() == (name in SAMPLE)
         visits += sum((life.visits() for life in cluster.lives), collections.Counter())
         cluster.check()
-    assert_visited(visits, (step for step in steps_in_code() if step.startswith(OF_COPIES)))
+    assert_visited(visits, steps_in_code("FOR_COPIES"))
 
 
 def steady_visits(cluster, name, engine_name):

@@ -7,7 +7,8 @@ import operator
 import pytest
 
 from rest import until
-from test_crash import KINDS, OF_INBOX, assert_visited, faults_of, sample_of, tell_all, visited_by, world  # noqa: F401
+from steps import steps_in_code
+from test_crash import KINDS, assert_visited, faults_of, sample_of, tell_all, visited_by, world  # noqa: F401
 
 _numbers = itertools.count(1)
 
@@ -40,15 +41,15 @@ def second():
 def visits(world, engine_name, store_name):
     world.stories, world.only = (
         {"inbox": story_inbox},
-        {"inbox": (*OF_INBOX, "write.source", "write.insert", "write.link")},
+        {"inbox": (*steps_in_code("FOR_INBOX"), "write.source", "write.insert", "write.link")},
     )
     return visited_by(world, "inbox", (engine_name, store_name))
 
 
 @pytest.mark.parametrize(("engine_name", "store_name"), [("26.7", "sqlite")])
 def test_sample(world, visits, engine_name, store_name):
-    assert_visited(visits, OF_INBOX)
-    tell_all(world, "inbox", sample_of(visits, OF_INBOX))
+    assert_visited(visits, steps_in_code("FOR_INBOX"))
+    tell_all(world, "inbox", sample_of(visits, steps_in_code("FOR_INBOX")))
 
 
 @pytest.mark.big

@@ -18,12 +18,13 @@ import versions
 from fixtures import renew_time_limit, store_uri
 from life import PLACES, Life
 from rest import until
-from test_crash import KINDS, OF_OVERWRITE, ONLY_THESE, assert_visited, faults_of, sample_of, tell_all, visited_by
+from steps import steps_in_code
+from test_crash import KINDS, ONLY_THESE, assert_visited, faults_of, sample_of, tell_all, visited_by
 from test_crash_shards import ROLES, pair  # noqa: F401
 from test_power import machine  # noqa: F401
 
 PLAIN, REPLICATED = "MergeTree", "ReplicatedMergeTree('PATH', '{replica}')"
-STEPS = (*OF_OVERWRITE, "carrier.", "write.record", "commit.decide", "commit.record", "commit.clear")
+STEPS = (*steps_in_code("FOR_OVERWRITE"), "carrier.", "write.record", "commit.decide", "commit.record", "commit.clear")
 
 pytestmark = pytest.mark.own_account
 _numbers = itertools.count(1)
@@ -79,7 +80,7 @@ def world(engine, store_name, lab, home, second):
 @pytest.mark.parametrize("engine_name,store_name,second", [(versions.WHOLE, "sqlite", REPLICATED)])
 def test_sample(world, engine_name, store_name, second):
     visits = visited_by(world, "overwrite", (engine_name, store_name, second))
-    assert_visited(visits, (*OF_OVERWRITE, "carrier.create", "carrier.path", "carrier.fill", "carrier.attach"))
+    assert_visited(visits, (*steps_in_code("FOR_OVERWRITE"), "carrier.create", "carrier.path", "carrier.fill", "carrier.attach"))
     faults = ["commit.replace:sent:crash:1", "commit.replace:after:lost:1", "commit.seal:after:crash:1"]
     steps = ("carrier.attach", "commit.unload", "commit.shed", "commit.flush")
     tell_all(world, "overwrite", faults + sample_of(visits, steps))

@@ -17,7 +17,8 @@ import pytest
 from life import Life
 from rest import until
 from shards import ClickHouses, Shards
-from test_crash import KINDS, ON_SHARDS, assert_visited, faults_of, sample_of, steps_in_code, tell_all, visited_by
+from steps import steps_in_code
+from test_crash import KINDS, assert_visited, faults_of, sample_of, tell_all, visited_by
 
 ROLES = ("owner", "member")
 COLUMNS = "k UInt64, s String"
@@ -299,7 +300,7 @@ STORIES = {
 # The steps that only touch one node's files have their faults in test_crash.py.
 DECISION = ("commit.decide", "commit.attach", "commit.record")
 ONLY = {
-    "shards": (*ON_SHARDS, "begin.", "write.announce", "write.record", "prepare.record", *DECISION),
+    "shards": (*steps_in_code("FOR_SHARDS"), "begin.", "write.announce", "write.record", "prepare.record", *DECISION),
     "shards-rollback": ("rollback.", "look."),
     "shards-batch": ("write.shards", "write.batch", "write.forward", "write.record", "share.send"),
     "shards-strays": "prepare.keep",
@@ -345,13 +346,13 @@ def pair(lab, home, engine_name, role):
 @pytest.mark.parametrize("role", ROLES)
 @pytest.mark.sample(1)
 def test_sample(pair, engine_name, role):
-    """Every step of ON_SHARDS is visited at the owner or at the member. Those of SAMPLE get a fault."""
+    """Every step FOR_SHARDS is visited at the owner or at the member. Those of SAMPLE get a fault."""
     visits = {story: visited_by(pair, story, (engine_name, role)) for story in SAMPLE[role]}
     at_member = ("look.", "restore.root")
     steps = [
         step
-        for step in steps_in_code()
-        if step.startswith(ON_SHARDS) and step.startswith(at_member) == (role == "member")
+        for step in steps_in_code("FOR_SHARDS")
+        if step.startswith(at_member) == (role == "member")
     ]
     assert_visited(sum(visits.values(), collections.Counter()), steps)
     for story, heads in SAMPLE[role].items():

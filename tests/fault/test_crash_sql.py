@@ -15,7 +15,7 @@ from life import PLACES, Life
 from power import Machine
 from rest import until
 from sql_session import Session, insert, keys, markers
-from test_crash import steps_in_code
+from steps import steps_in_code
 
 COLUMNS = "k UInt32"
 DEFINITION = "ENGINE = MergeTree ORDER BY k"

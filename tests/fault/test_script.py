@@ -23,7 +23,7 @@ from life import Life
 from rest import until
 from shards import ClickHouses, Shards
 from tables import literal
-from test_crash import ON_SHARDS
+from steps import steps_in_code
 
 ROWS = 100
 GRANTS = ("SELECT, INSERT ON db*.*", "CREATE TEMPORARY TABLE, FILE, S3 ON *.*", "INSERT ON chxa_s_by_ann.*")
@@ -195,7 +195,7 @@ def test_killed_before_each_step(load, n_nodes):
     places = load.places(load.owner)
     assert "write.fill:sent" in places
     assert ("write.count:before" in places) == (n_nodes == 2), "only rows for shards pass through chxad"
-    heads = "" if n_nodes == 1 else (*ON_SHARDS, "write.count", "commit.decide", "commit.attach")
+    heads = "" if n_nodes == 1 else (*steps_in_code("FOR_SHARDS"), "write.count", "commit.decide", "commit.attach")
     chosen = [place for place in places if place.startswith(heads) and place.endswith(":before")]
     assert load.kill_at(load.owner, [*chosen, "write.fill:sent"]) == {False, True}
 

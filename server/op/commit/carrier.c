@@ -29,10 +29,14 @@ struct carrier {
 static op_step_run carrier_create, carrier_path, carrier_fill, carrier_attach;
 
 static const struct op_step carrier_steps[] = {
-    {"create", carrier_create}, /* create the table */
-    {"path", carrier_path},     /* look up its folders */
-    {"fill", carrier_fill},     /* link the parts into its detached/ */
-    {"attach", carrier_attach}, /* ALTER TABLE … ATTACH PART … */
+    /* create the table */
+    {"create", carrier_create, STEP_SENDS, FOR_ALL},
+    /* look up its folders */
+    {"path", carrier_path, STEP_READS, FOR_ALL},
+    /* link the parts into its detached/ */
+    {"fill", carrier_fill, STEP_SENDS, FOR_ALL},
+    /* ALTER TABLE … ATTACH PART … */
+    {"attach", carrier_attach, STEP_SENDS, FOR_ALL},
 };
 
 OP_KIND(carrier);

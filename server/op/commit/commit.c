@@ -72,48 +72,88 @@
 
 static op_step_run commit_decide, commit_attach, commit_verify, commit_record;
 
-/* A normal commit skips the steps marked "-". The commit_*.c files have the other steps. */
+/* The steps that are not in this file are in commit_*.c. */
 static const struct op_step commit_steps[] = {
-    {"quiet", commit_quiet},     /* - after a crash or lost answer: wait for our ALTERs to end */
-    {"check", commit_check},     /* check that the table exists and its schema fits the parts */
-    {"replica", commit_replica}, /* - replicated: check that the replica is writable */
-    {"look", commit_look},       /* locate the parts, unless known, and plan the work */
-    {"explain", commit_explain}, /* after the last table: look for parts that the record lacks */
-    {"ask", commit_ask},         /* (a root: have each branch run this pass) */
-    {"decide", commit_decide},   /* record Committing; start pass two */
-    {"vet", commit_vet},         /* (with a copy: check that it can tell what is attached) */
-    {"part", commit_part},       /* - if not, remove the copy from the record */
-    {"mend", commit_mend},       /* - after a crash: rename attaching_N and ignored_N back to N */
-    {"clone", commit_clone},     /* clone the parts; ClickHouse gets the clones */
-    {"move", commit_move},       /* rename the clones into the table's detached/ */
-    {"send", commit_send},       /* record the coming ALTER in the journal, durably */
-    {"attach", commit_attach},   /* ALTER TABLE … ATTACH PART …, ATTACH PART … */
-    {"verify", commit_verify},   /* find each part in the table */
-    {"confirm", commit_confirm}, /* - find out about parts that are in doubt */
-    {"sync", commit_sync},       /* fsync the attached parts and the table's folders */
-    {"settle", commit_settle},   /* journal them as done; then the next chunk or table */
-    {"retreat", commit_retreat}, /* - move unattached parts back to the staging area */
-    {"survey", commit_survey},   /* (overwrite, from "look": check the parts and the journal) */
-    {"list", commit_list},       /* (… find the partitions to replace) */
-    {"unload", commit_unload},   /* (… drop carriers that are not needed any more) */
-    {"carry", commit_carry},     /* (… fill a carrier with the parts) */
-    {"count", commit_count},     /* (… compare its rows with the record; pass one ends here) */
-    {"mark", commit_mark},       /* (… record the coming ALTER in the journal) */
-    {"replace", commit_replace}, /* (… ALTER TABLE … REPLACE PARTITION …; then the next table) */
-    {"outlive", commit_outlive}, /* (… after "unload": wait until no old row can come back) */
-    {"shed", commit_shed},       /* (… rename old folders that ClickHouse would keep for long) */
-    {"flush", commit_flush},     /* (… fsync the new parts and the table's folders) */
-    {"seal", commit_seal},       /* (… journal the table as done) */
-    {"yield", commit_yield},     /* - with a copy: let that attach the parts */
-    {"outlast", commit_outlast}, /* - after a takeover: wait until the staged parts are spare */
-    {"block", commit_block},     /* - record the reason, answer the waiters, retry later */
-    {"resolve", commit_resolve}, /* - record the operator's request to discard */
-    {"discard", commit_discard}, /* - give up the unattachable parts; continue with the rest */
-    {"gather", commit_gather},   /* (a root: wait until its branches have finished) */
-    {"follow", commit_follow},   /* - after a conversion: commit <xid>:converted */
-    {"quorum", commit_quorum},   /* (with a quorum: wait until enough replicas have the parts) */
-    {"record", commit_record},   /* record Committed */
-    {"clear", commit_clear},     /* give up the staging folder (spent.h), or move it to lost/ */
+    /* after a crash or lost answer: wait for our ALTERs to end */
+    {"quiet", commit_quiet, STEP_READS, FOR_SOME},
+    /* check that the table exists and its schema fits the parts */
+    {"check", commit_check, STEP_READS | STEP_CACHED, FOR_ALL},
+    /* replicated: check that the replica is writable */
+    {"replica", commit_replica, STEP_READS, FOR_SOME},
+    /* locate the parts, unless known, and plan the work */
+    {"look", commit_look, STEP_READS, FOR_ALL},
+    /* after the last table: look for parts that the record lacks */
+    {"explain", commit_explain, STEP_READS, FOR_ALL},
+    /* a root: have each branch run this pass */
+    {"ask", commit_ask, STEP_SENDS, FOR_SHARDS},
+    /* record Committing; start pass two */
+    {"decide", commit_decide, STEP_SENDS, FOR_ALL},
+    /* with a copy: check that it can tell what is attached */
+    {"vet", commit_vet, STEP_READS, FOR_COPIES},
+    /* if not, remove the copy from the record */
+    {"part", commit_part, STEP_SENDS, FOR_COPIES},
+    /* after a crash: rename attaching_N and ignored_N back to N */
+    {"mend", commit_mend, STEP_SENDS, FOR_SOME},
+    /* clone the parts; ClickHouse gets the clones */
+    {"clone", commit_clone, STEP_SENDS, FOR_ALL},
+    /* rename the clones into the table's detached/ */
+    {"move", commit_move, STEP_SENDS, FOR_ALL},
+    /* record the coming ALTER in the journal, durably */
+    {"send", commit_send, STEP_SENDS, FOR_ALL},
+    /* ALTER TABLE … ATTACH PART …, ATTACH PART … */
+    {"attach", commit_attach, STEP_SENDS, FOR_ALL},
+    /* find each part in the table */
+    {"verify", commit_verify, STEP_READS, FOR_ALL},
+    /* find out about parts that are in doubt */
+    {"confirm", commit_confirm, STEP_READS, FOR_SOME},
+    /* fsync the attached parts and the table's folders */
+    {"sync", commit_sync, STEP_SENDS, FOR_ALL},
+    /* journal them as done; then the next chunk or table */
+    {"settle", commit_settle, STEP_SENDS, FOR_ALL},
+    /* move unattached parts back to the staging area */
+    {"retreat", commit_retreat, STEP_SENDS, FOR_SOME},
+    /* overwrite, from "look": check the parts and the journal */
+    {"survey", commit_survey, STEP_READS, FOR_OVERWRITE},
+    /* find the partitions to replace */
+    {"list", commit_list, STEP_READS, FOR_OVERWRITE},
+    /* drop carriers that are not needed any more */
+    {"unload", commit_unload, STEP_SENDS, FOR_OVERWRITE},
+    /* fill a carrier with the parts */
+    {"carry", commit_carry, STEP_LEADS, FOR_OVERWRITE},
+    /* compare its rows with the record; pass one ends here */
+    {"count", commit_count, STEP_READS, FOR_OVERWRITE},
+    /* record the coming ALTER in the journal */
+    {"mark", commit_mark, STEP_SENDS, FOR_OVERWRITE},
+    /* ALTER TABLE … REPLACE PARTITION …; then the next table */
+    {"replace", commit_replace, STEP_SENDS, FOR_OVERWRITE},
+    /* after "unload": wait until no old row can come back */
+    {"outlive", commit_outlive, STEP_READS, FOR_OVERWRITE},
+    /* rename old folders that ClickHouse would keep for long */
+    {"shed", commit_shed, STEP_SENDS, FOR_OVERWRITE},
+    /* fsync the new parts and the table's folders */
+    {"flush", commit_flush, STEP_SENDS, FOR_OVERWRITE},
+    /* journal the table as done */
+    {"seal", commit_seal, STEP_SENDS, FOR_OVERWRITE},
+    /* with a copy: let that attach the parts */
+    {"yield", commit_yield, STEP_LEADS, FOR_COPIES},
+    /* after a takeover: wait until the staged parts are spare */
+    {"outlast", commit_outlast, STEP_LEADS, FOR_COPIES},
+    /* record the reason, answer the waiters, retry later */
+    {"block", commit_block, STEP_SENDS, FOR_SOME},
+    /* record the operator's request to discard */
+    {"resolve", commit_resolve, STEP_SENDS, FOR_SOME},
+    /* give up the unattachable parts; continue with the rest */
+    {"discard", commit_discard, STEP_CHANGES, FOR_SOME},
+    /* a root: wait until its branches have finished */
+    {"gather", commit_gather, STEP_LEADS, FOR_SHARDS},
+    /* after a conversion: commit <xid>:converted */
+    {"follow", commit_follow, STEP_SENDS, FOR_SOME},
+    /* with a quorum: wait until enough replicas have the parts */
+    {"quorum", commit_quorum, STEP_READS, FOR_SOME},
+    /* record Committed */
+    {"record", commit_record, STEP_SENDS, FOR_ALL},
+    /* give up the staging folder (spent.h), or move it to lost/ */
+    {"clear", commit_clear, STEP_SENDS, FOR_ALL},
 };
 
 OP_KIND(commit);

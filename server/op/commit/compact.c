@@ -70,18 +70,30 @@ static op_step_run compact_look, compact_carry, compact_compare, compact_time, c
     compact_drop;
 
 static const struct op_step compact_steps[] = {
-    {"look", compact_look},       /* check that the parts are staged */
-    {"carry", compact_carry},     /* fill a carrier with them */
-    {"compare", compact_compare}, /* check that the target was not altered meanwhile */
-    {"time", compact_time},       /* ask ClickHouse for its uptime */
-    {"hold", compact_hold},       /* keep the carrier from applying its TTL */
-    {"count", compact_count},     /* check that it has all rows */
-    {"merge", compact_merge},     /* OPTIMIZE TABLE … FINAL */
-    {"list", compact_list},       /* find the merged parts, and compare their rows */
-    {"link", compact_link},       /* stage them */
-    {"note", compact_note},       /* exchange the parts in the journal, then in the record */
-    {"clear", compact_clear},     /* remove the staged parts that the record does not have */
-    {"drop", compact_drop},       /* drop the carrier */
+    /* check that the parts are staged */
+    {"look", compact_look, STEP_READS, FOR_COMPACT},
+    /* fill a carrier with them */
+    {"carry", compact_carry, STEP_LEADS, FOR_COMPACT},
+    /* check that the target was not altered meanwhile */
+    {"compare", compact_compare, STEP_LEADS | STEP_CACHED, FOR_COMPACT},
+    /* ask ClickHouse for its uptime */
+    {"time", compact_time, STEP_READS, FOR_COMPACT},
+    /* keep the carrier from applying its TTL */
+    {"hold", compact_hold, STEP_SENDS, FOR_COMPACT},
+    /* check that it has all rows */
+    {"count", compact_count, STEP_READS, FOR_COMPACT},
+    /* OPTIMIZE TABLE … FINAL */
+    {"merge", compact_merge, STEP_SENDS, FOR_COMPACT},
+    /* find the merged parts, and compare their rows */
+    {"list", compact_list, STEP_READS, FOR_COMPACT},
+    /* stage them */
+    {"link", compact_link, STEP_SENDS, FOR_COMPACT},
+    /* exchange the parts in the journal, then in the record */
+    {"note", compact_note, STEP_SENDS, FOR_COMPACT},
+    /* remove the staged parts that the record does not have */
+    {"clear", compact_clear, STEP_SENDS, FOR_COMPACT},
+    /* drop the carrier */
+    {"drop", compact_drop, STEP_SENDS, FOR_COMPACT},
 };
 
 OP_KIND(compact);

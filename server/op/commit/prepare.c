@@ -70,17 +70,26 @@ static op_step_run prepare_drain, prepare_keep, prepare_branches, prepare_check,
     prepare_limits, prepare_recount, prepare_sync, prepare_copy, prepare_record;
 
 static const struct op_step prepare_steps[] = {
-    {"drain", prepare_drain}, /* refuse new writes, end batches, wait (bounded) for the rest */
-    {"keep", prepare_keep},   /* (drop writes that do not count; a root asks its branches) */
-    {"check", prepare_check}, /* per target: check that schema and views fit the staged rows */
-    {"compact",
-     prepare_compact},          /* (per target: merge the parts of each partition; back to check) */
-    {"limits", prepare_limits}, /* per target: wait or refuse if it is full, or ATTACH would fail */
-    {"recount", prepare_recount}, /* (per target without views: ask if it has got one; no wait) */
-    {"sync", prepare_sync},       /* per target: find and fsync every staged part; back to check */
-    {"copy", prepare_copy},       /* (with copies: prepare the same parts at another node) */
-    {"branches", prepare_branches}, /* (a root: wait until its branches are prepared) */
-    {"record", prepare_record},     /* record Prepared (a one-phase commit decides next instead) */
+    /* refuse new writes, end batches, wait (bounded) for the rest */
+    {"drain", prepare_drain, STEP_LEADS, FOR_ALL},
+    /* drop writes that do not count; a root asks its branches */
+    {"keep", prepare_keep, STEP_SENDS, FOR_SHARDS},
+    /* per target: check that schema and views fit the staged rows */
+    {"check", prepare_check, STEP_READS | STEP_CACHED, FOR_ALL},
+    /* per target: merge the parts of each partition; back to check */
+    {"compact", prepare_compact, STEP_LEADS, FOR_COMPACT},
+    /* per target: wait or refuse if it is full, or ATTACH would fail */
+    {"limits", prepare_limits, STEP_LEADS | STEP_CACHED, FOR_ALL},
+    /* per target without views: ask if it has got one; no wait */
+    {"recount", prepare_recount, STEP_READS | STEP_CACHED, FOR_SOME},
+    /* per target: find and fsync every staged part; back to check */
+    {"sync", prepare_sync, STEP_SENDS, FOR_ALL},
+    /* with copies: prepare the same parts at another node */
+    {"copy", prepare_copy, STEP_LEADS, FOR_COPIES},
+    /* a root: wait until its branches are prepared */
+    {"branches", prepare_branches, STEP_LEADS, FOR_SHARDS},
+    /* record Prepared (a one-phase commit decides next instead) */
+    {"record", prepare_record, STEP_SENDS, FOR_ALL},
 };
 
 OP_KIND(prepare);

@@ -53,11 +53,16 @@ static op_step_run quorum_request_read, quorum_request_check, quorum_request_wai
     quorum_request_branches, quorum_request_commit;
 
 static const struct op_step quorum_request_steps[] = {
-    {"read", quorum_request_read},         /* read the record */
-    {"check", quorum_request_check},       /* per table: check that it has enough replicas */
-    {"wait", quorum_request_wait},         /* (too late: wait for the replicas) */
-    {"branches", quorum_request_branches}, /* (… and for those of a root's branches) */
-    {"commit", quorum_request_commit},     /* send the ordinary commit request */
+    /* read the record */
+    {"read", quorum_request_read, STEP_LEADS, FOR_ALL},
+    /* per table: check that it has enough replicas */
+    {"check", quorum_request_check, STEP_READS, FOR_ALL},
+    /* too late: wait for the replicas */
+    {"wait", quorum_request_wait, STEP_READS, FOR_SOME},
+    /* and for those of a root's branches */
+    {"branches", quorum_request_branches, STEP_READS, FOR_SHARDS},
+    /* send the ordinary commit request */
+    {"commit", quorum_request_commit, STEP_LEADS, FOR_ALL},
 };
 
 OP_KIND(quorum_request);

@@ -46,11 +46,16 @@ static op_step_run rollback_drain, rollback_branches, rollback_decide, rollback_
     rollback_record;
 
 static const struct op_step rollback_steps[] = {
-    {"drain", rollback_drain},       /* cancel the writes in flight, wait until they have ended */
-    {"branches", rollback_branches}, /* (a root: check that no branch has committed) */
-    {"decide", rollback_decide},     /* record Aborting; only Aborted can follow */
-    {"clear", rollback_clear},       /* remove the staging folder */
-    {"record", rollback_record},     /* record Aborted */
+    /* cancel the writes in flight, wait until they have ended */
+    {"drain", rollback_drain, STEP_LEADS, FOR_ALL},
+    /* a root: check that no branch has committed */
+    {"branches", rollback_branches, STEP_LEADS, FOR_SHARDS},
+    /* record Aborting; only Aborted can follow */
+    {"decide", rollback_decide, STEP_SENDS, FOR_ALL},
+    /* remove the staging folder */
+    {"clear", rollback_clear, STEP_SENDS, FOR_ALL},
+    /* record Aborted */
+    {"record", rollback_record, STEP_SENDS, FOR_ALL},
 };
 
 OP_KIND(rollback);

@@ -44,10 +44,14 @@ struct copy_audit {
 static op_step_run copy_audit_files, copy_audit_copy, copy_audit_renew, copy_audit_record;
 
 static const struct op_step copy_audit_steps[] = {
-    {"files", copy_audit_files},   /* look for each staged file */
-    {"copy", copy_audit_copy},     /* a holder: read its copy's record */
-    {"renew", copy_audit_renew},   /* … and make another copy, if that one is gone */
-    {"record", copy_audit_record}, /* store what has changed */
+    /* look for each staged file */
+    {"files", copy_audit_files, STEP_READS, FOR_COPIES},
+    /* a holder: read its copy's record */
+    {"copy", copy_audit_copy, STEP_READS, FOR_COPIES},
+    /* and make another copy, if that one is gone */
+    {"renew", copy_audit_renew, STEP_LEADS, FOR_COPIES},
+    /* store what has changed */
+    {"record", copy_audit_record, STEP_SENDS, FOR_COPIES},
 };
 
 OP_KIND(copy_audit);

@@ -42,10 +42,14 @@ struct copy_look {
 static op_step_run copy_look_copy, copy_look_holder, copy_look_cover, copy_look_obey;
 
 static const struct op_step copy_look_steps[] = {
-    {"copy", copy_look_copy},     /* load the copy */
-    {"holder", copy_look_holder}, /* read the holder's record from the store */
-    {"cover", copy_look_cover},   /* find out what the replica has; or withdraw the offers */
-    {"obey", copy_look_obey},     /* commit or roll back, if it is time */
+    /* load the copy */
+    {"copy", copy_look_copy, STEP_LEADS, FOR_COPIES},
+    /* read the holder's record from the store */
+    {"holder", copy_look_holder, STEP_READS, FOR_COPIES},
+    /* find out what the replica has; or withdraw the offers */
+    {"cover", copy_look_cover, STEP_LEADS, FOR_COPIES},
+    /* commit or roll back, if it is time */
+    {"obey", copy_look_obey, STEP_LEADS, FOR_COPIES},
 };
 
 OP_KIND(copy_look);

@@ -40,11 +40,16 @@ static op_step_run copy_make_note, copy_make_place, copy_make_begin, copy_make_s
     copy_make_prepare;
 
 static const struct op_step copy_make_steps[] = {
-    {"note", copy_make_note},       /* per table: read what a takeover will compare with */
-    {"place", copy_make_place},     /* choose a node; each failure there leads back here */
-    {"begin", copy_make_begin},     /* begin a new copy at that node */
-    {"send", copy_make_send},       /* stream the parts into it */
-    {"prepare", copy_make_prepare}, /* have it check and sync them */
+    /* per table: read what a takeover will compare with */
+    {"note", copy_make_note, STEP_READS, FOR_COPIES},
+    /* choose a node; each failure there leads back here */
+    {"place", copy_make_place, STEP_READS | STEP_CACHED, FOR_COPIES},
+    /* begin a new copy at that node */
+    {"begin", copy_make_begin, STEP_SENDS, FOR_COPIES},
+    /* stream the parts into it */
+    {"send", copy_make_send, STEP_LEADS, FOR_COPIES},
+    /* have it check and sync them */
+    {"prepare", copy_make_prepare, STEP_SENDS, FOR_COPIES},
 };
 
 OP_KIND(copy_make);

@@ -46,8 +46,10 @@ struct copy_send {
 static op_step_run copy_send_table, copy_send_stream;
 
 static const struct op_step copy_send_steps[] = {
-    {"table", copy_send_table},   /* per table: load it and its replica, for the stream's head */
-    {"stream", copy_send_stream}, /* per table: send the parts; back to table */
+    /* per table: load it and its replica, for the stream's head */
+    {"table", copy_send_table, STEP_READS, FOR_COPIES},
+    /* per table: send the parts; back to table */
+    {"stream", copy_send_stream, STEP_SENDS, FOR_COPIES},
 };
 
 OP_KIND(copy_send);

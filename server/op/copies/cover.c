@@ -52,20 +52,34 @@ static op_step_run cover_read, cover_find, cover_table, cover_replica, cover_sou
 
 /* "find" to "offer" run for each table. Parts that were fetched as usual skip "source" to "queue". */
 static const struct op_step cover_steps[] = {
-    {"read", cover_read},       /* read the journal and the hashes */
-    {"find", cover_find},       /* look for the hashes among the active parts */
-    {"table", cover_table},     /* check that the table exists and fits the parts */
-    {"replica", cover_replica}, /* find its place in ZooKeeper */
-    {"source", cover_source},   /* see whether the source's replica is active, or dropped */
-    {"counts", cover_counts},   /* count ZooKeeper's lists; the only step before the decision */
-    {"traces", cover_traces},   /* look for the hashes in the lists */
-    {"gap", cover_gap},         /* check that the lists are whole */
-    {"log", cover_log},         /* wait until the queue has the published parts' entries */
-    {"queue", cover_queue},     /* wait until it has worked them off */
-    {"prove", cover_prove},     /* look for the parts among those that are registered */
-    {"losses", cover_losses},   /* check that the table has not changed meanwhile */
-    {"offer", cover_offer},     /* put clones into detached/, or take them back */
-    {"note", cover_note},       /* sync what was found, and journal it as done */
+    /* read the journal and the hashes */
+    {"read", cover_read, STEP_READS, FOR_COPIES},
+    /* look for the hashes among the active parts */
+    {"find", cover_find, STEP_READS, FOR_COPIES},
+    /* check that the table exists and fits the parts */
+    {"table", cover_table, STEP_READS | STEP_CACHED, FOR_COPIES},
+    /* find its place in ZooKeeper */
+    {"replica", cover_replica, STEP_READS, FOR_COPIES},
+    /* see whether the source's replica is active, or dropped */
+    {"source", cover_source, STEP_READS, FOR_COPIES},
+    /* count ZooKeeper's lists; the only step before the decision */
+    {"counts", cover_counts, STEP_READS, FOR_COPIES},
+    /* look for the hashes in the lists */
+    {"traces", cover_traces, STEP_READS, FOR_COPIES},
+    /* check that the lists are whole */
+    {"gap", cover_gap, STEP_READS, FOR_COPIES},
+    /* wait until the queue has the published parts' entries */
+    {"log", cover_log, STEP_READS, FOR_COPIES},
+    /* wait until it has worked them off */
+    {"queue", cover_queue, STEP_READS, FOR_COPIES},
+    /* look for the parts among those that are registered */
+    {"prove", cover_prove, STEP_READS, FOR_COPIES},
+    /* check that the table has not changed meanwhile */
+    {"losses", cover_losses, STEP_READS, FOR_COPIES},
+    /* put clones into detached/, or take them back */
+    {"offer", cover_offer, STEP_SENDS, FOR_COPIES},
+    /* sync what was found, and journal it as done */
+    {"note", cover_note, STEP_SENDS, FOR_COPIES},
 };
 
 OP_KIND(cover);

@@ -50,13 +50,20 @@ static op_step_run stand_in_read, stand_in_parent, stand_in_history, stand_in_br
     stand_in_ask, stand_in_gather, stand_in_record;
 
 static const struct op_step stand_in_steps[] = {
-    {"read", stand_in_read},         /* read the record, and choose what to do */
-    {"parent", stand_in_parent},     /* a branch or a copy: read the record that it obeys */
-    {"history", stand_in_history},   /* a rollback: check that the store has not gone back */
-    {"branches", stand_in_branches}, /* … and that no branch has committed */
-    {"ask", stand_in_ask},           /* a commit: have the copy and the branches check */
-    {"gather", stand_in_gather},     /* … wait until they have finished */
-    {"record", stand_in_record},     /* store the change; back to read */
+    /* read the record, and choose what to do */
+    {"read", stand_in_read, STEP_READS, FOR_COPIES},
+    /* a branch or a copy: read the record that it obeys */
+    {"parent", stand_in_parent, STEP_READS, FOR_COPIES},
+    /* a rollback: check that the store has not gone back */
+    {"history", stand_in_history, STEP_READS, FOR_COPIES},
+    /* and that no branch has committed */
+    {"branches", stand_in_branches, STEP_LEADS, FOR_COPIES},
+    /* a commit: have the copy and the branches check */
+    {"ask", stand_in_ask, STEP_SENDS, FOR_COPIES},
+    /* wait until they have finished */
+    {"gather", stand_in_gather, STEP_SENDS, FOR_COPIES},
+    /* store the change; back to read */
+    {"record", stand_in_record, STEP_SENDS, FOR_COPIES},
 };
 
 OP_KIND(stand_in);

@@ -26,7 +26,7 @@ struct begin {
 static op_step_run begin_record;
 
 static const struct op_step begin_steps[] = {
-    {"record", begin_record},
+    {"record", begin_record, STEP_SENDS, FOR_ALL},
 };
 
 OP_KIND(begin);

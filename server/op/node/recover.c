@@ -113,22 +113,38 @@ static op_step_run recover_probe, recover_lock, recover_sessions, recover_views,
     recover_folders, recover_judge, recover_gap, recover_clean, recover_resume;
 
 static const struct op_step recover_steps[] = {
-    {"probe", recover_probe},       /* find ClickHouse's capabilities and disks */
-    {"lock", recover_lock},         /* lock the staging areas */
-    {"sessions", recover_sessions}, /* read which sessions are bound to a transaction */
-    {"views", recover_views},       /* probe how ClickHouse runs materialized views */
-    {"pool", recover_pool},         /* drop leftover scratch tables and mirrors */
-    {"sweep", recover_sweep},       /* (old servers) remove folders that a dropped mirror left */
-    {"history", recover_history},   /* start a new store's history; read the store's age */
-    {"list", recover_list},         /* list our unfinished transactions */
-    {"load", recover_load},         /* load their records */
-    {"upgrade", recover_upgrade},   /* convert what revision 8f42924 left; then back to load */
-    {"journals", recover_journals}, /* read the writes of the Initialized ones */
-    {"folders", recover_folders},   /* find staging folders that belong to none of them */
-    {"judge", recover_judge},       /* look up each folder's transaction in the store */
-    {"gap", recover_gap},           /* if records were lost, restart the history, as 404s report */
-    {"clean", recover_clean},       /* move prepared rows to lost/, remove the rest */
-    {"resume", recover_resume},     /* after a reboot, abort unprepared writes; resume the rest */
+    /* find ClickHouse's capabilities and disks */
+    {"probe", recover_probe, STEP_READS, FOR_ALL},
+    /* lock the staging areas */
+    {"lock", recover_lock, STEP_CHANGES, FOR_ALL},
+    /* read which sessions are bound to a transaction */
+    {"sessions", recover_sessions, STEP_READS, FOR_ALL},
+    /* probe how ClickHouse runs materialized views */
+    {"views", recover_views, STEP_CHANGES, FOR_ALL},
+    /* drop leftover scratch tables and mirrors */
+    {"pool", recover_pool, STEP_CHANGES, FOR_ALL},
+    /* old servers: remove folders that a dropped mirror left */
+    {"sweep", recover_sweep, STEP_LEADS, FOR_SOME},
+    /* start a new store's history; read the store's age */
+    {"history", recover_history, STEP_CHANGES, FOR_ALL},
+    /* list our unfinished transactions */
+    {"list", recover_list, STEP_READS, FOR_ALL},
+    /* load their records */
+    {"load", recover_load, STEP_READS, FOR_ALL},
+    /* convert what revision 8f42924 left; then back to load */
+    {"upgrade", recover_upgrade, STEP_LEADS, FOR_ALL},
+    /* read the writes of the Initialized ones */
+    {"journals", recover_journals, STEP_READS, FOR_ALL},
+    /* find staging folders that belong to none of them */
+    {"folders", recover_folders, STEP_READS, FOR_ALL},
+    /* look up each folder's transaction in the store */
+    {"judge", recover_judge, STEP_READS, FOR_ALL},
+    /* if records were lost, restart the history, as 404s report */
+    {"gap", recover_gap, STEP_CHANGES, FOR_ALL},
+    /* move prepared rows to lost/, remove the rest */
+    {"clean", recover_clean, STEP_CHANGES, FOR_ALL},
+    /* after a reboot, abort unprepared writes; resume the rest */
+    {"resume", recover_resume, STEP_LEADS, FOR_ALL},
 };
 
 OP_KIND(recover);

@@ -57,14 +57,22 @@ static op_step_run retention_age, retention_nodes, retention_list, retention_spa
     retention_history, retention_remove, retention_sinks, retention_count;
 
 static const struct op_step retention_steps[] = {
-    {"age", retention_age},         /* save the store's age */
-    {"nodes", retention_nodes},     /* find the running nodes */
-    {"list", retention_list},       /* list a page of expired records */
-    {"spare", retention_spare},     /* (keep those that a root or a branch still needs) */
-    {"history", retention_history}, /* move the start of history past the newest of them */
-    {"remove", retention_remove},   /* remove them; back to list */
-    {"sinks", retention_sinks},     /* remove the expired entries of forgotten sinks */
-    {"count", retention_count},     /* count the records that are left, for the metric */
+    /* save the store's age */
+    {"age", retention_age, STEP_CHANGES, FOR_RETENTION},
+    /* find the running nodes */
+    {"nodes", retention_nodes, STEP_READS, FOR_RETENTION},
+    /* list a page of expired records */
+    {"list", retention_list, STEP_READS, FOR_RETENTION},
+    /* keep those that a root or a branch still needs */
+    {"spare", retention_spare, STEP_READS, FOR_RETENTION},
+    /* move the start of history past the newest of them */
+    {"history", retention_history, STEP_CHANGES, FOR_RETENTION},
+    /* remove them; back to list */
+    {"remove", retention_remove, STEP_CHANGES, FOR_RETENTION},
+    /* remove the expired entries of forgotten sinks */
+    {"sinks", retention_sinks, STEP_CHANGES, FOR_RETENTION},
+    /* count the records that are left, for the metric */
+    {"count", retention_count, STEP_READS, FOR_RETENTION},
 };
 
 OP_KIND(retention);

@@ -45,11 +45,16 @@ static op_step_run sink_recover_raise, sink_recover_list, sink_recover_end, sink
     sink_recover_read;
 
 static const struct op_step sink_recover_steps[] = {
-    {"raise", sink_recover_raise},   /* fence: older writers can no longer begin or prepare */
-    {"list", sink_recover_list},     /* list the sink's unfinished transactions on all nodes */
-    {"end", sink_recover_end},       /* commit or roll back each of ours, wait for all */
-    {"owners", sink_recover_owners}, /* look up the current URLs of the other owners */
-    {"read", sink_recover_read},     /* read the last committed checkpoint */
+    /* fence: older writers can no longer begin or prepare */
+    {"raise", sink_recover_raise, STEP_SENDS, FOR_ALL},
+    /* list the sink's unfinished transactions on all nodes */
+    {"list", sink_recover_list, STEP_READS, FOR_ALL},
+    /* commit or roll back each of ours, wait for all */
+    {"end", sink_recover_end, STEP_LEADS | STEP_SENDS, FOR_ALL},
+    /* look up the current URLs of the other owners */
+    {"owners", sink_recover_owners, STEP_READS, FOR_ALL},
+    /* read the last committed checkpoint */
+    {"read", sink_recover_read, STEP_READS, FOR_ALL},
 };
 
 OP_KIND(sink_recover);

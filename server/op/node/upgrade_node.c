@@ -37,10 +37,14 @@ struct upgrade_node {
 static op_step_run upgrade_node_find, upgrade_node_read, upgrade_node_files, upgrade_node_record;
 
 static const struct op_step upgrade_node_steps[] = {
-    {"find", upgrade_node_find},   /* find the xids of old records and of folders that may be old */
-    {"read", upgrade_node_read},   /* read the next one's record */
-    {"files", upgrade_node_files}, /* write the journals and the files "record" */
-    {"record", upgrade_node_record}, /* store an open record in today's form; back to read */
+    /* find the xids of old records and of folders that may be old */
+    {"find", upgrade_node_find, STEP_READS, FOR_UPGRADE},
+    /* read the next one's record */
+    {"read", upgrade_node_read, STEP_READS, FOR_UPGRADE},
+    /* write the journals and the files "record" */
+    {"files", upgrade_node_files, STEP_SENDS, FOR_UPGRADE},
+    /* store an open record in today's form; back to read */
+    {"record", upgrade_node_record, STEP_SENDS, FOR_UPGRADE},
 };
 
 OP_KIND(upgrade_node);

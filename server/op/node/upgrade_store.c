@@ -35,9 +35,12 @@ struct upgrade_store {
 static op_step_run upgrade_store_list, upgrade_store_convert, upgrade_store_end;
 
 static const struct op_step upgrade_store_steps[] = {
-    {"list", upgrade_store_list},       /* list a page of records */
-    {"convert", upgrade_store_convert}, /* convert those that need it; back to list */
-    {"end", upgrade_store_end},         /* record that the store is upgraded */
+    /* list a page of records */
+    {"list", upgrade_store_list, STEP_READS, FOR_UPGRADE},
+    /* convert those that need it; back to list */
+    {"convert", upgrade_store_convert, STEP_SENDS, FOR_UPGRADE},
+    /* record that the store is upgraded */
+    {"end", upgrade_store_end, STEP_SENDS, FOR_UPGRADE},
 };
 
 OP_KIND(upgrade_store);

@@ -44,8 +44,10 @@ struct abandon {
 static op_step_run abandon_read, abandon_record;
 
 static const struct op_step abandon_steps[] = {
-    {"read", abandon_read},     /* read the record, check that it may be abandoned */
-    {"record", abandon_record}, /* atomically fence the absent owner and end the transaction */
+    /* read the record, check that it may be abandoned */
+    {"read", abandon_read, STEP_READS, FOR_ALL},
+    /* atomically fence the absent owner and end the transaction */
+    {"record", abandon_record, STEP_SENDS, FOR_ALL},
 };
 
 OP_KIND(abandon);

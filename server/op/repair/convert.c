@@ -71,20 +71,34 @@ static op_step_run convert_hold, convert_branches, convert_clean, convert_forget
     convert_prepare, convert_record, convert_undo;
 
 static const struct op_step convert_steps[] = {
-    {"hold", convert_hold},         /* wait until the commit sleeps, with its parts staged */
-    {"branches", convert_branches}, /* (an undecided root: see that its branches can follow) */
-    {"clean", convert_clean},       /* roll back <xid>:converted from an earlier attempt */
-    {"forget", convert_forget},     /* remove its record */
-    {"begin", convert_begin},       /* begin <xid>:converted */
-    {"target", convert_target},   /* find the next table that its parts do not fit, or "prepare" */
-    {"look", convert_look},       /* find its staged parts */
-    {"create", convert_create},   /* fill a carrier that has the old schema */
-    {"count", convert_count},     /* check that it has all rows */
-    {"write", convert_write},     /* INSERT INTO the target SELECT … FROM it */
-    {"drop", convert_drop},       /* drop it; back to "create", or to "target" */
-    {"prepare", convert_prepare}, /* prepare <xid>:converted */
-    {"record", convert_record},   /* decide: record that it replaces these parts */
-    {"undo", convert_undo},       /* after a failure or a dry run: roll it back */
+    /* wait until the commit sleeps, with its parts staged */
+    {"hold", convert_hold, STEP_LEADS, FOR_ALL},
+    /* an undecided root: see that its branches can follow */
+    {"branches", convert_branches, STEP_READS, FOR_SHARDS},
+    /* roll back <xid>:converted from an earlier attempt */
+    {"clean", convert_clean, STEP_LEADS, FOR_ALL},
+    /* remove its record */
+    {"forget", convert_forget, STEP_LEADS, FOR_ALL},
+    /* begin <xid>:converted */
+    {"begin", convert_begin, STEP_LEADS, FOR_ALL},
+    /* find the next table that its parts do not fit, or "prepare" */
+    {"target", convert_target, STEP_READS, FOR_ALL},
+    /* find its staged parts */
+    {"look", convert_look, STEP_READS, FOR_ALL},
+    /* fill a carrier that has the old schema */
+    {"create", convert_create, STEP_LEADS, FOR_ALL},
+    /* check that it has all rows */
+    {"count", convert_count, STEP_SENDS, FOR_ALL},
+    /* INSERT INTO the target SELECT … FROM it */
+    {"write", convert_write, STEP_LEADS, FOR_ALL},
+    /* drop it; back to "create", or to "target" */
+    {"drop", convert_drop, STEP_SENDS, FOR_ALL},
+    /* prepare <xid>:converted */
+    {"prepare", convert_prepare, STEP_LEADS, FOR_ALL},
+    /* decide: record that it replaces these parts */
+    {"record", convert_record, STEP_SENDS, FOR_ALL},
+    /* after a failure or a dry run: roll it back */
+    {"undo", convert_undo, STEP_LEADS, FOR_ALL},
 };
 
 OP_KIND(convert);

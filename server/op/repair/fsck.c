@@ -95,12 +95,18 @@ struct fsck {
 static op_step_run fsck_load, fsck_tables, fsck_look, fsck_judge, fsck_revisit, fsck_recheck;
 
 static const struct op_step fsck_steps[] = {
-    {"load", fsck_load},       /* load this node's unfinished transactions */
-    {"tables", fsck_tables},   /* list ClickHouse's table paths and the scratch tables */
-    {"look", fsck_look},       /* compare the staging areas and detached/ with the records */
-    {"judge", fsck_judge},     /* look up the folders that have no open transaction */
-    {"revisit", fsck_revisit}, /* drop findings about folders that were removed meanwhile */
-    {"recheck", fsck_recheck}, /* drop findings about transactions that have changed */
+    /* load this node's unfinished transactions */
+    {"load", fsck_load, STEP_READS, FOR_ALL},
+    /* list ClickHouse's table paths and the scratch tables */
+    {"tables", fsck_tables, STEP_READS, FOR_ALL},
+    /* compare the staging areas and detached/ with the records */
+    {"look", fsck_look, STEP_READS, FOR_ALL},
+    /* look up the folders that have no open transaction */
+    {"judge", fsck_judge, STEP_READS, FOR_ALL},
+    /* drop findings about folders that were removed meanwhile */
+    {"revisit", fsck_revisit, STEP_READS, FOR_ALL},
+    /* drop findings about transactions that have changed */
+    {"recheck", fsck_recheck, STEP_READS, FOR_ALL},
 };
 
 OP_KIND(fsck);

@@ -71,13 +71,20 @@ static op_step_run restore_clear, restore_read, restore_root, restore_judge, res
     restore_promise, restore_move;
 
 static const struct op_step restore_steps[] = {
-    {"clear", restore_clear},     /* (instead of all other steps: remove the folder) */
-    {"read", restore_read},       /* read the record saved in the folder */
-    {"root", restore_root},       /* (a branch: look up its root) */
-    {"judge", restore_judge},     /* look up <xid> in the store; if it is taken, <xid>:restored */
-    {"create", restore_create},   /* create the record as Initialized */
-    {"promise", restore_promise}, /* record Prepared or Committing, with the writes */
-    {"move", restore_move},       /* move the folder back into the staging area */
+    /* instead of all other steps: remove the folder */
+    {"clear", restore_clear, STEP_SENDS, FOR_SOME},
+    /* read the record saved in the folder */
+    {"read", restore_read, STEP_SENDS, FOR_ALL},
+    /* a branch: look up its root */
+    {"root", restore_root, STEP_READS, FOR_SHARDS},
+    /* look up <xid> in the store; if it is taken, <xid>:restored */
+    {"judge", restore_judge, STEP_READS, FOR_ALL},
+    /* create the record as Initialized */
+    {"create", restore_create, STEP_SENDS, FOR_ALL},
+    /* record Prepared or Committing, with the writes */
+    {"promise", restore_promise, STEP_SENDS, FOR_ALL},
+    /* move the folder back into the staging area */
+    {"move", restore_move, STEP_SENDS, FOR_ALL},
 };
 
 OP_KIND(restore);

@@ -286,8 +286,10 @@ struct bindings {
 static op_step_run bindings_probe, bindings_read;
 
 static const struct op_step bindings_steps[] = {
-    {"probe", bindings_probe}, /* find ClickHouse's disks */
-    {"read", bindings_read},   /* read their markers */
+    /* find ClickHouse's disks */
+    {"probe", bindings_probe, STEP_READS, FOR_SQL},
+    /* read their markers */
+    {"read", bindings_read, STEP_READS, FOR_SQL},
 };
 
 OP_KIND(bindings);

@@ -46,12 +46,18 @@ static op_step_run statement_ask, statement_read, statement_reserve, statement_b
     statement_mark;
 
 static const struct op_step statement_steps[] = {
-    {"ask", statement_ask},         /* (once) find out if ClickHouse has transactions of its own */
-    {"read", statement_read},       /* read the transaction's state, and apply the rules */
-    {"reserve", statement_reserve}, /* (BEGIN) write a marker without a transaction */
-    {"begin", statement_begin},     /* (BEGIN) begin the transaction */
-    {"end", statement_end},         /* (prepare, commit or roll it back) */
-    {"mark", statement_mark}, /* sync the marker of a BEGIN, or remove that of a free session */
+    /* once: find out if ClickHouse has transactions of its own */
+    {"ask", statement_ask, STEP_READS, FOR_SQL},
+    /* read the transaction's state, and apply the rules */
+    {"read", statement_read, STEP_READS, FOR_SQL},
+    /* BEGIN: write a marker without a transaction */
+    {"reserve", statement_reserve, STEP_SENDS, FOR_SQL},
+    /* BEGIN: begin the transaction */
+    {"begin", statement_begin, STEP_LEADS, FOR_SQL},
+    /* prepare, commit or roll it back */
+    {"end", statement_end, STEP_LEADS, FOR_SQL},
+    /* sync the marker of a BEGIN, or remove that of a free session */
+    {"mark", statement_mark, STEP_SENDS, FOR_SQL},
 };
 
 OP_KIND(statement);

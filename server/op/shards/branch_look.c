@@ -30,9 +30,12 @@ struct look {
 static op_step_run look_branch, look_root, look_obey;
 
 static const struct op_step look_steps[] = {
-    {"branch", look_branch}, /* load the branch */
-    {"root", look_root},     /* read the root's record from the store */
-    {"obey", look_obey},     /* commit or roll back, if the root says so */
+    /* load the branch */
+    {"branch", look_branch, STEP_LEADS, FOR_SHARDS},
+    /* read the root's record from the store */
+    {"root", look_root, STEP_READS, FOR_SHARDS},
+    /* commit or roll back, if the root says so */
+    {"obey", look_obey, STEP_LEADS, FOR_SHARDS},
 };
 
 OP_KIND(look);

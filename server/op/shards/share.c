@@ -54,11 +54,16 @@ struct share {
 static op_step_run share_choose, share_grant, share_branch, share_turn, share_send;
 
 static const struct op_step share_steps[] = {
-    {"choose", share_choose}, /* find the member */
-    {"grant", share_grant},   /* check that the caller may insert into the member's table */
-    {"branch", share_branch}, /* (another node: begin its branch) */
-    {"turn", share_turn},     /* wait while too many shares are under way */
-    {"send", share_send},     /* stream the rows from the outbox into a write at the member */
+    /* find the member */
+    {"choose", share_choose, STEP_LEADS, FOR_SHARDS},
+    /* check that the caller may insert into the member's table */
+    {"grant", share_grant, STEP_LEADS, FOR_SHARDS},
+    /* another node: begin its branch */
+    {"branch", share_branch, STEP_READS, FOR_SHARDS},
+    /* wait while too many shares are under way */
+    {"turn", share_turn, STEP_LEADS, FOR_SHARDS},
+    /* stream the rows from the outbox into a write at the member */
+    {"send", share_send, STEP_SENDS, FOR_SHARDS},
 };
 
 OP_KIND(share);

@@ -29,7 +29,8 @@ struct promise {
 static op_step_run promise_note;
 
 static const struct op_step promise_steps[] = {
-    {"note", promise_note}, /* write the request into the transaction's folder, or remove it */
+    /* write the request into the transaction's folder, or remove it */
+    {"note", promise_note, STEP_SENDS, FOR_ALL},
 };
 
 OP_KIND(promise);

@@ -29,9 +29,34 @@ struct op;
 /* Runs a step. The function also identifies the step in op_goto and op_retry. */
 typedef void op_step_run(struct op *op);
 
+/* What a step does outside the process. The crash tests compare this with what they observe. */
+enum op_effect {
+    STEP_LEADS = 1,   /* nothing of its own: it decides, waits, or runs another operation */
+    STEP_READS = 2,   /* it asks ClickHouse, the store or the disk */
+    STEP_SENDS = 4,   /* it starts an effect, and calls op_sent once that is under way */
+    STEP_CHANGES = 8, /* it has an effect without op_sent, so faults come before and after it */
+    STEP_CACHED = 16, /* added to one of those: it asks only about a new or changed table */
+};
+
+/* Which runs of an operation need a step. From FOR_INBOX on, each has crash tests of its own. */
+enum op_scope {
+    FOR_ALL,
+    FOR_SOME, /* its comment says which */
+    FOR_INBOX,
+    FOR_SHARDS,
+    FOR_OVERWRITE,
+    FOR_COMPACT,
+    FOR_COPIES,
+    FOR_SQL,
+    FOR_UPGRADE,
+    FOR_RETENTION,
+};
+
 struct op_step {
     const char *name; /* for the log, the metrics and the fault points */
     op_step_run *run;
+    unsigned effect; /* enum op_effect */
+    enum op_scope scope;
 };
 
 struct op_kind {

@@ -47,39 +47,72 @@
 #include <stdlib.h>
 
 static const struct op_step write_steps[] = {
-    {"fence", write_fence},         /* (with an epoch: check that it is still the sink's newest) */
-    {"admit", write_admit},         /* check that the transaction is ours and accepts writes */
-    {"head", write_parts_head},     /* (parts: read the head of the stream) */
-    {"replica", write_parts_table}, /* (… check that our table is another replica; to journal) */
-    {"unpack", write_parts_unpack}, /* (… after announce: check the files, and stage them) */
-    {"enter", write_parts_record},  /* (… append a line to the journal, and end) */
-    {"compare", write_compare}, /* (known write_id: check that statement and body are the same) */
-    {"access", write_access},   /* check that the caller may insert into the table */
-    {"target", write_target},   /* load the table's definition, unless it is as last seen */
-    {"views", write_views},     /* (load its materialized views, their targets and policies) */
-    {"overwrite", write_overwrite}, /* (per table that loses rows: check it, and the caller) */
-    {"database", write_database},   /* (… check its database) */
-    {"account", write_account},     /* (… check the node's own grant) */
-    {"key", write_key},             /* (… read its partition key, and check the ids) */
-    {"source", write_source},       /* decide whether the statement needs an inbox */
-    {"grant", write_grant},         /* (inbox: check that the caller may fill one) */
-    {"kind", write_inbox_kind},     /* (inbox: decide whether it is a full copy of the table) */
-    {"profile", write_profile},     /* (add the settings of the caller's profile) */
-    {"quorum", write_quorum},     /* (replicated: find the quorum, check that it can be reached) */
-    {"shards", write_shards},     /* (outbox: check the settings; for a batch, the members) */
-    {"batch", write_batch},       /* (with `batch`: join a small write with others) */
-    {"journal", write_journal},   /* (first write: create the transaction's journal) */
-    {"announce", write_announce}, /* (first write: set has_writes in the store) */
-    {"root", root_announce},      /* (outbox: store the token that names shares and branches) */
-    {"inbox", write_inbox},       /* (create the inbox) */
-    {"fill", write_fill}, /* (run the caller's statement into it; if it is full, link next) */
-    {"count", write_count_inbox}, /* (list its parts: their rows are the body from now on) */
-    {"turn", write_turn},         /* (outbox: wait until scratch tables are left for its shares) */
-    {"scratch", write_scratch},   /* borrow empty copies of the table and its views' targets */
-    {"insert", write_insert},     /* stream the body into the copy */
-    {"link", write_link},         /* hard-link the new parts into the staging area */
-    {"forward", write_forward},   /* (outbox: send each shard its rows) */
-    {"record", write_record},     /* append a line to the journal: now the write exists */
+    /* with an epoch: check that it is still the sink's newest */
+    {"fence", write_fence, STEP_READS, FOR_SOME},
+    /* check that the transaction is ours and accepts writes */
+    {"admit", write_admit, STEP_LEADS, FOR_ALL},
+    /* parts: read the head of the stream */
+    {"head", write_parts_head, STEP_LEADS, FOR_COPIES},
+    /* check that our table is another replica; to journal */
+    {"replica", write_parts_table, STEP_READS, FOR_COPIES},
+    /* after announce: check the files, and stage them */
+    {"unpack", write_parts_unpack, STEP_SENDS, FOR_COPIES},
+    /* append a line to the journal, and end */
+    {"enter", write_parts_record, STEP_SENDS, FOR_COPIES},
+    /* known write_id: check that statement and body are the same */
+    {"compare", write_compare, STEP_LEADS, FOR_SOME},
+    /* check that the caller may insert into the table */
+    {"access", write_access, STEP_LEADS, FOR_ALL},
+    /* load the table's definition, unless it is as last seen */
+    {"target", write_target, STEP_READS | STEP_CACHED, FOR_ALL},
+    /* load its materialized views, their targets and policies */
+    {"views", write_views, STEP_READS, FOR_SOME},
+    /* per table that loses rows: check it, and the caller */
+    {"overwrite", write_overwrite, STEP_LEADS, FOR_OVERWRITE},
+    /* check its database */
+    {"database", write_database, STEP_READS, FOR_OVERWRITE},
+    /* check the node's own grant */
+    {"account", write_account, STEP_READS, FOR_OVERWRITE},
+    /* read its partition key, and check the ids */
+    {"key", write_key, STEP_READS, FOR_OVERWRITE},
+    /* decide whether the statement needs an inbox */
+    {"source", write_source, STEP_LEADS, FOR_ALL},
+    /* inbox: check that the caller may fill one */
+    {"grant", write_grant, STEP_READS, FOR_INBOX},
+    /* inbox: decide whether it is a full copy of the table */
+    {"kind", write_inbox_kind, STEP_LEADS, FOR_INBOX},
+    /* add the settings of the caller's profile */
+    {"profile", write_profile, STEP_LEADS | STEP_CACHED, FOR_SOME},
+    /* replicated: find the quorum, check that it can be reached */
+    {"quorum", write_quorum, STEP_READS, FOR_SOME},
+    /* outbox: check the settings; for a batch, the members */
+    {"shards", write_shards, STEP_LEADS, FOR_SHARDS},
+    /* with `batch`: join a small write with others */
+    {"batch", write_batch, STEP_LEADS, FOR_SOME},
+    /* first write: create the transaction's journal */
+    {"journal", write_journal, STEP_SENDS, FOR_SOME},
+    /* first write: set has_writes in the store */
+    {"announce", write_announce, STEP_SENDS, FOR_SOME},
+    /* outbox: store the token that names shares and branches */
+    {"root", root_announce, STEP_READS, FOR_SHARDS},
+    /* create the inbox */
+    {"inbox", write_inbox, STEP_CHANGES, FOR_INBOX},
+    /* run the caller's statement into it; if it is full, link next */
+    {"fill", write_fill, STEP_SENDS, FOR_INBOX},
+    /* list its parts: their rows are the body from now on */
+    {"count", write_count_inbox, STEP_READS, FOR_INBOX},
+    /* outbox: wait until scratch tables are left for its shares */
+    {"turn", write_turn, STEP_LEADS, FOR_SHARDS},
+    /* borrow empty copies of the table and its views' targets */
+    {"scratch", write_scratch, STEP_CHANGES, FOR_ALL},
+    /* stream the body into the copy */
+    {"insert", write_insert, STEP_SENDS, FOR_ALL},
+    /* hard-link the new parts into the staging area */
+    {"link", write_link, STEP_SENDS, FOR_ALL},
+    /* outbox: send each shard its rows */
+    {"forward", write_forward, STEP_LEADS, FOR_SHARDS},
+    /* append a line to the journal: now the write exists */
+    {"record", write_record, STEP_SENDS, FOR_ALL},
 };
 
 OP_KIND(write);
