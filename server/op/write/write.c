@@ -51,14 +51,6 @@ static const struct op_step write_steps[] = {
     {"fence", write_fence, STEP_READS, FOR_SOME},
     /* check that the transaction is ours and accepts writes */
     {"admit", write_admit, STEP_LEADS, FOR_ALL},
-    /* parts: read the head of the stream */
-    {"head", write_parts_head, STEP_LEADS, FOR_COPIES},
-    /* check that our table is another replica; to journal */
-    {"replica", write_parts_table, STEP_READS, FOR_COPIES},
-    /* after announce: check the files, and stage them */
-    {"unpack", write_parts_unpack, STEP_SENDS, FOR_COPIES},
-    /* append a line to the journal, and end */
-    {"enter", write_parts_record, STEP_SENDS, FOR_COPIES},
     /* known write_id: check that statement and body are the same */
     {"compare", write_compare, STEP_LEADS, FOR_SOME},
     /* check that the caller may insert into the table */
@@ -117,6 +109,26 @@ static const struct op_step write_steps[] = {
 
 OP_KIND(write);
 
+/* A stream of parts runs no INSERT. It shares admission and the journal with the table above. */
+static const struct op_step write_steps_for_parts[] = {
+    {"admit", write_admit, STEP_LEADS, FOR_ALL},
+    /* read the head of the stream */
+    {"head", write_parts_head, STEP_LEADS, FOR_COPIES},
+    /* check that our table is another replica of the sender's */
+    {"replica", write_parts_table, STEP_READS, FOR_COPIES},
+    {"journal", write_journal, STEP_SENDS, FOR_SOME},
+    {"announce", write_announce, STEP_SENDS, FOR_SOME},
+    /* check the files, and stage them */
+    {"unpack", write_parts_unpack, STEP_SENDS, FOR_COPIES},
+    /* append a line to the journal: now the write exists */
+    {"enter", write_parts_record, STEP_SENDS, FOR_COPIES},
+};
+
+/* The name is a label of chxa_step_seconds. */
+static const struct op_kind parts_kind = {
+    "write", write_steps_for_parts, sizeof write_steps_for_parts / sizeof write_steps_for_parts[0],
+    write_finished, write_release};
+
 struct coord_write *coord_write_start(struct coord *coord, const struct coord_write_params *params,
                                       coord_cb *done, void *arg)
 {
@@ -156,7 +168,8 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->rows_sent = WRITE_COUNT_UNKNOWN;
     write->hash = hash_new_fingerprint(NULL);
     write->op.xid = mem_strdup(params->xid);
-    op_start(&write->op, &write_kind, coord, NULL, write->names_epoch ? NULL : write_admit);
+    op_start(&write->op, write->parts ? &parts_kind : &write_kind, coord, NULL,
+             write->names_epoch ? NULL : write_admit);
     return write;
 }
 

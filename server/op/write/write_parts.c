@@ -231,7 +231,7 @@ static void loaded(struct coord_write *write)
         op_end(op, op->error.code);
     } else {
         name_target(&write->write.target, table);
-        op_goto(op, write_journal);
+        op_next(op);
     }
 }
 
