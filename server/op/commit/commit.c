@@ -6,6 +6,28 @@
  * decision: the store records Committing. The second pass attaches the parts, one table at a time
  * and one chunk (the parts of one ALTER) at a time. Recovery runs the same steps.
  *
+ * The plain path
+ *   pass one   for each table: check, look.  Then: explain, decide.
+ *   pass two   for each chunk: clone, move, send, attach, verify, sync, settle.
+ *   the end    quorum, record, clear.
+ * commit_take_turn chooses what follows a table, and commit_plan where a chunk begins.
+ *
+ * Side path                  leaves         runs                    and returns to
+ *   crash, lost answer       any step       quiet                   check
+ *   replicated table         check          replica                 look
+ *   half-attached clones     look           mend                    clone or send
+ *   parts in doubt           look           confirm                 sync
+ *   table takes no parts     look, verify   retreat                 the next table
+ *   a table had trouble      end of a pass  block                   quiet, after a pause
+ *   an operator discards     quiet          resolve, later discard  the next table
+ *   an operator converted    pass two       follow                  quorum
+ *   root, undecided          explain        ask                     decide
+ *   root, decided            pass two       gather                  follow or quorum
+ *   with a copy              decide         vet, perhaps part       clone
+ *   the copy attaches        check, quiet   yield                   the end
+ *   another node ended it    pass two       outlast                 clear
+ *   overwrite                look           survey … seal           the next table
+ *
  * Invariants
  *   - Every table is checked before the decision. No row is visible before the decision.
  *   - Committing only moves forward. No step leads to Aborting.
