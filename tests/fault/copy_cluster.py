@@ -22,7 +22,7 @@ _numbers = itertools.count(1)
 
 
 class Cluster:
-    """What test_crash.World is for one node. `life` is the node that gets the faults: the one at `place`.
+    """What crash_stories.OneNode is for one node. `life` is the node that gets the faults: the one at `place`.
 
     The first node owns the transactions, and the second has its copies. With two shards, the third is the member, and
     the fourth has its copies. Each transaction writes the same keys into two tables.

@@ -6,9 +6,9 @@ import shutil
 import pytest
 
 from life import Life
+from resolving import convert
 from rest import until
-from test_back import ROWS, Story, follow_advice, make_world, restore_lost  # noqa: F401
-from test_resolve import convert
+from restored_store import ROWS, Story, follow_advice, make_world, restore_lost  # noqa: F401
 
 pytestmark = pytest.mark.slow
 

@@ -4,13 +4,13 @@ import shutil
 
 import pytest
 
+from crash_stories import rows_of
+from evidence import answer_doubts, folder_of
+from half_committed import COLUMNS, DEFINITION, Half
 from life import Life
 from power import BOOT_ID, EARLIER_BOOT_ID
 from python_package import chxa, library
 from rest import until
-from test_blocked import COLUMNS, DEFINITION, Half
-from test_crash import rows_of
-from test_evidence import answer_doubts, folder_of
 from tool import Tool
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name,store_name", [("26.7", "sqlite")])]

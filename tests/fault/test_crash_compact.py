@@ -13,21 +13,26 @@ import shutil
 import pytest
 
 import days
-import test_crash
 import versions
+from crash_matrix import KINDS, ONLY_THESE, assert_visited, faults_of, tell_all, visited_by  # noqa: F401
+from crash_stories import (  # noqa: F401
+    life,  # noqa: F401
+    rows_of,
+    second,
+    serial,
+    world,
+)
 from fixtures import renew_time_limit
 from life import PLACES
+from power_machine import machine  # noqa: F401
 from rest import until
+from shard_stories import ROLES, pair  # noqa: F401
 from steps import steps_in_code
-from test_crash import KINDS, ONLY_THESE, assert_visited, faults_of, second, tell_all, visited_by, world  # noqa: F401
-from test_crash_overwrite import life  # noqa: F401
-from test_crash_shards import ROLES, pair  # noqa: F401
-from test_power import machine  # noqa: F401
 
 STEPS = (*steps_in_code("FOR_COMPACT"), "carrier.", "prepare.sync", "prepare.record")
 
 pytestmark = pytest.mark.own_account
-_numbers = itertools.count(1)
+serial = itertools.count(1)
 
 
 def committed(call, write, xid):
@@ -49,11 +54,11 @@ def committed(call, write, xid):
 
 def story_compact(world, fault):  # noqa: F811
     """A plain and a replicated table get two parts in each of three months."""
-    firsts = [next(test_crash._numbers) * 20 for _ in range(2)]
+    firsts = [next(serial) * 20 for _ in range(2)]
 
     def write(xid):
         for (number, table), first in itertools.product(enumerate(world.tables), firsts):
-            statement, rows = f"INSERT INTO {table} FORMAT CSV", test_crash.rows_of(first, 20)
+            statement, rows = f"INSERT INTO {table} FORMAT CSV", rows_of(first, 20)
             world.life.call(operator.methodcaller("write", xid, statement, rows, f"w{number}.{first}")).ok()
 
     world.life.arm(fault)
@@ -88,7 +93,7 @@ def test_matrix(world, engine_name, store_name, kind):  # noqa: F811
 
 
 def story_shards(pair, fault):  # noqa: F811
-    run = next(_numbers)
+    run = next(serial)
     keys = range(run * 100, run * 100 + 8)
 
     def write(xid):
@@ -120,7 +125,7 @@ def test_shards(pair, engine_name, role):  # noqa: F811
 def cut_at(machine, replicated, place, names_first):  # noqa: F811
     """place: a fault point, or the request whose answer has just come. Returns what was visited."""
     print(f"cut at {place}, {names_first=}")
-    engine, life, xid = machine.engine, machine.life, f"t{next(_numbers)}"  # noqa: F811
+    engine, life, xid = machine.engine, machine.life, f"t{next(serial)}"  # noqa: F811
     name = f"{xid}_{machine.folder.name}"
     table = days.make(engine, name, "ReplicatedMergeTree" if replicated else "MergeTree")
     engine.query(f"INSERT INTO {table} SELECT 4, 0, number FROM numbers(100)")  # so that a replica still loads

@@ -12,11 +12,11 @@ import itertools
 import pytest
 
 from copy_cluster import Cluster
+from crash_matrix import KINDS, ONLY_THESE, assert_visited, faults_of, tell_all, visited_by
 from fixtures import renew_time_limit
 from rest import until
 from shards import ClickHouses, Shards
 from steps import steps_in_code
-from test_crash import KINDS, ONLY_THESE, assert_visited, faults_of, tell_all, visited_by
 
 OWNER, SECOND, MEMBER, MEMBERS_SECOND = range(4)
 

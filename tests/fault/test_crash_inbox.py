@@ -6,9 +6,10 @@ import operator
 
 import pytest
 
+from crash_matrix import KINDS, assert_visited, faults_of, sample_of, tell_all, visited_by  # noqa: F401
+from crash_stories import world  # noqa: F401
 from rest import until
 from steps import steps_in_code
-from test_crash import KINDS, assert_visited, faults_of, sample_of, tell_all, visited_by, world  # noqa: F401
 
 _numbers = itertools.count(1)
 

@@ -4,7 +4,8 @@
 import pytest
 
 import like_keeper
-from test_crash import SAMPLE, World, sample_of, tell_all, visited_by
+from crash_matrix import sample_of, tell_all, visited_by
+from crash_stories import SAMPLE, OneNode
 
 
 @pytest.fixture
@@ -16,7 +17,7 @@ def keeper(lab):
 
 @pytest.fixture
 def world(engine, keeper, home):
-    world = World(engine, home, lambda folder: f"zookeeper:{keeper.address}/keeper-{folder.name}", "MergeTree")
+    world = OneNode(engine, home, lambda folder: f"zookeeper:{keeper.address}/keeper-{folder.name}", "MergeTree")
     yield world
     world.end_life()
     world.zookeeper.stop()

@@ -13,21 +13,26 @@ import shutil
 import pytest
 
 import days
-import test_crash
 import versions
+from crash_matrix import KINDS, ONLY_THESE, assert_visited, faults_of, sample_of, tell_all, visited_by
+from crash_stories import (
+    OneNode,
+    life,  # noqa: F401
+    rows_of,
+    serial,
+)
 from fixtures import renew_time_limit, store_uri
-from life import PLACES, Life
+from life import PLACES
+from power_machine import machine  # noqa: F401
 from rest import until
+from shard_stories import ROLES, pair  # noqa: F401
 from steps import steps_in_code
-from test_crash import KINDS, ONLY_THESE, assert_visited, faults_of, sample_of, tell_all, visited_by
-from test_crash_shards import ROLES, pair  # noqa: F401
-from test_power import machine  # noqa: F401
 
 PLAIN, REPLICATED = "MergeTree", "ReplicatedMergeTree('PATH', '{replica}')"
 STEPS = (*steps_in_code("FOR_OVERWRITE"), "carrier.", "write.record", "commit.decide", "commit.record", "commit.clear")
 
 pytestmark = pytest.mark.own_account
-_numbers = itertools.count(1)
+serial = itertools.count(1)
 
 
 # ---- one node ----
@@ -51,14 +56,14 @@ def until_promised(call, write, xid, verbs):
 
 def story_overwrite(world, fault):
     """Both tables lose three months to new rows, and a fourth one to none."""
-    first = next(test_crash._numbers) * 20
+    first = next(serial) * 20
     for table in world.tables:
         world.engine.query(f"INSERT INTO {table} VALUES ('2024-01-01', 1, 'old'), ('2024-04-01', 2, 'old')")
     days.mutate_twice(world.engine, world.tables[0])
 
     def write(xid):
         for number, value in enumerate(("202401,202402,202403,202404", "all")):
-            statement, rows = f"INSERT INTO {world.tables[number]} FORMAT CSV", test_crash.rows_of(first, 20)
+            statement, rows = f"INSERT INTO {world.tables[number]} FORMAT CSV", rows_of(first, 20)
             world.life.call(operator.methodcaller("write", xid, statement, rows, f"w{number}", overwrite=value)).ok()
 
     world.life.arm(fault)
@@ -69,7 +74,7 @@ def story_overwrite(world, fault):
 
 @pytest.fixture
 def world(engine, store_name, lab, home, second):
-    world = test_crash.World(engine, home, lambda folder: store_uri(store_name, lab, folder), second)
+    world = OneNode(engine, home, lambda folder: store_uri(store_name, lab, folder), second)
     world.stories, world.only = {"overwrite": story_overwrite}, {"overwrite": STEPS}
     yield world
     world.end_life()
@@ -80,7 +85,9 @@ def world(engine, store_name, lab, home, second):
 @pytest.mark.parametrize("engine_name,store_name,second", [(versions.WHOLE, "sqlite", REPLICATED)])
 def test_sample(world, engine_name, store_name, second):
     visits = visited_by(world, "overwrite", (engine_name, store_name, second))
-    assert_visited(visits, (*steps_in_code("FOR_OVERWRITE"), "carrier.create", "carrier.path", "carrier.fill", "carrier.attach"))
+    assert_visited(
+        visits, (*steps_in_code("FOR_OVERWRITE"), "carrier.create", "carrier.path", "carrier.fill", "carrier.attach")
+    )
     faults = ["commit.replace:sent:crash:1", "commit.replace:after:lost:1", "commit.seal:after:crash:1"]
     steps = ("carrier.attach", "commit.unload", "commit.shed", "commit.flush")
     tell_all(world, "overwrite", faults + sample_of(visits, steps))
@@ -99,7 +106,7 @@ def test_matrix(world, engine_name, store_name, second, kind):
 
 def story_shards(pair, fault):  # noqa: F811
     """One shard gets all new rows, so the other one is only emptied. They take turns."""
-    run = next(_numbers)
+    run = next(serial)
     keys = range(run * 101, run * 101 + 10, 2)
     pair.shards.query_all(f"INSERT INTO {{db}}.{pair.name}_plain_local VALUES (1, 'old')")
 
@@ -135,7 +142,7 @@ def test_shards(pair, engine_name, role):  # noqa: F811
 def cut_at(machine, replicated, place, names_first):  # noqa: F811
     """place: a fault point, or the request whose answer has just come. Returns what was visited."""
     print(f"cut at {place}, {names_first=}")
-    engine, life, xid = machine.engine, machine.life, f"t{next(_numbers)}"
+    engine, life, xid = machine.engine, machine.life, f"t{next(serial)}"
     table = days.make(engine, f"{xid}_{machine.folder.name}", "ReplicatedMergeTree" if replicated else PLAIN)
     engine.query(f"INSERT INTO {table} SELECT 4, 0, number FROM numbers(100)")  # so that a replica still loads
     days.mutate_twice(engine, table)
@@ -184,13 +191,6 @@ def test_power(machine, replicated, names_first):  # noqa: F811
 
 
 # ---- what only an overwrite can meet ----
-
-
-@pytest.fixture
-def life(engine, store_name, home, lab):
-    life = Life(home, store_uri(store_name, lab, home), engine)
-    yield life
-    life.server.kill()
 
 
 def dies_in(life, place, xid):

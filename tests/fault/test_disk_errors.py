@@ -15,9 +15,9 @@ import pytest
 import servers
 from fixtures import renew_time_limit
 from life import Chxad, Life
-from test_attacks import Proxy
+from meddling_proxy import Proxy
 from rest import Client, until
-from test_crash import dies
+from crash_stories import dies
 
 ROWS = 3000
 CALLS_MAX = 1000

@@ -2,20 +2,21 @@
 """No outcome without evidence: a part or a journal that is missing proves nothing, and a 202 outlives the process."""
 import contextlib
 import operator
-import re
 import shutil
 import sqlite3
 
 import pytest
 
 import servers
+from crash_matrix import PAIRS
+from crash_stories import dies, rows_of
+from evidence import answer_doubts, empty, folder_of, insert_and_merge, kinds, restart, until_only_merged_parts
+from half_committed import COLUMNS, DEFINITION, Half, forgets_soon
 from life import Life
 from power import BOOT_ID, EARLIER_BOOT_ID
+from resolving import discard, lost_parts
 from rest import until
 from tables import Engine
-from test_blocked import COLUMNS, DEFINITION, Half, forgets_soon
-from test_crash import PAIRS, dies, rows_of
-from test_resolve import discard, lost_parts
 
 ONE_PAIR = [("18.16", "sqlite"), ("25.8", "sqlite")]
 BOTH_ENGINES = [("18.16", "sqlite"), ("26.7", "sqlite")]
@@ -29,48 +30,6 @@ def own(home, engine_name):
     engine.create()
     yield engine
     server.kill()
-
-
-def folder_of(half):
-    [folder] = [folder for root in half.engine.roots() for folder in root.glob(f"chxa/t-{half.xid}")]
-    return folder
-
-
-def empty(folder):
-    for part in folder.iterdir():
-        shutil.rmtree(part)
-
-
-def insert_and_merge(half):
-    """Other rows in each of the transaction's partitions."""
-    half.engine.query(f"INSERT INTO {half.table} FORMAT CSV", body=rows_of(1000, 3))
-    half.engine.query(f"OPTIMIZE TABLE {half.table} FINAL")
-
-
-def until_only_merged_parts(half):
-    [path] = half.engine.paths(half.name)
-    until(lambda: not list(path.glob("2024*_0")), seconds=60)
-
-
-def answer_doubts(half, word):
-    """The operator has looked in the table, and adds the lines that the reasons ask for."""
-    for _ in range(3):
-        reason = half.life.client.commit(half.xid).fails("BLOCKED").error["message"]
-        assert "hazard: it is no longer known" in reason
-        journal, line = re.search(rf"the file (\S+)\. If .*'({word} \d+ ;)'", reason).groups()
-        with open(journal, "a") as file:
-            file.write(f"{line}\n")
-        until(lambda line=line: line.split()[1] not in str(half.life.client.commit(half.xid)))
-
-
-def restart(half, machine):
-    """Restarts ClickHouse. With `machine`, the journal is then of an earlier boot."""
-    half.engine.server.kill()
-    if machine:
-        journal = folder_of(half) / "journal"
-        journal.write_bytes(journal.read_bytes().replace(BOOT_ID, EARLIER_BOOT_ID))
-    half.engine.server.spawn()
-    half.engine.server.wait_up()
 
 
 def each_partition(half, action):
@@ -321,10 +280,6 @@ def test_a_spent_folder_is_removed_after_the_answer_or_at_the_next_start(life, e
 
 
 # ---- staged parts that the record does not name ----
-
-
-def kinds(life):
-    return [finding["kind"] for finding in life.client.request("GET", "/v1/fsck").ok()["findings"]]
 
 
 @pytest.mark.parametrize("engine_name,store_name", ONE_PAIR)

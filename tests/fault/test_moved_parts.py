@@ -3,11 +3,11 @@
 
 import pytest
 
+from evidence import empty, insert_and_merge, restart
+from half_committed import DEFINITION, Half
 from rest import until
 from tables import Engine
-from test_blocked import DEFINITION, Half
-from test_evidence import empty, insert_and_merge, restart
-from test_tiers import Tiered
+from tiered_tables import Tiered
 
 pytestmark = pytest.mark.parametrize("store_name", ["sqlite"])
 MONTHS = (202401, 202402, 202403)

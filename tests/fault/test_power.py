@@ -12,11 +12,12 @@ import shutil
 
 import pytest
 
+from crash_matrix import ONLY_THESE
+from crash_stories import rows_of
 from fixtures import renew_time_limit
 from life import PLACES
-from power import Machine
+from power_machine import machine  # noqa: F401
 from rest import until
-from test_crash import ONLY_THESE, rows_of
 
 ROWS = 20  # in three parts
 OWN_ROWS = 100  # so that ClickHouse loads a replica although its ZooKeeper lacks one of our parts
@@ -25,17 +26,7 @@ ANSWERS = ("write", "prepare", "commit")
 _numbers = itertools.count(1)
 
 
-@pytest.fixture
-def machine(home, engine_name, store_name, replicated, lab):
-    machine = Machine(home, engine_name, lab.zookeeper if replicated or store_name == "zookeeper" else None)
-    try:
-        machine.start(store_name)
-        yield machine
-    finally:
-        machine.remove()
-
-
-class Story:
+class TableTransaction:
     """One transaction into a new table."""
 
     def __init__(self, machine, replicated, partitions="toYYYYMM(d)", settings=""):
@@ -101,7 +92,7 @@ class Story:
 def cut_at(machine, replicated, place, names_first, **table):
     """place: a fault point, or the request whose answer has just come."""
     print(f"cut at {place}, {names_first=}")
-    story = Story(machine, replicated, **table)
+    story = TableTransaction(machine, replicated, **table)
     machine.life.arm("" if place in ANSWERS else place)
     story.tell(place)
     assert place in ANSWERS or machine.life.fired(), f"{place} was not visited"
@@ -111,7 +102,7 @@ def cut_at(machine, replicated, place, names_first, **table):
 
 def places_of(machine, replicated, operation):
     machine.life.arm("")
-    Story(machine, replicated).tell()
+    TableTransaction(machine, replicated).tell()
     visited = [name for name in machine.life.visits() if name.startswith(f"{operation}.") and name.endswith(PLACES)]
     assert len(visited) > 10, visited
     return [place for place in (*visited, operation) if ONLY_THESE.match(place)]

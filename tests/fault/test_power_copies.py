@@ -10,11 +10,11 @@ import contextlib
 import pytest
 
 from copy_cluster import Cluster
+from crash_matrix import ONLY_THESE
 from fixtures import renew_time_limit
 from power import Disk
 from rest import until
 from shards import ClickHouses, Shards
-from test_crash import ONLY_THESE
 
 
 class Machines(Cluster):

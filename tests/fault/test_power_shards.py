@@ -12,12 +12,12 @@ import operator
 
 import pytest
 
+from crash_matrix import ONLY_THESE
 from fixtures import renew_time_limit
 from life import PLACES, Life
 from power import Disk
 from rest import until
 from shards import ClickHouses, Shards
-from test_crash import ONLY_THESE
 
 ROLES = ("owner", "member")
 ANSWERS = ("write", "prepare", "commit")
@@ -54,7 +54,7 @@ class Machines:
         return "\n--\n".join(life.server.log_tail(20) for life in self.lives)
 
 
-class Story:
+class ShardedTransaction:
     """One transaction into a new Distributed table. The member also has a share that no write names."""
 
     def __init__(self, machines):
@@ -123,7 +123,7 @@ def cut_at(machines, place, names_first):
     A commit waits for a dead member, so the story has a thread.
     """
     print(f"cut at {place}, {names_first=}")
-    story = Story(machines)
+    story = ShardedTransaction(machines)
     machines.life.arm("" if place in ANSWERS else place)
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         told = pool.submit(story.tell, place)
@@ -154,7 +154,7 @@ def test_sample(machines, role):
 def test_matrix(machines, heads, names_first):
     """After each step. The other places differ only for the node's own files, which test_power.py cuts everywhere."""
     machines.life.arm("")
-    Story(machines).tell()
+    ShardedTransaction(machines).tell()
     places = [name for name in machines.life.visits() if name.startswith(heads) and name.endswith(PLACES[-1])]
     assert len(places) > 3, places
     for place in filter(ONLY_THESE.match, places):

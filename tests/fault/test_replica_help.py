@@ -32,7 +32,7 @@ def replica(folder):
     lab.stop()
 
 
-class Story:
+class PreparedRow:
     """A prepared transaction with one row, for a new table."""
 
     def __init__(self, lab, own_rows=0):
@@ -74,7 +74,7 @@ class Story:
 
 
 def test_a_part_of_somebody_else_keeps_the_table_from_loading(replica):
-    story = Story(replica)
+    story = PreparedRow(replica)
     story.kill_within_an_insert()
     story.commit().ok(202)
     folder, part, to = story.advice(r"rename (\S+)/(\S+) to (\S+) and run SYSTEM RESTART REPLICA").groups()
@@ -90,7 +90,7 @@ def test_a_part_of_somebody_else_keeps_the_table_from_loading(replica):
 @pytest.mark.slow
 def test_a_stray_that_clickhouse_never_checks(replica):
     """It loads the table without its ZooKeeper, and then takes the part for a good one."""
-    story = Story(replica, own_rows=100)
+    story = PreparedRow(replica, own_rows=100)
     story.kill_within(story.commit)
     replica.proxy.tell("refuse")
     replica.back(replica.clickhouse)
@@ -102,7 +102,7 @@ def test_a_stray_that_clickhouse_never_checks(replica):
 
 @pytest.mark.slow
 def test_the_soak_mends_it_without_advice(replica):
-    story, strays = Story(replica), Strays(replica.clickhouse)
+    story, strays = PreparedRow(replica), Strays(replica.clickhouse)
     story.kill_within_an_insert()
     parts = until(strays.find)
     replica.clickhouse.kill()

@@ -12,17 +12,13 @@ import pytest
 import servers
 from rest import Client, until
 from tables import Engine
-from test_blocked import COLUMNS, DEFINITION, Half, forgets_soon
+from half_committed import COLUMNS, DEFINITION, Half, forgets_soon
 from life import Life, abandon
-from test_crash import PAIRS, dies, rows_of
+from crash_matrix import PAIRS
+from crash_stories import dies, rows_of
+from resolving import convert, discard, lost_parts
 
 _numbers = itertools.count(1)
-
-
-def lost_parts(engine):
-    """Numbers of the parts in lost/."""
-    steps = [path.split("/") for path in engine.staged()]
-    return [path[2] for path in steps if path[0] == "lost" and len(path) == 3 and path[2].isdigit()]
 
 
 @pytest.fixture
@@ -75,10 +71,6 @@ def test_owner_returns_with_parts_in_detached(engine, store, replicated, other, 
         n2.stop()
 
 
-def discard(client, xid):
-    return client.request("POST", Client.path(xid, "resolve", reason="gone", wait_ms=10000), b'{"action": "discard"}')
-
-
 @pytest.mark.parametrize("engine_name,store_name", PAIRS)
 @pytest.mark.parametrize("replicated", [False, True])
 @pytest.mark.parametrize("restarted", [False, True])
@@ -116,10 +108,6 @@ def test_discard_does_not_deny_rows_that_may_be_attached(engine, store, home, st
     half.life.client.commit(half.xid).fails("BLOCKED")
     assert (discard(half.life.client, half.xid).ok()["heuristic"], engine.count(away)) == (heuristic, rows)
     half.life.stop()
-
-
-def convert(client, xid):
-    return client.request("POST", Client.path(xid, "resolve", reason="altered"), b'{"action": "convert"}')
 
 
 @pytest.mark.parametrize("engine_name,store_name", [("26.7", "sqlite"), ("18.16", "zookeeper")])

@@ -5,11 +5,11 @@ import shutil
 
 import pytest
 
+from crash_stories import rows_of
+from evidence import answer_doubts, folder_of, insert_and_merge, kinds, until_only_merged_parts
+from half_committed import COLUMNS, DEFINITION, Half
 from life import Life
 from rest import until
-from test_blocked import COLUMNS, DEFINITION, Half
-from test_crash import rows_of
-from test_evidence import answer_doubts, folder_of, insert_and_merge, kinds, until_only_merged_parts
 
 pytestmark = pytest.mark.parametrize("engine_name,store_name", [("18.16", "sqlite"), ("25.8", "sqlite")])
 

@@ -13,10 +13,10 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import spark_session
+from flink_kinds import SEED
 from spark_fixtures import Target, add_file, engine, fails, spark  # noqa: F401
 from spark_overwrite import ALL, OLD, WRITTEN, days  # noqa: F401
 from spark_session import stream_of
-from test_flink_values import SEED
 
 ZONES = ["America/New_York", "Pacific/Kiritimati"]
 NINES = "9" * 38

@@ -22,7 +22,7 @@ def records(*bounds):
     return [{"n": n} for n in range(*bounds)]
 
 
-class Story:
+class TwoWorkers:
     """Random steps of two workers. `rows` and `bad` are what must be in the tables and the dead letter queue."""
 
     def __init__(self, seed, connect, proxy, tolerant):
@@ -125,7 +125,7 @@ def test_random_story(engine, node, connect, seed):
     node.stop()
     node.options["advertise"] = proxy.url
     node.start()
-    story = Story(seed, connect, proxy, tolerant=seed % 2 == 0)
+    story = TwoWorkers(seed, connect, proxy, tolerant=seed % 2 == 0)
     story.tell(150)
     assert {name: numbers(engine, table) for name, table in tables.items()} == {
         k: sorted(v) for k, v in story.rows.items()

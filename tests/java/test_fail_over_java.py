@@ -7,10 +7,10 @@ import pytest
 
 from conftest import converse
 from connect_driver import Connect
+from flink_jobs import Jobs
 from jdbc_servers import calls_classes  # noqa: F401
 from sickness import SICKNESSES, sick
 from takeover import engine_name, pair  # noqa: F401
-from test_flink import Jobs
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("sickness", SICKNESSES)]
 

@@ -8,23 +8,11 @@ import pytest
 import servers
 from certificates import Authority
 from conftest import NEWEST, OLDEST, options, run
+from flink_jobs import UPDATES, refuse, succeed
 from tables import Engine
 
 PLAIN = "ENGINE = MergeTree ORDER BY tuple()"
 VERSIONS = [pytest.param(OLDEST, marks=pytest.mark.slow), NEWEST]
-UPDATES = {"sink.version-column": "version", "sink.deleted-column": "deleted"}
-
-
-def succeed(sql, *statements, **how):
-    status, output = sql(statements, **how)
-    assert status == 0, output[-6000:]
-    return output
-
-
-def refuse(sql, text, *statements, **how):
-    status, output = sql(statements, **how)
-    assert status == 1 and text in output, output[-6000:]
-    assert "Job execution failed" not in output, "the job was submitted"
 
 
 def select(engine, what="*", table="t"):

@@ -1,15 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """chxa-jdbc over the official driver, and below Flink 1.20's own XA sink."""
 import pytest
-import servers
-from conftest import JVM, OLDEST, OPENS, compile_programs, compile_readme, run, sources_in
+from conftest import JVM, OLDEST, OPENS, compile_readme, run
 from rest import Client
-
-
-@pytest.fixture(scope="session")
-def jdbc(jars, flink):
-    trouble = servers.ROOT / "tests" / "java" / "flink" / "Trouble.java"
-    return compile_programs("jdbc", f"{jars['jdbc']}:{jars['core']}:{flink(OLDEST)}", *sources_in("jdbc"), trouble)
+from jdbc_program import jdbc  # noqa: F401
 
 
 @pytest.fixture

@@ -6,8 +6,8 @@ import urllib.parse
 import pytest
 
 from conftest import JVM, run
+from jdbc_program import jdbc  # noqa: F401
 from jdbc_servers import PASSWORD, USER, engine, secured_node, secured_server  # noqa: F401
-from test_jdbc import jdbc  # noqa: F401
 
 WRONG = ["chxa_overwrite = ''", "chxa_overwrite = NULL", "chxa_overwite = '1'",
          "chxa_overwrite = '1', chxa_overwrite = 'all'"]

@@ -5,12 +5,11 @@ import contextlib
 
 import pytest
 
+from balancer import Balancer
 from conftest import JVM, options, run
 from connect_driver import Connect
-from test_flink import Jobs
-from test_flink_tables import UPDATES, refuse, succeed
-from test_jdbc import jdbc  # noqa: F401
-from test_relay import Balancer
+from flink_jobs import UPDATES, Jobs, refuse, succeed
+from jdbc_program import jdbc  # noqa: F401
 
 CHANGES = "n Int64, s String, _version UInt64, is_deleted UInt8"
 REPLACING = "ReplacingMergeTree(_version, is_deleted)"

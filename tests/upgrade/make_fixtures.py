@@ -11,7 +11,7 @@ import pytest
 import old_data
 import released
 import snapshot
-from test_old_data import FIXTURES, engine  # noqa: F401
+from old_samples import FIXTURES, engine  # noqa: F401
 
 
 @pytest.mark.parametrize("store_name", ["sqlite", "zookeeper"])

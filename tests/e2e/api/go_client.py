@@ -8,8 +8,8 @@ import re
 import pytest
 
 from clients import install
+from real_clients import check, run
 from servers import CACHE, ROOT
-from test_clients import check, run
 
 GO = ["env", "-u", "GOROOT", f"GOPATH={CACHE}/go", "GOFLAGS=-modcacherw", "CGO_ENABLED=0", f"{CACHE}/go-1.26.8/bin/go"]
 

@@ -6,7 +6,6 @@ has an account with a password.
 """
 import base64
 import contextlib
-import re
 import subprocess
 import time
 import urllib.parse
@@ -16,93 +15,10 @@ import servers
 from browser import Browser
 from clickhouse_http import ask
 from rest import Client, until
-from tables import Engine
 from tool import CHXA, Tool
+from guarded_server import DATABASE, FAR, GRANTS, PASSWORDS, SERVICE, account, basic, guarded, guarded_servers, users_xml  # noqa: F401
 
-DATABASE = "dbaccess"
 CACHE_MS = 1000
-SERVICE = ("chxa", "secret")
-PASSWORDS = {"alice": "a:w ö%&", "bob": "bw", "olga": "ow"}
-FAR = "10.9.9.9"  # the only address that the user `far` may come from
-
-# 18.16 knows databases, newer servers tables.
-GRANTS = {
-    "alice": (DATABASE, [f"INSERT ON {DATABASE}.clicks", f"INSERT(day) ON {DATABASE}.narrow", f"SELECT ON {DATABASE}.clicks"]),
-    "bob": ("dbother", ["INSERT ON dbother.*"]),
-    "olga": ("chxa", ["INSERT ON chxa.operators"]),
-}
-# May read everything but what the documented commands take away.
-READER = ("GRANT SELECT ON *.*", *re.findall("^(REVOKE .*) FROM bob;", (servers.ROOT / "deploy" / "docs" / "install.md").read_text(), re.M))
-# ClickHouse takes any password from this user.
-NO_PASSWORD = "<open><no_password/><networks><ip>::/0</ip></networks><profile>default</profile><quota>default</quota></open>"
-
-# These users may not change every setting. 18.16 has no such rules.
-PROFILE = "<bound><constraints><max_memory_usage><max>1000000000</max></max_memory_usage></constraints></bound>"
-
-
-def user_xml(name, password, databases, grants, is_old):
-    rights = (
-        "<allow_databases>" + "".join(f"<database>{database}</database>" for database in databases) + "</allow_databases>"
-        if is_old
-        else "<grants>" + "".join(f"<query>GRANT {grant}</query>" for grant in grants) + "</grants>"
-    )
-    password = password.replace("&", "&amp;")
-    return (
-        f"<{name}><password>{password}</password><networks><ip>::/0</ip></networks>"
-        f"<profile>{'default' if name == SERVICE[0] else 'bound'}</profile><quota>default</quota>{rights if grants or databases else ''}</{name}>"
-    )
-
-
-def users_xml(is_old, grants=None):
-    users = [user_xml(name, PASSWORDS[name], [database], rights, is_old) for name, (database, rights) in (grants or GRANTS).items()]
-    if is_old:
-        users.append(user_xml(*SERVICE, [], [], is_old))
-    else:
-        users.append(NO_PASSWORD)
-        rights = "".join(f"<query>{statement}</query>" for statement in READER)
-        users.append(user_xml("reader", "rw", [], ["x"], is_old).replace("<query>GRANT x</query>", rights))
-    users.append(user_xml("far", "fw", [DATABASE], GRANTS["alice"][1], is_old).replace("::/0", FAR))
-    return "".join(users)
-
-
-def basic(name, password=None):
-    pair = f"{name}:{PASSWORDS.get(name, '') if password is None else password}"
-    return {"Authorization": "Basic " + base64.b64encode(pair.encode()).decode()}
-
-
-@pytest.fixture(scope="module")
-def guarded_servers(folder):
-    started = {}
-    yield started
-    for engine in started.values():
-        engine.server.stop()
-
-
-@pytest.fixture
-def guarded(guarded_servers, folder, engine_name):
-    """ClickHouse with those users, and the tables clicks, narrow and secret."""
-    if engine_name not in guarded_servers:
-        server = servers.KINDS[engine_name](folder / f"guarded-{engine_name}")
-        server.users = users_xml(engine_name == "18.16")
-        server.profiles = "<bound/>" if engine_name == "18.16" else PROFILE
-        server.settings = "<auth_use_forwarded_address>1</auth_use_forwarded_address>"
-        guarded_servers[engine_name] = Engine(server.start(), DATABASE)
-    engine = guarded_servers[engine_name]
-    engine.drop()
-    engine.clean_staged()
-    engine.create()
-    for name in ("clicks", "narrow"):
-        engine.make(name, "day Date, url String", "ENGINE = MergeTree ORDER BY day")
-    engine.make("secret", "word String", "ENGINE = MergeTree ORDER BY word")
-    engine.query(f"INSERT INTO {DATABASE}.secret VALUES ('xyzzy')")
-    return engine
-
-
-@pytest.fixture
-def account(home):
-    """chxad's own, as options."""
-    (home / "password").write_text(SERVICE[1])
-    return {"clickhouse_user": SERVICE[0], "clickhouse_password_file": home / "password"}
 
 
 @pytest.fixture

@@ -4,33 +4,12 @@
 The programs stand in tests/clients; each connects, makes a table, inserts in two formats and compressed inside a transaction, reads (nothing),
 commits, reads (all), rolls back, sends a bad row (its own typed error), and prints what it saw.
 """
-import json
-import subprocess
 
 import pytest
 from clients import CLIENTS, java_client, node_client, python_client
-from fixtures import sqlite as store_name
+from real_clients import check, run
 
 pytestmark = pytest.mark.own_account  # the programs create their tables
-
-
-def run(command, folder, node, engine):
-    done = subprocess.run(
-        [*command, node.url, engine.database], cwd=folder, capture_output=True, text=True, timeout=500
-    )
-    assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-3000:]
-    return json.loads(done.stdout)
-
-
-def check(seen, rows, engine):
-    """What every client must have seen, whatever it calls its errors."""
-    assert seen["before_commit"] == 0
-    assert seen["after_commit"] == rows
-    assert seen["after_rollback"] == rows
-    assert seen["after_bad"] == rows + 1
-    assert seen["outside"] == rows + 2
-    assert engine.count(engine.table("t")) == rows + 2
-    assert engine.staged() == []
 
 
 def test_curl(engine, node):

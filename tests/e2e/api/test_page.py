@@ -5,52 +5,16 @@ CHXA_SHOTS=FOLDER keeps pictures of the pages there.
 """
 import json
 import os
-import pathlib
 import signal
 import urllib.parse
 import urllib.request
 
 import pytest
-from browser import Browser
 from rest import Client
+from web_page import COLUMNS, DEFINITION, ROWS, browser, each, page, shoot  # noqa: F401
 
-COLUMNS = "day Date, key UInt32"
-DEFINITION = "ENGINE = MergeTree PARTITION BY day ORDER BY key"
-ROWS = b"2024-01-01\t1\n2024-01-02\t2\n"
 
-each = pytest.mark.parametrize(
-    "engine_name, store_name", [pytest.param("26.7", "sqlite", marks=pytest.mark.slow), ("25.8", "zookeeper"), ("18.16", "zookeeper")]
-)
 once = pytest.mark.parametrize("engine_name, store_name", [("26.7", "sqlite")])
-
-
-@pytest.fixture(scope="module")
-def browser():
-    browser = Browser()
-    yield browser
-    browser.close()
-
-
-@pytest.fixture
-def page(node, browser):
-    """page(path): opens it; returns its text."""
-    browser.looks(1000)
-
-    def page(path="/"):
-        browser.open(node.url + path)
-        return browser.text()
-
-    return page
-
-
-def shoot(browser, name):
-    """The same page wide, narrow and dark."""
-    folder = os.environ.get("CHXA_SHOTS")
-    if folder:
-        for kind, width, dark in (("wide", 1000, False), ("narrow", 360, False), ("dark", 1000, True)):
-            browser.looks(width, dark)
-            browser.screenshot(pathlib.Path(folder) / f"{name}-{kind}.png")
-        browser.looks(1000)
 
 
 def prepared(client, xid, table, rows=ROWS, **fields):

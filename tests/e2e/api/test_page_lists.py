@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from test_page import COLUMNS, DEFINITION, ROWS, browser, each, page, shoot  # noqa: F401
+from web_page import COLUMNS, DEFINITION, ROWS, browser, each, page, shoot  # noqa: F401
 
 SHOWN = 50
 

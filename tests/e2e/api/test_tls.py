@@ -7,15 +7,15 @@ import ssl
 import subprocess
 
 import pytest
-from fixtures import sqlite as store_name
 import servers
 from certificates import Authority
 from clickhouse_http import ask
 from proxies import CuttingProxy, TlsProxy
 from rest import Client, split_url, until
 from tables import Engine
-from test_client import FIRST, Driver
+from c_driver import FIRST, Driver
 from tool import CHXA, Tool
+from tls_nodes import SecureClient, with_certificate
 
 COLUMNS = "key UInt64, text String"
 DEFINITION = "ENGINE = MergeTree ORDER BY key"
@@ -24,15 +24,6 @@ DEFINITION = "ENGINE = MergeTree ORDER BY key"
 @pytest.fixture(scope="module")
 def authority(tmp_path_factory):
     return Authority(tmp_path_factory.mktemp("tls"))
-
-
-class SecureClient(Client):
-    def __init__(self, url, context):
-        super().__init__(url)
-        self.context = context
-
-    def connect(self, host=None, port=None):
-        return http.client.HTTPSConnection(host or self.host, port or self.port, timeout=self.timeout, context=self.context)
 
 
 def insert(table):
@@ -50,10 +41,6 @@ def curl(*words):
 
 
 # ---- clients of chxad ----
-
-
-def with_certificate(pair, **options):
-    return {"tls_certificate": pair[0], "tls_key": pair[1], **options}
 
 
 @pytest.mark.parametrize("engine_name", ["18.16", "25.8"])

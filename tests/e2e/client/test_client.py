@@ -1,75 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
 """libchxa against real servers, through tests/lib/victim/client_drive.c, which makes one call per command."""
 import json
-import subprocess
 import time
 
 import pytest
 from certificates import Authority
 from proxies import CuttingProxy, TlsProxy
+from days import insert
 from rest import split_url, until
-from servers import BUILD, memcheck
+from servers import memcheck
+from c_driver import Driver, FIRST, ROUND_ROBIN, driver  # noqa: F401
 
 COLUMNS = "key UInt64, text String"
 DEFINITION = "ENGINE = MergeTree PARTITION BY key % 2 ORDER BY key"
-RANDOM, ROUND_ROBIN, FIRST = 0, 1, 2
-PROGRAM = BUILD / "tests" / "client_drive"
-
-
-class Answer(dict):
-    def ok(self):
-        assert self["code"] == 0 and self["same"], self
-        return self
-
-    def fails(self, name, words=""):
-        assert self["name"] == name and self["same"], self
-        assert self["message"] and words in self["message"], self
-        return self
-
-
-class Driver:
-    """A process with one client in it."""
-
-    def __init__(self, *command):
-        self.process = subprocess.Popen([*command, PROGRAM], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-
-    def send(self, *words):
-        line = "\t".join("" if word is None else str(int(word) if isinstance(word, bool) else word) for word in words)
-        self.process.stdin.write(line.encode() + b"\n")
-        self.process.stdin.flush()
-
-    def receive(self):
-        line = self.process.stdout.readline()
-        assert line, f"the program ended with {self.process.wait()}"
-        return Answer(json.loads(line))
-
-    def __call__(self, *words):
-        self.send(*words)
-        return self.receive()
-
-    def close(self):
-        self.process.stdin.close()
-        status = self.process.wait(timeout=30)
-        self.process.stdout.close()
-        return status
-
-
-@pytest.fixture
-def driver():
-    driver = Driver()
-    yield driver
-    if driver.process.poll() is None:
-        assert driver.close() == 0
 
 
 @pytest.fixture
 def opened(driver, node):
     driver("open", node.url, FIRST, 20000).ok()
     return driver
-
-
-def insert(table):
-    return f"INSERT INTO {table} FORMAT TabSeparated"
 
 
 def test_life(opened, node, engine, table, xid):

@@ -3,12 +3,11 @@
 
 import pytest
 
+from c_sink import DEADLINE_MS, Sink, open_sink, start_writer  # noqa: F401
 from takeover import FAULTS, engine_name, pair  # noqa: F401
-from test_sink_calls import Sink, start_writer  # noqa: F401
-from test_xa import Tm, no_tm_left, work  # noqa: F401
+from xa_manager import Tm, no_tm_left, work  # noqa: F401
 
 pytestmark = pytest.mark.slow
-DEADLINE_MS = 250_000
 
 
 @pytest.mark.parametrize("fault", FAULTS)
@@ -30,12 +29,6 @@ def test_xa(pair, fault):  # noqa: F811
     work(tm, table, "again", 10, 10)
     tm.ok("commit", "again", "b", "TMONEPHASE")
     pair.has_once(20, "key")
-
-
-def open_sink(writer, table, state=""):
-    insert = f"INSERT INTO {table} FORMAT TabSeparated"
-    writer("sink_open", 0, "job.0", insert, state, "", DEADLINE_MS, 0, 2, 1).ok()
-    return Sink(writer, "job.0", table)
 
 
 @pytest.mark.parametrize("fault", FAULTS)

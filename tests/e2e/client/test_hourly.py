@@ -7,7 +7,7 @@ counted them, and never hears of that. In transactions nothing is written twice.
 """
 import pytest
 from fixtures import sqlite as store_name
-from test_sink import VICTIM, Job
+from sink_job import VICTIM, Job
 
 BATCH = 15  # events between two checkpoints
 

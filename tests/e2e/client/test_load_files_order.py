@@ -4,8 +4,8 @@ import time
 
 import pytest
 
+from files_job import job  # noqa: F401
 from rest import Client
-from test_load_files import job  # noqa: F401
 
 
 def arrive(job, *numbers, name="part-{}"):

@@ -5,112 +5,24 @@ The program under test is the example itself, compiled with a call at each basic
 sweep kills a start at the K-th place that it comes to, for growing K; what is left goes on in the next start, whose source
 has grown meanwhile. CHXA_SINK_KILLS (tests/run sink: 500) makes it visit every place, and more of the others.
 """
-import itertools
 import os
 import random
 import re
-import signal
 import subprocess
 import threading
 import time
 
 import pytest
 
-from rest import Client
-from servers import BUILD, ServerFailed
+from servers import ServerFailed
+from sink_job import Job, VICTIM, VICTIM_ALL
 
 COLUMNS = "n UInt64, text String"
 DEFINITION = "ENGINE = MergeTree PARTITION BY n % 2 ORDER BY n"
-# The first is traced in the example and the sink interface, the second in the whole library.
-VICTIM, VICTIM_ALL = BUILD / "tests" / "victim_file_sink", BUILD / "tests" / "victim_all_file_sink"
 KILLS = int(os.environ.get("CHXA_SINK_KILLS", "40"))
-ROWS, ROWS_PER_CHECKPOINT = 25, 15  # of one start: a full checkpoint and one that is not
-START_SECONDS = 150
 MANY = KILLS > 100
 if MANY:
     pytestmark = pytest.mark.big
-
-_numbers = itertools.count(1)
-
-
-class Job:
-    """A source that grows, the program that copies it, and what must be true of the table at any time."""
-
-    def __init__(self, folder, engine, table, node, victim):
-        self.victim = victim
-        self.folder = folder / f"sink{next(_numbers)}"
-        self.folder.mkdir()
-        self.engine, self.table, self.node = engine, table, node
-        self.name = f"file.{self.folder.name}"
-        self.source = self.folder / "rows.tsv"
-        self.checkpoint = self.folder / "rows.checkpoint"
-        self.log = self.folder / "kills.log"
-        self.rows = 0
-        self.starts = self.kills = 0
-        self.server_dies = False
-
-    def copied(self):
-        """Rows before the last checkpoint."""
-        if not self.checkpoint.exists():
-            return 0
-        offset = int(self.checkpoint.read_bytes().split()[1])
-        return self.source.read_bytes()[:offset].count(b"\n")
-
-    def grow(self):
-        """So that a start has a whole checkpoint and another before it; and no more, for many never get that far."""
-        left = self.rows - self.copied()
-        with open(self.source, "a", encoding="ascii") as file:
-            for _ in range(max(0, ROWS - left)):
-                self.rows += 1
-                file.write(f"{self.rows}\trow {self.rows}\n")
-
-    def command(self):
-        return [
-            self.victim, self.node.url, self.name, f"INSERT INTO {self.table} FORMAT TabSeparated", self.source,
-            self.checkpoint, str(ROWS_PER_CHECKPOINT),
-        ]
-
-    def spawn(self, **environment):
-        self.starts += 1
-        return subprocess.Popen(
-            self.command(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-            env={**os.environ, "CHXA_KILL_LOG": str(self.log), **environment},
-        )
-
-    def start(self, **environment):
-        """True: it was killed. False: it came to its end. Nothing else may happen."""
-        return self.ended(self.spawn(**environment))
-
-    def ended(self, process):
-        try:
-            output, _ = process.communicate(timeout=START_SECONDS)
-        except subprocess.TimeoutExpired:
-            process.kill()
-            output, _ = process.communicate()
-            pytest.fail(f"it hangs: {output.decode()}\n{self.node.log_tail(40)}")
-        # chxad died while it made a checkpoint's rows durable, and does not promise them. The next start writes them again.
-        if self.server_dies and b"PARTS_LOST: chxad ended while" in output:
-            return True
-        assert process.returncode in (0, -signal.SIGKILL), output.decode()
-        self.kills += process.returncode != 0
-        return process.returncode != 0
-
-    def places(self):
-        """Where it was killed: addresses in the program."""
-        return [line.split()[1] for line in self.log.read_text().splitlines() if line.startswith("killed")]
-
-    def check_no_row_twice(self):
-        count, distinct = map(int, self.engine.rows(f"SELECT count(), uniqExact(n) FROM {self.table}")[0])
-        assert count == distinct <= self.rows
-
-    def check_end(self):
-        """It runs to its end, and every row is there once."""
-        assert not self.start()
-        texts = "sum(text = concat('row ', toString(n)))"
-        found = self.engine.rows(f"SELECT count(), uniqExact(n), min(n), max(n), {texts} FROM {self.table}")[0]
-        assert found == [str(self.rows)] * 2 + ["1"] + [str(self.rows)] * 2, found
-        sink = Client(self.node.url).sink(self.name).ok()
-        assert sink["open"] == [], "the end leaves a transaction open"
 
 
 @pytest.fixture

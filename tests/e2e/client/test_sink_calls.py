@@ -9,64 +9,13 @@ import json
 
 import pytest
 
-from fixtures import sqlite as store_name
 from rest import Client
 from tables import Engine
-from test_client import FIRST, Driver
+from c_sink import Sink, start_writer  # noqa: F401
 
 DEFINITION = "ENGINE = MergeTree ORDER BY n"
 
 _numbers = itertools.count(1)
-
-
-class Writer(Driver):
-    """A process with one client, and sinks in it."""
-
-    def __init__(self, *urls, deadline_ms=None):
-        super().__init__()
-        self("open", ",".join(urls), FIRST, deadline_ms or 30000).ok()
-        self.deadline_ms = deadline_ms
-
-    def die(self):
-        self.process.kill()
-        self.process.communicate()
-
-
-class Sink:
-    """One sink in one writer."""
-
-    def __init__(self, writer, name, table, slot=0):
-        self.writer, self.name, self.table, self.slot = writer, name, table, slot
-
-    def open(self, state="", pending_max=""):
-        insert = f"INSERT INTO {self.table} FORMAT TabSeparated"
-        return self.writer("sink_open", self.slot, self.name, insert, state, pending_max, self.writer.deadline_ms)
-
-    def write(self, first, last):
-        return self.writer("sink_write", self.slot, first, last)
-
-    def snapshot(self, checkpoint, meta=""):
-        return self.writer("sink_snapshot", self.slot, checkpoint, meta)
-
-    def complete(self, checkpoint):
-        return self.writer("sink_complete", self.slot, checkpoint)
-
-    def close(self):
-        return self.writer("sink_close", self.slot)
-
-
-@pytest.fixture
-def start_writer():
-    writers = []
-
-    def start(*urls, **more):
-        writers.append(Writer(*urls, **more))
-        return writers[-1]
-
-    yield start
-    for writer in writers:
-        if writer.process.poll() is None:
-            assert writer.close() == 0
 
 
 @pytest.fixture

@@ -3,70 +3,15 @@
 
 The test is the transaction manager's head and its log; xa_tm is its hands, and may be killed.
 """
-import subprocess
 
 import pytest
 from rest import Client, until
-from servers import BUILD, memcheck
+from servers import memcheck
 from skipping import Skipping
+from xa_manager import Tm, no_tm_left, text_id, work  # noqa: F401
 
 COLUMNS = "key UInt64"
 DEFINITION = "ENGINE = MergeTree ORDER BY key"
-# As main() of xa_tm makes ids: format id 4711, gtrid and bqual in hex.
-FORMAT = 4711
-
-
-def text_id(gtrid, bqual="b"):
-    return f"xa{FORMAT}:{gtrid.encode().hex()}:{bqual.encode().hex()}"
-
-
-class Tm:
-    """One transaction manager process. tm("start", "g1", "b", "0") → "XA_OK"."""
-
-    started = []
-
-    def __init__(self, *command):
-        self.process = subprocess.Popen(
-            [*command, BUILD / "tests" / "xa_tm"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
-        )
-        Tm.started.append(self)
-
-    def send(self, *words, thread=0):
-        self.process.stdin.write(f"{thread} {' '.join(str(word) for word in words)}\n")
-        self.process.stdin.flush()
-
-    def __call__(self, *words, thread=0):
-        self.send(*words, thread=thread)
-        answer = self.process.stdout.readline()
-        assert answer.endswith("\n"), f"xa_tm ended with {self.process.wait()} at {words}"
-        return answer.rstrip("\n")
-
-    def ok(self, *words, thread=0):
-        answer = self(*words, thread=thread)
-        assert answer in ("XA_OK", "OK"), f"{words}: {answer}: {self('error', thread=thread)}"
-
-    def recover(self, count, flags):
-        n, *xids = self("recover", count, flags).split()
-        assert int(n) == len(xids), n
-        return xids
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
-
-    def end(self):
-        """Closes its input: it must end by itself, and well."""
-        self.process.stdin.close()
-        return self.process.wait()
-
-
-@pytest.fixture(autouse=True)
-def no_tm_left():
-    yield
-    for tm in Tm.started:
-        tm.kill()
-        tm.process.stdout.close()
-    Tm.started.clear()
 
 
 @pytest.fixture
@@ -79,13 +24,6 @@ def tm(info):
     tm = Tm()
     tm.ok("open", info)
     return tm
-
-
-def work(tm, table, gtrid, first=0, n=3, thread=0):
-    """A branch with rows, ended."""
-    tm.ok("start", gtrid, "b", "0", thread=thread)
-    tm.ok("write", table, first, n, thread=thread)
-    tm.ok("end", gtrid, "b", "TMSUCCESS", thread=thread)
 
 
 def test_two_phases(tm, table, engine, client):

@@ -12,7 +12,7 @@ import servers
 import versions
 from rest import Client, until
 from tables import Engine, literal
-from test_attacks import Proxy
+from meddling_proxy import Proxy
 
 COLUMNS = (
     "a UInt32, b UInt32, c UInt32, day Date DEFAULT '2020-01-01', d UInt32 DEFAULT a * 10, m UInt32 MATERIALIZED a * 3"

@@ -13,9 +13,9 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from rest import COMMIT_STEPS, LENT_TABLES, STORE_FAILURES, Client, until
 from skipping import Skipping
-from test_attacks import Proxy
-from test_operator import COLUMNS, DEFINITION, ROWS, lost, post
-from test_states import undeletable
+from meddling_proxy import Proxy
+from operator_calls import COLUMNS, DEFINITION, ROWS, lost, post
+from stubborn_files import undeletable
 
 
 def prepared(client, engine, xid, tables, rows=ROWS):

@@ -10,7 +10,7 @@ import pytest
 
 from clickhouse_http import ask
 from days import COLUMNS, LAYOUT, begin, deleter, held, insert, make, old, rows
-from replicas import INSERT, Pair
+from replicas import INSERT, TwoReplicas
 from rest import Client, until
 from servers import ROOT
 from sql_session import Session
@@ -184,7 +184,7 @@ def test_an_overwrite_empties_a_partition_whose_rows_cancel(engine, node):
 @pytest.mark.parametrize("begun_with,written_with", [({"quorum": 2}, {}), ({}, {"insert_quorum": 2})])
 def test_a_quorum_waits_for_the_merged_parts(engine, client, begun_with, written_with):
     """Only the first write asks for the quorum, and the merge leaves it no part."""
-    pair, xid = Pair(engine), begin(client, compact=True, **begun_with)
+    pair, xid = TwoReplicas(engine), begin(client, compact=True, **begun_with)
     client.write(xid, INSERT.format(pair.here), b"2024-01-01,1\n", **written_with).ok()
     client.write(xid, INSERT.format(pair.here), b"2024-01-02,2\n2024-02-01,3\n").ok()
     pair.holds_up(client, xid, rows=3)

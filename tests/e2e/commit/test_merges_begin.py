@@ -6,9 +6,9 @@ import pytest
 
 import servers
 import versions
+from meddling_proxy import Proxy
 from rest import Client, until
 from tables import Engine
-from test_attacks import Proxy
 
 ASLEEP = "".join(
     f"<background_{pool}_pool_thread_sleep_seconds_if_nothing_to_do>300"

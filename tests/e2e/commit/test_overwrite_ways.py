@@ -8,8 +8,8 @@ from callers import user
 from days import held, old
 from rest import Client
 from sql_session import Session
-from test_xa import Tm, no_tm_left, text_id  # noqa: F401
 from tool import Tool
+from xa_manager import Tm, no_tm_left, text_id  # noqa: F401
 
 USERS = user("eve", ["SELECT, INSERT, ALTER DELETE ON db*.*", "INSERT ON chxa_s_by_eve.*"])
 USERS += user("blind", ["INSERT, ALTER DELETE ON db*.*"])

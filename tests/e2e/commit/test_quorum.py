@@ -5,13 +5,13 @@ import shutil
 
 import pytest
 
-from replicas import COLUMNS, DEFINITION, INSERT, ROW, Pair, waits
+from replicas import COLUMNS, DEFINITION, INSERT, ROW, TwoReplicas, waits
 from rest import Client, until
 
 
 @pytest.fixture
 def pair(engine):
-    return Pair(engine)
+    return TwoReplicas(engine)
 
 
 def commit(client, xid, **parameters):
@@ -93,7 +93,7 @@ def test_behind_a_view(engine, client, pair, xid):
 
 
 def test_old_syntax(only_18, engine, client, xid):
-    pair = Pair(engine, "ENGINE = ReplicatedMergeTree({}, d, k, 8192)")
+    pair = TwoReplicas(engine, "ENGINE = ReplicatedMergeTree({}, d, k, 8192)")
     client.written(xid, INSERT.format(pair.here), ROW, quorum=2)
     pair.holds_up(client, xid)
 
@@ -113,7 +113,7 @@ def test_restarts(engine, start_node, xid):
     """One before the prepare, and one in the wait, after the parts were merged into another."""
     eager = " SETTINGS old_parts_lifetime = 0, cleanup_delay_period = 1, cleanup_delay_period_random_add = 0"
     eager += "" if engine.is_old else ", max_cleanup_delay_period = 1"
-    pair, node = Pair(engine, DEFINITION + eager), start_node(engine, "sqlite")
+    pair, node = TwoReplicas(engine, DEFINITION + eager), start_node(engine, "sqlite")
     client = Client(node.url)
     client.begin(xid).ok(201)
     for _ in range(2):
@@ -189,7 +189,7 @@ def test_a_lost_part_is_no_quorum(engine, start_node, pair, xid, restart):
 
 def test_rows_that_expire_at_once(only_26, engine, client, xid):
     expiring = " TTL d + INTERVAL 1 DAY SETTINGS remove_empty_parts = 0, old_parts_lifetime = 480"
-    pair = Pair(engine, DEFINITION + expiring)
+    pair = TwoReplicas(engine, DEFINITION + expiring)
     client.written(xid, INSERT.format(pair.here), ROW, quorum=2)
     waits(client, xid)
     until(lambda: engine.count(pair.here) == 0)

@@ -2,15 +2,15 @@
 """A quorum through libchxa, its sink, XA and the command chxa, while the second replica fetches nothing."""
 import pytest
 
-from replicas import INSERT, ROW, Pair, waits
-from test_client import FIRST, driver  # noqa: F401
-from test_xa import Tm, no_tm_left, work  # noqa: F401
+from c_driver import FIRST, driver  # noqa: F401
+from replicas import INSERT, ROW, TwoReplicas, waits
 from tool import Tool
+from xa_manager import Tm, no_tm_left, work  # noqa: F401
 
 
 @pytest.fixture
 def pair(engine):
-    return Pair(engine)
+    return TwoReplicas(engine)
 
 
 def test_commit(driver, engine, node, client, pair, xid):  # noqa: F811

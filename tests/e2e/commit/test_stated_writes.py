@@ -5,6 +5,7 @@ import urllib.parse
 
 import pytest
 
+from days import insert
 from rest import LENT_TABLES, read_response, until
 
 COLUMNS = "k UInt64"
@@ -14,10 +15,6 @@ DEFINITION = "ENGINE = MergeTree ORDER BY k"
 @pytest.fixture
 def node(engine, store_name, start_node):
     return start_node(engine, store_name)
-
-
-def insert(table):
-    return f"INSERT INTO {table} FORMAT TabSeparated"
 
 
 def write(client, xid, table, *keys):

@@ -8,14 +8,17 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from c_sink import (
+    DEADLINE_MS,
+    open_sink,
+    start_writer,  # noqa: F401
+)
 from python_package import chxa, connect
 from rest import until
 from sickness import SICKNESSES, sick
 from takeover import engine_name, pair  # noqa: F401
-from test_client_copies import DEADLINE_MS, open_sink
-from test_sink_calls import start_writer  # noqa: F401
-from test_xa import Tm, no_tm_left, work  # noqa: F401
 from tool import Tool
+from xa_manager import Tm, no_tm_left, work  # noqa: F401
 
 pytestmark = pytest.mark.slow
 COPIES = {"copies": 2, "copies_min": 1}

@@ -7,7 +7,7 @@ from all_types import cells, source_of_all_types
 from certificates import Authority
 from native_clients import PLAIN, keys, node, port_of, run_script, start_native  # noqa: F401
 from rest import Client, until
-from test_tls import SecureClient
+from tls_nodes import SecureClient
 
 COMPRESSIONS = {
     "none": ["--compression", "0"],

@@ -3,6 +3,7 @@
 import shutil
 
 import pytest
+from days import insert
 from rest import Client
 
 ROWS = b"1\n2\n"
@@ -16,10 +17,6 @@ def node(engine, store_name, start_node):
 @pytest.fixture
 def table(engine):
     return engine.make("t", "key UInt64", "ENGINE = MergeTree ORDER BY key PARTITION BY tuple()")
-
-
-def insert(table):
-    return f"INSERT INTO {table} FORMAT TabSeparated"
 
 
 def remove_folders(engine, xid):

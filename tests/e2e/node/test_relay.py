@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """forward = true: clients that reach only a load balancer."""
 import gzip
-import itertools
 import socket
 
 import pytest
 
 import servers
+from balancer import Balancer
 from clickhouse_http import ask
 from proxies import Relay
 from rest import Client, read_response, split_url, until
@@ -19,16 +19,6 @@ ROWS = b"2024-01-01\t1\n2024-01-02\t2\n"
 INSERT = "INSERT INTO relayed.t FORMAT TabSeparated"
 USER = """<{name}><password>aw</password><networks><ip>127.0.0.1</ip></networks><profile>default</profile>
     <quota>default</quota><allow_databases><database>{database}</database></allow_databases></{name}>"""
-
-
-class Balancer(Relay):
-    """Each connection goes to the next node."""
-
-    def __init__(self, nodes):
-        self.targets = itertools.cycle(split_url(node.url) for node in nodes)
-        super().__init__()
-
-    target = property(lambda self: next(self.targets), lambda self, _: None)
 
 
 @pytest.fixture(scope="module")

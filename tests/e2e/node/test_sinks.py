@@ -10,6 +10,7 @@ import time
 import pytest
 
 from clickhouse_http import ask
+from days import insert
 from rest import Client, at_once, read_response, until
 
 COLUMNS = "day Date, key UInt32"
@@ -22,10 +23,6 @@ _numbers = itertools.count(1)
 @pytest.fixture
 def sink():
     return f"job.{next(_numbers)}:0"
-
-
-def insert(table):
-    return f"INSERT INTO {table} FORMAT TabSeparated"
 
 
 def begin(client, sink, xid, epoch, **fields):

@@ -8,7 +8,7 @@ import pytest
 
 import stored
 from proxies import Relay
-from replicas import INSERT, ROW, Pair, waits
+from replicas import INSERT, ROW, TwoReplicas, waits
 from rest import Client, split_url, until
 
 COLUMNS = "k UInt64"
@@ -106,7 +106,7 @@ def test_waiting_commits_share_their_looks(engine, start_node):
             self.listings += way == "up" and b"AS replica, name" in data
             return super().passed(way, data, source, to)
 
-    counter, pair = Counter(split_url(engine.server.url)), Pair(engine)
+    counter, pair = Counter(split_url(engine.server.url)), TwoReplicas(engine)
     client = Client(start_node(engine, "sqlite", clickhouse=counter.url).url)
     xids = [f"x{i}" for i in range(6)]
     for number, xid in enumerate(xids):

@@ -1,13 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Every cell of the state table over HTTP, every request twice, and the identities of a write."""
 import contextlib
-import os
-import subprocess
 import time
 
 import pytest
 from rest import Client, at_once, until
 from skipping import Skipping
+from stubborn_files import undeletable
 
 COLUMNS = "day Date, key UInt32"
 DEFINITION = "ENGINE = MergeTree PARTITION BY day ORDER BY key"
@@ -78,24 +77,6 @@ def send(client, event, xid, table, wait_ms=None):
     if event == "write":
         return client.write(xid, f"INSERT INTO {table} FORMAT TabSeparated", ROWS)
     return getattr(client, event)(xid, wait_ms=wait_ms)
-
-
-@contextlib.contextmanager
-def undeletable(path):
-    """A folder that nobody can remove files from: the immutable flag (root), or its permissions."""
-    if os.getuid() == 0:
-        if subprocess.run(["chattr", "+i", path], capture_output=True, check=False).returncode != 0:
-            pytest.skip("this filesystem has no immutable flag")
-        try:
-            yield
-        finally:
-            subprocess.run(["chattr", "-i", path], check=True)
-    else:
-        path.chmod(0o500)
-        try:
-            yield
-        finally:
-            path.chmod(0o700)
 
 
 @contextlib.contextmanager

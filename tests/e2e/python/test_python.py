@@ -10,7 +10,7 @@ import subprocess
 import pytest
 
 from python_package import chxa, connect, engine_name, library, shop, store_name  # noqa: F401
-from replicas import ROW, Pair
+from replicas import ROW, TwoReplicas
 from rest import at_once, until
 from servers import BUILD
 
@@ -257,7 +257,7 @@ def test_options_reach_the_node(shop, client):
 
 @pytest.mark.parametrize("first_quorum", [2, 0])
 def test_no_run_succeeds_before_the_quorum(shop, engine, first_quorum):
-    pair = Pair(engine)
+    pair = TwoReplicas(engine)
 
     def run(quorum, wait_seconds):
         with chxa.transaction(chxa.Node(shop.client, wait_seconds=wait_seconds), "day-1", quorum=quorum) as txn:

@@ -9,9 +9,9 @@ import time
 
 import pytest
 
+from guarded_server import PASSWORDS, account, guarded, guarded_servers  # noqa: F401
 from python_package import chxa, connect, engine_name, library, shop, store_name, tap  # noqa: F401
 from rest import Client, at_once, until
-from test_access import PASSWORDS, account, guarded, guarded_servers  # noqa: F401
 from tool import Tool
 
 errors = chxa.errors

@@ -15,7 +15,7 @@ import pytest
 import python_tasks
 from certificates import Authority
 from python_package import PACKAGE, chxa, connect, engine_name, run_and_kill, shop, store_name, tap  # noqa: F401
-from replicas import ROW, Pair
+from replicas import ROW, TwoReplicas
 from rest import Client
 
 errors = chxa.errors
@@ -234,7 +234,7 @@ def test_workers_write_to_shards(start_shards, batch):
 
 @pytest.mark.slow
 def test_workers_write_to_replicas(engine, node):
-    pair = Pair(engine)
+    pair = TwoReplicas(engine)
     pair.fetch()
     twice_through_workers(node, pair.here, ROW, quorum=2)
     assert engine.count(pair.here) == engine.count(pair.there) == 2

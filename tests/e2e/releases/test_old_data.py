@@ -8,18 +8,7 @@ import pytest
 import old_data
 import servers
 import snapshot
-from tables import Engine
-
-FIXTURES = servers.ROOT / "tests" / "upgrade" / "fixtures"
-
-
-@pytest.fixture
-def engine(lab):
-    engine = Engine(lab.clickhouse("18.16"), "upgraded")
-    engine.clean_staged()
-    engine.create()
-    yield engine
-    engine.drop()
+from old_samples import FIXTURES, engine  # noqa: F401
 
 
 @pytest.mark.parametrize("store_name", ["sqlite", "zookeeper"])

@@ -9,15 +9,7 @@ import time
 
 import pytest
 from rest import Client, at_once, until
-
-COLUMNS = "day Date, key UInt32"
-DEFINITION = "ENGINE = MergeTree PARTITION BY day ORDER BY key"
-ROWS = b"2024-01-01\t1\n2024-01-02\t2\n"
-
-
-def post(client, xid, verb, body=None, **parameters):
-    text = body if isinstance(body, (bytes, type(None))) else json.dumps(body).encode()
-    return client.request("POST", Client.path(xid, verb, **parameters), text)
+from operator_calls import COLUMNS, DEFINITION, ROWS, lost, post
 
 
 def prepared(client, engine, xid, table="t"):
@@ -84,12 +76,6 @@ def blocked(engine, node, client, xid):
     client.commit(xid).fails("BLOCKED")
     assert client.get(xid).ok()["blocked"] is True
     return xid
-
-
-def lost(engine):
-    """Parts in lost/: (transaction folder, number)."""
-    found = [path.split("/") for path in engine.staged() if path.startswith("lost/")]
-    return sorted((steps[1], steps[2]) for steps in found if len(steps) == 3 and steps[2].isdigit())
 
 
 def clear_lost(engine):

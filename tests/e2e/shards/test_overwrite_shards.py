@@ -4,8 +4,9 @@
 import pytest
 
 from callers import user
-from days import COLUMNS, LAYOUT, appended, begin, deleter, held, insert, old, rows, slow_reader, staged, waits
+from days import COLUMNS, LAYOUT, appended, begin, deleter, insert, old, rows, slow_reader, staged, waits
 from rest import Client, until
+from sharded_days import held_by, make
 
 pytestmark = pytest.mark.usefixtures("only_26")
 
@@ -13,17 +14,6 @@ pytestmark = pytest.mark.usefixtures("only_26")
 @pytest.fixture
 def shards(start_shards):
     return start_shards(connect=deleter)
-
-
-def make(shards, name, **options):
-    """Rows go to shard k % 2. Each server has three rows of run 0 for each of three days."""
-    table = shards.make(name, COLUMNS, LAYOUT, **options)
-    shards.query_all(f"{insert(shards.table(f'{name}_local'))}\n{rows(0, 1, 2, 3).decode()}")
-    return table
-
-
-def held_by(shards, name):
-    return [held(engine, engine.table(f"{name}_local")) for engine in shards.engines]
 
 
 @pytest.mark.slow

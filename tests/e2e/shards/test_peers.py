@@ -6,7 +6,7 @@ import servers
 from certificates import Authority
 from rest import Client, until
 from shards import cluster_xml
-from test_tls import SecureClient, with_certificate
+from tls_nodes import SecureClient, with_certificate
 
 ROWS = b"".join(b"%d\n" % k for k in range(100_000))
 

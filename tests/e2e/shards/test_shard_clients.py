@@ -5,11 +5,11 @@ import subprocess
 
 import pytest
 
+from c_driver import FIRST, driver  # noqa: F401
 from clickhouse_http import ask
 from servers import BUILD
-from test_client import FIRST, driver  # noqa: F401
-from test_xa import Tm, no_tm_left, work  # noqa: F401
 from tool import Tool
+from xa_manager import Tm, no_tm_left, work  # noqa: F401
 
 COLUMNS = "key UInt64, text String"
 

@@ -5,8 +5,8 @@ import re
 import pytest
 
 from rest import until
-from test_page import browser, shoot  # noqa: F401
 from tool import Tool
+from web_page import browser, shoot  # noqa: F401
 
 ROWS = b"".join(b"%d\n" % k for k in (0, 1, 2, 3, 4))
 

@@ -6,9 +6,10 @@ The Distributed tables are in the database dbfront, the local ones in dbback and
 
 import pytest
 
+from days import insert
+from guarded_server import basic, user_xml
 from rest import Client
-from test_access import basic, user_xml
-from test_shares import COLUMNS, insert, rows
+from sharded_rows import COLUMNS, rows
 
 GRANTS = {
     "alice": (["dbfront", "dbback"], ["INSERT ON dbfront.*", "INSERT ON dbback.t"]),

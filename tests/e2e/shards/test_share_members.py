@@ -3,8 +3,9 @@
 
 import pytest
 
+from days import insert
 from rest import until
-from test_shares import COLUMNS, insert, rows
+from sharded_rows import COLUMNS, rows
 
 
 def members(client, xid):

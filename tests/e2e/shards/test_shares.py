@@ -9,18 +9,11 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from clickhouse_http import ask
+from days import insert
 from rest import LENT_TABLES, Client, at_once, until
+from sharded_rows import COLUMNS, rows
 
-COLUMNS = "k UInt64, v UInt64"
 MB = 1 << 20
-
-
-def rows(keys, value=0):
-    return "".join(f"{key}\t{value}\n" for key in keys).encode()
-
-
-def insert(table):
-    return f"INSERT INTO {table} FORMAT TabSeparated"
 
 
 def assert_settled(shards):

@@ -5,14 +5,13 @@ The cold disk is ClickHouse's local object storage. With CHXA_TEST_S3=1 (the tie
 """
 
 import os
-import re
 
 import pytest
 
 import s3
-import servers
 from rest import Client, until
 from tables import Engine
+from tiered_tables import Tiered
 
 pytestmark = pytest.mark.versions
 
@@ -20,47 +19,6 @@ COLUMNS = "k UInt32, d Date"
 BY_MONTH = "PARTITION BY toYYYYMM(d) ORDER BY k"
 MOVES = "TTL d + INTERVAL 1 YEAR TO VOLUME 'cold'"
 OLD, NEW = b"1,2001-01-01\n2,2001-02-01\n", b"3,2100-01-01\n"
-POLICIES = {
-    "hot": {"hot": ["first"]},
-    "tiered": {"hot": ["first"], "cold": ["cold"]},
-    "wide": {"hot": ["first", "second"], "cold": ["cached"]},
-    "three": {"hot": ["second"], "warm": ["first"], "cold": ["cold"]},
-    "remote": {"cold": ["cold"]},
-    "cold_first": {"cold": ["cold"], "hot": ["first"]},
-    "encrypted": {"hot": ["secret"]},
-}
-
-
-class Tiered(servers.ClickHouse26):
-    cold = (
-        "<type>object_storage</type><object_storage_type>local</object_storage_type>"
-        "<metadata_type>local</metadata_type><path>{}/blobs/</path>"
-    )
-
-    def choose_ports(self):
-        self.settings = f"<custom_local_disks_base_directory>{self.folder}/own/</custom_local_disks_base_directory>"
-        super().choose_ports()
-        disks = (
-            f"<cold>{self.cold.format(self.folder)}</cold>"
-            "<cached><type>cache</type><disk>cold</disk><path>cached/</path><max_size>1Gi</max_size></cached>"
-            "<secret><type>encrypted</type><disk>first</disk><key>sixteen-byte-key</key></secret>"
-        )
-        config = self.folder / "config.xml"
-        text = config.read_text().replace("</disks>", f"{disks}</disks>")
-        config.write_text(re.sub("<policies>.*</policies>", f"<policies>{policies_xml()}</policies>", text, flags=re.S))
-
-    def environment(self):
-        return s3.without_cloud(super().environment())
-
-
-def policies_xml():
-    def tag(name, pieces):
-        return f"<{name}>{''.join(pieces)}</{name}>"
-
-    def volumes(policy):
-        return tag("volumes", (tag(name, (tag("disk", disk) for disk in disks)) for name, disks in policy.items()))
-
-    return "".join(tag(name, (volumes(policy), tag("move_factor", "0"))) for name, policy in POLICIES.items())
 
 
 @pytest.fixture(scope="module")

@@ -4,8 +4,8 @@
 import pytest
 
 from days import held, make, old, rows
-from test_overwrite_shards import held_by
-from test_overwrite_shards import make as make_distributed
+from sharded_days import held_by
+from sharded_days import make as make_distributed
 from tool import Tool
 
 pytestmark = [pytest.mark.usefixtures("only_26"), pytest.mark.own_account]

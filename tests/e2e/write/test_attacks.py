@@ -4,8 +4,8 @@ second statement, a false Committed, a dead server."""
 import shutil
 
 import pytest
-from proxies import Relay
 from rest import COMMIT_STEPS, Client, until
+from meddling_proxy import Proxy
 
 COLUMNS = "key UInt32"
 DEFINITION = "ENGINE = MergeTree ORDER BY key PARTITION BY tuple()"
@@ -78,26 +78,6 @@ def test_attached_table_is_dropped_while_the_commit_is_blocked(engine, store_nam
     until(lambda: client.get(xid)["state"] == "Committed")
     assert engine.count(second) == 1
     until(lambda: not engine.staged())  # that is removed behind the record
-
-
-class Proxy(Relay):
-    """Between chxad and ClickHouse; before the first bytes that hold `words` go on, it calls hook. lose: what is answered to
-    them is lost, and the connection with it."""
-
-    def __init__(self, port, words, hook, lose=False):
-        self.words, self.hook, self.lose = words, hook, lose
-        self.before = {}  # of each client: the end of what it sent last
-        self.loses = None  # from this server
-        super().__init__(("127.0.0.1", port))
-
-    def passed(self, way, data, source, to):
-        if way == "up":
-            if self.hook and self.words in self.before.get(source, b"") + data:
-                hook, self.hook = self.hook, None
-                hook()
-                self.loses = to if self.lose else None
-            self.before[source] = data[-len(self.words) :]
-        return source is not self.loses and super().passed(way, data, source, to)
 
 
 @pytest.mark.parametrize("stolen", ["first", "middle", "last", "all"])

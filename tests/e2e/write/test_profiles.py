@@ -6,7 +6,7 @@ import pytest
 
 import servers
 from profiled import NEWER, engine  # noqa: F401
-from replicas import COLUMNS, INSERT, ROW, Pair
+from replicas import COLUMNS, INSERT, ROW, TwoReplicas
 from rest import Client, until
 
 
@@ -16,7 +16,7 @@ def test_the_profile_of_the_node(engine, start_node, xid, user):
     if engine.is_old and user in NEWER:
         pytest.skip("18.16 lacks these settings")
     source = engine.make("source", COLUMNS, "ENGINE = MergeTree ORDER BY k")
-    pair = Pair(engine)
+    pair = TwoReplicas(engine)
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {pair.here} AS SELECT * FROM {source}")
     client = Client(start_node(engine, "sqlite", clickhouse_user=user).url, headers={"X-ClickHouse-User": user})
     client.prepared(xid, INSERT.format(source), ROW)
@@ -69,14 +69,14 @@ def test_a_constraint_is_reported_at_the_start(only_26, engine, home):
     [("quorate", "quorate", False), ("quorate", "default", False), ("default", "quorate", True)],
 )
 def test_a_quorum_in_a_profile(engine, start_node, xid, account, caller, batch):
-    pair = Pair(engine)
+    pair = TwoReplicas(engine)
     client = Client(start_node(engine, "sqlite", clickhouse_user=account).url, headers={"X-ClickHouse-User": caller})
     assert client.written(xid, INSERT.format(pair.here), ROW, batch=batch).json.get("batched", False) == batch
     pair.holds_up(client, xid)
 
 
 def test_a_profile_in_the_url(engine, start_node, xid):
-    pair, client = Pair(engine), Client(start_node(engine, "sqlite").url)
+    pair, client = TwoReplicas(engine), Client(start_node(engine, "sqlite").url)
     client.begin(xid).ok(201)
     client.write(xid, INSERT.format(pair.here), ROW).ok()
     client.write(xid, INSERT.format(pair.here), ROW, profile="quorate").ok()
@@ -87,7 +87,7 @@ def test_a_profile_in_the_url(engine, start_node, xid):
 
 
 def test_other_profiles_of_callers(only_26, engine, start_node, xid):
-    node, insert = start_node(engine, "sqlite"), INSERT.format(Pair(engine).here)
+    node, insert = start_node(engine, "sqlite"), INSERT.format(TwoReplicas(engine).here)
     for user in ("cached", "short"):
         Client(node.url, headers={"X-ClickHouse-User": user}).prepared(f"{xid}:{user}", insert, ROW)
     client = Client(node.url, headers={"X-ClickHouse-User": "sequential"})
