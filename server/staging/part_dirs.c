@@ -337,6 +337,22 @@ int dirs_read_file(int dir, const char *name, size_t bytes_max, struct buf *ret_
     return result;
 }
 
+int dirs_write_file(const char *root, int dir, const char *name, const char *text, bool durable)
+{
+    int fd = openat(dir, name, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+    int number = fd < 0 ? -errno : dirs_write(fd, text, strlen(text));
+    if (number == 0 && durable) {
+        int area = dirs_open_below(root, STAGING_AREA);
+        if (area < 0)
+            number = area;
+        else if (fsync(fd) != 0 || fsync(dir) != 0 || fsync(area) != 0)
+            number = -errno;
+        dirs_close(&area);
+    }
+    dirs_close(&fd);
+    return number;
+}
+
 int dirs_put_file(int dir, const char *name, const char *data, size_t len, mode_t mode,
                   bool durable)
 {

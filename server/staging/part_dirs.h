@@ -111,6 +111,10 @@ int dirs_read_file(int dir, const char *name, size_t bytes_max, struct buf *ret_
 /* Replaces a file atomically; with `durable`, also across a power cut. 0 or negative errno. */
 int dirs_put_file(int dir, const char *name, const char *data, size_t len, mode_t mode,
                   bool durable);
+/* Writes a file in place, in a folder of root's staging area. That needs no temporary name, but a
+ * crash may leave the file cut short. With `durable`, syncs the file, its folder and, because that
+ * may be new, the area. 0 or negative errno. */
+int dirs_write_file(const char *root, int dir, const char *name, const char *text, bool durable);
 
 /* SHA-256 of a file's content. 0 or negative errno. */
 int dirs_file_hash(int dir, const char *name, char ret_hex[HASH_HEX_BYTES + 1]);

@@ -16,23 +16,15 @@
 #define FORMAT_WORD "format "
 #define FOLDER      STAGING_AREA "/" STAGING_SESSIONS
 
-/* Syncs the file, its folder and, because that may be new, the staging area. */
-static int marker_write(int area, int folder, const struct session_marker *marker, bool durable)
+static int marker_write(int folder, const struct session_marker *marker, bool durable)
 {
     struct buf text = {0};
-    int fd =
-        openat(folder, marker->key, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
-    if (fd < 0)
-        return -errno;
     buf_printf(&text, FORMAT_WORD "%d\n", SESSION_MARKER_FORMAT);
     if (*marker->xid)
         buf_printf(&text, "%s %lld", marker->xid, (long long)marker->created_ms);
     buf_printf(&text, "\n%s\n%s\n", marker->user ? marker->user : "",
                marker->address ? marker->address : "");
-    int number = dirs_write(fd, text.data, text.len);
-    if (number == 0 && durable && (fsync(fd) != 0 || fsync(folder) != 0 || fsync(area) != 0))
-        number = -errno;
-    close(fd);
+    int number = dirs_write_file(marker->root, folder, marker->key, buf_str(&text), durable);
     buf_clear(&text);
     return number;
 }
@@ -41,7 +33,7 @@ int session_marker_put(const struct session_marker *marker, bool durable, struct
 {
     int area = dirs_open_below(marker->root, STAGING_AREA);
     int folder = area < 0 ? area : dirs_make_at(area, STAGING_SESSIONS);
-    int number = folder < 0 ? folder : marker_write(area, folder, marker, durable);
+    int number = folder < 0 ? folder : marker_write(folder, marker, durable);
     dirs_close(&folder);
     dirs_close(&area);
     return dirs_failed(error, number, "note the session in", marker->root, FOLDER);
