@@ -5,7 +5,7 @@ include(GNUInstallDirs)
 include(CMakePackageConfigHelpers)
 
 file(GLOB client_sources CONFIGURE_DEPENDS src/*.c)
-foreach(name errors json_exact socket text)
+foreach(name causes causes_upgrade errors json_exact socket text)
   list(APPEND client_sources ${CMAKE_SOURCE_DIR}/proto/${name}.c)
 endforeach()
 add_library(chxa_objects OBJECT ${client_sources})

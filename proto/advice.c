@@ -42,14 +42,13 @@ bool advice_finished(const json_t *record)
     return advice_is(record, "Committed") || advice_is(record, "Aborted");
 }
 
-/* Depends on the wording of the node's message. */
 bool advice_converts(const json_t *record)
 {
     /* A converted root has asked its branches already. Its reason names the one that could not. */
     bool is_done = json_array_size(json_object_get(record, "branches")) &&
                    *member_text(record, "converted_to");
     return member_true(record, "blocked") && !is_done &&
-           strstr(member_text(record, "reason"), "was altered after rows were staged");
+           chxa_has_cause(record, CAUSE_TABLE_ALTERED);
 }
 
 const char *advice_obstacle(const json_t *record)
@@ -69,7 +68,7 @@ bool advice_was_branch(const json_t *record)
 {
     return strncmp(member_text(record, "xid"), "branch.", strlen("branch.")) == 0 &&
            *member_text(record, "parent") == '\0' && !advice_copy_of(record, CHXA_TAIL_RESTORED) &&
-           strstr(member_text(record, "given_reason"), "restored from lost/");
+           chxa_has_cause(record, CAUSES_OF_RESTORE);
 }
 
 static bool is_stuck(const json_t *copy)
@@ -82,7 +81,7 @@ bool advice_branch_awaits_person(const json_t *record)
     return *member_text(record, "parent") && !advice_finished(record) &&
            (is_stuck(record) || member_true(record, "blocked") ||
             json_is_false(json_object_get(record, "owner_live")) ||
-            strcmp(member_text(record, "given_reason"), ADVICE_BEFORE_ROOT) == 0);
+            chxa_has_cause(record, CAUSE_BEFORE_ROOT));
 }
 
 const char *advice_load_of(const char *sink)
@@ -305,17 +304,15 @@ static void advise_prepared(FILE *why, FILE *next, const json_t *record, const j
 /* The start of a sentence, or "". A hazard may mean that the store has forgotten a commit. */
 static const char *nothing_visible(const json_t *record)
 {
-    return advice_is(record, "Prepared") && !strstr(member_text(record, "reason"), "hazard")
+    return advice_is(record, "Prepared") && !chxa_has_cause(record, CAUSES_HAZARD)
                ? "nothing of it is visible yet; "
                : "";
 }
 
 bool advice_may_be_committed(const json_t *record)
 {
-    const char *reason = member_text(record, "reason");
     return (advice_is(record, "Initialized") || advice_is(record, "Prepared")) &&
-           (strstr(reason, ADVICE_FOLDER_GONE) || strstr(reason, ADVICE_FORGOTTEN) ||
-            strstr(reason, ADVICE_BRANCH_UNSURE));
+           chxa_has_cause(record, CAUSES_MAY_BE_COMMITTED);
 }
 
 /* Undecided, but it may have been committed. */
@@ -324,7 +321,7 @@ static void advise_folder_gone(FILE *why, FILE *next, const json_t *record)
     const char *xid = member_text(record, "xid");
     fputs(member_text(record, "reason"), why);
     fprintf(next, "if %s, bring that back. Otherwise look for its rows in its tables. ",
-            strstr(member_text(record, "reason"), ADVICE_BRANCH_UNSURE)
+            chxa_has_cause(record, CAUSE_BRANCH_UNSURE)
                 ? "a branch is in lost/, or its disk is missing"
                 : "its disk is missing");
     if (advice_is(record, "Prepared")) {
@@ -356,7 +353,7 @@ static void advise_blocked(FILE *why, FILE *next, const json_t *record)
     fputs("At stake: ", next);
     put_stake(next, record);
     fprintf(next, ". If it cannot be fixed: %s",
-            strstr(reason, "hazard") ? GIVE_UP_UNSURE : GIVE_UP);
+            chxa_has_cause(record, CAUSES_HAZARD) ? GIVE_UP_UNSURE : GIVE_UP);
 }
 
 /* Decided, or about to be (Prepared, with a reason). The owner is working on it, or the reason says
@@ -374,7 +371,7 @@ static void advise_decided(FILE *why, FILE *next, const json_t *record)
                 advice_is(record, "Aborting") ? "" : "; to wait for it");
     if (!advice_is(record, "Aborting"))
         fprintf(next, ":\nchxa commit %s%s", chxa_dashes(xid), xid);
-    if (strstr(reason, "waiting for a quorum") == reason) { /* the node's wording */
+    if (chxa_has_cause(record, CAUSE_QUORUM_AWAITED)) {
         fputs("\nsystem.replication_queue on the other replicas says why they are behind. If one "
               "never returns, accept fewer copies:\n",
               next);
@@ -454,8 +451,7 @@ static void advise_open(FILE *why, FILE *next, const json_t *record)
 static void advise_branch(FILE *why, FILE *next, const json_t *record)
 {
     fputs(advice_obstacle(record), why);
-    if (advice_is(record, "Prepared") &&
-        strcmp(member_text(record, "given_reason"), ADVICE_BEFORE_ROOT) == 0)
+    if (advice_is(record, "Prepared") && chxa_has_cause(record, CAUSE_BEFORE_ROOT))
         fputs("restore its root, if chxa fsck still lists it. If no node has the root, see "
               "cluster.md, \"After a restore of the store\". Otherwise ",
               next);
@@ -587,8 +583,7 @@ static void advise(json_t *record, const json_t *sink)
     else if (*member_text(record, "parent") && !member_true(record, "blocked"))
         advise_branch(why, next, record);
     else if (advice_may_be_committed(record) && !*member_text(record, "parent") &&
-             !(advice_is(record, "Prepared") &&
-               strstr(member_text(record, "reason"), ADVICE_FORGOTTEN)))
+             !(advice_is(record, "Prepared") && chxa_has_cause(record, CAUSE_COMMIT_FORGOTTEN)))
         advise_folder_gone(why, next, record);
     else if (member_true(record, "blocked") && !member_true(record, "discarding"))
         advise_blocked(why, next, record);

@@ -9,6 +9,8 @@
 #ifndef CHXA_PROTO_ADVICE_H
 #define CHXA_PROTO_ADVICE_H
 
+#include "proto/causes.h"
+
 #include <jansson.h>
 #include <stdbool.h>
 
@@ -67,19 +69,13 @@ bool advice_node_idle(const json_t *waiting);
  * rollback, because their records no longer show that. */
 char *advice_given_up(const json_t *records);
 
-/* How a node's reasons begin if the store may have forgotten a commit. */
-#define ADVICE_FOLDER_GONE   "hazard: its folder and journal are gone"
-#define ADVICE_FORGOTTEN     "hazard: the store has forgotten that its commit was decided"
-#define ADVICE_BRANCH_UNSURE "hazard: a branch may have been committed"
-/* True for an undecided transaction with such a reason. */
+/* True for an undecided transaction whose commit the store may have forgotten. */
 bool advice_may_be_committed(const json_t *record);
 
 /* True for an unfinished branch or copy that will not end without an operator. A list shows it, unless
  * its root is unfinished too. The record must have "owner_live". */
 bool advice_branch_awaits_person(const json_t *record);
 
-/* The given_reason of a branch that was restored while the store lacked its root. */
-#define ADVICE_BEFORE_ROOT "restored from lost/ before its root"
 /* True for a branch that a restore has made an ordinary transaction, under its old id. */
 bool advice_was_branch(const json_t *record);
 

@@ -33,6 +33,8 @@ void advice_copies_add_lines(json_t *root, const json_t *branches)
         const json_t *branch = advice_line_is_root(root, line)
                                    ? root
                                    : json_object_get(branches, member_text(line, "xid"));
+        if (branch && !json_object_get(line, "state"))
+            json_object_set(line, "state", json_object_get(branch, "state"));
         if (json_object_get(branch, "copy"))
             json_object_set(line, "copy", json_object_get(branch, "copy"));
         if (json_object_get(branch, "files"))

@@ -12,8 +12,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Only a branch's own record names its copy. Call this before advice_add, to give the root's lines
- * theirs. branches: records by xid. */
+/* Only a branch's own record has its state and its copy. Call this before advice_add, to give the
+ * root's lines theirs. branches: records by xid. */
 void advice_copies_add_lines(json_t *root, const json_t *branches);
 /* For advice.c. Adds node_live to each `copy`: true, false, or null if `live` is. */
 void advice_copies_add_live(json_t *record, const json_t *live);

@@ -87,19 +87,6 @@ void advice_lines_add_live(json_t *root, const json_t *live)
     }
 }
 
-/* Depends on the wording of the node's message: "shard 2 (node n2)". */
-static bool is_named(const char *reason, const char *node)
-{
-    static const char before[] = "(node ";
-    size_t bytes = strlen(node);
-    for (const char *at = strstr(reason, before); at; at = strstr(at, before)) {
-        at += sizeof before - 1;
-        if (strncmp(at, node, bytes) == 0 && at[bytes] == ')')
-            return true;
-    }
-    return false;
-}
-
 /* After the decision, a branch may have finished before its node stopped. */
 const json_t *advice_line_missing(const json_t *root)
 {
@@ -108,8 +95,7 @@ const json_t *advice_line_missing(const json_t *root)
         const json_t *line = json_array_get(lines, i);
         if (is_down(line) && !advice_line_is_root(root, line) &&
             ((advice_is(root, "Prepared") && !advice_copies_at_hand(line)) ||
-             (advice_is(root, "Committing") &&
-              is_named(member_text(root, "reason"), member_text(line, "node")))))
+             (advice_is(root, "Committing") && advice_in_doubt(line))))
             return line;
     }
     return NULL;

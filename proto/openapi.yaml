@@ -1154,6 +1154,7 @@ components:
           type: string
           nullable: true
           description: The reason in the request that decided the end.
+        causes: {$ref: "#/components/schemas/Causes"}
         user:
           type: string
           nullable: true
@@ -1761,6 +1762,12 @@ components:
         more:
           type: boolean
           description: With `open`, there are more.
+    Causes:
+      type: array
+      description: >-
+        What the reason or the message means, for programs. PROTOCOL.md lists the names; ignore those that you do not
+        know. Nodes before 0.4.0 do not send this field.
+      items: {type: string, pattern: "^[a-z_]+$"}
     ErrorDetail:
       type: object
       required: [code, message, retryable, outcome]
@@ -1769,6 +1776,7 @@ components:
         message:
           type: string
           description: For people. Contains ClickHouse's error text in full.
+        causes: {$ref: "#/components/schemas/Causes"}
         retryable:
           type: boolean
           description: The same request may succeed later without any change.

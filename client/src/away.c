@@ -71,7 +71,7 @@ bool cx_away_gives_up(const struct cx_call *call, const char *origin)
         return false;
     cx_away_remember(call->client, origin);
     return call->probe == NULL || cx_away_is_rolled_back(call, origin, &ignored) ||
-           (call->moves && cx_away_move(call, origin, &ignored));
+           (call->moves && cx_away_move(call, origin, false));
 }
 
 bool cx_away_is_rolled_back(const struct cx_call *call, const char *owner, struct chxa_error *error)
@@ -99,12 +99,9 @@ bool cx_away_is_rolled_back(const struct cx_call *call, const char *owner, struc
     return false;
 }
 
-const char *cx_away_move(const struct cx_call *call, const char *absent,
-                         const struct chxa_error *error)
+const char *cx_away_move(const struct cx_call *call, const char *absent, bool gives_up)
 {
     const struct chxa_client *client = call->client;
-    /* An owner that only restarts, or looks for its store, is soon back with the writes. */
-    bool gives_up = error->code == CHXA_ERR_NOT_READY && strstr(error->message, "ClickHouse");
     for (size_t i = 0; i < client->options.n_urls; i++) {
         if (strcmp(client->urls[i], absent) == 0)
             continue;

@@ -37,6 +37,7 @@ struct round {
     unsigned n_nodes, next; /* next: index into preferred + order */
     char at[CHXA_URL_BYTES_MAX + 1];
     unsigned pauses, n_moves;
+    unsigned causes; /* of the last error that a node has sent */
     uint64_t retry_after_ms;
     uint64_t hurry_until; /* a takeover is expected before this time; 0: none was */
     bool may_move;        /* a begin may go to other nodes, whatever has happened at this one */
@@ -138,6 +139,7 @@ static void judge_answer(struct round *round, const struct cx_answer *answer)
             judge_pending(round, json);
     } else if (!fine && json_is_object(detail) && cx_json_text(detail, "code")) {
         judge_error(detail, error);
+        round->causes = chxa_causes_of(detail);
     } else {
         judge_foreign(round, answer);
     }
@@ -338,8 +340,10 @@ static bool follows_move(struct round *round, bool unanswered)
     if (call->moves == NULL || round->n_nodes == 1 || round->n_moves == round->n_nodes ||
         !(error->code == CHXA_ERR_NOT_READY || (is_left && call->probe)))
         return false;
+    /* An owner that only restarts, or looks for its store, is soon back with the writes. */
+    bool gives_up = error->code == CHXA_ERR_NOT_READY && (round->causes & CAUSE_CLICKHOUSE_AWAY);
     /* A node that has answered may have relayed the request, so it is asked, too. */
-    const char *owner = cx_away_move(call, unanswered ? round->at : "", error);
+    const char *owner = cx_away_move(call, unanswered ? round->at : "", gives_up);
     if (owner == NULL)
         return false;
     round->n_moves++;

@@ -11,6 +11,7 @@
 #define CX_INTERNAL_H
 
 #include "client/include/chxa/chxa.h"
+#include "proto/causes.h"
 #include "proto/errors.h"
 #include "proto/text.h"
 
@@ -206,10 +207,9 @@ bool cx_away_is_still_silent(const struct cx_call *call, const char *origin);
  * transaction with copies. True: it is rolled back or fenced, and *error says so. */
 bool cx_away_is_rolled_back(const struct cx_call *call, const char *owner,
                             struct chxa_error *error);
-/* After that error, asks all nodes but `absent` to take the transaction `moves`. Returns the
- * one that owns it now, or NULL. */
-const char *cx_away_move(const struct cx_call *call, const char *absent,
-                         const struct chxa_error *error);
+/* Asks all nodes but `absent` to take the transaction `moves`. gives_up: even if its writes are
+ * lost by that. Returns the node that owns it now, or NULL. */
+const char *cx_away_move(const struct cx_call *call, const char *absent, bool gives_up);
 /* True if another of the client's nodes shares its store, so that an id cannot get two owners. */
 bool cx_away_has_cluster(const struct cx_call *call, const char *origin);
 

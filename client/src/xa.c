@@ -230,10 +230,9 @@ static int call_code(const struct call *call)
     struct chxa_error error = {0};
     int code = XAER_RMFAIL;
     if (cx_call_get_txn(call->open->client, call->id, 0, &got, &error) == CHXA_OK) {
-        const char *reason = cx_json_text(got.json, "reason");
         code = cx_xa_answer_code(call->event, call->error,
                                  cx_heuristic_code(cx_json_text(got.json, "heuristic")),
-                                 reason && strstr(reason, "time-out"), call->nowait);
+                                 chxa_has_cause(got.json, CAUSE_TIMED_OUT), call->nowait);
     }
     cx_call_clear(&got);
     return code;

@@ -213,7 +213,7 @@ static const char *describe_restored(const json_t *record)
     if (*member_text(record, "parent"))
         return tool_printf("is a branch of transaction %s, Prepared, and ends as that does%s",
                            member_text(record, "parent"),
-                           strcmp(member_text(record, "given_reason"), ADVICE_BEFORE_ROOT) == 0
+                           chxa_has_cause(record, CAUSE_BEFORE_ROOT)
                                ? ". Restore that one too: chxa fsck lists it"
                                : "");
     if (advice_was_branch(record))

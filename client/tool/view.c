@@ -97,6 +97,8 @@ static void look_up(struct view *view, json_t *record, bool is_live)
     for (size_t i = 0; is_same && i < sizeof names / sizeof names[0]; i++)
         if (json_object_get(whole, names[i]))
             json_object_set(record, names[i], json_object_get(whole, names[i]));
+    if (is_same) /* an older owner names none */
+        json_object_set_new(record, "causes", chxa_causes_to_json(chxa_causes_of(whole)));
 }
 
 static bool keep_branches(void *context, json_t *records)
@@ -109,9 +111,10 @@ static bool keep_branches(void *context, json_t *records)
     return true;
 }
 
-static void add_copies(struct view *view, json_t *record)
+static void add_branches(struct view *view, json_t *record)
 {
-    if (view->branches == NULL && advice_in_doubt(record) && member_number(record, "copies") > 1 &&
+    if (view->branches == NULL && advice_in_doubt(record) &&
+        (member_number(record, "copies") > 1 || advice_is(record, "Committing")) &&
         json_array_size(json_object_get(record, "branches")) > 0) {
         view->branches = json_object();
         list_pages(view->tool, "?in_doubt=1&branches=1", keep_branches, view->branches);
@@ -130,7 +133,7 @@ void view_complete(struct view *view, json_t *record)
     bool is_live = json_object_get(view->live, member_text(record, "owner")) != NULL;
     if (in_doubt || (!finished && json_object_get(record, "writes")))
         look_up(view, record, is_live);
-    add_copies(view, record);
+    add_branches(view, record);
     advice_add(record, view->live, in_doubt ? view_sink(view, member_text(record, "sink")) : NULL);
     tool_release(mark);
 }

@@ -232,11 +232,13 @@ static void answer_not_ready(struct api_call *call, const char *why)
                         !call->api->config->forward &&
                         http_request_header(call->request, PEERS_ADDRESSEE) == NULL;
     const char *url = may_redirect ? coord_stand_in_url(call->api->coord, call->xid) : NULL;
+    struct error error = {0};
     if (url == NULL) {
-        api_answer_error(call, CHXA_E_NOT_READY, "%s", why);
+        error_set_caused(&error, CHXA_E_NOT_READY, coord_not_ready_causes(call->api->coord), "%s",
+                         why);
+        api_answer_failure(call, &error);
         return;
     }
-    struct error error = {0};
     error_set(&error, CHXA_E_NOT_OWNER, "%s", why);
     char *location = mem_printf("%s%s", url, http_request_head(call->request)->target);
     api_answer_error_with(call, 307, &error, NULL, &(struct http_field){"Location", location});

@@ -137,11 +137,16 @@ void api_answer_error(struct api_call *call, int code, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    struct error error = {code, mem_vprintf(format, args)};
+    struct error error = {.code = code, .message = mem_vprintf(format, args)};
     va_end(args);
-    metrics_error(code);
-    api_answer_error_with(call, chxa_error_http(code), &error, NULL, NULL);
-    error_clear(&error);
+    api_answer_failure(call, &error);
+}
+
+void api_answer_failure(struct api_call *call, struct error *error)
+{
+    metrics_error(error->code);
+    api_answer_error_with(call, chxa_error_http(error->code), error, NULL, NULL);
+    error_clear(error);
 }
 
 void api_answer_code(struct api_call *call, int code)

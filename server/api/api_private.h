@@ -79,6 +79,8 @@ bool api_param_prefix(struct api_call *call);
 void api_answer_json(struct api_call *call, int status, json_t *value);
 void api_answer_error(struct api_call *call, int code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* The same, with its causes. Clears the error. */
+void api_answer_failure(struct api_call *call, struct error *error);
 /* The same with any status. `record` adds its owner and state, `more` a header; both may be NULL. */
 void api_answer_error_with(struct api_call *call, int status, const struct error *error,
                            const struct chxa_record *record, const struct http_field *more);

@@ -5,17 +5,27 @@
 #ifndef CHXA_BASE_ERROR_H
 #define CHXA_BASE_ERROR_H
 
+#include "proto/causes.h"
 #include "proto/errors.h"
 
 struct error {
-    int code;      /* 0: no error */
-    char *message; /* owned; NULL: the code's own text */
+    int code;        /* 0: no error */
+    char *message;   /* owned; NULL: the code's own text */
+    unsigned causes; /* CAUSE_…, for code that must know more than `code` */
+    char *grant;     /* owned; the GRANT statement that the message advises, or NULL */
 };
 
 /* Replaces *error and returns code, for `return error_set(…)`. The arguments may point into the old
  * message. */
 int error_set(struct error *error, int code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* The same, for an error with causes. To quote another error, pass on that one's. */
+int error_set_caused(struct error *error, int code, unsigned causes, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+/* Ends the message with "To allow it: " and the statement, and sets `grant`. */
+void error_advise_grant(struct error *error, const char *statement);
+/* Replaces *to with a copy of *from, and returns its code. */
+int error_copy(struct error *to, const struct error *from);
 /* Never NULL; valid until the error changes. */
 const char *error_message(const struct error *error);
 /* Moves *from into *to (whose old content is freed) and leaves *from empty. */

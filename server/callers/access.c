@@ -275,6 +275,7 @@ static int refuse_insert(const struct question *question, const struct access_ca
     int ch_code = answer->ch_code;
     char *rights = NULL, *object = NULL;
     struct buf text = {0};
+    struct buf grant = {0};
     buf_printf(&text, "user %s may not insert into %s.%s. ", user, question->database,
                question->table);
     for (size_t i = 0; i < caller->n_roles; i++)
@@ -288,11 +289,13 @@ static int refuse_insert(const struct question *question, const struct access_ca
                    question->database);
     else if (ch_denial_read(error_message(answer->error), user, &rights, &object) &&
              strcmp(rights, "INSERT") != 0) /* for a view or a default */
-        sql_put(&text, "To allow it: GRANT %s ON %s TO %i", rights, object, user);
+        sql_put(&grant, "GRANT %s ON %s TO %i", rights, object, user);
     else
-        sql_put(&text, "To allow it: GRANT INSERT ON %t TO %i", question->database, question->table,
-                user);
+        sql_put(&grant, "GRANT INSERT ON %t TO %i", question->database, question->table, user);
     error_set(error, CHXA_E_ACCESS_DENIED, "%s", buf_str(&text));
+    if (grant.len)
+        error_advise_grant(error, buf_str(&grant));
+    buf_clear(&grant);
     buf_clear(&text);
     free(rights);
     free(object);
@@ -445,9 +448,9 @@ static int read_answer(const struct question *question, const struct access_call
         return error_set(error, CHXA_E_NOT_READY, "the node is stopping");
     /* No earlier success counts here: the owner of a share must turn to another replica. */
     if (question->table && ch_lacks_keeper(answer->ch_code))
-        return error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
-                         "%s.%s " ACCESS_NO_INSERT_NOW ": try again. %s", question->database,
-                         question->table, error_message(answer->error));
+        return error_set_caused(error, CHXA_E_CLICKHOUSE_UNAVAILABLE, CAUSE_TABLE_READ_ONLY,
+                                "%s.%s takes no INSERT now: try again. %s", question->database,
+                                question->table, error_message(answer->error));
     int code = read_refusal(question, caller, answer, error);
     if (code != CHXA_E_CLICKHOUSE_UNAVAILABLE) {
         forget(caller->access, question);

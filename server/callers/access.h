@@ -28,9 +28,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* In the refusal of an INSERT that meets a replica without its ZooKeeper. */
-#define ACCESS_NO_INSERT_NOW "takes no INSERT now"
-
 #define ACCESS_OPERATORS "operators"
 
 struct access;

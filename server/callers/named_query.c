@@ -28,7 +28,8 @@ static struct named_query *find(const char *id, size_t len)
 
 static struct error exception_of(int number, const char *name, const char *message)
 {
-    return (struct error){CHXA_E_CLICKHOUSE_REJECTED, ch_exception_new(number, name, message).text};
+    return (struct error){.code = CHXA_E_CLICKHOUSE_REJECTED,
+                          .message = ch_exception_new(number, name, message).text};
 }
 
 static bool stop(const struct named_query *query)

@@ -94,8 +94,9 @@ json_t *http_error_json(const struct error *error)
     /* ClickHouse may quote invalid UTF-8. */
     char *message = chxa_text_repair(error_message(error), SIZE_MAX);
     json_t *json =
-        json_pack("{s:{s:s, s:s, s:b, s:s}}", "error", "code", chxa_error_name(error->code),
-                  "message", message, "retryable", chxa_error_retryable(error->code), "outcome",
+        json_pack("{s:{s:s, s:s, s:o, s:b, s:s}}", "error", "code", chxa_error_name(error->code),
+                  "message", message, "causes", chxa_causes_to_json(error->causes), "retryable",
+                  chxa_error_retryable(error->code), "outcome",
                   chxa_error_outcome_known(error->code) ? "known" : "unknown");
     free(message);
     return json;

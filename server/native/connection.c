@@ -130,7 +130,7 @@ static void refuse(struct connection *connection, int code, const char *format, 
 {
     va_list args;
     va_start(args, format);
-    struct error error = {code, mem_vprintf(format, args)};
+    struct error error = {.code = code, .message = mem_vprintf(format, args)};
     va_end(args);
     log_info("native connection refused", "address=%s code=%s error=\"%s\"", connection->address,
              chxa_error_name(code), error_message(&error));

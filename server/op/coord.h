@@ -54,6 +54,7 @@ void coord_halt(struct coord *coord);
 
 /* Returns NULL if requests are served, else what is missing (store, ClickHouse, recovery). */
 const char *coord_not_ready(const struct coord *coord);
+unsigned coord_not_ready_causes(const struct coord *coord);
 /* If this node has stepped aside, and another one has a copy of its transaction: that node's URL,
  * valid until the next turn. Otherwise NULL. */
 const char *coord_stand_in_url(struct coord *coord, const char *xid);

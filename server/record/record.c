@@ -56,6 +56,7 @@ enum kind {
     KIND_TIME,
     KIND_DISK,
     KIND_FLAG,
+    KIND_CAUSES,
     KIND_STATE,
     KIND_HEURISTIC
 };
@@ -173,6 +174,20 @@ void chxa_record_copy(const struct chxa_record *from, struct chxa_record *ret)
     ret->discarded = copy_array(from->discarded, from->n_discarded, sizeof *from->discarded);
     ret->writes = NULL;
     ret->n_writes = 0;
+}
+
+/* ---- reasons ---- */
+
+void chxa_record_set_reason(struct chxa_record *record, struct chxa_reason reason)
+{
+    mem_replace(&record->reason, reason.text);
+    record->causes = (record->causes & CAUSES_OF_RESTORE) | reason.causes;
+}
+
+void chxa_record_give_reason(struct chxa_record *record, const char *text, unsigned causes)
+{
+    mem_replace(&record->given_reason, text);
+    record->causes = chxa_record_reason(record).causes | causes;
 }
 
 /* ---- totals ---- */
@@ -373,6 +388,7 @@ static bool is_good(const struct field *field, const void *object)
         return *(const uint64_t *)value <= INT64_MAX;
     case KIND_DISK:
     case KIND_FLAG:
+    case KIND_CAUSES:
         return true;
     case KIND_STATE:
         return *(const enum chxa_state *)value > CHXA_UNKNOWN &&
@@ -482,6 +498,8 @@ static json_t *field_to_json(const struct field *field, const void *object)
         return json_integer(*(const uint32_t *)value);
     case KIND_FLAG:
         return json_boolean(*(const bool *)value);
+    case KIND_CAUSES:
+        return chxa_causes_to_json(*(const unsigned *)value);
     case KIND_STATE:
         return json_string(chxa_state_name(*(const enum chxa_state *)value));
     case KIND_HEURISTIC:
@@ -496,6 +514,7 @@ static json_t *field_to_json(const struct field *field, const void *object)
 static bool is_nothing(const json_t *value)
 {
     return json_is_null(value) || json_is_false(value) ||
+           (json_is_array(value) && json_array_size(value) == 0) ||
            (json_is_integer(value) && json_integer_value(value) == 0);
 }
 
@@ -526,11 +545,25 @@ static char *dump(json_t *json)
     return text;
 }
 
+/* True if a format without `causes` would give the record other ones. */
+static bool needs_causes(const struct chxa_record *record)
+{
+    if (!(record->reason || record->causes) || !record_is_good(record))
+        return false;
+    json_t *json = json_object();
+    put_stored(json, record_fields, record);
+    bool differs = chxa_causes_upgrade(json) != record->causes;
+    json_decref(json);
+    return differs;
+}
+
+/* Takes the oldest format that loses nothing, so that a node can go back to an older release. */
 int chxa_record_encode(const struct chxa_record *record, char **ret_text)
 {
-    bool is_newest = chxa_record_is_newest(record);
-    return chxa_record_encode_as(record, is_newest ? CHXA_RECORD_FORMAT : CHXA_RECORD_FORMAT_PLAIN,
-                                 ret_text);
+    unsigned format = needs_causes(record)             ? CHXA_RECORD_FORMAT_CAUSES
+                      : chxa_record_needs_full(record) ? CHXA_RECORD_FORMAT_FULL
+                                                       : CHXA_RECORD_FORMAT_PLAIN;
+    return chxa_record_encode_as(record, format, ret_text);
 }
 
 int chxa_record_encode_as(const struct chxa_record *record, unsigned format, char **ret_text)
@@ -539,6 +572,8 @@ int chxa_record_encode_as(const struct chxa_record *record, unsigned format, cha
         return CHXA_E_INVALID_RECORD;
     json_t *json = json_pack("{s:i}", "format", (int)format);
     put_stored(json, record_fields, record);
+    if (format < CHXA_RECORD_FORMAT_CAUSES)
+        json_object_del(json, "causes");
     json_t *ranges = json_array();
     for (size_t i = 0; i < record->n_discarded; i++)
         json_array_append_new(ranges, json_pack("[I,I]", (json_int_t)record->discarded[i].first,
@@ -611,6 +646,9 @@ static bool read_field(const struct field *field, const json_t *json, void *obje
     case KIND_FLAG:
         *(bool *)value = json_is_true(json);
         return json_is_boolean(json);
+    case KIND_CAUSES:
+        *(unsigned *)value = chxa_causes_from_json(json);
+        return json_is_array(json);
     case KIND_STATE:
         *(enum chxa_state *)value = text ? chxa_state_from_name(text) : CHXA_UNKNOWN;
         return text != NULL;
@@ -686,6 +724,8 @@ int chxa_record_decode(const char *text, size_t text_bytes, struct chxa_record *
     bool good = record.format > 0 && record.format <= CHXA_RECORD_FORMAT &&
                 read_fields(record_fields, json, &record) && read_discarded(json, &record) &&
                 record_is_good(&record);
+    if (record.format < CHXA_RECORD_FORMAT_CAUSES)
+        record.causes = chxa_causes_upgrade(json);
     json_decref(json);
     if (!good) {
         chxa_record_clear(&record);

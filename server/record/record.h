@@ -10,6 +10,7 @@
 #ifndef CHXA_RECORD_H
 #define CHXA_RECORD_H
 
+#include "proto/causes.h"
 #include "proto/states.h"
 #include "proto/text.h"
 
@@ -22,9 +23,11 @@
 #define CHXA_IDENTITY_DIGITS 15u /* of a part's identity, in hex */
 
 /* The number in a stored record. deploy/docs/upgrade.md has the table of formats. */
-#define CHXA_RECORD_FORMAT       4u /* only if chxa_record_is_newest, or with a summary of parts */
-#define CHXA_RECORD_FORMAT_PLAIN 3u /* all others, so that 0.2.0 can read them */
-#define CHXA_RECORD_FORMAT_OLD   1u /* what older nodes read; they ignore the fields they lack */
+#define CHXA_RECORD_FORMAT        5u /* the newest that we read */
+#define CHXA_RECORD_FORMAT_CAUSES 5u /* for a record with a reason; older formats lack `causes` */
+#define CHXA_RECORD_FORMAT_FULL   4u /* only if chxa_record_needs_full, or with a summary of parts */
+#define CHXA_RECORD_FORMAT_PLAIN  3u /* all others, so that 0.2.0 can read them */
+#define CHXA_RECORD_FORMAT_OLD    1u /* what older nodes read; they ignore the fields they lack */
 
 /* The C type of each kind of record.def. */
 #define CHXA_FIELD_ID(name)        char *name
@@ -41,6 +44,7 @@
 #define CHXA_FIELD_TIME(name)      int64_t name
 #define CHXA_FIELD_DISK(name)      uint32_t name
 #define CHXA_FIELD_FLAG(name)      bool name
+#define CHXA_FIELD_CAUSES(name)    unsigned name
 #define CHXA_FIELD_STATE(name)     enum chxa_state name
 #define CHXA_FIELD_HEURISTIC(name) enum chxa_heuristic name
 
@@ -97,11 +101,33 @@ void chxa_writes_free(struct chxa_write *writes, size_t n_writes);
 void chxa_record_clear(struct chxa_record *record);
 
 /* True if a node of 0.2.0 must not work on the record. */
-static inline bool chxa_record_is_newest(const struct chxa_record *record)
+static inline bool chxa_record_needs_full(const struct chxa_record *record)
 {
     return record->stopped_entries || record->overwrites || record->compact || record->copies ||
            record->copy_of;
 }
+
+/* A reason, for people and for programs. The text is borrowed, and may be NULL. */
+struct chxa_reason {
+    const char *text;
+    unsigned causes;
+};
+#define NO_REASON ((struct chxa_reason){NULL, 0})
+
+static inline struct chxa_reason chxa_record_reason(const struct chxa_record *record)
+{
+    return (struct chxa_reason){record->reason, record->causes & ~(unsigned)CAUSES_OF_RESTORE};
+}
+
+/* True if the record has one of these causes. */
+static inline bool chxa_record_has_cause(const struct chxa_record *record, unsigned causes)
+{
+    return (record->causes & causes) != 0;
+}
+
+/* Each replaces one of the two reasons, with its causes. Only a restore gives a reason that has any. */
+void chxa_record_set_reason(struct chxa_record *record, struct chxa_reason reason);
+void chxa_record_give_reason(struct chxa_record *record, const char *text, unsigned causes);
 
 /* A deep copy, without the writes. */
 void chxa_record_copy(const struct chxa_record *from, struct chxa_record *ret);

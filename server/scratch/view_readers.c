@@ -187,8 +187,9 @@ static void check_hidden(const struct view_writer *writer, const struct view *vi
     sql_put(&grant, VIEW_RULES_GRANT "%i", writer->account);
     error_set(error, CHXA_E_TARGET_HAS_VIEWS,
               "a row policy or a DEFINER may change the rows of the materialized view %s.%s, and "
-              "chxad's account may not look at them. To allow it: %s",
-              view->database, view->name, buf_str(&grant));
+              "chxad's account may not look at them. ",
+              view->database, view->name);
+    error_advise_grant(error, buf_str(&grant));
     buf_clear(&grant);
 }
 

@@ -318,9 +318,10 @@ bool store_writes_own_formats(const struct store *store)
     return clock_monotonic_ms() >= store->own_formats_ms;
 }
 
-bool store_writes_newest_records(const struct store *store)
+bool store_writes_record_format(const struct store *store, unsigned format)
 {
-    return store_writes_own_formats(store) && clock_monotonic_ms() >= store->newest_records_ms;
+    return store_writes_own_formats(store) &&
+           clock_monotonic_ms() >= store->record_format_ms[format];
 }
 
 /* The oldest format that has all of the record, unless older nodes need their own. */
@@ -328,9 +329,12 @@ static unsigned format_for(const struct store_op *op, const struct chxa_record *
 {
     bool summarizes = op->writes && chxa_summary_is(op->writes);
     bool has_listed =
-        record->format == CHXA_RECORD_FORMAT && !store_state_unfinished(record->state);
-    if (chxa_record_is_newest(record) || (summarizes ? !record->checkpointed : has_listed))
-        return CHXA_RECORD_FORMAT;
+        record->format >= CHXA_RECORD_FORMAT_FULL && !store_state_unfinished(record->state);
+    if ((record->reason || record->causes) &&
+        store_writes_record_format(op->store, CHXA_RECORD_FORMAT_CAUSES))
+        return CHXA_RECORD_FORMAT_CAUSES;
+    if (chxa_record_needs_full(record) || (summarizes ? !record->checkpointed : has_listed))
+        return CHXA_RECORD_FORMAT_FULL;
     return summarizes || store_writes_own_formats(op->store) ? CHXA_RECORD_FORMAT_PLAIN
                                                              : CHXA_RECORD_FORMAT_OLD;
 }
@@ -420,8 +424,8 @@ char *store_summary(const struct store *store, const struct chxa_record *record,
                     const struct chxa_record *whole)
 {
     bool with_parts = !record->checkpointed;
-    bool is_readable =
-        with_parts ? store_writes_newest_records(store) : store_writes_own_formats(store);
+    bool is_readable = with_parts ? store_writes_record_format(store, CHXA_RECORD_FORMAT_FULL)
+                                  : store_writes_own_formats(store);
     if (!is_readable || !record->has_writes || !chxa_record_ended_normally(record))
         return NULL;
     return chxa_summary_encode(whole->writes, whole->n_writes, with_parts);

@@ -166,8 +166,8 @@ bool store_is_upgraded(const struct store *store);
 bool store_upgrade_due(const struct store *store);
 /* True in stages 2 and 3. Features that an older node would misread must wait for it. */
 bool store_writes_own_formats(const struct store *store);
-/* True if, besides, no node of 0.2.0 runs or may come back: it cannot read record format 4. */
-bool store_writes_newest_records(const struct store *store);
+/* True if, besides, every node that runs or may come back reads records of this format. */
+bool store_writes_record_format(const struct store *store, unsigned format);
 /* Changes whenever an older node has run. */
 uint64_t store_upgrade_era(const struct store *store);
 /* Indexes a record from store_get, of any owner. A finished one is also rewritten in today's

@@ -710,7 +710,9 @@ struct store *store_zookeeper_open(uv_loop_t *loop, const struct config *config,
     const char *location = config->store + strlen("zookeeper:"), *path = strchr(location, '/');
     zk->hosts = hosts_of(location);
     zk->base_path = mem_printf("%s/%s", path ? path : "/chxa", config->cluster);
-    zk->older_seen_ms = zk->reader_seen_ms = clock_monotonic_ms();
+    zk->older_seen_ms = clock_monotonic_ms();
+    for (unsigned format = 0; format <= CHXA_RECORD_FORMAT; format++)
+        zk->reader_seen_ms[format] = zk->older_seen_ms;
     TAILQ_INIT(&zk->sinks);
     TAILQ_INIT(&zk->changes);
     TAILQ_INIT(&zk->sync.served);

@@ -121,8 +121,8 @@ struct zk_store {
     bool has_about;           /* our `about` existed then */
     uint64_t retake_ms;       /* monotonic: when to take our deleted lock again; else 0 */
     uint64_t older_seen_ms;   /* monotonic: our start, or when an older node last ran */
-    uint64_t reader_seen_ms;  /* likewise, for one that cannot read the newest records */
-    char *done_folders[2];    /* the last ones used, by `checkpointed` */
+    uint64_t reader_seen_ms[CHXA_RECORD_FORMAT + 1]; /* … one that cannot read this format */
+    char *done_folders[2];                           /* the last ones used, by `checkpointed` */
 
     uv_timer_t retry_timer; /* open or lock again */
     uv_timer_t run_timer;   /* the first run's deadline */

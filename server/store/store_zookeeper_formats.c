@@ -164,20 +164,21 @@ static void set_stage(struct zk_store *zk, const char *running, const char *stop
 }
 
 /* A release that publishes `about` says there which records it reads. */
-static void judge_readers(struct zk_store *zk)
+static void judge_readers(struct zk_store *zk, unsigned format)
 {
     struct store *store = &zk->base;
     bool runs = false, may_return = false;
     for (size_t i = 0; i < store->n_directory; i++) {
         const struct store_node *node = &store->directory[i];
-        if (node->record_format && node->record_format < CHXA_RECORD_FORMAT &&
+        if (node->record_format && node->record_format < format &&
             strcmp(node->name, store->config->node) != 0)
             *(node->live ? &runs : &may_return) = true;
     }
-    if (store->newest_records_ms == UINT64_MAX)
-        zk->reader_seen_ms = clock_monotonic_ms();
-    uint64_t until_ms = may_return ? zk->reader_seen_ms + store->config->upgrade_wait_ms : 0;
-    store->newest_records_ms = runs ? UINT64_MAX : until_ms;
+    if (store->record_format_ms[format] == UINT64_MAX)
+        zk->reader_seen_ms[format] = clock_monotonic_ms();
+    uint64_t until_ms =
+        may_return ? zk->reader_seen_ms[format] + store->config->upgrade_wait_ms : 0;
+    store->record_format_ms[format] = runs ? UINT64_MAX : until_ms;
 }
 
 /* Returns true if an older release has run after `since_zxid`, or still runs. */
@@ -224,7 +225,8 @@ static void format_got(struct zk_call *call)
     zk->survey->directory = NULL;
     bool is_ours = zk_tree_format(call) == ZK_TREE_FORMAT;
     bool older_ran = judge_nodes(zk, is_ours ? call->changed_zxid : 0);
-    judge_readers(zk);
+    for (unsigned format = CHXA_RECORD_FORMAT_FULL; format <= CHXA_RECORD_FORMAT; format++)
+        judge_readers(zk, format);
     zk->format_version = call->version;
     zk->base.upgraded = is_ours && !older_ran;
     if (!is_ours || !older_ran) {

@@ -381,9 +381,10 @@ static int read_engine(struct loading *loading, const json_t *texts)
                          "not enforce: use a table without one",
                          table->database, table->table);
     if (*full == '\0')
-        return error_set(&loading->error, CHXA_E_TARGET_UNSUPPORTED,
-                         "rows for %s.%s cannot be staged: " TABLE_UNSHOWN, table->database,
-                         table->table);
+        return error_set_caused(&loading->error, CHXA_E_TARGET_UNSUPPORTED, CAUSE_TABLE_UNSHOWN,
+                                "rows for %s.%s cannot be staged: ClickHouse hides its definition "
+                                "from chxad's account, which needs SELECT on it",
+                                table->database, table->table);
     char *plain = table_engine_plain(full);
     char *arguments = NULL;
     if (plain == NULL || !table_engine_split(plain, &table->engine, &arguments)) {

@@ -141,8 +141,6 @@ void ch_table_copy(const struct ch_table *from, struct ch_table *ret);
 /* Also compares the order, because parts refer to disks by index. */
 bool ch_table_same_disks(const struct ch_table *a, const struct ch_table *b);
 
-#define TABLE_UNSHOWN                                                                              \
-    "ClickHouse hides its definition from chxad's account, which needs SELECT on it"
 #define TABLE_UNLISTED_ADVICE                                                                      \
     "its database has lazy_load_tables = 1, so system.replicas does not list the table. DETACH "   \
     "and ATTACH the table, which helps until ClickHouse restarts; or turn that setting off, and "  \

@@ -55,5 +55,5 @@ bool load_owner_has_left(struct load *load)
     return strncmp(advice_state(record), "Abort", 5) == 0 &&
            *member_text(record, "given_reason") == '\0' &&
            *member_text(record, "heuristic") == '\0' &&
-           strstr(member_text(record, "reason"), "write them again");
+           chxa_has_cause(record, CAUSE_LEFT_WITH_ROWS);
 }

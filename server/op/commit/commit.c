@@ -472,9 +472,10 @@ void commit_check(struct op *op)
     }
     struct commit_table *table = commit_table(commit);
     if (op->txn->lost_disk && !commit_is_decided(commit)) { /* its table is a new one, too */
-        error_set(&op->error, CHXA_E_PARTS_LOST,
-                  "the staged rows of %s.%s are gone: " STORE_RESTORED_DISK_LOST,
-                  table->target->database, table->target->table);
+        error_set_caused(
+            &op->error, CHXA_E_PARTS_LOST, CAUSE_DISK_LOST,
+            "the staged rows of %s.%s are gone: its node has started with an empty disk since",
+            table->target->database, table->target->table);
         commit_trouble(commit, &op->error);
         return;
     }
@@ -715,10 +716,10 @@ static void commit_decide(struct op *op)
     if (op->txn->give_way)
         txn_give_way(op);
     else if (op->txn->commit->decide_anyway)
-        txn_store_amended(op, CHXA_COMMITTING, op->txn->record.reason, true,
+        txn_store_amended(op, CHXA_COMMITTING, chxa_record_reason(&op->txn->record), true,
                           commit_amend_discarding, commit_decided);
     else
-        txn_store_state(op, CHXA_COMMITTING, NULL, false, commit_decided);
+        txn_store_state(op, CHXA_COMMITTING, NO_REASON, false, commit_decided);
 }
 
 /* ---- clone, move, send ---- */
@@ -1021,9 +1022,10 @@ static void amend_outcome(struct op *op, struct chxa_record *record)
 void commit_store_outcome(struct op *op)
 {
     const struct commit *commit = (const struct commit *)op;
-    txn_store_amended(op, CHXA_COMMITTED,
-                      commit->unexplained ? commit->unexplained : commit->remark, false,
-                      amend_outcome, commit_recorded);
+    struct chxa_reason reason = {commit->remark, commit->outcome_causes};
+    if (commit->unexplained)
+        reason = (struct chxa_reason){commit->unexplained, reason.causes | CAUSE_PARTS_UNEXPLAINED};
+    txn_store_amended(op, CHXA_COMMITTED, reason, false, amend_outcome, commit_recorded);
 }
 
 static void recall_work(struct op *op)

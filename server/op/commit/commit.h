@@ -16,8 +16,8 @@ void commit_start(struct txn *txn, bool recovering);
 void commit_start_check(struct txn *txn);
 /* True while that runs. */
 bool commit_only_checks(const struct txn *txn);
-/* reason may be NULL. If the transaction is rollback-only, the cause is recorded too. */
-void rollback_start(struct txn *txn, const char *reason);
+/* reason: the node's own, or NO_REASON. If the transaction is rollback-only, it also records why. */
+void rollback_start(struct txn *txn, struct chxa_reason reason);
 /* Logs and counts a rollback of answered writes that nobody has asked for. rollback_start with a
  * reason does so by itself. */
 void rollback_warn_unasked(const struct chxa_record *record, const char *reason);

@@ -49,15 +49,17 @@ void commit_tell_vanished(struct commit *commit, size_t n, size_t first)
     const struct commit_table *table = commit_table(commit);
     const struct chxa_part *part = &table->parts[first].part;
     if (table->parts[first].place.untold && table->parts[first].place.staged) {
-        error_set(&commit->op.error, CHXA_E_BLOCKED,
-                  "hazard: the transaction's journal under %s/chxa is gone, so it is not known "
-                  "whether %zu parts of %s.%s were attached; the first is %s (%llu rows)",
-                  table->target->roots[part->disk], n, table->target->database,
-                  table->target->table, part->name, (unsigned long long)part->rows);
+        error_set_caused(
+            &commit->op.error, CHXA_E_BLOCKED, CAUSE_ATTACH_UNKNOWN,
+            "hazard: the transaction's journal under %s/chxa is gone, so it is not known "
+            "whether %zu parts of %s.%s were attached; the first is %s (%llu rows)",
+            table->target->roots[part->disk], n, table->target->database, table->target->table,
+            part->name, (unsigned long long)part->rows);
         return;
     }
-    error_set(
+    error_set_caused(
         &commit->op.error, commit_is_decided(commit) ? CHXA_E_BLOCKED : CHXA_E_PARTS_LOST,
+        CAUSE_PARTS_GONE,
         "hazard: %zu staged parts of %s.%s are gone from the disk; the first is %s (%llu rows)", n,
         table->target->database, table->target->table, part->name, (unsigned long long)part->rows);
 }
@@ -337,8 +339,9 @@ static void retreated(struct op *op)
     if (op->work_code) {
         log_warn("cannot move the parts of a blocked commit back", "xid=%s error=\"%s\"",
                  txn_xid(op->txn), error_message(&op->work_error));
-        error_set(&op->work_error, CHXA_E_BLOCKED, "%s; and its parts cannot be moved back: %s",
-                  error_message(&op->error), error_message(&op->work_error));
+        error_set_caused(&op->work_error, CHXA_E_BLOCKED, op->error.causes,
+                         "%s; and its parts cannot be moved back: %s", error_message(&op->error),
+                         error_message(&op->work_error));
         commit_work_failed(op);
     } else if (commit->obey) {
         commit_next_table(commit);
@@ -375,6 +378,14 @@ static char *whole_reason(const struct commit *commit)
     return buf_take(&text);
 }
 
+static unsigned all_causes(const struct commit *commit)
+{
+    unsigned causes = store_restored_cause(commit->op.txn) | commit->trouble.causes;
+    for (size_t i = 0; i < commit->n_tables; i++)
+        causes |= commit->tables[i].trouble.causes;
+    return causes;
+}
+
 void commit_forget_troubles(struct commit *commit)
 {
     txn_note(commit->op.txn, NULL);
@@ -396,14 +407,13 @@ static void blocked_told(struct commit *commit)
     struct txn *txn = op->txn;
     struct error blocked = {0};
     bool decided = commit_is_decided(commit);
-    /* Only the words of a branch tell of its doubt. */
     bool may_be_visible =
-        store_restored_reason(txn) || (commit->round && strstr(commit->block, "hazard"));
-    error_set(&blocked, CHXA_E_BLOCKED,
-              decided          ? "the commit is decided but blocked: %s"
-              : may_be_visible ? "the commit is blocked: %s"
-                               : "the commit is blocked, and nothing of it is visible: %s",
-              commit->block);
+        store_restored_reason(txn) || (commit->round && commit->block_causes & CAUSES_HAZARD);
+    error_set_caused(&blocked, CHXA_E_BLOCKED, commit->block_causes,
+                     decided          ? "the commit is decided but blocked: %s"
+                     : may_be_visible ? "the commit is blocked: %s"
+                                      : "the commit is blocked, and nothing of it is visible: %s",
+                     commit->block);
     txn_answer_error(txn, TXN_COMMIT, &blocked);
     error_clear(&blocked);
     txn->commit_waits = !decided;
@@ -476,10 +486,13 @@ void commit_block(struct op *op)
                   chxa_state_name(record->state), reason);
     free(commit->block);
     commit->block = reason;
-    if (record->blocked && record->reason && strcmp(record->reason, reason) == 0)
+    commit->block_causes = all_causes(commit);
+    if (record->blocked && record->reason && strcmp(record->reason, reason) == 0 &&
+        chxa_record_reason(record).causes == commit->block_causes)
         blocked_told(commit);
     else
-        txn_store_state(op, record->state, commit->block, true, block_stored);
+        txn_store_state(op, record->state, (struct chxa_reason){reason, commit->block_causes}, true,
+                        block_stored);
 }
 
 /* ---- resolve: record the request to discard ---- */
@@ -488,7 +501,7 @@ void commit_amend_discarding(struct op *op, struct chxa_record *record)
 {
     record->discarding = true;
     if (op->txn->given_reason)
-        mem_replace(&record->given_reason, op->txn->given_reason);
+        chxa_record_give_reason(record, op->txn->given_reason, 0);
     record_ender(record, op->txn->ender);
 }
 
@@ -515,8 +528,8 @@ void commit_resolve(struct op *op)
         op_goto(op, commit_quiet);
         return;
     }
-    txn_store_amended(op, CHXA_COMMITTING, record->reason, record->blocked, commit_amend_discarding,
-                      resolve_stored);
+    txn_store_amended(op, CHXA_COMMITTING, chxa_record_reason(record), record->blocked,
+                      commit_amend_discarding, resolve_stored);
 }
 
 /* ---- converted ---- */

@@ -45,10 +45,11 @@ static void new_round(struct commit *commit)
 
 static void tell_lost(struct branch_reply *reply)
 {
-    error_set(&reply->error, CHXA_E_BLOCKED,
-              "hazard: the store has lost its branch %s. If chxa fsck lists it in lost/, restore "
-              "it. If not, it may have finished: look for its rows in that shard's tables",
-              reply->xid);
+    error_set_caused(
+        &reply->error, CHXA_E_BLOCKED, CAUSE_ATTACH_UNKNOWN,
+        "hazard: the store has lost its branch %s. If chxa fsck lists it in lost/, restore "
+        "it. If not, it may have finished: look for its rows in that shard's tables",
+        reply->xid);
 }
 
 /* ---- ask ---- */
@@ -141,7 +142,7 @@ void commit_ask(struct op *op)
     txn_note(txn, NULL);
     if (code) {
         char *whom = branch_round_explain(commit->round);
-        error_set(&commit->trouble, code, "%s", whom);
+        error_set_caused(&commit->trouble, code, branch_round_causes(commit->round), "%s", whom);
         free(whom);
     }
     if (code == CHXA_E_SETTING_REFUSED && txn->new_quorum > txn->record.quorum)
@@ -260,9 +261,11 @@ void commit_gather(struct op *op)
     char *whom = finished ? NULL : branch_round_explain(round);
     commit->gathered = finished;
     if (blocked)
-        error_set(&commit->trouble, CHXA_E_BLOCKED, "%s", whom);
+        error_set_caused(&commit->trouble, CHXA_E_BLOCKED, branch_round_causes(round), "%s", whom);
+    else if (finished)
+        txn_note(op->txn, NULL);
     else
-        txn_note(op->txn, finished ? NULL : "waiting for %s", whom);
+        txn_note_caused(op->txn, branch_round_causes(round), "waiting for %s", whom);
     free(whom);
     if (finished || blocked)
         commit_take_turn(commit);

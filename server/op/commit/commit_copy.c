@@ -96,7 +96,8 @@ static void parted(struct op *op, int code)
 void commit_part(struct op *op)
 {
     const struct chxa_record *record = &op->txn->record;
-    txn_store_amended(op, CHXA_COMMITTING, record->reason, record->blocked, amend_no_copy, parted);
+    txn_store_amended(op, CHXA_COMMITTING, chxa_record_reason(record), record->blocked,
+                      amend_no_copy, parted);
 }
 
 /* ---- yield ---- */
@@ -166,13 +167,15 @@ static void stood_in(void *arg, const struct coord_reply *reply)
     const char *waiting = reply->pending ? reply->record->reason : NULL;
     error_clear(&op->error);
     if (reply->code)
-        error_set(&op->error, reply->code, "%s", error_message(reply->error));
+        error_set_caused(&op->error, reply->code, reply->error->causes, "%s",
+                         error_message(reply->error));
     if (reply->code == CHXA_E_BLOCKED && commit->or_else == commit_block && !commit->trouble.code)
-        error_set(&commit->trouble, reply->code, "%s", error_message(reply->error));
+        error_copy(&commit->trouble, &op->error);
     if (reply->code == CHXA_E_BLOCKED && commit->or_else == commit_quiet)
         txn_answer_error(op->txn, TXN_COMMIT, &op->error);
     if (commit->or_else != commit_block && (reply->code || waiting))
-        txn_note(op->txn, "%s", reply->code ? error_message(reply->error) : waiting);
+        txn_note_caused(op->txn, reply->code ? op->error.causes : reply->record->causes, "%s",
+                        reply->code ? error_message(reply->error) : waiting);
     store_get(op->coord->store, op->xid, record_read, commit);
 }
 

@@ -47,13 +47,14 @@ static void explained(struct op *op)
     if (op->work_code)
         error_move(&commit->trouble, &op->work_error);
     else if (commit->unexplained && record->state == CHXA_INITIALIZED)
-        error_set(&commit->trouble, CHXA_E_PARTS_LOST, "%s. Roll back and write the rows again",
-                  commit->unexplained);
+        error_set_caused(&commit->trouble, CHXA_E_PARTS_LOST, CAUSE_PARTS_UNEXPLAINED,
+                         "%s. Roll back and write the rows again", commit->unexplained);
     else if (commit->unexplained && !record->discarding)
-        error_set(&commit->trouble, CHXA_E_BLOCKED,
-                  "%s. Their rows may have been promised: see operations.md, \"Staged parts that "
-                  "nothing explains\"",
-                  commit->unexplained);
+        error_set_caused(
+            &commit->trouble, CHXA_E_BLOCKED, CAUSE_PARTS_UNEXPLAINED,
+            "%s. Their rows may have been promised: see operations.md, \"Staged parts that "
+            "nothing explains\"",
+            commit->unexplained);
     commit_take_turn(commit);
 }
 

@@ -105,13 +105,18 @@ static bool is_another(const struct commit *commit, const char *staged, const ch
     return !same;
 }
 
-/* what: SAVED_ORPHANED or SAVED_UNPROVEN. */
-static void tell_hazard(struct commit *commit, const struct chxa_target *target, const char *what)
+#define RECREATED "was created again after its parts were attached"
+#define UNPROVEN  "may have been restored, or lost parts, after these parts were attached"
+
+/* The outcome names only the first table of each cause. */
+static void tell_hazard(struct commit *commit, const struct chxa_target *target, const char *what,
+                        unsigned cause)
 {
     commit->hazard = true;
     char **reason = commit->unexplained ? &commit->unexplained : &commit->remark, *before = *reason;
-    if (before && strstr(before, what))
+    if (commit->outcome_causes & cause)
         return;
+    commit->outcome_causes |= cause;
     *reason =
         mem_printf("hazard: %s.%s %s, and may lack their rows. The parts are kept in lost/%s%s",
                    target->database, target->table, what, before ? "; " : "", before ? before : "");
@@ -125,9 +130,9 @@ static void give_up(struct commit *commit, struct commit_table *table)
         if (table->parts[i].fate == FATE_SURE)
             commit_lose(commit, &table->parts[i]);
     table->unproven = false;
-    log_error("hazard: a table " SAVED_ORPHANED ": they move to lost/", "xid=%s table=\"%s.%s\"",
+    log_error("hazard: a table " RECREATED ": they move to lost/", "xid=%s table=\"%s.%s\"",
               commit->op.xid, target->database, target->table);
-    tell_hazard(commit, target, SAVED_ORPHANED);
+    tell_hazard(commit, target, RECREATED, CAUSE_TABLE_RECREATED);
 }
 
 /* seen: NULL if nothing can be proven. */
@@ -142,10 +147,9 @@ static void give_up_unproven(struct commit *commit, const struct replica_parts_s
             commit_lose(commit, part);
     }
     if (commit->n_lost > n_before) {
-        log_error("hazard: a table " SAVED_UNPROVEN ": they move to lost/",
-                  "xid=%s table=\"%s.%s\"", commit->op.xid, table->target->database,
-                  table->target->table);
-        tell_hazard(commit, table->target, SAVED_UNPROVEN);
+        log_error("hazard: a table " UNPROVEN ": they move to lost/", "xid=%s table=\"%s.%s\"",
+                  commit->op.xid, table->target->database, table->target->table);
+        tell_hazard(commit, table->target, UNPROVEN, CAUSE_PARTS_UNPROVEN);
     }
     table->unproven = false;
     commit_identify_tables(commit);

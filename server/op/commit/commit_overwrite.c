@@ -163,10 +163,12 @@ static int check_survey(struct commit *commit)
         return op->error.code;
     }
     if (!table->overwrite->note.linked)
-        return error_set(&op->error, commit_is_decided(commit) ? CHXA_E_BLOCKED : CHXA_E_PARTS_LOST,
-                         "hazard: the transaction's journal under %s/chxa is gone, so it is not "
-                         "known whether %s.%s was overwritten",
-                         table->overwrite->entry->target.roots[0], target->database, target->table);
+        return error_set_caused(
+            &op->error, commit_is_decided(commit) ? CHXA_E_BLOCKED : CHXA_E_PARTS_LOST,
+            CAUSE_ATTACH_UNKNOWN,
+            "hazard: the transaction's journal under %s/chxa is gone, so it is not "
+            "known whether %s.%s was overwritten",
+            table->overwrite->entry->target.roots[0], target->database, target->table);
     if (txn_check_schema(op->txn, target, &table->now, &op->error) ||
         overwrite_check(&op->txn->record, &op->error))
         return op->error.code;

@@ -89,8 +89,9 @@ struct commit {
     unsigned blocks;  /* failed attempts in a row */
     uint64_t next_ms; /* monotonic: time of the next retry */
     char *block;      /* the reason that was last reported */
-    bool unfollowed;  /* <xid>:converted was rolled back, so the converted rows are lost */
-    uint64_t *lost;   /* numbers of the given-up parts, across all tables */
+    unsigned block_causes, outcome_causes;
+    bool unfollowed; /* <xid>:converted was rolled back, so the converted rows are lost */
+    uint64_t *lost;  /* numbers of the given-up parts, across all tables */
     size_t n_lost;
     bool hazard;  /* a given-up part may be in its table */
     char **roots; /* disks with staged parts */

@@ -79,7 +79,7 @@ static void looked(void *arg, const char *why)
     struct op *op = &commit->op;
     struct txn *txn = op->txn;
     if (why && txn->commit->waiver == NULL) {
-        txn_note(txn, "%s", why);
+        txn_note_caused(txn, CAUSE_QUORUM_AWAITED, "%s", why);
         op_retry(op, NULL, quorum_pause_ms(op->tries));
         return;
     }

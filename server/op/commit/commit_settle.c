@@ -41,14 +41,15 @@ static void tell_unknown(struct commit *commit, const struct tally *tally)
     unsigned long long number = part->number;
     char name[STAGING_DIR_BYTES_MAX + 1];
     staging_dir_name(commit->op.xid, name);
-    error_set(&commit->doubt, CHXA_E_BLOCKED,
-              "hazard: it is no longer known whether %zu parts of %s.%s were attached; the first "
-              "is %s (%llu rows). Look for its rows in the table, and add a line to the file "
-              "%s/chxa/%s/journal. If they are there: 'done %llu ;'. If not, remove what the table "
-              "has of them in detached/, and add 'back %llu ;'%s",
-              tally->n, target->database, target->table, part->name, (unsigned long long)part->rows,
-              target->roots[part->disk], name, number, number,
-              tally->first->place.kept ? ": the rows are still staged" : "");
+    error_set_caused(
+        &commit->doubt, CHXA_E_BLOCKED, CAUSE_ATTACH_UNKNOWN,
+        "hazard: it is no longer known whether %zu parts of %s.%s were attached; the first "
+        "is %s (%llu rows). Look for its rows in the table, and add a line to the file "
+        "%s/chxa/%s/journal. If they are there: 'done %llu ;'. If not, remove what the table "
+        "has of them in detached/, and add 'back %llu ;'%s",
+        tally->n, target->database, target->table, part->name, (unsigned long long)part->rows,
+        target->roots[part->disk], name, number, number,
+        tally->first->place.kept ? ": the rows are still staged" : "");
 }
 
 void commit_tell_doubts(struct commit *commit, const struct tally *tallies)

@@ -226,8 +226,8 @@ static void token_stored(struct op *op, int code)
 static void prepare_keep(struct op *op)
 {
     if (shares_know_token(op->txn)) { /* the store is from before its first write to shards */
-        txn_store_amended(op, CHXA_INITIALIZED, op->txn->record.reason, false, shares_amend_token,
-                          token_stored);
+        txn_store_amended(op, CHXA_INITIALIZED, chxa_record_reason(&op->txn->record), false,
+                          shares_amend_token, token_stored);
         return;
     }
     if (shares_choose(op->txn, &op->error)) {
@@ -710,7 +710,7 @@ static void prepare_record(struct op *op)
     if (((struct prepare *)op)->one_phase)
         op_next(op);
     else
-        txn_store_state(op, CHXA_PREPARED, NULL, false, prepare_recorded);
+        txn_store_state(op, CHXA_PREPARED, NO_REASON, false, prepare_recorded);
 }
 
 static void prepare_finished(struct op *op, int code)

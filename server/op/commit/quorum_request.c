@@ -331,6 +331,7 @@ static void committed(void *arg, const struct coord_reply *reply)
     } else if (request->wait) {
         struct chxa_record shown = *reply->record; /* shallow */
         shown.reason = request->why ? request->why : shown.reason;
+        shown.causes |= request->why ? CAUSE_QUORUM_AWAITED : 0;
         answer(request, &(struct coord_reply){.record = &shown,
                                               .replay = request->replay && request->why == NULL,
                                               .pending = request->why != NULL});

@@ -35,6 +35,7 @@
 struct rollback {
     struct op op;
     char *reason;
+    unsigned causes;
     bool is_unasked; /* and it drops answered writes */
     enum store_restored_asker asker;
     struct branch_round *round; /* while "branches" reads; else NULL */
@@ -92,11 +93,12 @@ static bool has_answered_writes(const struct txn *txn)
     return txn->n_known || record->n_writes || (record->has_writes && (txn->unread || txn->lost));
 }
 
-void rollback_start(struct txn *txn, const char *reason)
+void rollback_start(struct txn *txn, struct chxa_reason reason)
 {
     struct rollback *rollback = mem_alloc(sizeof *rollback);
-    rollback->reason = whole_reason(txn, reason);
-    rollback->is_unasked = reason && has_answered_writes(txn);
+    rollback->reason = whole_reason(txn, reason.text);
+    rollback->causes = reason.causes;
+    rollback->is_unasked = reason.text && has_answered_writes(txn);
     rollback->asker = store_restored_asker(txn);
     txn->op = &rollback->op;
     op_start(&rollback->op, &rollback_kind, txn->coord, txn,
@@ -133,7 +135,7 @@ static int judge_branches(struct op *op, struct branch_round *round, enum txn_do
         if (reply->error.code)
             return error_set(&op->error, reply->error.code, "%s: %s", reply->name,
                              error_message(&reply->error));
-        enum txn_doubt doubt = store_restored_judge_branch(op->txn, reply->state, reply->reason);
+        enum txn_doubt doubt = store_restored_judge_branch(op->txn, reply->state, reply->causes);
         if (doubt != DOUBT_NONE && *ret_doubt != DOUBT_DECIDED)
             *ret_doubt = doubt;
     }
@@ -224,8 +226,9 @@ static void amend_outcome(struct op *op, struct chxa_record *record)
 
 static void encoded(struct op *op)
 {
-    txn_store_amended(op, CHXA_ABORTING, ((struct rollback *)op)->reason, false, amend_outcome,
-                      rollback_decided);
+    const struct rollback *rollback = (const struct rollback *)op;
+    txn_store_amended(op, CHXA_ABORTING, (struct chxa_reason){rollback->reason, rollback->causes},
+                      false, amend_outcome, rollback_decided);
 }
 
 static void rollback_decide(struct op *op)
@@ -289,7 +292,8 @@ static void rollback_recorded(struct op *op, int code)
 
 static void rollback_record(struct op *op)
 {
-    txn_store_state(op, CHXA_ABORTED, op->txn->record.reason, false, rollback_recorded);
+    txn_store_state(op, CHXA_ABORTED, chxa_record_reason(&op->txn->record), false,
+                    rollback_recorded);
 }
 
 static void rollback_finished(struct op *op, int code)

@@ -58,16 +58,15 @@ OP_KIND(copy_audit);
 
 /* ---- what a stored record says ---- */
 
-static bool says_gone(const char *reason)
+static bool says_gone(const struct chxa_record *record)
 {
-    return reason && (strcmp(reason, FILES_GONE) == 0 || store_restored_says_no_folder(reason));
+    return chxa_record_has_cause(record, CAUSE_FILES_GONE | CAUSE_DISK_LOST | CAUSE_FOLDER_GONE);
 }
 
 enum coord_files coord_files(const struct coord *coord, const struct chxa_record *stored)
 {
     const struct store_node *node = peers_find(coord->peers, stored->owner);
-    if (says_gone(stored->reason) || stored->state == CHXA_ABORTING ||
-        stored->state == CHXA_ABORTED)
+    if (says_gone(stored) || stored->state == CHXA_ABORTING || stored->state == CHXA_ABORTED)
         return COORD_FILES_MISSING;
     if (!peers_is_live(coord->peers, stored->owner))
         return COORD_FILES_UNCHECKED;
@@ -79,7 +78,7 @@ enum coord_files coord_files(const struct coord *coord, const struct chxa_record
 bool coord_copy_is_stuck(const struct chxa_record *stored)
 {
     return stored->copy_of && stored->state == CHXA_PREPARED && stored->reason &&
-           !says_gone(stored->reason);
+           !says_gone(stored);
 }
 
 /* ---- when ---- */
@@ -128,27 +127,28 @@ void copy_audit_sweep(struct txn *txn, uint64_t now_ms)
 /* ---- files, copy ---- */
 
 /* A reason of store_restored.h stays until the files are back. */
-static const char *reason_to_store(const struct copy_audit *audit, const struct txn *txn)
+static struct chxa_reason reason_to_store(const struct copy_audit *audit, const struct txn *txn)
 {
     const struct txn_copies *state = txn->copies;
-    const char *stored = txn->record.reason;
+    struct chxa_reason stored = chxa_record_reason(&txn->record);
     if (txn->doubt)
-        return store_restored_reason(txn);
+        return (struct chxa_reason){store_restored_reason(txn), store_restored_cause(txn)};
     if (!audit->has_files && txn->lost_disk)
         return STORE_RESTORED_DISK_LOST;
     if (!audit->has_files)
-        return says_gone(stored) ? stored : FILES_GONE;
+        return says_gone(&txn->record) ? stored
+                                       : (struct chxa_reason){FILES_GONE, CAUSE_FILES_GONE};
     if (txn->record.copy_of == NULL || !state->has_looked)
-        return says_gone(stored) ? NULL : stored;
+        return says_gone(&txn->record) ? NO_REASON : stored;
     if (state->stuck)
-        return state->stuck;
-    return state->uncovered_ms && clock_monotonic_ms() > state->uncovered_ms + LAGS_MS ? LAGS
-                                                                                       : NULL;
+        return (struct chxa_reason){state->stuck, CAUSE_ATTACH_UNKNOWN};
+    bool lags = state->uncovered_ms && clock_monotonic_ms() > state->uncovered_ms + LAGS_MS;
+    return (struct chxa_reason){.text = lags ? LAGS : NULL};
 }
 
 static bool has_news(const struct copy_audit *audit, const struct txn *txn)
 {
-    const char *reason = reason_to_store(audit, txn), *stored = txn->record.reason;
+    const char *reason = reason_to_store(audit, txn).text, *stored = txn->record.reason;
     return txn->new_copy || txn->record.node_epoch != store_epoch(txn->coord->store) ||
            strcmp(reason ? reason : "", stored ? stored : "") != 0;
 }
@@ -321,10 +321,12 @@ static void copy_audit_finished(struct op *op, int code)
     if (txn == NULL || op->txn == NULL)
         return;
     char *note = txn->record.copy_of ? mem_strdup(txn->note) : NULL; /* of its last look */
+    unsigned note_causes = txn->note_causes;
     /* Recovery reads no record again while an operation runs on it. */
     txn->stale = txn->stale || txn->read_epoch != store_epoch(op->coord->store);
     txn_op_finished(txn, op, TXN_PREPARE, 0);
     txn->note = note;
+    txn->note_causes = note_causes;
 }
 
 static void copy_audit_release(struct op *op)

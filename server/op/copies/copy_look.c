@@ -153,7 +153,7 @@ static void tell(struct txn *txn, enum cover_verdict verdict, const char *reason
     if (verdict == COVER_STUCK && is_news)
         log_error("a copy waits for an operator", "xid=%s reason=\"%s\"", txn_xid(txn), reason);
     if (reason)
-        txn_note(txn, "%s", reason);
+        txn_note_caused(txn, verdict == COVER_STUCK ? CAUSE_ATTACH_UNKNOWN : 0, "%s", reason);
     else
         txn_note(txn, NULL);
     state->has_looked = true;

@@ -54,7 +54,7 @@ static void tell_none(struct search *search)
             text,
             "%sthe ClickHouse of node %s does not have another, writable replica of each table",
             text->len ? "; " : "", buf_str(&search->unfit));
-    struct error why = {code, buf_take(text)};
+    struct error why = {.code = code, .message = buf_take(text)};
     search->done(search->arg, NULL, &why);
     error_clear(&why);
 }

@@ -61,8 +61,8 @@ static void begun(void *arg, const struct coord_reply *reply)
 
 static void begin_if_unwritten(struct move *move, const struct chxa_record *record)
 {
-    bool is_unwritten = record->state == CHXA_ABORTED && !record->heuristic && record->reason &&
-                        chxa_has_prefix(record->reason, MOVE_UNWRITTEN);
+    bool is_unwritten = record->state == CHXA_ABORTED && !record->heuristic &&
+                        chxa_record_has_cause(record, CAUSE_LEFT_EMPTY);
     if (!is_unwritten || is_own(move, record)) {
         answer(move, record, true);
         return;

@@ -4,7 +4,7 @@
  *
  * Its owner is unfit (unfit.h) or has no lock (stand_in.h), so the transaction is rolled back first.
  * No write is answered before the store has has_writes. The change that ends a record without that
- * flag says so in its reason, and that is the proof that no writer loses a row by the move.
+ * flag has CAUSE_LEFT_EMPTY, and that is the proof that no writer loses a row by the move.
  *
  * One change then replaces the Aborted record, by its version. It is a begin in all else: it is fenced,
  * and keeps the options and the place in the sink's order. After a crash the store has either
@@ -14,8 +14,5 @@
  */
 #ifndef CHXA_OP_COPIES_MOVE_H
 #define CHXA_OP_COPIES_MOVE_H
-
-/* Begins that reason. A client's own reason is in another field. */
-#define MOVE_UNWRITTEN "it had no write yet: "
 
 #endif

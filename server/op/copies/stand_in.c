@@ -11,7 +11,6 @@
 #include "base/metrics.h"
 #include "op/copies/copies.h"
 #include "op/copies/copies_state.h"
-#include "op/copies/move.h"
 #include "op/shards/branch_round.h"
 #include "op/shards/peers.h"
 #include "op/txn/store_restored.h"
@@ -44,6 +43,7 @@ struct stand_in {
     bool changed;     /* it has changed the record's state */
     bool has_blocked; /* it has stored a reason. Once is enough: the words may differ each time */
     char *waiting;    /* for whom, if it ends with that */
+    unsigned waiting_causes;
 };
 
 static op_step_run stand_in_read, stand_in_parent, stand_in_history, stand_in_branches,
@@ -139,13 +139,13 @@ static struct chxa_record *change_to(struct stand_in *stand_in, enum chxa_state 
     free(next->op_id);
     next->op_id = coord_op_id(coord);
     if (record->state != CHXA_ABORTING)
-        mem_replace(&next->reason, NULL);
+        chxa_record_set_reason(next, NO_REASON);
     if (state != record->state) {
         txn_stamp(next);
         mem_replace(&next->ended_by_node, coord->config->node);
     }
     if (decides && stand_in->reason)
-        mem_replace(&next->given_reason, stand_in->reason);
+        chxa_record_give_reason(next, stand_in->reason, 0);
     if (decides)
         record_ender(next, stand_in->caller);
     return next;
@@ -287,7 +287,8 @@ static void judge_copy(struct stand_in *stand_in, const struct chxa_record *hold
         return;
     }
     struct chxa_record *next = roll_back(stand_in);
-    mem_replace(&next->reason, is_unwanted ? "its holder does not need it" : "its node is retired");
+    const char *why = is_unwanted ? "its holder does not need it" : "its node is retired";
+    chxa_record_set_reason(next, (struct chxa_reason){.text = why});
     if (!is_unwanted)
         mem_replace(&next->abandoned_by, op->coord->config->node);
     op_goto(op, stand_in_record);
@@ -370,12 +371,14 @@ static void stand_in_branches(struct op *op)
     }
     struct chxa_record *next = roll_back(stand_in);
     bool is_wanted = stand_in->event != TXN_ROLLBACK && stand_in->event != TXN_EXPIRE;
-    if (is_wanted && !stand_in->record.has_writes && !stand_in->record.old_writes)
-        next->reason = mem_printf(MOVE_UNWRITTEN "node %s is gone", next->owner);
-    else if (stand_in->event != TXN_ROLLBACK)
-        next->reason = mem_printf("node %s is gone, with rows that were not prepared: write them "
-                                  "again",
-                                  next->owner);
+    if (is_wanted && !stand_in->record.has_writes && !stand_in->record.old_writes) {
+        next->reason = mem_printf("it had no write yet: node %s is gone", next->owner);
+        next->causes |= CAUSE_LEFT_EMPTY;
+    } else if (stand_in->event != TXN_ROLLBACK) {
+        next->reason = mem_printf(
+            "node %s is gone, with rows that were not prepared: write them again", next->owner);
+        next->causes |= CAUSE_LEFT_WITH_ROWS;
+    }
     op_goto(op, stand_in_record);
 }
 
@@ -458,9 +461,9 @@ static bool judge_end(const struct stand_in *stand_in, struct branch_reply *repl
         reply->missing || (reply->is_copy && reply->state == CHXA_ABORTED && !record->picked);
     reply->settled = !is_gone && chxa_state_kind(reply->state) == CHXA_KIND_FINAL;
     if (is_gone)
-        error_set(&reply->error, CHXA_E_BLOCKED,
-                  "hazard: %s is gone. Start node %s again, or abandon transaction %s", reply->xid,
-                  record->owner, record->xid);
+        error_set_caused(&reply->error, CHXA_E_BLOCKED, CAUSE_ATTACH_UNKNOWN,
+                         "hazard: %s is gone. Start node %s again, or abandon transaction %s",
+                         reply->xid, record->owner, record->xid);
     else if (reply->blocked)
         error_set(&reply->error, CHXA_E_BLOCKED, "%s is blocked: %s", reply->xid,
                   reply->reason ? reply->reason : "");
@@ -475,18 +478,21 @@ static void end_unfinished(struct stand_in *stand_in, bool blocked)
     struct op *op = &stand_in->op;
     const struct chxa_record *record = &stand_in->record;
     char *whom = branch_round_explain(stand_in->round);
+    unsigned causes = branch_round_causes(stand_in->round);
     bool is_stored =
         blocked == record->blocked &&
         (!blocked || (record->reason && strncmp(record->reason, whom, SAME_BYTES) == 0));
     free(stand_in->waiting);
     stand_in->waiting = mem_printf("waiting for %s", whom);
+    stand_in->waiting_causes = causes;
     if (!is_stored && (record->picked || !is_own(stand_in)) && !stand_in->has_blocked) {
         struct chxa_record *next = change_to(stand_in, CHXA_COMMITTING);
         next->blocked = blocked;
-        mem_replace(&next->reason, blocked ? whom : NULL);
+        chxa_record_set_reason(next, blocked ? (struct chxa_reason){whom, causes} : NO_REASON);
         op_goto(op, stand_in_record);
     } else if (blocked) {
-        op_fail(op, CHXA_E_BLOCKED, "the commit is decided but blocked: %s", whom);
+        op_end(op, error_set_caused(&op->error, CHXA_E_BLOCKED, causes,
+                                    "the commit is decided but blocked: %s", whom));
     } else if (clock_monotonic_ms() < stand_in->deadline_ms && !op->coord->stopping) {
         op_retry(op, stand_in_read,
                  op_backoff_ms(++stand_in->pauses, PAUSE_FIRST_MS, PAUSE_MAX_MS));
@@ -584,8 +590,10 @@ static void stand_in_finished(struct op *op, int code)
     struct stand_in *stand_in = (struct stand_in *)op;
     struct chxa_record shown = stand_in->record; /* shallow */
     bool pending = code == 0 && shown.state == CHXA_COMMITTING;
-    if (pending && stand_in->waiting)
+    if (pending && stand_in->waiting) {
         shown.reason = stand_in->waiting;
+        shown.causes |= stand_in->waiting_causes;
+    }
     branch_round_free(stand_in->round);
     bool is_sweep = stand_in->event == TXN_FINISH || stand_in->event == TXN_EXPIRE;
     if (code && !is_sweep && !is_own(stand_in))

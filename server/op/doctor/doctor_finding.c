@@ -119,19 +119,12 @@ static void grant_of_clickhouse(json_t *finding, const struct coord *coord, cons
     free(what);
 }
 
-static void finding_grant_of(json_t *finding, const struct coord *coord, const char *message)
-{
-    static const char advice[] = "To allow it: GRANT "; /* our own messages end like this */
-    const char *own = strstr(message, advice);
-    if (own)
-        finding_grant(finding, "GRANT %s", own + strlen(advice));
-    else
-        grant_of_clickhouse(finding, coord, message);
-}
-
 void finding_fail(json_t *finding, const struct coord *coord, const struct error *error)
 {
     finding_set(finding, DOCTOR_FAILED, "%s", error_message(error));
     json_object_set_new(finding, "code", json_string(chxa_error_name(error->code)));
-    finding_grant_of(finding, coord, error_message(error));
+    if (error->grant)
+        finding_grant(finding, "%s", error->grant);
+    else
+        grant_of_clickhouse(finding, coord, error_message(error));
 }

@@ -241,8 +241,7 @@ static void rows_written(void *arg, const struct error *error)
 {
     struct self_test *test = arg;
     /* The node's account cannot see the table. */
-    if (error &&
-        (error->code == CHXA_E_TARGET_NOT_FOUND || strstr(error_message(error), TABLE_UNSHOWN)))
+    if (error && (error->code == CHXA_E_TARGET_NOT_FOUND || (error->causes & CAUSE_TABLE_UNSHOWN)))
         finding_grant(test->finding, "GRANT SELECT, INSERT, dictGet ON %i.* TO %i",
                       test->request.database, test->coord->config->clickhouse_user);
     step_ended(test, error);

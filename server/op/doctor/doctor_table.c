@@ -186,7 +186,7 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
         error_set(error, code, "chxad's account %s has no grant on %s.%s",
                   exam->coord->config->clickhouse_user, exam->database, exam->table);
         grant_database(exam, exam->database);
-    } else if (strstr(error_message(error), TABLE_UNSHOWN)) {
+    } else if (error->causes & CAUSE_TABLE_UNSHOWN) {
         grant_database(exam, exam->database);
     }
     exam_next(exam, code ? error : NULL);

@@ -148,9 +148,10 @@ static void trial_end(void *arg, const struct coord_reply *reply)
 {
     struct trial *trial = arg;
     struct error error = {0};
+    if (reply->code && reply->error)
+        error_copy(&error, reply->error);
     if (reply->code)
-        error_set(&error, reply->code, "%s",
-                  reply->error ? error_message(reply->error) : chxa_error_text(reply->code));
+        error.code = reply->code;
     else if (reply->pending)
         error_set(&error, CHXA_E_BUSY, "transaction %s is still running: see chxa show %s",
                   trial->xid, trial->xid);

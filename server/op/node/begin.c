@@ -95,7 +95,7 @@ static void begin_recorded(void *arg, const struct store_result *result)
 static int check_formats(const struct begin *begin, struct error *error)
 {
     const struct coord *coord = begin->op.coord;
-    if (begin->record.compact && !store_writes_newest_records(coord->store))
+    if (begin->record.compact && !store_writes_record_format(coord->store, CHXA_RECORD_FORMAT_FULL))
         return error_set(error, CHXA_E_NOT_READY,
                          "compact must wait until the store is upgraded: stop or upgrade the nodes "
                          "of older releases, see upgrade.md");

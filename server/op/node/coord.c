@@ -113,7 +113,7 @@ static void sweep(uv_timer_t *timer)
             continue;
         const char *why = expired(txn, now_ms);
         if (why)
-            rollback_start(txn, why);
+            rollback_start(txn, (struct chxa_reason){why, CAUSE_TIMED_OUT});
     }
 }
 
@@ -218,6 +218,11 @@ const char *coord_not_ready(const struct coord *coord)
     return coord->not_ready;
 }
 
+unsigned coord_not_ready_causes(const struct coord *coord)
+{
+    return coord->silence || coord->node->awaits_clickhouse ? CAUSE_CLICKHOUSE_AWAY : 0;
+}
+
 const char *coord_trouble(const struct coord *coord)
 {
     return coord->not_ready       ? coord->not_ready
@@ -241,6 +246,7 @@ void coord_tell_not_ready(struct coord *coord)
 void coord_set_not_ready(struct coord *coord, const char *why)
 {
     mem_replace(&coord->node->waits_for, why);
+    coord->node->awaits_clickhouse = false;
     coord_tell_not_ready(coord);
 }
 

@@ -18,6 +18,7 @@ struct coord_node {
     struct op *retention;      /* running, or NULL */
     uint64_t retention_due_ms; /* monotonic: start of the next round */
     char *waits_for;           /* why the node is not ready, apart from coord->silence; or NULL */
+    bool awaits_clickhouse;    /* … and that is ClickHouse */
     /* The health checks of ClickHouse (health.c). Times are monotonic. */
     uint64_t seen_ms;      /* the last success; 0: recovery waits for the first answer */
     uint64_t asked_ms;     /* the end of the last check */

@@ -190,6 +190,9 @@ static bool waits(struct op *op, int code, const struct error *error)
     if (op->coord->node->waits_for == NULL || strcmp(op->coord->node->waits_for, why) != 0)
         log_warn("recovery waits", "step=%s reason=\"%s\"", op->kind->steps[op->at].name, why);
     coord_set_not_ready(op->coord, why);
+    op->coord->node->awaits_clickhouse = code == CHXA_E_CLICKHOUSE_UNAVAILABLE ||
+                                         code == CHXA_E_CLICKHOUSE_UNKNOWN ||
+                                         code == CHXA_E_CLICKHOUSE_REJECTED;
     op_retry(op, NULL, op_backoff_ms(op->tries, RETRY_MIN_MS, RETRY_MAX_MS));
     return true;
 }
@@ -976,8 +979,9 @@ static size_t abort_damaged(struct coord *coord)
         if (txn->stale)
             txn_pump(txn);
         else if (txn->op == NULL)
-            rollback_start(txn, "the machine restarted before the transaction was prepared, so its "
-                                "rows may not be on disk");
+            rollback_start(
+                txn, (struct chxa_reason){.text = "the machine restarted before the transaction "
+                                                  "was prepared, so its rows may not be on disk"});
     }
     return n;
 }

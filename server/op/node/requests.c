@@ -8,7 +8,6 @@
  */
 #include "op/commit/commit.h"
 #include "op/copies/copies.h"
-#include "op/copies/move.h"
 #include "op/copies/stand_in.h"
 #include "op/node/node.h"
 #include "op/node/node_state.h"
@@ -112,7 +111,7 @@ static void start_operation(struct waiter *waiter)
             commit_start(txn, false);
         break;
     case TXN_ROLLBACK:
-        rollback_start(txn, NULL);
+        rollback_start(txn, NO_REASON);
         break;
     default:
         abort();
@@ -537,7 +536,7 @@ static void resume_decided(struct txn *txn)
     else if (txn->record.state == CHXA_PREPARED && txn->record.blocked && !is_wanted_aborted(txn))
         commit_start(txn, false);
     else if (txn->record.state == CHXA_ABORTING)
-        rollback_start(txn, NULL);
+        rollback_start(txn, NO_REASON);
 }
 
 /* The rollback cancels the running writes, but one of them may be setting has_writes. */
@@ -546,10 +545,12 @@ static void leave_if_unfit(struct txn *txn)
     if (txn->unfit == NULL || txn->op || txn->record.state != CHXA_INITIALIZED ||
         !txn_is_ours(txn) || txn->coord->stopping)
         return;
-    char *reason = txn->record.has_writes || txn->announcing
+    bool has_rows = txn->record.has_writes || txn->announcing;
+    char *reason = has_rows
                        ? mem_printf("%s. The rows were not prepared: write them again", txn->unfit)
-                       : mem_printf(MOVE_UNWRITTEN "%s", txn->unfit);
-    rollback_start(txn, reason);
+                       : mem_printf("it had no write yet: %s", txn->unfit);
+    rollback_start(
+        txn, (struct chxa_reason){reason, has_rows ? CAUSE_LEFT_WITH_ROWS : CAUSE_LEFT_EMPTY});
     free(reason);
 }
 

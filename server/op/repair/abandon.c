@@ -147,8 +147,8 @@ static void abandon_record(struct op *op)
     next->blocked = next->discarding = false;
     /* The writes of an Initialized transaction were lost with its owner. */
     next->has_writes = record->n_writes > 0;
-    mem_replace(&next->reason, NULL);
-    mem_replace(&next->given_reason, abandon->reason);
+    chxa_record_set_reason(next, NO_REASON);
+    chxa_record_give_reason(next, abandon->reason, 0);
     mem_replace(&next->abandoned_by, op->coord->config->node);
     record_ender(next, abandon->caller);
     free(next->op_id);

@@ -650,7 +650,7 @@ static void record_amend(struct op *op, struct chxa_record *record)
     const struct convert *convert = (const struct convert *)op;
     mem_replace(&record->converted_to, convert->other);
     if (convert->reason)
-        mem_replace(&record->given_reason, convert->reason);
+        chxa_record_give_reason(record, convert->reason, 0);
     chxa_record_set_discarded(record, &op->txn->record, convert->numbers, convert->n_numbers);
 }
 
@@ -677,7 +677,8 @@ static void convert_record(struct op *op)
     const struct chxa_record *record = &op->txn->record;
     if (gives_way((struct convert *)op))
         return;
-    txn_store_amended(op, CHXA_COMMITTING, record->reason, record->blocked, record_amend, recorded);
+    txn_store_amended(op, CHXA_COMMITTING, chxa_record_reason(record), record->blocked,
+                      record_amend, recorded);
 }
 
 /* ---- undo, the end ---- */

@@ -17,7 +17,6 @@
 #include "op/shards/peers.h"
 #include "op/txn/saved.h"
 #include "op/txn/store_restored.h"
-#include "proto/advice.h"
 #include "proto/member.h"
 #include "proto/text.h"
 #include "record/record_branch.h"
@@ -284,10 +283,10 @@ static const char *mend_missing(const struct chxa_record *record)
         return "put it back. If it is lost for good, a commit takes the rows from the copy";
     if (record->state == CHXA_COMMITTING)
         return "put it back. If it is lost for good: " READ_ON "5";
-    if (record->reason && strstr(record->reason, ADVICE_FORGOTTEN))
+    if (chxa_record_has_cause(record, CAUSE_COMMIT_FORGOTTEN))
         return "it may be in its table already: see operations.md, \"A transaction may have been "
                "committed\"";
-    if (record->reason && strstr(record->reason, ADVICE_FOLDER_GONE))
+    if (chxa_record_has_cause(record, CAUSE_FOLDER_GONE))
         return "put it back. If you cannot, see operations.md: \"A disk was restored\", or \"A "
                "transaction may have been committed\" if the store was";
     if (record->state == CHXA_PREPARED) /* its client may count on the commit */
@@ -391,7 +390,7 @@ static void compare_blocked(struct fsck *fsck, const struct chxa_record *record)
     tell_about(fsck, record, "blocked",
                decided ? "the commit is decided but cannot finish. chxad retries it; the rows "
                          "that are not attached yet are still staged"
-               : record->reason && strstr(record->reason, "hazard")
+               : chxa_record_has_cause(record, CAUSES_HAZARD)
                    ? "the commit was requested but cannot start, and chxad retries it"
                    : "the commit was requested but cannot start. Nothing of it is visible, "
                      "and chxad retries it",
@@ -714,7 +713,8 @@ static void note_doubt(struct coord *coord, struct chxa_record *record)
     const struct txn *txn = txn_find(coord, record->xid);
     if (record->state == CHXA_INITIALIZED && txn && txn->doubt == DOUBT_DECIDED &&
         store_restored_reason(txn))
-        mem_replace(&record->reason, store_restored_reason(txn));
+        chxa_record_set_reason(
+            record, (struct chxa_reason){store_restored_reason(txn), CAUSE_COMMIT_FORGOTTEN});
 }
 
 static void one_loaded(void *arg, const struct store_result *result)

@@ -34,7 +34,6 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "proto/advice.h"
 #include "proto/text.h"
 #include "record/record_branch.h"
 #include "record/record_overwrite.h"
@@ -346,8 +345,7 @@ static bool is_another(const char *xid)
 /* The folder is gone. Succeeds if it was already restored, as <xid>:restored or as <xid>. */
 static void judge_gone(struct restore *restore, const struct chxa_record *record)
 {
-    if (record && record->given_reason &&
-        (strcmp(record->given_reason, RESTORED) == 0 || saved_was_restored_before_root(record))) {
+    if (record && chxa_record_has_cause(record, CAUSE_RESTORED)) {
         op_end(&restore->op, 0);
     } else if (is_another(restore->xid)) {
         restore->xid[strlen(restore->xid) - strlen(AGAIN)] = '\0';
@@ -381,8 +379,8 @@ static void begin_anew(struct restore *restore)
     mem_replace(&record->xid, restore->xid);
     mem_replace(&record->owner, coord->config->node);
     mem_replace(&record->owner_url, coord->url);
-    mem_replace(&record->reason, NULL);
-    mem_replace(&record->given_reason, RESTORING);
+    chxa_record_set_reason(record, NO_REASON);
+    chxa_record_give_reason(record, "being restored from lost/", CAUSE_RESTORING);
     mem_replace(&record->abandoned_by, NULL);
     mem_replace(&record->copy, NULL); /* it has not waited for this record */
     mem_replace(&record->picked, NULL);
@@ -558,8 +556,11 @@ static void restore_promise(struct op *op)
     if (restore->given_up)
         keep_staged(restore);
     chxa_record_sum(record, record);
-    mem_replace(&record->given_reason,
-                record->parent && restore->is_early ? ADVICE_BEFORE_ROOT : RESTORED);
+    if (record->parent && restore->is_early)
+        chxa_record_give_reason(record, "restored from lost/ before its root",
+                                CAUSE_RESTORED | CAUSE_BEFORE_ROOT);
+    else
+        chxa_record_give_reason(record, "restored from lost/", CAUSE_RESTORED);
     free(record->op_id);
     record->op_id = coord_op_id(op->coord);
     char *writes;

@@ -266,7 +266,8 @@ size_t bindings_abort_open(struct coord *coord)
         if (txn->stale)
             txn_pump(txn);
         else if (txn->op == NULL)
-            rollback_start(txn, "chxad was restarted before the session's COMMIT");
+            rollback_start(txn, (struct chxa_reason){
+                                    .text = "chxad was restarted before the session's COMMIT"});
     }
     return n;
 }

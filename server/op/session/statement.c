@@ -556,8 +556,9 @@ static void statement_finished(struct op *op, int code)
                         : refusal == SQL_MALFORMED ? statement->request.statement.problem
                                                    : refusals[refusal].text);
         explain(statement, &text);
-        error = (struct error){refusal == SQL_CAUSE ? op->error.code : refusals[refusal].code,
-                               buf_take(&text)};
+        error =
+            (struct error){.code = refusal == SQL_CAUSE ? op->error.code : refusals[refusal].code,
+                           .message = buf_take(&text)};
         if (refusal != SQL_CAUSE)
             metrics_error(error.code);
     }

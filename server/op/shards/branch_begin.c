@@ -54,8 +54,8 @@ void root_announce(struct op *op)
         op_retry(op, NULL, ANNOUNCE_POLL_MS);
     } else {
         txn->announcing = true;
-        txn_store_amended(op, CHXA_INITIALIZED, txn->record.reason, false, root_amend_token,
-                          announced);
+        txn_store_amended(op, CHXA_INITIALIZED, chxa_record_reason(&txn->record), false,
+                          root_amend_token, announced);
     }
 }
 

@@ -264,7 +264,7 @@ int branches_prepared(const struct txn *txn, struct branch_round *round, bool ag
     }
     if (code) {
         char *whom = branch_round_explain(round);
-        error_set(error, code, "cannot prepare %s", whom);
+        error_set_caused(error, code, branch_round_causes(round), "cannot prepare %s", whom);
         free(whom);
     }
     return code;

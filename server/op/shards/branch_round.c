@@ -115,6 +115,7 @@ static void record_read(void *arg, const struct store_result *result)
         reply->heuristic = record->heuristic;
         reply->blocked = record->blocked;
         mem_replace(&reply->reason, record->reason);
+        reply->causes = record->causes;
     }
     replied(reply);
 }
@@ -131,6 +132,7 @@ static void take_body(struct branch_reply *reply, const json_t *body)
     /* Without a reason of its own, a record shows the given one. */
     bool is_own = *reason && strcmp(reason, member_text(body, "given_reason")) != 0;
     mem_replace(&reply->reason, is_own ? reason : NULL);
+    reply->causes = chxa_causes_of(body);
     mem_replace(&reply->cover, json_string_value(json_object_get(body, "cover")));
 }
 
@@ -165,8 +167,9 @@ static void copy_answered(void *arg, const struct peer_answer *answer)
     branch_count_request(reply->round->action, answer->code);
     reply->pending = answer->http_status == 202;
     if (answer->code)
-        error_set(&reply->error, reply->error.code, "%s; and its copy: %s",
-                  error_message(&reply->error), error_message(answer->error));
+        error_set_caused(&reply->error, reply->error.code,
+                         reply->error.causes | answer->error->causes, "%s; and its copy: %s",
+                         error_message(&reply->error), error_message(answer->error));
     else
         error_clear(&reply->error);
     replied(reply);
@@ -325,7 +328,7 @@ bool branch_round_awaits(struct branch_round *round, struct op *op)
     /* A blocked commit has a better reason in its record. */
     if (op->txn && !op->txn->record.blocked && is_slow(round)) {
         char *whom = branch_round_explain(round);
-        txn_note(op->txn, "waiting for %s", whom);
+        txn_note_caused(op->txn, branch_round_causes(round), "waiting for %s", whom);
         free(whom);
     }
     if (op->txn)
@@ -360,6 +363,15 @@ char *branch_round_explain(const struct branch_round *round)
     if (n > NAMED_MAX)
         buf_printf(&text, "; and %zu more nodes", n - NAMED_MAX);
     return buf_take(&text);
+}
+
+unsigned branch_round_causes(const struct branch_round *round)
+{
+    unsigned causes = 0;
+    for (size_t i = 0; i < round->n_replies; i++)
+        if (is_awaited(&round->replies[i]))
+            causes |= round->replies[i].error.causes | round->replies[i].causes;
+    return chxa_causes_inherited(causes);
 }
 
 /* ---- metrics ---- */

@@ -34,6 +34,7 @@ struct branch_reply {
     enum chxa_heuristic heuristic;
     bool blocked;
     char *reason;
+    unsigned causes;
     char *cover; /* of a copy; or NULL */
 };
 
@@ -84,5 +85,7 @@ bool branch_round_has_failed(const struct branch_round *round);
 bool branch_round_awaits(struct branch_round *round, struct op *op);
 /* Names the branches that are not settled, each with its error or reason. The caller frees it. */
 char *branch_round_explain(const struct branch_round *round);
+/* The causes that go with that text. */
+unsigned branch_round_causes(const struct branch_round *round);
 
 #endif

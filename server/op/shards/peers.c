@@ -438,8 +438,9 @@ static void read_refusal(const struct exchange *exchange, struct peer_answer *an
                   "clickhouse_password_file. %s",
                   exchange->node, exchange->peers->config->node, member_text(told, "message"));
     else
-        error_set(answer->error, code == CHXA_E_NOT_READY ? CHXA_E_MEMBER_UNAVAILABLE : code,
-                  "node %s: %s", exchange->node, member_text(told, "message"));
+        error_set_caused(answer->error, code == CHXA_E_NOT_READY ? CHXA_E_MEMBER_UNAVAILABLE : code,
+                         chxa_causes_of(told), "node %s: %s", exchange->node,
+                         member_text(told, "message"));
 }
 
 static void answered(void *arg, const struct ch_answer *from)

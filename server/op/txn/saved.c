@@ -6,7 +6,6 @@
 
 #include "base/mem.h"
 #include "op/txn/txn_writes.h"
-#include "proto/advice.h"
 #include "record/record_branch.h"
 #include "staging/part_files.h"
 
@@ -113,8 +112,7 @@ bool saved_has_parts(const char *root, const char *name)
 
 bool saved_has_orphans(const struct chxa_record *ended)
 {
-    return ended->reason &&
-           (strstr(ended->reason, SAVED_ORPHANED) || strstr(ended->reason, SAVED_UNPROVEN));
+    return chxa_record_has_cause(ended, CAUSE_TABLE_RECREATED | CAUSE_PARTS_UNPROVEN);
 }
 
 /* The journal calls the parts attached, but their table is gone. Only a commit that is recorded
@@ -278,12 +276,12 @@ int saved_write_unprepared(const struct coord *coord, const char *root, const ch
 
 bool saved_is_half_restored(const struct chxa_record *record)
 {
-    return record->given_reason && strcmp(record->given_reason, RESTORING) == 0;
+    return chxa_record_has_cause(record, CAUSE_RESTORING);
 }
 
 bool saved_was_restored_before_root(const struct chxa_record *record)
 {
-    return record->given_reason && strcmp(record->given_reason, ADVICE_BEFORE_ROOT) == 0;
+    return chxa_record_has_cause(record, CAUSE_BEFORE_ROOT);
 }
 
 bool saved_lacks_root(const struct chxa_record *root)

@@ -16,12 +16,7 @@
 
 #include "op/txn/txn.h"
 
-/* The record's given_reason during and after a restore. */
-#define RESTORING "being restored from lost/"
-#define RESTORED  "restored from lost/"
-/* In the reason of a commit whose discarded parts were attached, to a table that is gone. */
-#define SAVED_ORPHANED "was created again after its parts were attached"
-#define SAVED_UNPROVEN "may have been restored, or lost parts, after these parts were attached"
+/* True for a commit whose discarded parts were attached, to a table that may have lost them. */
 bool saved_has_orphans(const struct chxa_record *ended);
 
 /* Saves the record, with its new meta, beside the staged rows, in case the store is lost.

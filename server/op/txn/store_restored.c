@@ -16,21 +16,20 @@
 
 #define TICK_MS 20 /* the times of files are coarse */
 
-static const char *const reasons[] = {
-    [DOUBT_NONE] = NULL,
-    [DOUBT_DECIDED] = ADVICE_FORGOTTEN ", and some of its rows may be in their tables",
+static const struct chxa_reason reasons[] = {
+    [DOUBT_NONE] = {NULL, 0},
+    [DOUBT_DECIDED] = {"hazard: the store has forgotten that its commit was decided, and some of "
+                       "its rows may be in their tables",
+                       CAUSE_COMMIT_FORGOTTEN},
     [DOUBT_GONE] =
-        ADVICE_FOLDER_GONE ". If the store was restored from a backup, it may have been "
-                           "committed since: look for its rows in its tables before you end it",
+        {"hazard: its folder and journal are gone. If the store was restored from a backup, it may "
+         "have been committed since: look for its rows in its tables before you end it",
+         CAUSE_FOLDER_GONE},
     [DOUBT_BRANCH] =
-        ADVICE_BRANCH_UNSURE ", for its folder or its record is gone. If chxa fsck lists it in "
-                             "lost/, restore it. If not, look for its rows in its tables",
+        {"hazard: a branch may have been committed, for its folder or its record is gone. If chxa "
+         "fsck lists it in lost/, restore it. If not, look for its rows in its tables",
+         CAUSE_BRANCH_UNSURE},
 };
-
-bool store_restored_says_no_folder(const char *reason)
-{
-    return strstr(reason, STORE_RESTORED_DISK_LOST) || strstr(reason, ADVICE_FOLDER_GONE);
-}
 
 static bool is_undecided(const struct chxa_record *record)
 {
@@ -39,15 +38,17 @@ static bool is_undecided(const struct chxa_record *record)
 
 const char *store_restored_reason(const struct txn *txn)
 {
-    return is_undecided(&txn->record) ? reasons[txn->doubt] : NULL;
+    return is_undecided(&txn->record) ? reasons[txn->doubt].text : NULL;
+}
+
+unsigned store_restored_cause(const struct txn *txn)
+{
+    return is_undecided(&txn->record) ? reasons[txn->doubt].causes : 0;
 }
 
 bool store_restored_is_noted(const struct chxa_record *record)
 {
-    for (size_t i = DOUBT_DECIDED; record->reason && i <= DOUBT_BRANCH; i++)
-        if (strstr(record->reason, reasons[i]))
-            return true;
-    return false;
+    return chxa_record_has_cause(record, CAUSES_MAY_BE_COMMITTED);
 }
 
 /* Since the first recovery, all our open transactions are in memory, except those whose begin or
@@ -105,7 +106,7 @@ static bool lacks_folder(const struct txn *txn)
 static bool lost_disk(const struct txn *txn)
 {
     const struct chxa_record *record = &txn->record;
-    if (record->reason && strstr(record->reason, STORE_RESTORED_DISK_LOST))
+    if (chxa_record_has_cause(record, CAUSE_DISK_LOST))
         return true;
     return !txn->coord->history.ours && txn->coord->noted_epoch == 0 &&
            (record->copies || record->copy_of);
@@ -116,7 +117,7 @@ static bool lost_disk(const struct txn *txn)
 static bool had_folder(const struct txn *txn, int64_t touched_ms)
 {
     const struct chxa_record *record = &txn->record;
-    if (record->reason && strstr(record->reason, ADVICE_FOLDER_GONE))
+    if (chxa_record_has_cause(record, CAUSE_FOLDER_GONE))
         return true;
     if (txn->lost_disk)
         return false;
@@ -133,7 +134,7 @@ static void doubt_gone(struct txn *txn)
     txn->doubt = DOUBT_GONE;
     txn->coord->history.records_lost = true;
     if (txn->record.state == CHXA_INITIALIZED)
-        mem_replace(&txn->lost, reasons[DOUBT_GONE]);
+        mem_replace(&txn->lost, reasons[DOUBT_GONE].text);
     log_error("hazard: an undecided transaction has no folder: it may have been committed",
               "xid=%s state=%s", txn_xid(txn), chxa_state_name(txn->record.state));
 }
@@ -170,13 +171,13 @@ static void stored(void *arg, const struct store_result *result)
     (void)arg, (void)result;
 }
 
-static void store_reason(struct txn *txn, const char *reason)
+static void store_reason(struct txn *txn, struct chxa_reason reason)
 {
     if (txn->record.reason || txn->op || txn->stale)
         return;
     struct chxa_record record;
     chxa_record_copy(&txn->record, &record);
-    mem_replace(&record.reason, reason);
+    chxa_record_set_reason(&record, reason);
     free(record.op_id);
     record.op_id = coord_op_id(txn->coord);
     store_cas(txn->coord->store, &record, NULL, false, stored, NULL);
@@ -241,12 +242,11 @@ enum store_restored_asker store_restored_asker(const struct txn *txn)
 
 /* No branch of a root that was never prepared has committed, whatever became of it. */
 enum txn_doubt store_restored_judge_branch(const struct txn *root, enum chxa_state state,
-                                           const char *reason)
+                                           unsigned causes)
 {
-    if (state == CHXA_COMMITTING || state == CHXA_COMMITTED ||
-        (reason && strstr(reason, ADVICE_FORGOTTEN)))
+    if (state == CHXA_COMMITTING || state == CHXA_COMMITTED || (causes & CAUSE_COMMIT_FORGOTTEN))
         return DOUBT_DECIDED;
-    bool is_gone = state == CHXA_UNKNOWN || (reason && strstr(reason, ADVICE_FOLDER_GONE));
+    bool is_gone = state == CHXA_UNKNOWN || (causes & CAUSE_FOLDER_GONE);
     return is_gone && (root->record.state == CHXA_PREPARED || root->noted) ? DOUBT_BRANCH
                                                                            : DOUBT_NONE;
 }
@@ -269,8 +269,9 @@ void store_restored_amend(struct op *op, struct chxa_record *record)
     if (store_restored_reason(txn) == NULL)
         return;
     record->heuristic = CHXA_HEURISTIC_HAZARD;
-    mem_replace(&record->reason, "hazard: it may have been committed before the store went back to "
-                                 "an earlier state, so its rows may be in their tables");
+    const char *why = "hazard: it may have been committed before the store went back to an earlier "
+                      "state, so its rows may be in their tables";
+    chxa_record_set_reason(record, (struct chxa_reason){why, CAUSE_ATTACH_UNKNOWN});
     if (txn->doubt == DOUBT_DECIDED)
         record_discard_all(record, &txn->record);
     log_error("hazard: rolling back a transaction whose rows may be in their tables", "xid=%s",

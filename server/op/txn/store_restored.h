@@ -28,7 +28,6 @@
 #include "op/txn/txn.h"
 #include "op/txn/txn_store.h"
 #include "op/txn/waiters.h"
-#include "proto/advice.h"
 
 /* Call it before `record` replaces the one in memory. Notices a state that has gone back. */
 void store_restored_notice(struct txn *txn, const struct chxa_record *record);
@@ -46,14 +45,14 @@ void store_restored_resume(struct txn *txn);
 
 /* Why the transaction may have been committed; NULL if it is decided, or there is no doubt. */
 const char *store_restored_reason(const struct txn *txn);
+unsigned store_restored_cause(const struct txn *txn);
 
 /* True if the record's owner has stored such a reason. */
 bool store_restored_is_noted(const struct chxa_record *record);
 
 /* Tells later starts, which cannot see that the disk was new, why there is no folder. */
-#define STORE_RESTORED_DISK_LOST "its node has started with an empty disk since"
-/* True for that stored reason, and for that of DOUBT_GONE. */
-bool store_restored_says_no_folder(const char *reason);
+#define STORE_RESTORED_DISK_LOST                                                                   \
+    ((struct chxa_reason){"its node has started with an empty disk since", CAUSE_DISK_LOST})
 
 /* WRONG_STATE for a rollback that must not be decided. */
 int store_restored_check(const struct waiter *waiter, struct error *error);
@@ -63,7 +62,7 @@ enum store_restored_asker { ASKER_NODE, ASKER_CLIENT, ASKER_PERSON };
 enum store_restored_asker store_restored_asker(const struct txn *txn);
 /* What a branch's record says about its undecided root. state: UNKNOWN if there is no record. */
 enum txn_doubt store_restored_judge_branch(const struct txn *root, enum chxa_state state,
-                                           const char *reason);
+                                           unsigned causes);
 /* Gives the root the doubt that its branches have raised. WRONG_STATE, as from store_restored_check. */
 int store_restored_check_root(struct txn *root, enum txn_doubt doubt,
                               enum store_restored_asker asker, struct error *error);

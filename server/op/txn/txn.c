@@ -214,20 +214,39 @@ bool txn_take_answer(struct txn *txn, const struct store_result *result)
     return tells;
 }
 
+/* Takes ownership of the note, which may be NULL. */
+static void set_note(struct txn *txn, char *note, unsigned causes)
+{
+    if (note && (txn->note == NULL || strcmp(txn->note, note) != 0))
+        log_info("transaction waits", "xid=%s state=%s reason=\"%s\"", txn_xid(txn),
+                 chxa_state_name(txn->record.state), note);
+    free(txn->note);
+    txn->note = note;
+    txn->note_causes = causes;
+}
+
 void txn_note(struct txn *txn, const char *format, ...)
 {
-    char *before = txn->note;
-    txn->note = NULL;
-    if (format) {
-        va_list args;
-        va_start(args, format);
-        txn->note = mem_vprintf(format, args);
-        va_end(args);
-        if (before == NULL || strcmp(before, txn->note) != 0)
-            log_info("transaction waits", "xid=%s state=%s reason=\"%s\"", txn_xid(txn),
-                     chxa_state_name(txn->record.state), txn->note);
-    }
-    free(before);
+    va_list args;
+    va_start(args, format);
+    set_note(txn, format ? mem_vprintf(format, args) : NULL, 0);
+    va_end(args);
+}
+
+void txn_note_caused(struct txn *txn, unsigned causes, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    set_note(txn, mem_vprintf(format, args), causes);
+    va_end(args);
+}
+
+unsigned txn_causes(const struct txn *txn)
+{
+    unsigned stored = txn->record.causes, doubt = store_restored_cause(txn);
+    if (txn->note)
+        return txn->note_causes | doubt | (stored & (CAUSES_HAZARD | CAUSES_OF_RESTORE));
+    return doubt | (doubt && !txn->record.blocked ? stored & CAUSES_OF_RESTORE : stored);
 }
 
 char *txn_reason(const struct txn *txn)
@@ -282,6 +301,7 @@ void coord_tell_reason(struct coord *coord, struct chxa_record *record)
         return;
     free(record->reason);
     record->reason = txn_reason(txn);
+    record->causes = txn_causes(txn);
     mem_replace(&record->progress, txn->progress);
     record->tries = txn->record.tries;
     record->next_try_ms = txn->record.next_try_ms;
@@ -362,6 +382,7 @@ void txn_op_finished(struct txn *txn, struct op *op, enum txn_event event, int c
     txn->touched_ms = clock_monotonic_ms();
     /* Clients that got 202 see the failure when they poll. */
     mem_replace(&txn->note, code && txn->promised ? error_message(&op->error) : NULL);
+    txn->note_causes = op->error.causes;
     mem_replace(&txn->new_meta, NULL);
     mem_replace(&txn->new_copy, NULL);
     mem_replace(&txn->given_reason, NULL);

@@ -68,7 +68,7 @@ void txn_stamp(struct chxa_record *record)
         record->changed_ms = now_ms;
 }
 
-void txn_store_state(struct op *op, enum chxa_state state, const char *reason, bool blocked,
+void txn_store_state(struct op *op, enum chxa_state state, struct chxa_reason reason, bool blocked,
                      txn_stored_cb *done)
 {
     txn_store_amended(op, state, reason, blocked, NULL, done);
@@ -81,8 +81,8 @@ void record_ender(struct chxa_record *record, const struct access_caller *caller
     mem_replace(&record->ended_from, user && *caller->address ? caller->address : NULL);
 }
 
-void txn_store_amended(struct op *op, enum chxa_state state, const char *reason, bool blocked,
-                       txn_amend *amend, txn_stored_cb *done)
+void txn_store_amended(struct op *op, enum chxa_state state, struct chxa_reason reason,
+                       bool blocked, txn_amend *amend, txn_stored_cb *done)
 {
     struct txn *txn = op->txn;
     struct coord *coord = op->coord;
@@ -100,11 +100,11 @@ void txn_store_amended(struct op *op, enum chxa_state state, const char *reason,
     record->node_epoch = store_epoch(coord->store);
     record->blocked = blocked;
     mem_replace(&record->owner_url, coord->url);
-    mem_replace(&record->reason, reason);
+    chxa_record_set_reason(record, reason);
     bool decides =
         txn->record.state != state && (state == CHXA_COMMITTING || state == CHXA_ABORTING);
     if (decides && txn->given_reason)
-        mem_replace(&record->given_reason, txn->given_reason);
+        chxa_record_give_reason(record, txn->given_reason, 0);
     if (decides)
         record_ender(record, txn->ender);
     txn->storing = txn->record.state != state;

@@ -25,12 +25,12 @@ void txn_stamp(struct chxa_record *record);
  *             change only once.
  */
 typedef void txn_stored_cb(struct op *op, int code);
-void txn_store_state(struct op *op, enum chxa_state state, const char *reason, bool blocked,
+void txn_store_state(struct op *op, enum chxa_state state, struct chxa_reason reason, bool blocked,
                      txn_stored_cb *done);
 /* The same, but `amend` changes further fields first, such as given_reason, discarding, heuristic
  * or discarded. */
 typedef void txn_amend(struct op *op, struct chxa_record *record);
-void txn_store_amended(struct op *op, enum chxa_state state, const char *reason, bool blocked,
-                       txn_amend *amend, txn_stored_cb *done);
+void txn_store_amended(struct op *op, enum chxa_state state, struct chxa_reason reason,
+                       bool blocked, txn_amend *amend, txn_stored_cb *done);
 
 #endif

@@ -91,8 +91,9 @@ static int check_schema(const struct txn *txn, const struct chxa_target *target,
     free(copied);
     if (fits)
         return 0;
-    error_set(error, CHXA_E_SCHEMA_CHANGED, "%s.%s was altered after rows were staged: %s",
-              target->database, target->table, why);
+    error_set_caused(error, CHXA_E_SCHEMA_CHANGED, CAUSE_TABLE_ALTERED,
+                     "%s.%s was altered after rows were staged: %s", target->database,
+                     target->table, why);
     free(why);
     return error->code;
 }

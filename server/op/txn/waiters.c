@@ -42,22 +42,26 @@ void waiter_hand_over(struct waiter *waiter)
     waiter_answer(waiter, &(struct coord_reply){0});
 }
 
-void waiter_answer_error(struct waiter *waiter, int code, const char *format, ...)
+static void answer_error(struct waiter *waiter, const struct error *error)
 {
     struct txn *txn = waiter->txn;
-    va_list args;
-    va_start(args, format);
-    char *message = mem_vprintf(format, args);
-    va_end(args);
-    struct error error = {code, message};
     bool may_not_exist = txn->stale && txn->read_epoch == 0; /* the answer to its begin was lost */
     struct coord_reply reply = {
-        .code = code,
-        .error = &error,
+        .code = error->code,
+        .error = error,
         .record = txn->loaded && txn->record.state != CHXA_UNKNOWN && !may_not_exist ? &txn->record
                                                                                      : NULL,
     };
     waiter_answer(waiter, &reply);
+}
+
+void waiter_answer_error(struct waiter *waiter, int code, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    struct error error = {.code = code, .message = mem_vprintf(format, args)};
+    va_end(args);
+    answer_error(waiter, &error);
     error_clear(&error);
 }
 
@@ -79,6 +83,7 @@ void waiter_answer_record(struct waiter *waiter, bool replay, bool pending)
     struct coord_reply reply = {.record = &shown, .replay = replay, .pending = pending};
     bool in_line = pending && !waiter->started && !waiter->joined;
     shown.reason = txn_reason(txn);
+    shown.causes = txn_causes(txn);
     shown.progress = txn->progress;
     txn->promised = txn->promised || (pending && !in_line && txn->op);
     if (in_line && !is_repeated(waiter)) {
@@ -108,7 +113,7 @@ static void answer_error_to(struct txn *txn, enum txn_event event, bool converts
         bool is_heard = waiter->started || waiter->joined; /* the others have not had their turn */
         if (waiter->event == event && !waiter->read_only && of_convert == converts &&
             !comes_later && is_heard)
-            waiter_answer_error(waiter, error->code, "%s", error_message(error));
+            answer_error(waiter, error);
     }
 }
 

@@ -418,7 +418,7 @@ static void access_told(void *arg, int code, struct error *error)
         write_finds_unfit(write, target->database, target->table))
         return;
     bool may_be_unfit = code == CHXA_E_CLICKHOUSE_UNAVAILABLE && write->op.txn->fails_over &&
-                        strstr(error_message(error), ACCESS_NO_INSERT_NOW);
+                        (error->causes & CAUSE_TABLE_READ_ONLY);
     if (may_be_unfit || (code && is_unwritable(error))) { /* the next steps may know what to do */
         error_move(&write->unwritable, error);
         code = 0;

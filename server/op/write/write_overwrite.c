@@ -33,7 +33,7 @@ static int check_source(const struct coord_write *write, struct error *error)
     const struct ch_table *table = &write->graph->tables[0];
     bool overwrites_views = write->overwrite.views == COORD_VIEWS_OVERWRITE;
     const char *why = NULL;
-    if (!store_writes_newest_records(write->op.coord->store))
+    if (!store_writes_record_format(write->op.coord->store, CHXA_RECORD_FORMAT_FULL))
         return error_set(error, CHXA_E_NOT_READY,
                          "an overwrite must wait until the store is upgraded: stop or upgrade the "
                          "nodes of older releases, see upgrade.md");

@@ -84,8 +84,8 @@ static void amend_has_writes(struct op *op, struct chxa_record *record)
 
 void write_announce(struct op *op)
 {
-    txn_store_amended(op, CHXA_INITIALIZED, op->txn->record.reason, false, amend_has_writes,
-                      announced);
+    txn_store_amended(op, CHXA_INITIALIZED, chxa_record_reason(&op->txn->record), false,
+                      amend_has_writes, announced);
 }
 
 /* ---- turn, scratch ---- */

@@ -294,9 +294,10 @@ int chxa_forget(struct chxa_client *client, const char *xid, struct chxa_error *
 /* What XA looks at: a record of which only these members are there. */
 static json_t *fake_json(const struct fake *fake)
 {
-    json_t *json =
-        json_pack("{s:s?, s:s?, s:s?, s:o?}", "heuristic", fake->heuristic, "reason", fake->reason,
-                  "given_reason", fake->given_reason, "meta", json_loads(fake->meta, 0, NULL));
+    json_t *json = json_pack("{s:s?, s:s?, s:s?, s:s?, s:o?}", "state",
+                             fake->state == CHXA_STATE_ABORTED ? "Aborted" : NULL, "heuristic",
+                             fake->heuristic, "reason", fake->reason, "given_reason",
+                             fake->given_reason, "meta", json_loads(fake->meta, 0, NULL));
     ck_assert_ptr_nonnull(json);
     return json;
 }

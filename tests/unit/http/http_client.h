@@ -109,7 +109,7 @@ static inline void test_reply(struct test_request *test, int status, const char 
 
 static inline void test_reply_code(struct test_request *test, int code)
 {
-    struct error error = {code, NULL};
+    struct error error = {.code = code};
     struct buf json = {0};
     http_reply_error_json(&json, &error);
     http_request_reply(test->request, chxa_error_http(code), NULL, 0, "application/json", json.data,

@@ -25,6 +25,7 @@
 #define FIXTURE_TIME(name)      (1700000000123 + __COUNTER__)
 #define FIXTURE_DISK(name)      1
 #define FIXTURE_FLAG(name)      true
+#define FIXTURE_CAUSES(name)    (CAUSE_TIMED_OUT | CAUSE_RESTORED)
 #define FIXTURE_STATE(name)     CHXA_COMMITTING
 #define FIXTURE_HEURISTIC(name) CHXA_HEURISTIC_MIXED
 

@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The causes of causes.def, as a set of bits. Code decides by these, and never by the words of a
+ * reason or a message: those quote users' names, and may be reworded. Pure.
+ */
+#ifndef CHXA_PROTO_CAUSES_H
+#define CHXA_PROTO_CAUSES_H
+
+#include <jansson.h>
+#include <stdbool.h>
+
+enum {
+#define CAUSE(constant, name) CAUSE_BIT_##constant,
+#include "proto/causes.def"
+    CAUSE_COUNT
+};
+
+enum {
+#define CAUSE(constant, name) CAUSE_##constant = 1 << CAUSE_BIT_##constant,
+#include "proto/causes.def"
+    CAUSES_MAY_BE_COMMITTED = CAUSE_COMMIT_FORGOTTEN | CAUSE_FOLDER_GONE | CAUSE_BRANCH_UNSURE,
+    /* The state does not tell which of the rows are in their tables. */
+    CAUSES_HAZARD =
+        CAUSES_MAY_BE_COMMITTED | CAUSE_ATTACH_UNKNOWN | CAUSE_PARTS_GONE | CAUSE_PARTS_UNEXPLAINED,
+    CAUSES_OF_RESTORE = CAUSE_RESTORING | CAUSE_RESTORED | CAUSE_BEFORE_ROOT,
+};
+
+/* Returns a new array of their names. */
+json_t *chxa_causes_to_json(unsigned causes);
+/* Passes over a name that a later release has added. */
+unsigned chxa_causes_from_json(const json_t *names);
+
+/* The causes of a Transaction or an ErrorDetail of openapi.yaml, or of a stored record, from any
+ * release. NULL has none. */
+unsigned chxa_causes_of(const json_t *object);
+
+/* True if the object has one of these causes. */
+static inline bool chxa_has_cause(const json_t *object, unsigned causes)
+{
+    return (chxa_causes_of(object) & causes) != 0;
+}
+
+/* What the causes of a branch or a copy mean for the transaction that waits for it. */
+unsigned chxa_causes_inherited(unsigned causes);
+
+/* The same as chxa_causes_of, but from the object's sentences. Only for one without `causes`. */
+unsigned chxa_causes_upgrade(const json_t *object);
+
+#endif
