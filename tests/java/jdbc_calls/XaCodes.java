@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.jdbc;
 
+import chxa.client.Causes;
 import chxa.client.ErrorCode;
+import chxa.client.Json;
 
 /** Prints rows of XaTable. An argument is "state,heuristic,reason", or the name of an error. */
 public final class XaCodes {
@@ -12,7 +14,8 @@ public final class XaCodes {
             for (XaTable.Event event : XaTable.Event.values()) {
                 line.append(' ').append(words.length == 1
                     ? XaTable.ofError(event, ErrorCode.valueOf(row), ErrorCode.valueOf(row).isOutcomeKnown())
-                    : XaTable.ofState(event, words[0], words[1].isEmpty() ? null : words[1], words[2]));
+                    : XaTable.ofState(event, words[0], words[1].isEmpty() ? null : words[1],
+                        Causes.hasTimedOut(Json.parse("{\"reason\": " + Json.quote(words[2]) + "}"))));
             }
             System.out.println(line);
         }

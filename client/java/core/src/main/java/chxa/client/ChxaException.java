@@ -109,7 +109,7 @@ public final class ChxaException extends IOException {
 
     /** An owner that only restarts, or looks for its store, is soon back with the writes. This one is not. */
     boolean lacksClickHouse() {
-        return code == ErrorCode.NOT_READY && getMessage().contains("ClickHouse");
+        return code == ErrorCode.NOT_READY && Causes.isClickHouseAway(answer().object("error"));
     }
 
     boolean isTooManyPartitions() {

@@ -90,6 +90,7 @@ final class SqlRows implements TableEncoder<RowData> {
     private List<Field> match(TableSchema table, List<String> own) {
         List<Field> written = new ArrayList<>();
         List<String> problems = new ArrayList<>();
+        boolean hasNulls = false;
         for (int i : fields) {
             String name = type.getFieldNames().get(i);
             LogicalType field = type.getTypeAt(i);
@@ -101,11 +102,11 @@ final class SqlRows implements TableEncoder<RowData> {
                 problems.add(name + ": " + field.copy(true) + " does not fit into " + column);
             } else if (field.isNullable() && !nullIsDefault && !SqlType.isNullable(column)) {
                 problems.add(name + ": is nullable here, and " + column + " in ClickHouse");
+                hasNulls = true;
             }
             written.add(new Field(name, RowData.createFieldGetter(field, i), convert));
         }
         if (!problems.isEmpty()) {
-            boolean hasNulls = problems.stream().anyMatch(problem -> problem.contains(": is nullable here"));
             throw new IllegalArgumentException(
                 "The table does not fit ClickHouse's " + table.name() + ":\n    " + String.join("\n    ", problems)
                 + (hasNulls ? "\nWith 'sink.nulls' = 'default', a NULL becomes the column's default." : "")

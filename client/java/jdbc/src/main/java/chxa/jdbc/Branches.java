@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.jdbc;
 
+import chxa.client.Causes;
 import chxa.client.ChxaClient;
 import chxa.client.ChxaException;
 import chxa.client.ErrorCode;
@@ -320,7 +321,7 @@ final class Branches implements XAResource {
         String message = Work.isAborted(record) ? work.whyAborted(record)
             : heuristic != null ? "an operator gave up rows of " + work.id + ": " + record.text("given_reason")
             : "branch " + work.id + " is " + state(record);
-        return failed(XaTable.ofState(event, state(record), heuristic, record.text("reason")), message, cause);
+        return failed(XaTable.ofState(event, state(record), heuristic, Causes.hasTimedOut(record)), message, cause);
     }
 
     private static XAException failed(Event event, Work work, ChxaException error) {

@@ -53,7 +53,7 @@ final class Failures {
 
     /** A node with {@code proxy = reads} does. */
     static boolean refusesForms(Throwable failure) {
-        return answer(failure).filter(answer -> answer.getMessage().contains("multipart forms")).isPresent();
+        return hasStatus(failure, 405, 405);
     }
 
     /** Another node may do better. A statement that has used up its time would not. */

@@ -50,8 +50,8 @@ final class XaTable {
         return codes;
     }
 
-    /** For a call that was refused, or done already, because of the branch's state. The last two may be null. */
-    static int ofState(Event event, String state, String heuristic, String reason) {
+    /** For a call that was refused, or done already, because of the branch's state. The heuristic may be null. */
+    static int ofState(Event event, String state, String heuristic, boolean hasTimedOut) {
         int code = BY_STATE.containsKey(state) ? BY_STATE.get(state)[event.ordinal()] : NEVER;
         switch (code) {
         case HEUR:
@@ -60,7 +60,7 @@ final class XaTable {
             }
             return heuristic.equals("rolled_back") ? XA_HEURRB : heuristic.equals("mixed") ? XA_HEURMIX : XA_HEURHAZ;
         case RB:
-            return reason != null && reason.contains("time-out") ? XA_RBTIMEOUT : XA_RBROLLBACK;
+            return hasTimedOut ? XA_RBTIMEOUT : XA_RBROLLBACK;
         case NEVER: // the answer contradicts itself
             return XAER_RMFAIL;
         default:
