@@ -206,7 +206,7 @@ def test_each_call_fails_once_after_a_backup(engine, store, home, backup_before)
         if backup_before == "begin":
             life.call(lambda client: client.request("POST", f"/v1/lost?name={folder.name}")).ok()
         if life.call(lambda client: client.prepare(xid)).code == "PARTS_LOST":
-            (folder / "syncing").unlink()  # as operations.md says
+            (folder / "syncing").unlink()  # as lost-store.md says
         unused = countdown.stat().st_size
         countdown.unlink()
         meta = life.call(lambda client: client.commit(xid)).ok().json.get("meta")

@@ -384,7 +384,7 @@ CONFIG_26 = """<clickhouse>
 </clickhouse>
 """
 
-# Besides the default user, the service account with no more rights than deploy/docs/operations.md gives it. The first setting is on wherever
+# Besides the default user, the service account with no more rights than deploy/docs/security.md gives it. The first setting is on wherever
 # a profile has a `compatibility` before 22.4. The second one keeps an idle server from waking up every 10 ms.
 USERS_26 = """<clickhouse>
   <profiles><default><allow_settings_after_format_in_insert>1</allow_settings_after_format_in_insert>
@@ -418,9 +418,9 @@ def grants_xml(grants):
 
 def documented_grants():
     """Its example database is every test's."""
-    text = (ROOT / "deploy" / "docs" / "operations.md").read_text()
+    text = (ROOT / "deploy" / "docs" / "security.md").read_text()
     found = re.findall(r"^GRANT .* TO chxa;$", text, re.M)
-    assert len(found) > 2, "deploy/docs/operations.md has no grants for the service account"
+    assert len(found) > 2, "deploy/docs/security.md has no grants for the service account"
     return [grant.removesuffix(" TO chxa;").replace("shop.*", "db*.*") for grant in found]
 
 

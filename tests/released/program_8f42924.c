@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A program for revision 8f42924: program URL INSERT. It writes the numbers 1 to 4, with the calls
- * and fields that only this revision had. One call is renamed, as deploy/docs/old-names.md says.
+ * and fields that only this revision had. One call is renamed, as deploy/docs/upgrade.md says.
  */
 #include "expect.h"
 

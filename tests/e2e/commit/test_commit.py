@@ -120,7 +120,7 @@ def test_sound_tables_are_finished(engine, client, xid):
 @pytest.mark.parametrize("replicated", [False, True])
 @pytest.mark.own_account
 def test_rights_of_the_service_account(engine, store_name, start_node, folder, xid, replicated):
-    """Those that deploy/docs/operations.md lists are enough, and without one that it lists a write is refused."""
+    """Those that deploy/docs/security.md lists are enough, and without one that it lists a write is refused."""
     password = folder / "password"
     password.write_text("secret")
     node = start_node(engine, store_name, clickhouse_user="chxa", clickhouse_password_file=password)

@@ -65,7 +65,7 @@ def test_closed_to_others(engine, start_node, auth, xid, tmp_path):
 @pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 @pytest.mark.slow
 def test_a_tree_that_was_open(lab, engine, start_node, auth, xid):
-    """As deploy/docs/install.md closes it: by ZooKeeper's own command."""
+    """As deploy/docs/security.md closes it: by ZooKeeper's own command."""
     table = engine.make("t", "n UInt64", "ENGINE = MergeTree ORDER BY n")
     node = start_node(engine, "zookeeper")
     commit(node, engine, table, xid)
@@ -76,7 +76,8 @@ def test_a_tree_that_was_open(lab, engine, start_node, auth, xid):
     node.start()
     assert Client(node.url).get(xid).ok()["state"] == "Committed"
     commit(node, engine, table, f"{xid}-2")
-    commands = f"addauth digest chxa:secret\nsetAcl -R {root} auth:chxa:secret:cdrwa\nquit\n"
+    example = (servers.ROOT / "deploy/docs/security.md").read_text().split("```text\n")[1].split("```")[0]
+    commands = example.replace("/chxa", root).replace("user:password", "chxa:secret") + "quit\n"
     subprocess.run(["/usr/share/zookeeper/bin/zkCli.sh", "-server", lab.zookeeper.address], input=commands.encode(),
                    check=True, capture_output=True, timeout=60)
     assert not readable(engine, root) and not readable(engine, f"{root}/main/txns")

@@ -68,7 +68,7 @@ def account(name, *grants):
 @pytest.mark.slow
 @pytest.mark.versions(since="25.8")
 def test_the_self_test_finds_a_database_with_the_documented_grants(home, start_node):
-    page = (servers.ROOT / "deploy" / "docs" / "operations.md").read_text()
+    page = (servers.ROOT / "deploy" / "docs" / "security.md").read_text()
     documented = re.findall("^(GRANT .*) TO chxa;", page, re.MULTILINE)
     server = servers.ClickHouse26(home / "clickhouse")
     versions.skip_unless_users(server.version)
