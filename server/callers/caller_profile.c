@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "callers/profile_compare.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_codes.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -18,10 +19,6 @@
 
 /* Cached profiles. Beyond that, the least recently used one is dropped. */
 #define ENTRIES_MAX 256U
-
-#define CH_UNKNOWN_SETTING 115
-#define CH_NO_SUCH_PROFILE 180
-#define CH_BAD_ARGUMENTS   36
 
 struct waiter {
     STAILQ_ENTRY(waiter) link;
@@ -127,7 +124,7 @@ static bool reading_failed(struct reading *reading, const struct ch_answer *answ
     else if (ch_refuses_login(ch_code))
         error_set(&entry->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                   "ClickHouse does not let user %s in any more: %s", user, text);
-    else if (ch_code == CH_NO_SUCH_PROFILE || ch_code == CH_UNKNOWN_SETTING ||
+    else if (ch_code == CH_THERE_IS_NO_PROFILE || ch_code == CH_UNKNOWN_SETTING ||
              ch_code == CH_BAD_ARGUMENTS)
         error_set(&entry->error, CHXA_E_CLICKHOUSE_REJECTED, "%s", text);
     else if (reading->lifts == PROFILE_LIFTS_ALL)

@@ -6,14 +6,13 @@
 #include "callers/inbox_grant.h"
 
 #include "base/mem.h"
+#include "ch/ch_codes.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #define TIMEOUT_MS 10000U
-
-enum { CH_SYNTAX_ERROR = 62, CH_DATABASE_ACCESS_DENIED = 291, CH_ACCESS_DENIED = 497 };
 
 struct check {
     struct ch_client *client;

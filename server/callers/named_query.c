@@ -4,6 +4,7 @@
  */
 #include "callers/named_query.h"
 
+#include "ch/ch_codes.h"
 #include "ch/ch_exception.h"
 #include "proto/text.h"
 #include "sql/insert_lexer.h"
@@ -11,8 +12,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-
-enum { CH_ALREADY_RUNNING = 216, CH_CANCELLED = 394 };
 
 /* The newest comes first. The limit of connections bounds it. */
 static LIST_HEAD(, named_query) running;
@@ -34,7 +33,7 @@ static struct error exception_of(int number, const char *name, const char *messa
 
 static bool stop(const struct named_query *query)
 {
-    struct error why = exception_of(CH_CANCELLED, "QUERY_WAS_CANCELLED",
+    struct error why = exception_of(CH_QUERY_WAS_CANCELLED, "QUERY_WAS_CANCELLED",
                                     "the INSERT was cancelled by its query id");
     bool is_stopped = query->stop(query->arg, &why);
     error_clear(&why);
@@ -52,9 +51,9 @@ int named_query_start(struct named_query *query, struct error *error)
         (query->may_share || (query->xid && other->xid && strcmp(query->xid, other->xid) == 0)))
         return 0;
     if (other && !(replaces && access_is_same(query->caller, other->caller) && stop(other))) {
-        struct error refusal =
-            exception_of(CH_ALREADY_RUNNING, "QUERY_WITH_SAME_ID_IS_ALREADY_RUNNING",
-                         "an INSERT with this query id is already running");
+        struct error refusal = exception_of(CH_QUERY_WITH_SAME_ID_IS_ALREADY_RUNNING,
+                                            "QUERY_WITH_SAME_ID_IS_ALREADY_RUNNING",
+                                            "an INSERT with this query id is already running");
         error_move(error, &refusal);
         return error->code;
     }

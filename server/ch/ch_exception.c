@@ -5,6 +5,7 @@
 #include "ch/ch_exception.h"
 
 #include "base/mem.h"
+#include "ch/ch_codes.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -57,12 +58,6 @@ struct ch_exception ch_exception_of(const struct error *error)
 
 int ch_exception_retry_status(int number)
 {
-    enum {
-        CANNOT_OPEN_FILE = 76,
-        TIMEOUT_EXCEEDED = 159,
-        SOCKET_TIMEOUT = 209,
-        CANNOT_SCHEDULE_TASK = 439
-    };
     /* Bad statements and rows, unknown names and refused logins. All others get 500. */
     static const int lasting[] = {6,   8,   15,  25,  26,  27,  36,  37,  38,  41,  44,  46,
                                   47,  48,  50,  53,  56,  60,  62,  63,  72,  73,  78,  81,
@@ -71,7 +66,8 @@ int ch_exception_retry_status(int number)
     for (size_t i = 0; i < sizeof lasting / sizeof *lasting; i++)
         if (lasting[i] == number)
             return 0;
-    if (number == CANNOT_OPEN_FILE || number == SOCKET_TIMEOUT || number == CANNOT_SCHEDULE_TASK)
+    if (number == CH_CANNOT_OPEN_FILE || number == CH_SOCKET_TIMEOUT ||
+        number == CH_CANNOT_SCHEDULE_TASK)
         return 503;
-    return number == TIMEOUT_EXCEEDED ? 408 : 500;
+    return number == CH_TIMEOUT_EXCEEDED ? 408 : 500;
 }

@@ -6,14 +6,12 @@
 #include "ch/ch_overrides.h"
 
 #include "base/mem.h"
+#include "ch/ch_codes.h"
 #include "sql/no_effect.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
 #include <string.h>
-
-#define CH_UNKNOWN_FUNCTION   46
-#define CH_UNKNOWN_IDENTIFIER 47
 
 static const struct ch_param fixed[] = {
     /* These could drop rows without an error. */

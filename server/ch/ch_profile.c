@@ -6,17 +6,11 @@
 #include "ch/ch_profile.h"
 
 #include "base/mem.h"
+#include "ch/ch_codes.h"
 
 #include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
-
-enum {
-    CH_UNKNOWN_SETTING = 115,
-    CH_READONLY = 164,
-    CH_SETTING_CONSTRAINT_VIOLATION = 452,
-    CH_READONLY_SETTING = 472,
-};
 
 struct trial {
     struct ch_client *client;

@@ -6,11 +6,11 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_codes.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
 
-#define CH_CANNOT_FORGET_PARTITION 716
 /* It explains itself in ClickHouse's log. */
 #define NO_PARTITION "chxa-syncs-with-zookeeper"
 

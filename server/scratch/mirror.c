@@ -13,6 +13,7 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_codes.h"
 #include "proto/member.h"
 #include "scratch/mirror_compare.h"
 #include "scratch/outbox.h"
@@ -51,13 +52,6 @@ struct making {
     uv_work_t work;
     struct error sync_error;
 };
-
-#define CH_UNKNOWN_TABLE    60
-#define CH_UNKNOWN_DATABASE 81
-#define CH_READONLY         164
-#define CH_CONSTRAINT       452
-#define CH_ACCESS_DENIED    497
-#define CH_TOO_MANY_TABLES  724
 
 /* ---- names ---- */
 
@@ -604,9 +598,9 @@ static bool falls_back(struct making *making)
 {
     struct statement *statement = &making->statements[making->at];
     int number = making->refusal_number;
-    if (statement->fallback == NULL || is_denied(number) || number == CH_CONSTRAINT ||
-        number == CH_TOO_MANY_TABLES || number == CH_UNKNOWN_DATABASE ||
-        (number == CH_UNKNOWN_TABLE && statement->view == NULL))
+    if (statement->fallback == NULL || is_denied(number) ||
+        number == CH_SETTING_CONSTRAINT_VIOLATION || number == CH_TOO_MANY_TABLES ||
+        number == CH_UNKNOWN_DATABASE || (number == CH_UNKNOWN_TABLE && statement->view == NULL))
         return false;
     free(statement->sql);
     statement->sql = statement->fallback;

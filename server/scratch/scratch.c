@@ -20,6 +20,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "ch/ch_codes.h"
 #include "scratch/mirror.h"
 #include "sql/sql.h"
 
@@ -36,9 +37,6 @@
 #define RETRY_MS_MAX  30000u
 #define BOUND_IDLE_MS 1000u
 #define UNBIND_MS     2000u
-
-#define CH_UNKNOWN_TABLE  60
-#define CH_UNKNOWN_SCHEMA 81 /* a database that does not exist */
 
 enum entry_state { ENTRY_CREATING, ENTRY_IDLE, ENTRY_LENT, ENTRY_RETIRED, ENTRY_DROPPING };
 
@@ -264,7 +262,7 @@ static void dropped(void *arg, const struct ch_answer *answer)
     struct scratch_pool *pool = entry->pool;
     entry->request = NULL;
     bool gone = answer->code == 0 || answer->ch_code == CH_UNKNOWN_TABLE ||
-                answer->ch_code == CH_UNKNOWN_SCHEMA;
+                answer->ch_code == CH_UNKNOWN_DATABASE;
     if (gone && ++entry->n_dropped < mirror_databases(entry->graph)) {
         drop_statement(entry);
         return;
@@ -651,7 +649,7 @@ void scratch_release(struct scratch_pool *pool, struct scratch *scratch)
 
 bool scratch_is_missing(const struct scratch *scratch, const struct ch_answer *answer)
 {
-    if (answer->ch_code != CH_UNKNOWN_TABLE && answer->ch_code != CH_UNKNOWN_SCHEMA)
+    if (answer->ch_code != CH_UNKNOWN_TABLE && answer->ch_code != CH_UNKNOWN_DATABASE)
         return false;
     /* The missing table may be one that a SELECT reads. For a view's SELECT, the message names that
      * table before the view, so ignore the rest. */

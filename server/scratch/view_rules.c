@@ -6,13 +6,12 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_codes.h"
 #include "proto/member.h"
 #include "scratch/policy_files.h"
 
 #include <stdlib.h>
 #include <string.h>
-
-#define CH_ACCESS_DENIED 497
 
 #define APPLIES "SELECT toUInt8(apply_to_all), apply_to_list, apply_to_except, "
 

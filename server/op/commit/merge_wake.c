@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "ch/ch_codes.h"
 #include "ch/ch_version.h"
 #include "sql/sql.h"
 
@@ -18,8 +19,6 @@
 #define PAUSE_MS  1000u   /* between two wakes of a table */
 #define DENIED_MS 600000u /* the same without the grants: ClickHouse logs each refusal */
 #define STALE_MS  1000u   /* an older answer no longer shows that merges may run */
-
-#define CH_ACCESS_DENIED 497
 
 /* No partition has this id, and the old syntax demands six digits. */
 #define PROBE "OPTIMIZE TABLE %t PARTITION ID '000000'"

@@ -9,12 +9,12 @@
 #include "op/doctor/doctor_private.h"
 
 #include "base/mem.h"
+#include "ch/ch_codes.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
 
-#define CH_SYNTAX_ERROR 62
-#define CANDIDATES_MAX  "200"
+#define CANDIDATES_MAX "200"
 
 struct choice {
     const struct doctor_request *request;

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "callers/caller_profile.h"
 #include "callers/inbox_grant.h"
+#include "ch/ch_codes.h"
 #include "ch/ch_profile.h"
 #include "ch/ch_version.h"
 #include "op/node/node.h"
@@ -17,7 +18,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define CH_SYNTAX_ERROR  62
 #define FREE_PERCENT_MIN 10u
 
 struct visit {

@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "ch/ch_codes.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
@@ -19,14 +20,6 @@
 
 #define ROWS   "1\n2\n3\n"
 #define N_ROWS 3u
-
-enum {
-    CH_BAD_ARGUMENTS = 36,
-    CH_INCORRECT_QUERY = 80,
-    CH_NO_ELEMENTS_IN_CONFIG = 139,
-    CH_NO_ZOOKEEPER = 225,
-    CH_ACCESS_DENIED = 497,
-};
 
 struct self_test {
     struct doctor_request request; /* with the throwaway table */

@@ -9,8 +9,8 @@
 #include "op/doctor/doctor_private.h"
 
 #include "base/mem.h"
+#include "ch/ch_codes.h"
 #include "op/copies/copy_place.h"
-#include "proto/member.h"
 #include "scratch/view_readers.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
@@ -20,8 +20,6 @@
 
 #include <stdlib.h>
 #include <string.h>
-
-enum { CH_UNKNOWN_IDENTIFIER = 47, CH_UNKNOWN_TABLE = 60, CH_ACCESS_DENIED = 497 };
 
 /* Each level multiplies the requests, and Distributed tables may form a circle. */
 #define HOPS_MAX    2u

@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
+#include "ch/ch_codes.h"
 #include "op/commit/commit.h"
 
 #include <stdlib.h>
@@ -21,7 +22,6 @@
 
 /* It needs no grant, and works only with allow_experimental_transactions. */
 #define ASK_OWN "SELECT transactionLatestSnapshot() FORMAT TabSeparated"
-enum { CH_UNKNOWN_FUNCTION = 46, CH_NOT_IMPLEMENTED = 48 };
 /* So much of a session_id is kept, for operators. */
 #define SHOWN_ID_BYTES_MAX 100U
 

@@ -6,19 +6,13 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_codes.h"
 #include "ch/ch_denial.h"
 #include "op/write/write_names.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
 #include <string.h>
-
-enum {
-    CH_READONLY = 164,
-    CH_SESSION_IS_LOCKED = 373,
-    CH_CONSTRAINT = 452,
-    CH_ACCESS_DENIED = 497,
-};
 
 void write_inbox_drop(struct coord *coord, struct write_inbox *inbox)
 {
@@ -105,7 +99,8 @@ static const struct ch_param *forbidden_setting(const struct ch_caps *caps,
                                                 const struct ch_answer *answer)
 {
     const struct ch_param *found = NULL;
-    bool forbids = answer->ch_code == CH_CONSTRAINT || answer->ch_code == CH_READONLY;
+    bool forbids =
+        answer->ch_code == CH_SETTING_CONSTRAINT_VIOLATION || answer->ch_code == CH_READONLY;
     for (size_t i = 0; forbids && i < caps->n_fill_params; i++)
         if (strstr(error_message(answer->error), caps->fill_params[i].name))
             found = &caps->fill_params[i];

@@ -5,6 +5,7 @@
 #include "op/write/write_settings.h"
 
 #include "base/mem.h"
+#include "ch/ch_codes.h"
 #include "proto/member.h"
 #include "proto/text.h"
 #include "sql/insert_lexer.h"
@@ -302,9 +303,6 @@ void write_settings_advise(struct error *error, const char *format, ...)
     error_set(error, error->code, "%.*s. %s", (int)len, message, advice);
     free(advice);
 }
-
-#define CH_TOO_MANY_PARTS          252
-#define CH_UNKNOWN_QUERY_PARAMETER 456
 
 void write_settings_explain(int ch_code, struct error *error)
 {

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "ch/ch_codes.h"
 #include "op/write/write_behind.h"
 #include "op/write/write_private.h"
 #include "op/write/write_state.h"
@@ -23,8 +24,6 @@
 #define QUERY_MS 10000U
 /* A transaction's progress names so many writes. */
 #define SHOWN_MAX 3U
-
-#define CH_TOO_MANY_QUERIES 202
 
 struct write_watch {
     struct coord_write *write; /* NULL: it has ended */
@@ -121,7 +120,7 @@ static void replaced(void *arg, const struct ch_answer *answer)
 {
     struct write_watch *watch = arg;
     watch->stop = NULL;
-    watch->lifts_limit |= answer->ch_code == CH_TOO_MANY_QUERIES;
+    watch->lifts_limit |= answer->ch_code == CH_TOO_MANY_SIMULTANEOUS_QUERIES;
     free_if_idle(watch);
 }
 
