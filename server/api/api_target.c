@@ -59,7 +59,7 @@ static void ask(struct inquiry *inquiry, struct buf *sql, ch_answer_cb *done)
 {
     const struct api *api = inquiry->call->api;
     buf_puts(sql, " FORMAT JSONCompact");
-    ch_ask_tables(api->clickhouse, buf_str(sql), api->config->clickhouse_timeout_ms, done, inquiry);
+    ch_ask_tables(api->clickhouse, buf_str(sql), done, inquiry);
     buf_clear(sql);
 }
 
@@ -87,8 +87,8 @@ static void columns_came(void *arg, const struct ch_answer *answer)
     json_object_set_new(inquiry->answer, "columns", columns);
     const struct api *api = inquiry->call->api;
     if (json_array_size(columns)) {
-        target_route_add(api->clickhouse, inquiry->database, inquiry->head.table,
-                         api->config->clickhouse_timeout_ms, inquiry->answer, route_added, inquiry);
+        target_route_add(api->clickhouse, inquiry->database, inquiry->head.table, inquiry->answer,
+                         route_added, inquiry);
         return;
     }
     struct buf message = {0};

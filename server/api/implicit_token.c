@@ -229,8 +229,7 @@ static void read_target(struct search *search)
 {
     const struct api *api = search->call->api;
     table_window_load(api->clickhouse, coord_caps(api->coord), database_of(search),
-                      search->params->head.table, NULL, 0, api->config->clickhouse_timeout_ms,
-                      target_read, search);
+                      search->params->head.table, NULL, 0, target_read, search);
 }
 
 /* A query id that is known decides alone. */

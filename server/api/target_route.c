@@ -17,7 +17,6 @@
 struct inquiry {
     struct ch_client *client;
     char *database, *table;
-    uint64_t timeout_ms;
     json_t *answer;
     target_route_cb *done;
     void *arg;
@@ -39,7 +38,7 @@ static void ask_engine(struct inquiry *inquiry, const char *database, const char
             "SELECT engine, engine_full, sorting_key FROM system.tables WHERE database = %q"
             " AND name = %q FORMAT JSONEachRow",
             database, table);
-    ch_ask_tables(inquiry->client, buf_str(&sql), inquiry->timeout_ms, done, inquiry);
+    ch_ask_tables(inquiry->client, buf_str(&sql), done, inquiry);
     buf_clear(&sql);
 }
 
@@ -95,18 +94,16 @@ static void engine_came(void *arg, const struct ch_answer *answer)
     json_t *row = row_of(answer);
     if (strcmp(member_text(row, "engine"), TABLE_DISTRIBUTED) == 0)
         cluster_route_load(inquiry->client, inquiry->database, inquiry->table,
-                           member_text(row, "engine_full"), inquiry->timeout_ms, route_came,
-                           inquiry);
+                           member_text(row, "engine_full"), route_came, inquiry);
     else
         inquiry_end(inquiry, answer->code, answer->error);
     json_decref(row);
 }
 
 void target_route_add(struct ch_client *client, const char *database, const char *table,
-                      uint64_t timeout_ms, json_t *answer, target_route_cb *done, void *arg)
+                      json_t *answer, target_route_cb *done, void *arg)
 {
     struct inquiry *inquiry = mem_alloc(sizeof *inquiry);
-    *inquiry = (struct inquiry){
-        client, mem_strdup(database), mem_strdup(table), timeout_ms, answer, done, arg};
+    *inquiry = (struct inquiry){client, mem_strdup(database), mem_strdup(table), answer, done, arg};
     ask_engine(inquiry, database, table, engine_came);
 }

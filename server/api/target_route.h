@@ -14,6 +14,6 @@
  * Errors as in tables/cluster.h. */
 typedef void target_route_cb(void *arg, int code, struct error *error);
 void target_route_add(struct ch_client *client, const char *database, const char *table,
-                      uint64_t timeout_ms, json_t *answer, target_route_cb *done, void *arg);
+                      json_t *answer, target_route_cb *done, void *arg);
 
 #endif

@@ -81,7 +81,6 @@ struct search {
     struct ch_client *client;
     struct ch_param *params;
     size_t n_params;
-    uint64_t timeout_ms;
     ch_profile_cb *done;
     void *arg;
 };
@@ -147,8 +146,7 @@ static void defaults_listed(void *arg, const struct ch_answer *answer)
         }
     }
     free(lines);
-    ch_profile_try(search->client, search->params, &search->n_params, 0, search->timeout_ms,
-                   all_tried, search);
+    ch_profile_try(search->client, search->params, &search->n_params, 0, all_tried, search);
 }
 
 static void fixed_tried(void *arg, int code, struct error *error)
@@ -159,17 +157,15 @@ static void fixed_tried(void *arg, int code, struct error *error)
         return;
     }
     give_to_client(search);
-    const struct ch_statement statement = {.sql = DEFAULTS_SQL, .timeout_ms = search->timeout_ms};
+    const struct ch_statement statement = {.sql = DEFAULTS_SQL};
     ch_query(search->client, &statement, defaults_listed, search);
 }
 
-void ch_overrides_find(struct ch_client *client, uint64_t timeout_ms, ch_profile_cb *done,
-                       void *arg)
+void ch_overrides_find(struct ch_client *client, ch_profile_cb *done, void *arg)
 {
     struct search *search = mem_alloc(sizeof *search);
-    *search =
-        (struct search){client, ch_params_copy(fixed, N_FIXED), N_FIXED, timeout_ms, done, arg};
+    *search = (struct search){client, ch_params_copy(fixed, N_FIXED), N_FIXED, done, arg};
     ch_client_override(client, NULL, 0, 0); /* from an earlier probe, maybe of another version */
-    ch_profile_try(client, search->params, &search->n_params, N_FIXED - N_OPTIONAL, timeout_ms,
-                   fixed_tried, search);
+    ch_profile_try(client, search->params, &search->n_params, N_FIXED - N_OPTIONAL, fixed_tried,
+                   search);
 }

@@ -14,7 +14,6 @@
 #include "ch/ch_profile.h"
 
 /* Finds the overrides that the server accepts, and gives them to the client (ch_client_override). */
-void ch_overrides_find(struct ch_client *client, uint64_t timeout_ms, ch_profile_cb *done,
-                       void *arg);
+void ch_overrides_find(struct ch_client *client, ch_profile_cb *done, void *arg);
 
 #endif

@@ -17,7 +17,6 @@ struct trial {
     struct ch_param *params;
     size_t *n_params;
     size_t n_needed;
-    uint64_t timeout_ms;
     ch_profile_cb *done;
     void *arg;
     /* ClickHouse has refused a setting by another of its names. So we send only the first so many,
@@ -95,16 +94,15 @@ static void trial_send(struct trial *trial)
     const struct ch_statement statement = {.sql = "SELECT 1",
                                            .params = trial->params,
                                            .n_params =
-                                               trial->n_sent ? trial->n_sent : *trial->n_params,
-                                           .timeout_ms = trial->timeout_ms};
+                                               trial->n_sent ? trial->n_sent : *trial->n_params};
     ch_query(trial->client, &statement, tried, trial);
 }
 
 void ch_profile_try(struct ch_client *client, struct ch_param *params, size_t *n_params,
-                    size_t n_needed, uint64_t timeout_ms, ch_profile_cb *done, void *arg)
+                    size_t n_needed, ch_profile_cb *done, void *arg)
 {
     struct trial *trial = mem_alloc(sizeof *trial);
-    *trial = (struct trial){client, params, NULL, n_needed, timeout_ms, done, arg, 0};
+    *trial = (struct trial){client, params, NULL, n_needed, done, arg, 0};
     trial->n_params = n_params;
     trial_send(trial);
 }

@@ -18,6 +18,6 @@ typedef void ch_profile_cb(void *arg, int code, struct error *error);
  * callback. If a constraint forbids one, that is an error for the first n_needed; the others are
  * removed too. */
 void ch_profile_try(struct ch_client *client, struct ch_param *params, size_t *n_params,
-                    size_t n_needed, uint64_t timeout_ms, ch_profile_cb *done, void *arg);
+                    size_t n_needed, ch_profile_cb *done, void *arg);
 
 #endif

@@ -37,13 +37,12 @@ static void answered(void *arg, const struct ch_answer *answer)
 }
 
 void ch_sync_zookeeper(struct ch_client *client, const char *database, const char *table,
-                       uint64_t timeout_ms, ch_sync_cb *done, void *arg)
+                       ch_sync_cb *done, void *arg)
 {
     struct syncing *syncing = mem_alloc(sizeof *syncing);
     *syncing = (struct syncing){done, arg};
     struct buf sql = {0};
     sql_put(&sql, "ALTER TABLE %t FORGET PARTITION ID %q", database, table, NO_PARTITION);
-    ch_query(client, &(struct ch_statement){.sql = buf_str(&sql), .timeout_ms = timeout_ms},
-             answered, syncing);
+    ch_query(client, &(struct ch_statement){.sql = buf_str(&sql)}, answered, syncing);
     buf_clear(&sql);
 }

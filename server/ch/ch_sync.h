@@ -20,6 +20,6 @@
  * on the table, or the server is 18.16. */
 typedef void ch_sync_cb(void *arg, int code, struct error *error);
 void ch_sync_zookeeper(struct ch_client *client, const char *database, const char *table,
-                       uint64_t timeout_ms, ch_sync_cb *done, void *arg);
+                       ch_sync_cb *done, void *arg);
 
 #endif

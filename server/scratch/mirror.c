@@ -439,8 +439,7 @@ static void ask_paths(struct making *making)
         sql_put(&sql, " AND name IN (%q)", params->name);
     buf_puts(&sql, " FORMAT JSONCompact");
     buf_clear(&databases);
-    ch_ask_tables(making->params.client, buf_str(&sql), making->params.timeout_ms, paths_answered,
-                  making);
+    ch_ask_tables(making->params.client, buf_str(&sql), paths_answered, making);
     buf_clear(&sql);
 }
 
@@ -533,7 +532,7 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
         view_graph_release(now);
     } else {
         view_graph_load(params->client, params->tables, params->caps, table, params->graph,
-                        params->timeout_ms, graph_loaded, making);
+                        graph_loaded, making);
     }
 }
 
@@ -543,8 +542,7 @@ static void load_again(struct making *making)
     const struct ch_table *root = &params->graph->tables[0];
     bool failed = making->refusal.code || making->difference;
     table_cache_load(params->tables, params->caps, failed ? TABLE_ANEW : TABLE_KNOWN,
-                     root->database, root->table, root->schema, params->timeout_ms, table_loaded,
-                     making);
+                     root->database, root->table, root->schema, table_loaded, making);
 }
 
 /* ---- comparing the copies with their originals ---- */
@@ -584,8 +582,7 @@ static void compare(struct making *making)
     const struct mirror_copies copies = copies_of(making);
     struct buf sql = {0};
     mirror_compare_put_sql(&copies, &sql);
-    ch_ask_tables(making->params.client, buf_str(&sql), making->params.timeout_ms, compare_answered,
-                  making);
+    ch_ask_tables(making->params.client, buf_str(&sql), compare_answered, making);
     buf_clear(&sql);
 }
 
@@ -685,7 +682,6 @@ static void run_statement(struct making *making)
         .query_id = *params->query_id,
         .params = settings,
         .n_params = n,
-        .timeout_ms = params->timeout_ms,
     };
     *params->running = ch_query(params->client, &statement, answered, making);
     free(settings);

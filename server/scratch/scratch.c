@@ -204,8 +204,7 @@ static struct ch_request *pool_query(struct scratch_pool *pool, ch_answer_cb *do
     va_end(args);
     struct ch_statement statement = {.sql = buf_str(&sql),
                                      .params = pool->caps->drop_params,
-                                     .n_params = pool->caps->n_drop_params,
-                                     .timeout_ms = pool->config.timeout_ms};
+                                     .n_params = pool->caps->n_drop_params};
     struct ch_request *request = ch_query(pool->client, &statement, done, arg);
     buf_clear(&sql);
     return request;
@@ -387,7 +386,6 @@ static void entry_make(struct entry *entry, mirror_cb *done)
         .database = entry->home ? entry->home : pool->database,
         .listed = entry->owner ? entry->owner->listed : NULL,
         .name = entry->name,
-        .timeout_ms = pool->config.timeout_ms,
         .fsync = pool->config.fsync,
         .running = &entry->request,
         .query_id = &entry->query_id,
@@ -792,10 +790,8 @@ static struct ch_request *drop_left_inbox(struct scratch_pool *pool, const char 
     }
     struct buf sql = {0};
     sql_put(&sql, "DROP TABLE IF EXISTS %t", database, name);
-    const struct ch_statement statement = {.sql = buf_str(&sql),
-                                           .params = params,
-                                           .n_params = caps->n_drop_params,
-                                           .timeout_ms = pool->config.timeout_ms};
+    const struct ch_statement statement = {
+        .sql = buf_str(&sql), .params = params, .n_params = caps->n_drop_params};
     struct ch_request *request = ch_query(pool->client, &statement, leftover_dropped, pool);
     buf_clear(&sql);
     free(params);

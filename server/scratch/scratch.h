@@ -50,7 +50,7 @@ struct scratch_config {
     uint64_t idle_ms;
     uint64_t rows_idle_ms; /* 0: no limit */
     size_t parts_max;
-    uint64_t timeout_ms; /* per statement */
+    uint64_t timeout_ms; /* for an acquire that waits */
     bool fsync;
     /* How the query ids of clients' INSERTs begin, or NULL. The start kills those that it may. */
     const char *insert_ids;
@@ -60,7 +60,7 @@ int scratch_pool_new(uv_loop_t *loop, struct ch_client *client, const struct scr
                      struct scratch_pool **ret_pool);
 /* Fails waiting acquires with CANCELLED, drops as many tables as deadline_ms allows, frees the
  * pool, and calls on_closed. It first waits until all lent tables are back and all statements have
- * ended (at most timeout_ms past the deadline). Close the pool before its client. */
+ * ended (one statement's time-out past the deadline). Close the pool before its client. */
 void scratch_pool_close(struct scratch_pool *pool, uint64_t deadline_ms,
                         void (*on_closed)(void *arg), void *arg);
 

@@ -35,7 +35,6 @@ struct graph_load {
     struct ch_client *client;
     struct table_cache *cache;
     const struct ch_caps *caps;
-    uint64_t timeout_ms;
     view_graph_cb *done;
     void *arg;
     struct ch_table root;
@@ -454,8 +453,7 @@ static void load_tables(struct graph_load *load)
         load->slots[i] = (struct slot){load, i + 1};
         wanted[i] = (struct ch_table_wanted){table->database, table->table, NULL, &load->slots[i]};
     }
-    table_cache_load_several(load->cache, load->caps, TABLE_KNOWN, wanted, n, load->timeout_ms,
-                             table_loaded);
+    table_cache_load_several(load->cache, load->caps, TABLE_KNOWN, wanted, n, table_loaded);
     free(wanted);
 }
 
@@ -583,7 +581,7 @@ static void ask(struct graph_load *load)
     buf_puts(&sql, ") AND name IN (");
     put_names(&sql, load, 1);
     buf_puts(&sql, ") FORMAT JSONCompact");
-    ch_ask_tables(load->client, buf_str(&sql), load->timeout_ms, definitions_answered, load);
+    ch_ask_tables(load->client, buf_str(&sql), definitions_answered, load);
     buf_clear(&sql);
 }
 
@@ -599,15 +597,13 @@ static void step(struct graph_load *load)
 
 void view_graph_load(struct ch_client *client, struct table_cache *tables,
                      const struct ch_caps *caps, const struct ch_table *table,
-                     const struct view_graph *known, uint64_t timeout_ms, view_graph_cb *done,
-                     void *arg)
+                     const struct view_graph *known, view_graph_cb *done, void *arg)
 {
     struct graph_load *load = mem_alloc(sizeof *load);
     load->client = client;
     load->cache = tables;
     load->definitions = json_array();
     load->caps = caps;
-    load->timeout_ms = timeout_ms;
     load->done = done;
     load->arg = arg;
     ch_table_copy(table, &load->root);

@@ -64,8 +64,7 @@ struct view_graph *view_graph_alone(struct ch_table *table);
 typedef void view_graph_cb(void *arg, int code, struct error *error, struct view_graph *graph);
 void view_graph_load(struct ch_client *client, struct table_cache *tables,
                      const struct ch_caps *caps, const struct ch_table *table,
-                     const struct view_graph *known, uint64_t timeout_ms, view_graph_cb *done,
-                     void *arg);
+                     const struct view_graph *known, view_graph_cb *done, void *arg);
 
 /* Sets TARGET_HAS_VIEWS. The message is "… the materialized view a.b, ", followed by `why` ("whose
  * …") and `more`. */

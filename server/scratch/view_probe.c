@@ -34,7 +34,6 @@ static const char *const statements[] = {
 struct probe {
     struct ch_client *client;
     char *database; /* quoted */
-    uint64_t timeout_ms;
     struct ch_caps *caps;
     view_probe_cb *done;
     void *arg;
@@ -88,17 +87,17 @@ static void run(struct probe *probe)
         buf_puts(&sql, probe->database);
     }
     buf_puts(&sql, from);
-    struct ch_statement statement = {.sql = buf_str(&sql), .timeout_ms = probe->timeout_ms};
+    struct ch_statement statement = {.sql = buf_str(&sql)};
     ch_query(probe->client, &statement, answered, probe);
     buf_clear(&sql);
 }
 
-void view_probe(struct ch_client *client, const char *database, uint64_t timeout_ms,
-                struct ch_caps *caps, view_probe_cb *done, void *arg)
+void view_probe(struct ch_client *client, const char *database, struct ch_caps *caps,
+                view_probe_cb *done, void *arg)
 {
     struct buf quoted = {0};
     sql_identifier(&quoted, database);
     struct probe *probe = mem_alloc(sizeof *probe);
-    *probe = (struct probe){client, buf_take(&quoted), timeout_ms, caps, done, arg, 0};
+    *probe = (struct probe){client, buf_take(&quoted), caps, done, arg, 0};
     run(probe);
 }

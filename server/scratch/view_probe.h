@@ -13,7 +13,7 @@
  * statement is not an error; the reason goes into caps->views_trouble. Errors:
  * CLICKHOUSE_UNAVAILABLE, CLICKHOUSE_UNKNOWN, CANCELLED; the database may remain. */
 typedef void view_probe_cb(void *arg, int code, struct error *error);
-void view_probe(struct ch_client *client, const char *database, uint64_t timeout_ms,
-                struct ch_caps *caps, view_probe_cb *done, void *arg);
+void view_probe(struct ch_client *client, const char *database, struct ch_caps *caps,
+                view_probe_cb *done, void *arg);
 
 #endif

@@ -36,7 +36,6 @@ static const char *const queries[] = {
 struct rules_load {
     struct ch_client *client;
     struct view_graph *graph;
-    uint64_t timeout_ms;
     view_rules_cb *done;
     void *arg;
     json_t *rules;
@@ -171,7 +170,7 @@ static void load_next(struct rules_load *load)
         load->part++;
     if (load->part < N_QUERIES) {
         char *sql = mem_printf("%s FORMAT JSONCompact", queries[load->part]);
-        ch_ask_tables(load->client, sql, load->timeout_ms, answered, load);
+        ch_ask_tables(load->client, sql, answered, load);
         free(sql);
     } else if (load->is_hidden || has_filter(load, "")) {
         load->work.data = load;
@@ -202,13 +201,12 @@ static void answered(void *arg, const struct ch_answer *answer)
     error_clear(&error);
 }
 
-void view_rules_load(struct ch_client *client, struct view_graph *graph, uint64_t timeout_ms,
-                     view_rules_cb *done, void *arg)
+void view_rules_load(struct ch_client *client, struct view_graph *graph, view_rules_cb *done,
+                     void *arg)
 {
     struct rules_load *load = mem_alloc(sizeof *load);
     *load = (struct rules_load){.client = client,
                                 .graph = view_graph_hold(graph),
-                                .timeout_ms = timeout_ms,
                                 .done = done,
                                 .arg = arg,
                                 .rules = mem_made(json_array())};

@@ -54,8 +54,8 @@ bool view_rules_exist(const struct ch_caps *caps, const struct view_graph *graph
 
 /* The callback owns the rules. Errors as in ch_ask.h. */
 typedef void view_rules_cb(void *arg, int code, struct error *error, json_t *rules);
-void view_rules_load(struct ch_client *client, struct view_graph *graph, uint64_t timeout_ms,
-                     view_rules_cb *done, void *arg);
+void view_rules_load(struct ch_client *client, struct view_graph *graph, view_rules_cb *done,
+                     void *arg);
 
 /* ---- pure ---- */
 

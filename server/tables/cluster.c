@@ -22,7 +22,6 @@
 struct route_load {
     struct ch_client *client;
     char *database, *table, *engine_full; /* of the Distributed table */
-    uint64_t timeout_ms;
     cluster_route_cb *done;
     void *arg;
     struct cluster_route *route;
@@ -182,7 +181,7 @@ __attribute__((format(printf, 2, 3))) static void refuse(struct route_load *load
 static void ask(struct route_load *load, struct buf *sql, ch_answer_cb *done)
 {
     buf_puts(sql, " FORMAT JSONCompact");
-    ch_ask_tables(load->client, buf_str(sql), load->timeout_ms, done, load);
+    ch_ask_tables(load->client, buf_str(sql), done, load);
     buf_clear(sql);
 }
 
@@ -305,8 +304,7 @@ static void macros_listed(void *arg, const struct ch_answer *answer)
 }
 
 void cluster_route_load(struct ch_client *client, const char *database, const char *table,
-                        const char *engine_full, uint64_t timeout_ms, cluster_route_cb *done,
-                        void *arg)
+                        const char *engine_full, cluster_route_cb *done, void *arg)
 {
     struct route_load *load = mem_alloc(sizeof *load);
     *load = (struct route_load){
@@ -314,7 +312,6 @@ void cluster_route_load(struct ch_client *client, const char *database, const ch
         .database = mem_strdup(database),
         .table = mem_strdup(table),
         .engine_full = mem_strdup(engine_full),
-        .timeout_ms = timeout_ms,
         .done = done,
         .arg = arg,
         .route = mem_alloc(sizeof *load->route),

@@ -53,8 +53,7 @@ void cluster_route_free(struct cluster_route *route);                        /* 
 typedef void cluster_route_cb(void *arg, int code, struct error *error,
                               struct cluster_route *route);
 void cluster_route_load(struct ch_client *client, const char *database, const char *table,
-                        const char *engine_full, uint64_t timeout_ms, cluster_route_cb *done,
-                        void *arg);
+                        const char *engine_full, cluster_route_cb *done, void *arg);
 
 /* Appends a scalar subquery. It gives route->shards_text while the cluster is unchanged. */
 void cluster_put_shards(const struct cluster_route *route, struct buf *sql);

@@ -23,7 +23,6 @@ struct asking {
     struct ch_client *client;
     const struct ch_caps *caps;
     struct insert_quorum insert;
-    uint64_t timeout_ms;
     insert_quorum_cb *done;
     void *arg;
     uint64_t number; /* the largest quorum so far */
@@ -101,8 +100,7 @@ static void count_next(struct asking *asking)
         asking->at++;
     if (asking->at < insert->n_tables &&
         (asking->number > 1 || asking->majority || insert->listed > 1 || insert->copies > 1))
-        replica_count_load(asking->client, &insert->tables[asking->at], asking->timeout_ms, counted,
-                           asking);
+        replica_count_load(asking->client, &insert->tables[asking->at], counted, asking);
     else
         asking_end(asking, &(struct error){0});
 }
@@ -151,7 +149,6 @@ static void ask_settings(struct asking *asking)
     struct ch_statement statement = {
         .sql = asking->caps->has_parallel_quorum ? SETTINGS_SQL AS_TSV : OLD_SETTINGS_SQL AS_TSV,
         .params = params,
-        .timeout_ms = asking->timeout_ms,
     };
     if (insert->quorum)
         params[statement.n_params++] = (struct ch_param){"insert_quorum", insert->quorum};
@@ -162,14 +159,12 @@ static void ask_settings(struct asking *asking)
 }
 
 void insert_quorum_load(struct ch_client *client, const struct ch_caps *caps,
-                        const struct insert_quorum *insert, uint64_t timeout_ms,
-                        insert_quorum_cb *done, void *arg)
+                        const struct insert_quorum *insert, insert_quorum_cb *done, void *arg)
 {
     struct asking *asking = mem_alloc(sizeof *asking);
     *asking = (struct asking){.client = client,
                               .caps = caps,
                               .insert = *insert,
-                              .timeout_ms = timeout_ms,
                               .done = done,
                               .arg = arg,
                               .number = insert->at_least,

@@ -35,8 +35,7 @@ struct insert_quorum {
  */
 typedef void insert_quorum_cb(void *arg, int code, struct error *error, const uint64_t *quorums);
 void insert_quorum_load(struct ch_client *client, const struct ch_caps *caps,
-                        const struct insert_quorum *insert, uint64_t timeout_ms,
-                        insert_quorum_cb *done, void *arg);
+                        const struct insert_quorum *insert, insert_quorum_cb *done, void *arg);
 
 /* Sets SETTING_REFUSED if the table can never reach the quorum. replicas: how many it has. Pure. */
 int insert_quorum_check(const struct ch_table *table, uint64_t quorum, uint64_t replicas,

@@ -31,8 +31,7 @@ void replica_free(struct replica *replica)
 struct question {
     struct ch_client *client;
     const struct replica *about; /* borrowed until the callback */
-    uint64_t timeout_ms;
-    void (*done)(void); /* one of the callbacks; cast back where it is called */
+    void (*done)(void);          /* one of the callbacks; cast back where it is called */
     void *arg;
     struct replica *replica;      /* replica_load */
     struct replica_trace *traces; /* replica_traces_load */
@@ -41,12 +40,11 @@ struct question {
 };
 
 static struct question *question_new(struct ch_client *client, const struct replica *about,
-                                     uint64_t timeout_ms, void *arg)
+                                     void *arg)
 {
     struct question *question = mem_alloc(sizeof *question);
     question->client = client;
     question->about = about;
-    question->timeout_ms = timeout_ms;
     question->arg = arg;
     return question;
 }
@@ -61,7 +59,7 @@ static void question_free(struct question *question)
 
 static void ask(struct question *question, struct buf *sql, ch_answer_cb *answered)
 {
-    struct ch_statement statement = {.sql = buf_str(sql), .timeout_ms = question->timeout_ms};
+    struct ch_statement statement = {.sql = buf_str(sql)};
     ch_query(question->client, &statement, answered, question);
     buf_clear(sql);
 }
@@ -171,9 +169,9 @@ static void setting_of_replica(const struct replica *replica, const struct ch_ca
 }
 
 void replica_load(struct ch_client *client, const struct ch_caps *caps, const char *database,
-                  const char *table, uint64_t timeout_ms, replica_cb *done, void *arg)
+                  const char *table, replica_cb *done, void *arg)
 {
-    struct question *question = question_new(client, NULL, timeout_ms, arg);
+    struct question *question = question_new(client, NULL, arg);
     question->done = (void (*)(void))done;
     struct replica *replica = question->replica = mem_alloc(sizeof *question->replica);
     replica->database = mem_strdup(database);
@@ -188,7 +186,7 @@ void replica_load(struct ch_client *client, const struct ch_caps *caps, const ch
                caps->has_zookeeper_names ? "zookeeper_name" : "'default'");
     where_table(replica, &sql);
     buf_puts(&sql, " FORMAT TabSeparated");
-    ch_ask_tables(client, buf_str(&sql), timeout_ms, replica_known, question);
+    ch_ask_tables(client, buf_str(&sql), replica_known, question);
     buf_clear(&sql);
 }
 
@@ -246,9 +244,9 @@ static void lists_known(void *arg, const struct ch_answer *answer)
 }
 
 void replica_lists_load(struct ch_client *client, const struct replica *replica, bool oldest,
-                        uint64_t timeout_ms, replica_lists_cb *done, void *arg)
+                        replica_lists_cb *done, void *arg)
 {
-    struct question *question = question_new(client, replica, timeout_ms, arg);
+    struct question *question = question_new(client, replica, arg);
     question->done = (void (*)(void))done;
     struct buf sql = {0};
     buf_puts(&sql, "SELECT name, cversion, numChildren, multiIf(name = 'log', czxid, name IN "
@@ -339,10 +337,9 @@ static void traces_known(void *arg, const struct ch_answer *answer)
  * case in the entry of the log and the queue, as two decimal numbers (26.x) or hex at the end of the
  * deduplication id, and in system.parts. */
 void replica_traces_load(struct ch_client *client, const struct replica *replica,
-                         const char *const *hashes, size_t n, uint64_t timeout_ms,
-                         replica_traces_cb *done, void *arg)
+                         const char *const *hashes, size_t n, replica_traces_cb *done, void *arg)
 {
-    struct question *question = question_new(client, replica, timeout_ms, arg);
+    struct question *question = question_new(client, replica, arg);
     question->done = (void (*)(void))done;
     question->traces = mem_array(n, sizeof *question->traces);
     question->n_traces = n;
@@ -468,9 +465,9 @@ static void registered_known(void *arg, const struct ch_answer *answer)
 }
 
 void replica_parts_load(struct ch_client *client, const struct replica *replica,
-                        uint64_t timeout_ms, replica_parts_cb *done, void *arg)
+                        replica_parts_cb *done, void *arg)
 {
-    struct question *question = question_new(client, replica, timeout_ms, arg);
+    struct question *question = question_new(client, replica, arg);
     question->done = (void (*)(void))done;
     struct buf sql = {0};
     buf_puts(&sql, "SELECT name");

@@ -33,7 +33,7 @@ void replica_put_from(const char *zookeeper, const char *path, struct buf *sql);
 /* BLOCKED if the table is no longer replicated. The caller frees the replica. */
 typedef void replica_cb(void *arg, int code, struct error *error, struct replica *replica);
 void replica_load(struct ch_client *client, const struct ch_caps *caps, const char *database,
-                  const char *table, uint64_t timeout_ms, replica_cb *done, void *arg);
+                  const char *table, replica_cb *done, void *arg);
 
 /* A folder of deduplication ids: "blocks", or "deduplication_hashes", which 26.x has added. */
 struct replica_ids {
@@ -59,7 +59,7 @@ typedef void replica_lists_cb(void *arg, int code, struct error *error,
                               const struct replica_lists *lists);
 /* oldest: reads all ids, which takes a while. */
 void replica_lists_load(struct ch_client *client, const struct replica *replica, bool oldest,
-                        uint64_t timeout_ms, replica_lists_cb *done, void *arg);
+                        replica_lists_cb *done, void *arg);
 /* Pure. True if either list still has everything added since `then`, so a part in neither list was
  * never published. early: too little time has passed for an id to expire. ids_max: as in replica. */
 bool replica_lists_whole(const struct replica_lists *now, const struct replica_counts *then,
@@ -80,8 +80,7 @@ struct replica_trace {
 typedef void replica_traces_cb(void *arg, int code, struct error *error,
                                const struct replica_trace *traces, size_t n);
 void replica_traces_load(struct ch_client *client, const struct replica *replica,
-                         const char *const *hashes, size_t n, uint64_t timeout_ms,
-                         replica_traces_cb *done, void *arg);
+                         const char *const *hashes, size_t n, replica_traces_cb *done, void *arg);
 
 /* ---- other parts, by name ---- */
 
@@ -93,7 +92,7 @@ struct replica_parts {
 typedef void replica_parts_cb(void *arg, int code, struct error *error,
                               const struct replica_parts *parts);
 void replica_parts_load(struct ch_client *client, const struct replica *replica,
-                        uint64_t timeout_ms, replica_parts_cb *done, void *arg);
+                        replica_parts_cb *done, void *arg);
 /* Pure. */
 bool replica_has(const char *names, const char *name);
 /* Pure. True if `name` may have been merged into one of `names`. */

@@ -24,7 +24,6 @@ struct replica_log {
     /* the running look */
     json_t *past; /* likewise: their pointer is past the end */
     struct ch_client *client;
-    uint64_t timeout_ms;
     replica_watch_cb *done;
     void *arg;
 };
@@ -101,8 +100,7 @@ static void ask(struct replica_log *log, struct buf *sql, ch_answer_cb *done)
         return;
     }
     buf_puts(sql, " FORMAT JSONCompact");
-    ch_query(log->client,
-             &(struct ch_statement){.sql = buf_str(sql), .timeout_ms = log->timeout_ms}, done, log);
+    ch_query(log->client, &(struct ch_statement){.sql = buf_str(sql)}, done, log);
     buf_clear(sql);
 }
 
@@ -188,14 +186,13 @@ static void replica_loaded(void *arg, int code, struct error *error, struct repl
 }
 
 void replica_log_look(struct replica_log *log, struct ch_client *client, const struct ch_caps *caps,
-                      uint64_t timeout_ms, replica_watch_cb *done, void *arg)
+                      replica_watch_cb *done, void *arg)
 {
     log->client = client;
-    log->timeout_ms = timeout_ms;
     log->done = done;
     log->arg = arg;
     if (log->replica)
         list_replicas(log);
     else
-        replica_load(client, caps, log->database, log->table, timeout_ms, replica_loaded, log);
+        replica_load(client, caps, log->database, log->table, replica_loaded, log);
 }

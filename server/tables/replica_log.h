@@ -21,6 +21,6 @@ struct replica_log *replica_log_new(const struct ch_table *table);
 /* No look may be running. NULL is fine. */
 void replica_log_free(struct replica_log *log);
 void replica_log_look(struct replica_log *log, struct ch_client *client, const struct ch_caps *caps,
-                      uint64_t timeout_ms, replica_watch_cb *done, void *arg);
+                      replica_watch_cb *done, void *arg);
 
 #endif

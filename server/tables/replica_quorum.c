@@ -37,12 +37,10 @@ static json_t *rows_of(const struct ch_answer *answer)
     return rows;
 }
 
-static void send_query(struct ch_client *client, struct buf *sql, uint64_t timeout_ms,
-                       ch_answer_cb *done, void *arg)
+static void send_query(struct ch_client *client, struct buf *sql, ch_answer_cb *done, void *arg)
 {
     buf_puts(sql, " FORMAT JSONCompact");
-    ch_query(client, &(struct ch_statement){.sql = buf_str(sql), .timeout_ms = timeout_ms}, done,
-             arg);
+    ch_query(client, &(struct ch_statement){.sql = buf_str(sql)}, done, arg);
     buf_clear(sql);
 }
 
@@ -68,7 +66,7 @@ static void counted(void *arg, const struct ch_answer *answer)
     free(counting);
 }
 
-void replica_count_load(struct ch_client *client, const struct ch_table *table, uint64_t timeout_ms,
+void replica_count_load(struct ch_client *client, const struct ch_table *table,
                         replica_count_cb *done, void *arg)
 {
     struct counting *counting = mem_alloc(sizeof *counting);
@@ -78,7 +76,7 @@ void replica_count_load(struct ch_client *client, const struct ch_table *table, 
             "SELECT toString(total_replicas), toString(active_replicas) FROM system.replicas"
             " WHERE database = %q AND table = %q",
             table->database, table->table);
-    send_query(client, &sql, timeout_ms, counted, counting);
+    send_query(client, &sql, counted, counting);
 }
 
 /* ---- parts as ranges of blocks ---- */
@@ -196,7 +194,6 @@ struct replica_watch {
     struct replica_listings *listings;
     bool renews; /* it lists all partitions, for `listing` */
     struct ch_client *client;
-    uint64_t timeout_ms;
     replica_watch_cb *done;
     void *arg;
     json_t *replicas; /* [[name], …] */
@@ -397,7 +394,7 @@ static void list_replaced(struct replica_watch *watch)
     sql_put(&sql, "SELECT DISTINCT extract(value, %q)",
             "\\nREPLACE_RANGE\\ndrop_range_name: ([^_]+_[0-9]+_[0-9]+_999999999)");
     replica_put_from(strcmp(zookeeper, "default") != 0 ? zookeeper : NULL, path, &sql);
-    send_query(watch->client, &sql, watch->timeout_ms, replaced_listed, watch);
+    send_query(watch->client, &sql, replaced_listed, watch);
     free(path);
 }
 
@@ -435,7 +432,7 @@ static void list_served(struct replica_watch *watch)
             " FROM system.parts WHERE (active OR rows > 0) AND database = %q AND table = %q)",
             member_at(watch->place, PLACE_DATABASE), member_at(watch->place, PLACE_TABLE));
     in_partitions(watch, &sql);
-    send_query(watch->client, &sql, watch->timeout_ms, served_listed, watch);
+    send_query(watch->client, &sql, served_listed, watch);
 }
 
 static void count_copies(struct spans *wanted, const struct spans *listed, size_t n)
@@ -531,7 +528,7 @@ static void replicas_listed(void *arg, const struct ch_answer *answer)
     buf_puts(&sql, ")");
     if (!watch->renews)
         in_partitions(watch, &sql);
-    send_query(watch->client, &sql, watch->timeout_ms, parts_listed, watch);
+    send_query(watch->client, &sql, parts_listed, watch);
 }
 
 static void list_replicas(struct replica_watch *watch)
@@ -539,7 +536,7 @@ static void list_replicas(struct replica_watch *watch)
     struct buf sql = {0};
     buf_puts(&sql, "SELECT name");
     from_zookeeper(watch, NULL, &sql);
-    send_query(watch->client, &sql, watch->timeout_ms, replicas_listed, watch);
+    send_query(watch->client, &sql, replicas_listed, watch);
 }
 
 /* Takes a newer shared list, renews it, or else repeats the last result. After a failure the watch
@@ -589,14 +586,13 @@ static void place_known(void *arg, const struct ch_answer *answer)
 }
 
 void replica_watch_look(struct replica_watch *watch, struct replica_listings *listings,
-                        struct ch_client *client, const struct ch_caps *caps, uint64_t timeout_ms,
+                        struct ch_client *client, const struct ch_caps *caps,
                         replica_watch_cb *done, void *arg)
 {
     if (watch->first_ms == 0)
         watch->first_ms = clock_monotonic_ms();
     watch->listings = listings;
     watch->client = client;
-    watch->timeout_ms = timeout_ms;
     watch->done = done;
     watch->arg = arg;
     const char *zookeeper = caps->has_zookeeper_names ? "zookeeper_name" : "'default'";
@@ -609,5 +605,5 @@ void replica_watch_look(struct replica_watch *watch, struct replica_listings *li
                 member_at(watch->place, PLACE_REPLICA));
     else
         sql_put(&sql, " WHERE database = %q AND table = %q", watch->database, watch->table);
-    send_query(client, &sql, timeout_ms, place_known, watch);
+    send_query(client, &sql, place_known, watch);
 }

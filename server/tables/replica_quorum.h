@@ -25,7 +25,7 @@ struct replica_count {
 };
 typedef void replica_count_cb(void *arg, int code, struct error *error, struct replica_count count);
 /* The table must be replicated. */
-void replica_count_load(struct ch_client *client, const struct ch_table *table, uint64_t timeout_ms,
+void replica_count_load(struct ch_client *client, const struct ch_table *table,
                         replica_count_cb *done, void *arg);
 
 /* Some parts of a replicated table on this server. */
@@ -47,7 +47,7 @@ void replica_watch_add(struct replica_watch *watch, const char *partition_id, co
  * skips those that no replica has; UINT64_MAX: no part is left. */
 typedef void replica_watch_cb(void *arg, int code, struct error *error, uint64_t copies);
 void replica_watch_look(struct replica_watch *watch, struct replica_listings *listings,
-                        struct ch_client *client, const struct ch_caps *caps, uint64_t timeout_ms,
+                        struct ch_client *client, const struct ch_caps *caps,
                         replica_watch_cb *done, void *arg);
 
 #endif

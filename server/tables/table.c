@@ -59,7 +59,6 @@ struct loading {
     const struct ch_caps *caps;
     ch_table_cb *done;
     void *arg;
-    uint64_t timeout_ms;
     bool views_only; /* everything else is cached */
     /* A replicated table is queried several times per transaction, and one disk needs no policy. If
      * it got more disks, this load finds them by their paths. */
@@ -792,7 +791,7 @@ static void table_read(struct loading *loading)
     }
     if (is_distributed(table) && table->route == NULL) {
         cluster_route_load(loading->cache->client, table->database, table->table,
-                           table->engine_full, loading->timeout_ms, route_loaded, loading);
+                           table->engine_full, route_loaded, loading);
         return;
     }
     loading->work.data = loading;
@@ -828,8 +827,7 @@ static bool ask_where_it_went(struct loading *loading, const json_t *rows)
             "SELECT concat('=', database, '.', name) FROM system.tables WHERE toString(uuid) = %q"
             " FORMAT TSVRaw",
             uuid);
-    ch_ask_tables(loading->cache->client, buf_str(&sql), loading->timeout_ms, moved_answered,
-                  loading);
+    ch_ask_tables(loading->cache->client, buf_str(&sql), moved_answered, loading);
     buf_clear(&sql);
     return true;
 }
@@ -858,8 +856,7 @@ static bool ask_whether_lazy(struct loading *loading, const json_t *rows)
             "SELECT count() FROM system.databases WHERE name = %q"
             " AND match(engine_full, 'lazy_load_tables = (1|true)') FORMAT TSV",
             loading->table.database);
-    ch_ask_tables(loading->cache->client, buf_str(&sql), loading->timeout_ms, lazy_answered,
-                  loading);
+    ch_ask_tables(loading->cache->client, buf_str(&sql), lazy_answered, loading);
     buf_clear(&sql);
     return true;
 }
@@ -886,7 +883,7 @@ static bool wake(struct loading *loading, const json_t *rows)
     struct buf sql = {0};
     loading->woken = true;
     sql_put(&sql, "SELECT 1 FROM %t LIMIT 0", loading->table.database, loading->table.table);
-    ch_ask_tables(loading->cache->client, buf_str(&sql), loading->timeout_ms, woken, loading);
+    ch_ask_tables(loading->cache->client, buf_str(&sql), woken, loading);
     buf_clear(&sql);
     return true;
 }
@@ -948,7 +945,7 @@ static void table_answered(void *arg, const struct ch_answer *answer)
 static void load_alone(struct loading *loading)
 {
     char *sql = load_sql(loading->caps, &loading, 1);
-    ch_ask_tables(loading->cache->client, sql, loading->timeout_ms, table_answered, loading);
+    ch_ask_tables(loading->cache->client, sql, table_answered, loading);
     free(sql);
 }
 
@@ -1029,8 +1026,7 @@ static void load_views(struct loading *loading)
     }
     sql_put(&sql, " FROM system.tables WHERE database = %q AND name = %q FORMAT JSONCompact",
             loading->table.database, loading->table.table);
-    ch_ask_tables(loading->cache->client, buf_str(&sql), loading->timeout_ms, views_answered,
-                  loading);
+    ch_ask_tables(loading->cache->client, buf_str(&sql), views_answered, loading);
     buf_clear(&sql);
 }
 
@@ -1073,7 +1069,7 @@ static void looked(uv_work_t *work, int status)
     if (together->n > 1) {
         struct loading *first = loadings[0];
         char *sql = load_sql(first->caps, loadings, together->n);
-        ch_ask_tables(first->cache->client, sql, first->timeout_ms, several_answered, together);
+        ch_ask_tables(first->cache->client, sql, several_answered, together);
         free(sql);
     } else {
         if (together->n)
@@ -1085,13 +1081,11 @@ static void looked(uv_work_t *work, int status)
 }
 
 static struct loading *loading_new(struct table_cache *cache, const struct ch_caps *caps,
-                                   const struct ch_table_wanted *wanted, uint64_t timeout_ms,
-                                   ch_table_cb *done)
+                                   const struct ch_table_wanted *wanted, ch_table_cb *done)
 {
     struct loading *loading = mem_alloc(sizeof *loading);
     loading->cache = cache;
     loading->caps = caps;
-    loading->timeout_ms = timeout_ms;
     loading->began_ms = clock_wall_ms();
     loading->done = done;
     loading->arg = wanted->arg;
@@ -1114,14 +1108,14 @@ static struct loading *loading_new(struct table_cache *cache, const struct ch_ca
 
 void table_cache_load_several(struct table_cache *cache, const struct ch_caps *caps,
                               enum table_ask ask, const struct ch_table_wanted *wanted, size_t n,
-                              uint64_t timeout_ms, ch_table_cb *done)
+                              ch_table_cb *done)
 {
     struct together *together = mem_alloc(sizeof *together);
     together->ask = ask;
     together->n = n;
     together->loadings = mem_array(n, sizeof(struct loading *));
     for (size_t i = 0; i < n; i++)
-        together->loadings[i] = loading_new(cache, caps, &wanted[i], timeout_ms, done);
+        together->loadings[i] = loading_new(cache, caps, &wanted[i], done);
     together->fault_step = fault_step_take();
     together->work.data = together;
     uv_queue_work(ch_client_loop(cache->client), &together->work, look, looked);
@@ -1129,10 +1123,10 @@ void table_cache_load_several(struct table_cache *cache, const struct ch_caps *c
 
 void table_cache_load(struct table_cache *cache, const struct ch_caps *caps, enum table_ask ask,
                       const char *database, const char *table, const char *staged,
-                      uint64_t timeout_ms, ch_table_cb *done, void *arg)
+                      ch_table_cb *done, void *arg)
 {
     const struct ch_table_wanted wanted = {database, table, staged, arg};
-    table_cache_load_several(cache, caps, ask, &wanted, 1, timeout_ms, done);
+    table_cache_load_several(cache, caps, ask, &wanted, 1, done);
 }
 
 /* ---- the DDL of a copy ---- */

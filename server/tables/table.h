@@ -157,7 +157,7 @@ int ch_table_check_writable(const struct ch_table *table, struct error *error);
  * TARGET_UNSUPPORTED if it has no local disk. caps
  * is valid during the callback, and may be moved out. */
 typedef void ch_caps_cb(void *arg, int code, struct error *error, struct ch_caps *caps);
-void ch_caps_probe(struct ch_client *client, uint64_t timeout_ms, ch_caps_cb *done, void *arg);
+void ch_caps_probe(struct ch_client *client, ch_caps_cb *done, void *arg);
 
 /*
  * A cache of target tables. The full query costs ClickHouse several times as much as an INSERT, so
@@ -196,7 +196,7 @@ enum table_ask {
 typedef void ch_table_cb(void *arg, int code, struct error *error, struct ch_table *table);
 void table_cache_load(struct table_cache *cache, const struct ch_caps *caps, enum table_ask ask,
                       const char *database, const char *table, const char *staged,
-                      uint64_t timeout_ms, ch_table_cb *done, void *arg);
+                      ch_table_cb *done, void *arg);
 
 /* Loads one or more tables with one query, which costs little more than for a single table.
  * Replicated tables may need another query each. done is called once per table, with its arg, on
@@ -208,7 +208,7 @@ struct ch_table_wanted {
 };
 void table_cache_load_several(struct table_cache *cache, const struct ch_caps *caps,
                               enum table_ask ask, const struct ch_table_wanted *wanted, size_t n,
-                              uint64_t timeout_ms, ch_table_cb *done);
+                              ch_table_cb *done);
 
 /* Returns a malloc'd copy of path without doubled or trailing slashes. Pure. */
 char *ch_path_clean(const char *path);

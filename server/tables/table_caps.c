@@ -335,7 +335,6 @@ static void caps_read(const char *body, struct ch_caps *caps)
 
 struct caps_probe {
     struct ch_client *client;
-    uint64_t timeout_ms;
     ch_caps_cb *done;
     void *arg;
     struct ch_caps caps;
@@ -370,8 +369,8 @@ static void try_settings(void *arg, int code, struct error *error)
     if (code || i == COUNT(lists))
         probe_end(probe, code, error);
     else
-        ch_profile_try(probe->client, lists[i].params, lists[i].n, lists[i].n_needed,
-                       probe->timeout_ms, try_settings, probe);
+        ch_profile_try(probe->client, lists[i].params, lists[i].n, lists[i].n_needed, try_settings,
+                       probe);
 }
 
 /* An older server does not know the statement. */
@@ -398,8 +397,7 @@ static void disks_answered(void *arg, const struct ch_answer *answer)
     free(text);
     if (code == 0 && caps->n_roots == 0)
         code = error_set(answer->error, CHXA_E_TARGET_UNSUPPORTED, "ClickHouse has no local disk");
-    struct ch_statement statement = {.sql = "CHECK GRANT INSERT ON *.*",
-                                     .timeout_ms = probe->timeout_ms};
+    struct ch_statement statement = {.sql = "CHECK GRANT INSERT ON *.*"};
     if (code == 0 && caps->has_uuid)
         ch_query(probe->client, &statement, grant_answered, probe);
     else
@@ -431,7 +429,6 @@ static void caps_answered(void *arg, const struct ch_answer *answer)
                      "FORMAT TabSeparated"
                    : "SELECT DISTINCT extract(data_path, '^(/.*[^/])/+data/') AS root "
                      "FROM system.databases WHERE root != '' ORDER BY root FORMAT TabSeparated",
-        .timeout_ms = probe->timeout_ms,
     };
     ch_query(probe->client, &statement, disks_answered, probe);
 }
@@ -444,15 +441,14 @@ static void overridden(void *arg, int code, struct error *error)
         return;
     }
     char *sql = caps_sql();
-    struct ch_statement statement = {.sql = sql, .timeout_ms = probe->timeout_ms};
+    struct ch_statement statement = {.sql = sql};
     ch_query(probe->client, &statement, caps_answered, probe);
     free(sql);
 }
 
-void ch_caps_probe(struct ch_client *client, uint64_t timeout_ms, ch_caps_cb *done, void *arg)
+void ch_caps_probe(struct ch_client *client, ch_caps_cb *done, void *arg)
 {
     struct caps_probe *probe = mem_alloc(sizeof *probe);
-    *probe =
-        (struct caps_probe){.client = client, .timeout_ms = timeout_ms, .done = done, .arg = arg};
-    ch_overrides_find(client, timeout_ms, overridden, probe);
+    *probe = (struct caps_probe){.client = client, .done = done, .arg = arg};
+    ch_overrides_find(client, overridden, probe);
 }

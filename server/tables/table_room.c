@@ -233,14 +233,14 @@ static bool takes_known_room(struct table_rooms *rooms, const struct ch_table *t
 
 bool table_room_check(struct table_rooms *rooms, struct ch_client *client,
                       const struct ch_caps *caps, const struct ch_table *table, size_t n_parts,
-                      uint64_t timeout_ms, table_room_cb *done, void *arg)
+                      table_room_cb *done, void *arg)
 {
     if (takes_known_room(rooms, table, n_parts) || has_few_folders(rooms, table))
         return true;
     struct asking *asking = mem_alloc(sizeof *asking);
     *asking = (struct asking){rooms, table, n_parts, done, arg};
     char *sql = figures_sql(caps, table);
-    ch_ask_tables(client, sql, timeout_ms, answered, asking);
+    ch_ask_tables(client, sql, answered, asking);
     free(sql);
     return false;
 }

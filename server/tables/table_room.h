@@ -30,6 +30,6 @@ typedef void table_room_cb(void *arg, int code, struct error *error, uint64_t de
  * the caller is going to add. */
 bool table_room_check(struct table_rooms *rooms, struct ch_client *client,
                       const struct ch_caps *caps, const struct ch_table *table, size_t n_parts,
-                      uint64_t timeout_ms, table_room_cb *done, void *arg);
+                      table_room_cb *done, void *arg);
 
 #endif

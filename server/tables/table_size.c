@@ -14,7 +14,6 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 enum measure { ROWS, COMPRESSED, UNCOMPRESSED, MEASURES };
 
@@ -43,7 +42,6 @@ struct table_size {
     size_t n_parts;
     uv_work_t work;
     struct ch_client *client;
-    uint64_t timeout_ms;
     table_size_cb *done;
     void *arg;
 };
@@ -166,15 +164,14 @@ static void parts_read(uv_work_t *work, int status)
                 measures[i].setting, measures[i].sum);
     sql_put(&sql, " FROM system.parts WHERE database = %q AND table = %q FORMAT TSV",
             table->database, table->table);
-    ch_ask_tables(size->client, buf_str(&sql), size->timeout_ms, answered, size);
+    ch_ask_tables(size->client, buf_str(&sql), answered, size);
     buf_clear(&sql);
 }
 
-void table_size_check(struct table_size *size, struct ch_client *client, uint64_t timeout_ms,
-                      table_size_cb *done, void *arg)
+void table_size_check(struct table_size *size, struct ch_client *client, table_size_cb *done,
+                      void *arg)
 {
     size->client = client;
-    size->timeout_ms = timeout_ms;
     size->done = done;
     size->arg = arg;
     size->work.data = size;

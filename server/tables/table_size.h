@@ -27,7 +27,7 @@ void table_size_add(struct table_size *size, const char *xid, const struct chxa_
 /* Frees `size`. CLICKHOUSE_REJECTED: the own parts do not fit. BUSY: they would, without the
  * others. Other errors as in ch_ask.h. */
 typedef void table_size_cb(void *arg, int code, struct error *error);
-void table_size_check(struct table_size *size, struct ch_client *client, uint64_t timeout_ms,
-                      table_size_cb *done, void *arg);
+void table_size_check(struct table_size *size, struct ch_client *client, table_size_cb *done,
+                      void *arg);
 
 #endif

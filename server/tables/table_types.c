@@ -64,8 +64,7 @@ static json_t *new_types(const json_t *accepted, const struct ch_table *table)
 }
 
 bool table_types_check(json_t *accepted, struct ch_client *client, const struct ch_caps *caps,
-                       const struct ch_table *table, uint64_t timeout_ms, table_types_cb *done,
-                       void *arg)
+                       const struct ch_table *table, table_types_cb *done, void *arg)
 {
     /* 18.16 has no such settings. */
     json_t *types = caps->has_uuid ? new_types(accepted, table) : NULL, *each;
@@ -87,7 +86,6 @@ bool table_types_check(json_t *accepted, struct ch_client *client, const struct 
         .sql = buf_str(&sql),
         .params = caps->create_params,
         .n_params = caps->n_create_params,
-        .timeout_ms = timeout_ms,
     };
     ch_query(client, &statement, answered, check);
     buf_clear(&sql);

@@ -21,7 +21,6 @@ typedef void table_types_cb(void *arg, int code, struct error *error);
  * has all of the table's. Otherwise done is called on a later turn; the arguments must live until
  * then. */
 bool table_types_check(json_t *accepted, struct ch_client *client, const struct ch_caps *caps,
-                       const struct ch_table *table, uint64_t timeout_ms, table_types_cb *done,
-                       void *arg);
+                       const struct ch_table *table, table_types_cb *done, void *arg);
 
 #endif

@@ -110,7 +110,7 @@ static void answered(void *arg, const struct ch_answer *answer)
 
 void table_window_load(struct ch_client *client, const struct ch_caps *caps, const char *database,
                        const char *table, const char *const *partitions, size_t n_partitions,
-                       uint64_t timeout_ms, table_window_cb *done, void *arg)
+                       table_window_cb *done, void *arg)
 {
     struct load *load = mem_alloc(sizeof *load);
     struct buf sql = {0};
@@ -119,6 +119,6 @@ void table_window_load(struct ch_client *client, const struct ch_caps *caps, con
     if (n_partitions)
         put_parts(&sql, database, table, partitions, n_partitions);
     buf_puts(&sql, " FORMAT TSV");
-    ch_ask_tables(client, buf_str(&sql), timeout_ms, answered, load);
+    ch_ask_tables(client, buf_str(&sql), answered, load);
     buf_clear(&sql);
 }

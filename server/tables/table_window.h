@@ -35,6 +35,6 @@ typedef void table_window_cb(void *arg, int code, struct error *error,
 /* partitions: their ids. The arguments are copied. */
 void table_window_load(struct ch_client *client, const struct ch_caps *caps, const char *database,
                        const char *table, const char *const *partitions, size_t n_partitions,
-                       uint64_t timeout_ms, table_window_cb *done, void *arg);
+                       table_window_cb *done, void *arg);
 
 #endif

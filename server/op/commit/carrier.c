@@ -106,8 +106,7 @@ static void carrier_path(struct op *op)
 {
     struct carrier *carrier = (struct carrier *)op;
     table_cache_load(op->coord->tables, &op->coord->caps, TABLE_ANEW, op->coord->config->database,
-                     carrier->plan.name, NULL, op->coord->config->clickhouse_timeout_ms,
-                     path_loaded, carrier);
+                     carrier->plan.name, NULL, path_loaded, carrier);
 }
 
 static void fill_work(struct op *op)
@@ -176,7 +175,7 @@ void carrier_count(struct coord *coord, const char *name, ch_answer_cb *done, vo
             "WHERE active AND database = %q AND table = %q GROUP BY partition_id) "
             "FORMAT TabSeparatedRaw",
             coord->config->database, name);
-    ch_ask_tables(coord->client, buf_str(&sql), coord->config->clickhouse_timeout_ms, done, arg);
+    ch_ask_tables(coord->client, buf_str(&sql), done, arg);
     buf_clear(&sql);
 }
 

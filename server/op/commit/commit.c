@@ -487,8 +487,7 @@ void commit_check(struct op *op)
     else
         table_cache_load(op->coord->tables, &op->coord->caps,
                          table->unsure ? TABLE_ANEW : TABLE_KNOWN, table->target->database,
-                         table->target->table, table->target->schema,
-                         op->coord->config->clickhouse_timeout_ms, commit_checked, commit);
+                         table->target->table, table->target->schema, commit_checked, commit);
     ch_table_clear(&ahead);
     error_clear(&error);
 }

@@ -49,8 +49,7 @@ static void replica_loaded(void *arg, int code, struct error *error, struct repl
     (void)error;
     ahead->table->replica = code ? NULL : replica;
     if (code == 0 && !replica->readonly && coord->caps.may_drop_repeats)
-        replica_lists_load(coord->client, replica, false, coord->config->clickhouse_timeout_ms,
-                           lists_loaded, ahead);
+        replica_lists_load(coord->client, replica, false, lists_loaded, ahead);
     else
         ahead_end(ahead);
 }
@@ -63,8 +62,8 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
     if (code == 0)
         ch_table_copy(table, &ahead->table->ahead);
     if (code == 0 && table->replicated)
-        replica_load(coord->client, &coord->caps, table->database, table->table,
-                     coord->config->clickhouse_timeout_ms, replica_loaded, ahead);
+        replica_load(coord->client, &coord->caps, table->database, table->table, replica_loaded,
+                     ahead);
     else
         ahead_end(ahead);
 }
@@ -78,7 +77,7 @@ static void start_more(struct commit *commit)
         const struct chxa_target *target = ahead->table->target;
         commit->n_ahead++;
         table_cache_load(coord->tables, &coord->caps, TABLE_KNOWN, target->database, target->table,
-                         target->schema, coord->config->clickhouse_timeout_ms, table_loaded, ahead);
+                         target->schema, table_loaded, ahead);
     }
 }
 

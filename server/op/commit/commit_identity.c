@@ -24,7 +24,6 @@
 #include "tables/table_schema.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #define NS_PER_S 1000000000u
 
@@ -191,8 +190,8 @@ static void view_known(void *arg, int code, struct error *error, const struct re
         if (is_from_before(&table->parts[i], table->upset_s))
             json_object_set_new(partitions, table->parts[i].part.partition_id, json_true());
     if (json_object_size(partitions))
-        replica_proof_load(commit->op.coord->client, table->replica, partitions, true,
-                           commit->op.coord->config->clickhouse_timeout_ms, proofs_known, commit);
+        replica_proof_load(commit->op.coord->client, table->replica, partitions, true, proofs_known,
+                           commit);
     else
         give_up_unproven(commit, NULL);
     json_decref(partitions);
@@ -224,6 +223,5 @@ void commit_identify_tables(struct commit *commit)
         replica_view_load(coord, table->replica, replica_name(table->replica), view_known, commit);
     else
         table_cache_load(coord->tables, &coord->caps, TABLE_ANEW, table->target->database,
-                         table->target->table, table->target->schema,
-                         coord->config->clickhouse_timeout_ms, identified, commit);
+                         table->target->table, table->target->schema, identified, commit);
 }

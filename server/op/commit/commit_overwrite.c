@@ -103,8 +103,7 @@ static void let_carrier_go(struct commit_overwrite *overwrite)
 
 static void ask(struct op *op, struct buf *sql, ch_answer_cb *done)
 {
-    ch_ask_tables(op->coord->client, buf_str(sql), op->coord->config->clickhouse_timeout_ms, done,
-                  op);
+    ch_ask_tables(op->coord->client, buf_str(sql), done, op);
     buf_clear(sql);
 }
 
@@ -281,8 +280,8 @@ void commit_list(struct op *op)
     bool empties =
         wanted == NULL || json_object_size(wanted) > json_object_size(table->overwrite->rows);
     if (empties && table->now.replicated && commit_is_decided(commit))
-        ch_sync_zookeeper(op->coord->client, table->target->database, table->target->table,
-                          op->coord->config->clickhouse_timeout_ms, synced, op);
+        ch_sync_zookeeper(op->coord->client, table->target->database, table->target->table, synced,
+                          op);
     else
         list_partitions(op);
 }

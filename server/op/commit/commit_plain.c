@@ -136,7 +136,6 @@ void commit_confirm_plain(struct commit *commit)
             table->target->database, table->target->table);
     commit_moved_put_sql(table, &sql);
     buf_puts(&sql, " FORMAT TabSeparated");
-    ch_ask_tables(op->coord->client, buf_str(&sql), op->coord->config->clickhouse_timeout_ms,
-                  hashes_known, commit);
+    ch_ask_tables(op->coord->client, buf_str(&sql), hashes_known, commit);
     buf_clear(&sql);
 }

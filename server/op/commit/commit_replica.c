@@ -104,8 +104,7 @@ static void listed(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     if (!commit_work_failed(op))
-        replica_parts_load(op->coord->client, commit_table(commit)->replica,
-                           op->coord->config->clickhouse_timeout_ms, strays_known, commit);
+        replica_parts_load(op->coord->client, commit_table(commit)->replica, strays_known, commit);
 }
 
 static void lists_known(void *arg, int code, struct error *error, const struct replica_lists *lists)
@@ -153,8 +152,7 @@ static void replica_known(void *arg, int code, struct error *error, struct repli
         op_goto(op, commit_look);
     } else {
         txn_note(op->txn, NULL);
-        replica_lists_load(op->coord->client, replica, false,
-                           op->coord->config->clickhouse_timeout_ms, lists_known, commit);
+        replica_lists_load(op->coord->client, replica, false, lists_known, commit);
     }
 }
 
@@ -170,8 +168,7 @@ void commit_replica(struct op *op)
         op_goto(op, commit_look);
     else
         replica_load(op->coord->client, &op->coord->caps, table->target->database,
-                     table->target->table, op->coord->config->clickhouse_timeout_ms, replica_known,
-                     commit);
+                     table->target->table, replica_known, commit);
 }
 
 void commit_note_seen(const struct commit *commit)
@@ -310,8 +307,8 @@ static void lists_read(void *arg, int code, struct error *error, const struct re
 
 static void read_lists(struct commit *commit)
 {
-    replica_lists_load(commit->op.coord->client, commit_table(commit)->replica, true,
-                       commit->op.coord->config->clickhouse_timeout_ms, lists_read, commit);
+    replica_lists_load(commit->op.coord->client, commit_table(commit)->replica, true, lists_read,
+                       commit);
 }
 
 static void proofs_known(void *arg, int code, struct error *error,
@@ -348,8 +345,7 @@ static void traces_known(void *arg, int code, struct error *error,
     free(parts);
     if (json_object_size(partitions))
         replica_proof_load(commit->op.coord->client, commit_table(commit)->replica, partitions,
-                           true, commit->op.coord->config->clickhouse_timeout_ms, proofs_known,
-                           commit);
+                           true, proofs_known, commit);
     else
         read_lists(commit);
     json_decref(partitions);
@@ -359,7 +355,6 @@ void commit_confirm(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     const struct commit_table *table = commit_table(commit);
-    uint64_t timeout_ms = op->coord->config->clickhouse_timeout_ms;
     size_t n;
     if (!table->now.replicated) {
         commit_confirm_plain(commit);
@@ -370,10 +365,9 @@ void commit_confirm(struct op *op)
     for (size_t i = 0; i < n; i++)
         hashes[i] = parts[i]->place.note.hash;
     if (n)
-        replica_traces_load(op->coord->client, table->replica, hashes, n, timeout_ms, traces_known,
-                            commit);
+        replica_traces_load(op->coord->client, table->replica, hashes, n, traces_known, commit);
     else
-        replica_parts_load(op->coord->client, table->replica, timeout_ms, parts_known, commit);
+        replica_parts_load(op->coord->client, table->replica, parts_known, commit);
     free(hashes);
     free(parts);
 }

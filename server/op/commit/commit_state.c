@@ -14,8 +14,7 @@
 void commits_open(struct coord *coord)
 {
     coord->commits = mem_alloc(sizeof *coord->commits);
-    coord->commits->wakes =
-        merge_wakes_new(coord->client, &coord->caps, coord->config->clickhouse_timeout_ms);
+    coord->commits->wakes = merge_wakes_new(coord->client, &coord->caps);
     coord->commits->types = mem_made(json_object());
     STAILQ_INIT(&coord->commits->spent);
 }

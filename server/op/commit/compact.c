@@ -256,7 +256,7 @@ static void compact_compare(struct op *op)
 {
     const struct chxa_target *target = ((struct compact *)op)->target;
     table_cache_load(op->coord->tables, &op->coord->caps, TABLE_KNOWN, target->database,
-                     target->table, NULL, op->coord->config->clickhouse_timeout_ms, compared, op);
+                     target->table, NULL, compared, op);
 }
 
 /* ---- time, hold, count, merge ---- */
@@ -272,8 +272,7 @@ static void timed(void *arg, const struct ch_answer *answer)
 /* A restart undoes "hold", so "list" must notice one. */
 static void compact_time(struct op *op)
 {
-    ch_ask_tables(op->coord->client, "SELECT uptime() FORMAT TabSeparated",
-                  op->coord->config->clickhouse_timeout_ms, timed, op);
+    ch_ask_tables(op->coord->client, "SELECT uptime() FORMAT TabSeparated", timed, op);
 }
 
 /* An expired row may still have to replace or cancel one in the target. A carrier without the TTL
@@ -396,8 +395,7 @@ static void compact_list(struct op *op)
             "toString(rows), ','))), '\"" UPTIME "\":', toString(uptime()), '}') FROM system.parts "
             "WHERE active AND rows > 0 AND database = %q AND table = %q FORMAT TabSeparatedRaw",
             op->coord->config->database, compact->carrier);
-    ch_ask_tables(op->coord->client, buf_str(&sql), op->coord->config->clickhouse_timeout_ms,
-                  listed, compact);
+    ch_ask_tables(op->coord->client, buf_str(&sql), listed, compact);
     buf_clear(&sql);
 }
 

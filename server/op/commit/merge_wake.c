@@ -34,18 +34,16 @@ struct wake {
 struct merge_wakes {
     struct ch_client *client;
     const struct ch_caps *caps;
-    uint64_t timeout_ms;
     TAILQ_HEAD(, wake) all;
     struct wake *running; /* or NULL */
     uint64_t probed_ms;
     bool has_warned;
 };
 
-struct merge_wakes *merge_wakes_new(struct ch_client *client, const struct ch_caps *caps,
-                                    uint64_t timeout_ms)
+struct merge_wakes *merge_wakes_new(struct ch_client *client, const struct ch_caps *caps)
 {
     struct merge_wakes *wakes = mem_alloc(sizeof *wakes);
-    *wakes = (struct merge_wakes){.client = client, .caps = caps, .timeout_ms = timeout_ms};
+    *wakes = (struct merge_wakes){.client = client, .caps = caps};
     TAILQ_INIT(&wakes->all);
     return wakes;
 }
@@ -77,7 +75,6 @@ static void ask(struct merge_wakes *wakes, struct buf *sql, ch_answer_cb *done)
         .sql = buf_str(sql),
         .params = params,
         .n_params = sizeof params / sizeof params[0],
-        .timeout_ms = wakes->timeout_ms,
     };
     ch_query(wakes->client, &statement, done, wakes);
     buf_clear(sql);

@@ -23,8 +23,7 @@
 struct merge_wakes;
 
 /* It lives as long as the process, and so must the arguments. */
-struct merge_wakes *merge_wakes_new(struct ch_client *client, const struct ch_caps *caps,
-                                    uint64_t timeout_ms);
+struct merge_wakes *merge_wakes_new(struct ch_client *client, const struct ch_caps *caps);
 
 /* Notes that parts were attached to the table. */
 void merge_wakes_add(struct merge_wakes *wakes, const struct ch_table *table);

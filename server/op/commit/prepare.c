@@ -377,8 +377,7 @@ static void prepare_checked(void *arg, int code, struct error *error, struct ch_
         table_good(prepare);
     else
         view_graph_load(coord->client, coord->tables, &coord->caps, table,
-                        seen ? seen->graph : NULL, coord->config->clickhouse_timeout_ms,
-                        views_loaded, prepare);
+                        seen ? seen->graph : NULL, views_loaded, prepare);
 }
 
 static void prepare_check(struct op *op)
@@ -390,8 +389,7 @@ static void prepare_check(struct op *op)
     bool counts_later = prepare->counting == COUNT_LATER && views_hold(prepare, VIEW_STAMP_NONE);
     table_cache_load(op->coord->tables, &op->coord->caps,
                      counts_later || views_hold(prepare, NULL) ? TABLE_KNOWN : TABLE_VIEWS,
-                     target->database, target->table, target->schema,
-                     op->coord->config->clickhouse_timeout_ms, prepare_checked, prepare);
+                     target->database, target->table, target->schema, prepare_checked, prepare);
 }
 
 static void compacted(void *arg, int code, struct error *error)
@@ -443,7 +441,7 @@ static void check_room(struct prepare *prepare)
     if (coord->rooms == NULL)
         coord->rooms = table_rooms_new();
     if (table_room_check(coord->rooms, coord->client, &coord->caps, &prepare->table,
-                         prepare->n_parts, coord->config->clickhouse_timeout_ms, room_known, op))
+                         prepare->n_parts, room_known, op))
         op_next(op);
 }
 
@@ -494,7 +492,7 @@ static void prepare_limits(struct op *op)
         return;
     }
     if (!table_types_check(coord->commits->types, coord->client, &coord->caps, &prepare->table,
-                           coord->config->clickhouse_timeout_ms, types_known, op))
+                           types_known, op))
         return;
     struct table_size *size = table_size_new(&coord->caps, &prepare->table);
     if (size == NULL) {
@@ -502,7 +500,7 @@ static void prepare_limits(struct op *op)
         return;
     }
     add_promised(prepare, size);
-    table_size_check(size, coord->client, coord->config->clickhouse_timeout_ms, size_known, op);
+    table_size_check(size, coord->client, size_known, op);
 }
 
 static void prepare_synced(struct op *op);
@@ -534,8 +532,7 @@ static void prepare_recount(struct op *op)
     if (lacks_count(prepare)) {
         prepare->counting = COUNT_RUNS;
         table_cache_load(op->coord->tables, &op->coord->caps, TABLE_VIEWS, target->database,
-                         target->table, target->schema, op->coord->config->clickhouse_timeout_ms,
-                         recounted, prepare);
+                         target->table, target->schema, recounted, prepare);
     }
     op_next(op);
 }

@@ -113,10 +113,9 @@ void quorum_wait_look(struct quorum_wait *wait, struct coord *coord, quorum_wait
     if (wait->n_reached == wait->n_tables)
         done(arg, NULL);
     else if (wait->tables[wait->n_reached].log)
-        replica_log_look(wait->tables[wait->n_reached].log, coord->client, &coord->caps,
-                         coord->config->clickhouse_timeout_ms, looked, wait);
+        replica_log_look(wait->tables[wait->n_reached].log, coord->client, &coord->caps, looked,
+                         wait);
     else
         replica_watch_look(wait->tables[wait->n_reached].watch, &coord->commits->listings,
-                           coord->client, &coord->caps, coord->config->clickhouse_timeout_ms,
-                           looked, wait);
+                           coord->client, &coord->caps, looked, wait);
 }

@@ -213,8 +213,7 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
     ch_table_clear(&request->table);
     ch_table_copy(table, &request->table);
     if (table->replicated)
-        replica_count_load(coord->client, table, coord->config->clickhouse_timeout_ms,
-                           table_counted, request);
+        replica_count_load(coord->client, table, table_counted, request);
     else
         table_counted(request, 0, error, (struct replica_count){0});
 }
@@ -232,8 +231,7 @@ static void quorum_request_check(struct op *op)
     }
     const struct chxa_target *target = &request->targets[request->at];
     table_cache_load(op->coord->tables, &op->coord->caps, TABLE_KNOWN, target->database,
-                     target->table, NULL, op->coord->config->clickhouse_timeout_ms, table_loaded,
-                     request);
+                     target->table, NULL, table_loaded, request);
 }
 
 /* ---- wait ---- */

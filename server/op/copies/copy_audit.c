@@ -282,7 +282,7 @@ static void copy_audit_renew(struct op *op)
         audit->tables = mem_made(json_array());
     if (target)
         table_cache_load(coord->tables, &coord->caps, TABLE_KNOWN, target->database, target->table,
-                         target->schema, coord->config->clickhouse_timeout_ms, table_known, audit);
+                         target->schema, table_known, audit);
     else
         copy_make(op->txn, audit->tables, renewed, audit);
 }

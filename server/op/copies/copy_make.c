@@ -126,8 +126,7 @@ static void replica_known(void *arg, int code, struct error *error, struct repli
         return;
     replica_free(make->replica);
     make->replica = replica;
-    replica_lists_load(coord->client, replica, false, coord->config->clickhouse_timeout_ms,
-                       lists_known, make);
+    replica_lists_load(coord->client, replica, false, lists_known, make);
 }
 
 static void copy_make_note(struct op *op)
@@ -135,8 +134,7 @@ static void copy_make_note(struct op *op)
     struct copy_make *make = (struct copy_make *)op;
     const json_t *table = current_table(make);
     replica_load(op->coord->client, &op->coord->caps, member_text(table, "database"),
-                 member_text(table, "table"), op->coord->config->clickhouse_timeout_ms,
-                 replica_known, make);
+                 member_text(table, "table"), replica_known, make);
 }
 
 /* ---- place ---- */

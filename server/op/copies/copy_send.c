@@ -246,9 +246,9 @@ static void copy_send_table(struct op *op)
     gather(&send->transfer, &op->txn->record, target);
     send->transfer.n_loading = 2;
     table_cache_load(coord->tables, &coord->caps, TABLE_KNOWN, target->database, target->table,
-                     target->schema, coord->config->clickhouse_timeout_ms, table_loaded, send);
-    replica_load(coord->client, &coord->caps, target->database, target->table,
-                 coord->config->clickhouse_timeout_ms, replica_loaded, send);
+                     target->schema, table_loaded, send);
+    replica_load(coord->client, &coord->caps, target->database, target->table, replica_loaded,
+                 send);
 }
 
 /* ---- stream ---- */

@@ -19,7 +19,6 @@
 #include "record/record_branch.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #define HASHES_MAX   1000u  /* per query */
 #define PAUSE_MIN_MS 1000u  /* between passes, unless the holder's record has changed */
@@ -468,8 +467,7 @@ static void names_known(void *arg, int code, struct error *error, const char *da
     if (has_failed(pass, code, error))
         return;
     if (name) {
-        replica_load(coord->client, &coord->caps, database, name,
-                     coord->config->clickhouse_timeout_ms, replica_known, pass);
+        replica_load(coord->client, &coord->caps, database, name, replica_known, pass);
         return;
     }
     uint64_t *gone_ms = &current(pass)->gone_ms;
@@ -519,15 +517,14 @@ static void cover_table(struct op *op)
 {
     const struct chxa_target *target = &current((struct pass *)op)->target;
     table_cache_load(op->coord->tables, &op->coord->caps, TABLE_KNOWN, target->database,
-                     target->table, target->schema, op->coord->config->clickhouse_timeout_ms,
-                     table_known, op);
+                     target->table, target->schema, table_known, op);
 }
 
 static void cover_replica(struct op *op)
 {
     const struct chxa_target *target = &current((struct pass *)op)->target;
     replica_load(op->coord->client, &op->coord->caps, target->database, target->table,
-                 op->coord->config->clickhouse_timeout_ms, replica_known, op);
+                 replica_known, op);
 }
 
 static void load_view(struct pass *pass, replica_view_cb *done)
@@ -636,8 +633,8 @@ static void counts_known(void *arg, int code, struct error *error,
 
 static void cover_counts(struct op *op)
 {
-    replica_lists_load(op->coord->client, current((struct pass *)op)->replica, false,
-                       op->coord->config->clickhouse_timeout_ms, counts_known, op);
+    replica_lists_load(op->coord->client, current((struct pass *)op)->replica, false, counts_known,
+                       op);
 }
 
 static void traces_known(void *arg, int code, struct error *error,
@@ -679,11 +676,11 @@ static void cover_traces(struct op *op)
     size_t n;
     const char **hashes = next_hashes(pass, &n);
     if (n)
-        replica_traces_load(op->coord->client, current(pass)->replica, hashes, n,
-                            op->coord->config->clickhouse_timeout_ms, traces_known, pass);
+        replica_traces_load(op->coord->client, current(pass)->replica, hashes, n, traces_known,
+                            pass);
     else if (has_nameless(table) && pass->cover->published_ms && !table->is_current)
         ch_sync_zookeeper(op->coord->client, table->replica->database, table->replica->table,
-                          op->coord->config->clickhouse_timeout_ms, synced, pass);
+                          synced, pass);
     else
         op_next(op);
     free(hashes);
@@ -712,8 +709,7 @@ static void cover_gap(struct op *op)
     if (chxa_picked_unsent(pass->holder))
         cover_set_standing(table, STANDING_OPEN, STANDING_ABSENT);
     if (cover_count(table, STANDING_OPEN))
-        replica_lists_load(op->coord->client, table->replica, true,
-                           op->coord->config->clickhouse_timeout_ms, gap_known, pass);
+        replica_lists_load(op->coord->client, table->replica, true, gap_known, pass);
     else
         op_next(op);
 }
@@ -811,8 +807,8 @@ static void cover_prove(struct op *op)
     json_t *partitions = partitions_of(table, STANDING_OPEN, STANDING_UNKNOWN);
     bool thorough = table->losses || cover_count(table, STANDING_FETCHED);
     if (json_object_size(partitions))
-        replica_proof_load(op->coord->client, table->replica, partitions, thorough,
-                           op->coord->config->clickhouse_timeout_ms, proofs_known, op);
+        replica_proof_load(op->coord->client, table->replica, partitions, thorough, proofs_known,
+                           op);
     else
         op_goto(op, cover_offer);
     json_decref(partitions);

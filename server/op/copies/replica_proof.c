@@ -172,7 +172,6 @@ struct question {
     const struct replica *replica;
     json_t *partitions;
     bool thorough;
-    uint64_t timeout_ms;
     replica_proof_cb *done;
     void *arg;
     enum list at;
@@ -297,21 +296,19 @@ static void ask(struct question *question)
     else
         put_drops(question, &sql);
     buf_puts(&sql, " FORMAT JSONCompact");
-    const struct ch_statement statement = {.sql = buf_str(&sql),
-                                           .timeout_ms = question->timeout_ms};
+    const struct ch_statement statement = {.sql = buf_str(&sql)};
     ch_query(question->client, &statement, answered, question);
     buf_clear(&sql);
 }
 
 void replica_proof_load(struct ch_client *client, const struct replica *replica, json_t *partitions,
-                        bool thorough, uint64_t timeout_ms, replica_proof_cb *done, void *arg)
+                        bool thorough, replica_proof_cb *done, void *arg)
 {
     struct question *question = mem_alloc(sizeof *question);
     *question = (struct question){.client = client,
                                   .replica = replica,
                                   .partitions = json_incref(partitions),
                                   .thorough = thorough,
-                                  .timeout_ms = timeout_ms,
                                   .done = done,
                                   .arg = arg};
     ask(question);

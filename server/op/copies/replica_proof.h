@@ -43,7 +43,7 @@ typedef void replica_proof_cb(void *arg, int code, struct error *error,
  * are read, which can show PROOF_ITSELF and PROOF_MERGED. That is not enough after a loss. The replica
  * must live until done. */
 void replica_proof_load(struct ch_client *client, const struct replica *replica, json_t *partitions,
-                        bool thorough, uint64_t timeout_ms, replica_proof_cb *done, void *arg);
+                        bool thorough, replica_proof_cb *done, void *arg);
 
 /* Pure. name: the part's name in the table (replica_trace), or "". */
 enum replica_proof replica_proof_of(const struct replica_parts_seen *seen, const char *hash,

@@ -107,7 +107,8 @@ static void look(struct suspect *suspect)
             suspect->database, suspect->table, suspect->database, suspect->table);
     suspect->n_asked = 1;
     suspect->is_elsewhere = false;
-    ch_ask_tables(suspect->coord->client, buf_str(&sql), ASK_MS, clickhouse_answered, suspect);
+    const struct ch_statement statement = {.sql = buf_str(&sql), .timeout_ms = ASK_MS};
+    ch_query_tables(suspect->coord->client, &statement, clickhouse_answered, suspect);
     buf_clear(&sql);
 }
 

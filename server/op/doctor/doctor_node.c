@@ -238,7 +238,7 @@ static void check_profile(struct visit *visit)
     visit->n_settings = coord->caps.n_insert_params;
     visit->settings = ch_params_copy(coord->caps.insert_params, visit->n_settings);
     ch_profile_try(coord->client, visit->settings, &visit->n_settings, visit->n_settings,
-                   coord->config->clickhouse_timeout_ms, profile_tried, visit);
+                   profile_tried, visit);
 }
 
 static void caller_known(void *arg, int code, struct error *error,

@@ -194,7 +194,7 @@ static void check_table(struct exam *exam)
 {
     struct coord *coord = exam->coord;
     table_cache_load(coord->tables, &coord->caps, TABLE_ANEW, exam->database, exam->table, NULL,
-                     coord->config->clickhouse_timeout_ms, table_loaded, exam);
+                     table_loaded, exam);
 }
 
 static void views_loaded(void *arg, int code, struct error *error, struct view_graph *graph)
@@ -213,8 +213,8 @@ static void check_views(struct exam *exam)
     struct coord *coord = exam->coord;
     const struct ch_table *table = &exam->graph->tables[0];
     if (table->n_views)
-        view_graph_load(coord->client, coord->tables, &coord->caps, table, NULL,
-                        coord->config->clickhouse_timeout_ms, views_loaded, exam);
+        view_graph_load(coord->client, coord->tables, &coord->caps, table, NULL, views_loaded,
+                        exam);
     else
         exam_next(exam, NULL);
 }
@@ -339,8 +339,7 @@ static void check_readers(struct exam *exam)
 {
     struct coord *coord = exam->coord;
     if (view_rules_exist(&coord->caps, exam->graph))
-        view_rules_load(coord->client, exam->graph, coord->config->clickhouse_timeout_ms,
-                        rules_loaded, exam);
+        view_rules_load(coord->client, exam->graph, rules_loaded, exam);
     else
         exam_next(exam, NULL);
 }
@@ -365,8 +364,8 @@ static void check_replica(struct exam *exam)
     struct coord *coord = exam->coord;
     const struct ch_table *table = &exam->graph->tables[exam->filled];
     if (table->replicated)
-        replica_load(coord->client, &coord->caps, table->database, table->table,
-                     coord->config->clickhouse_timeout_ms, replica_loaded, exam);
+        replica_load(coord->client, &coord->caps, table->database, table->table, replica_loaded,
+                     exam);
     else
         exam_next(exam, NULL);
 }
@@ -381,8 +380,7 @@ static void check_size(struct exam *exam)
     struct coord *coord = exam->coord;
     struct table_size *size = table_size_new(&coord->caps, &exam->graph->tables[exam->filled]);
     if (size)
-        table_size_check(size, coord->client, coord->config->clickhouse_timeout_ms, size_known,
-                         exam);
+        table_size_check(size, coord->client, size_known, exam);
     else
         exam_next(exam, NULL);
 }
@@ -404,8 +402,7 @@ static void check_room(struct exam *exam)
     if (coord->rooms == NULL)
         coord->rooms = table_rooms_new();
     if (table_room_check(coord->rooms, coord->client, &coord->caps,
-                         &exam->graph->tables[exam->filled], 1,
-                         coord->config->clickhouse_timeout_ms, room_known, exam))
+                         &exam->graph->tables[exam->filled], 1, room_known, exam))
         exam_next(exam, NULL);
 }
 

@@ -232,7 +232,7 @@ static void caps_known(void *arg, int code, struct error *error, struct ch_caps 
 
 static void recover_probe(struct op *op)
 {
-    ch_caps_probe(op->coord->client, op->coord->config->clickhouse_timeout_ms, caps_known, op);
+    ch_caps_probe(op->coord->client, caps_known, op);
 }
 
 /* ---- lock ---- */
@@ -331,8 +331,7 @@ static void recover_views(struct op *op)
     struct coord *coord = op->coord;
     char *name = mem_printf("%s_s_%llx_%u", coord->config->database,
                             (unsigned long long)coord->random_id, op->tries);
-    view_probe(coord->client, name, coord->config->clickhouse_timeout_ms, &coord->caps,
-               views_probed, op);
+    view_probe(coord->client, name, &coord->caps, views_probed, op);
     free(name);
 }
 

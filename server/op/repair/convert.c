@@ -347,8 +347,7 @@ static void convert_target(struct op *op)
             return;
         }
         table_cache_load(op->coord->tables, &op->coord->caps, TABLE_ANEW, target->database,
-                         target->table, target->schema, op->coord->config->clickhouse_timeout_ms,
-                         target_loaded, convert);
+                         target->table, target->schema, target_loaded, convert);
     } else if (convert->n_numbers == 0 && !is_for_branches(convert)) {
         convert_failed(convert, "the staged rows fit their tables: there is nothing to convert");
     } else {

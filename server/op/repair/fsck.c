@@ -825,8 +825,7 @@ static void fsck_tables(struct op *op)
     char *sql = mem_printf("SELECT %s, database, name FROM system.tables WHERE engine LIKE "
                            "'%%MergeTree' AND database != 'system' FORMAT TabSeparated",
                            op->coord->caps.has_data_paths ? "arrayJoin(data_paths)" : "data_path");
-    ch_ask_tables(op->coord->client, sql, op->coord->config->clickhouse_timeout_ms, tables_known,
-                  fsck);
+    ch_ask_tables(op->coord->client, sql, tables_known, fsck);
     free(sql);
 }
 

@@ -320,7 +320,7 @@ static void probed(void *arg, int code, struct error *error, struct ch_caps *cap
 
 static void bindings_probe(struct op *op)
 {
-    ch_caps_probe(op->coord->client, op->coord->config->clickhouse_timeout_ms, probed, op);
+    ch_caps_probe(op->coord->client, probed, op);
 }
 
 static void read_work(struct op *op)

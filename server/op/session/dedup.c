@@ -168,8 +168,7 @@ static bool walk_on(struct walk *walk, table_window_cb *done)
         return false;
     const struct filled *filled = &walk->filled[walk->at];
     table_window_load(coord->client, &coord->caps, filled->database, filled->table,
-                      (const char *const *)filled->partitions, filled->n_partitions,
-                      coord->config->clickhouse_timeout_ms, done, walk);
+                      (const char *const *)filled->partitions, filled->n_partitions, done, walk);
     return true;
 }
 
@@ -401,8 +400,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
     free(key);
     /* Without a note, the parts tell more than their times. */
     judging->by_blocks = question.blocks ? verdict : DEDUP_DROPS;
-    part_fate_find(walk->coord->client, &question, walk->coord->config->clickhouse_timeout_ms,
-                   fate_found, judging);
+    part_fate_find(walk->coord->client, &question, fate_found, judging);
 }
 
 void dedup_judge(struct coord *coord, const struct dedup_question *question, dedup_verdict_cb *done,

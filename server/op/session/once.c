@@ -318,7 +318,7 @@ static void scope_found(void *arg, int code, struct error *error, enum dedup_sco
         find_claim(once, "");
     else
         table_window_load(coord->client, &coord->caps, once->database, once->table, NULL, 0,
-                          coord->config->clickhouse_timeout_ms, window_read, once);
+                          window_read, once);
 }
 
 static bool appends_to_shards(const struct chxa_write *write)

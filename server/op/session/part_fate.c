@@ -165,7 +165,7 @@ static void put_deletes(struct buf *sql, const char *of_table, unsigned long lon
 }
 
 void part_fate_find(struct ch_client *client, const struct fate_question *question,
-                    uint64_t timeout_ms, part_fate_cb *done, void *arg)
+                    part_fate_cb *done, void *arg)
 {
     struct search *search = mem_alloc(sizeof *search);
     struct buf sql = {0}, of_table = {0};
@@ -184,7 +184,7 @@ void part_fate_find(struct ch_client *client, const struct fate_question *questi
         sql_put(&sql, ", %q", id ? id : "");
     }
     buf_puts(&sql, ") FORMAT TSV");
-    ch_ask_tables(client, buf_str(&sql), timeout_ms, answered, search);
+    ch_ask_tables(client, buf_str(&sql), answered, search);
     buf_clear(&sql);
     buf_clear(&of_table);
 }

@@ -34,6 +34,6 @@ struct fate_question {
 typedef void part_fate_cb(void *arg, int code, struct error *error, enum part_fate fate);
 /* What the question points to must live until done. */
 void part_fate_find(struct ch_client *client, const struct fate_question *question,
-                    uint64_t timeout_ms, part_fate_cb *done, void *arg);
+                    part_fate_cb *done, void *arg);
 
 #endif

@@ -137,8 +137,7 @@ void write_overwrite(struct op *op)
 
 static void ask(struct op *op, struct buf *sql, ch_answer_cb *done)
 {
-    ch_ask_tables(op->coord->client, buf_str(sql), op->coord->config->clickhouse_timeout_ms, done,
-                  op);
+    ch_ask_tables(op->coord->client, buf_str(sql), done, op);
     buf_clear(sql);
 }
 

@@ -265,9 +265,8 @@ void write_parts_table(struct op *op)
     struct coord *coord = op->coord;
     write->parts->n_loading = 2;
     table_cache_load(coord->tables, &coord->caps, TABLE_ANEW, head->database, head->table, NULL,
-                     coord->config->clickhouse_timeout_ms, table_loaded, write);
-    replica_load(coord->client, &coord->caps, head->database, head->table,
-                 coord->config->clickhouse_timeout_ms, replica_loaded, write);
+                     table_loaded, write);
+    replica_load(coord->client, &coord->caps, head->database, head->table, replica_loaded, write);
 }
 
 /* ---- unpack ---- */

@@ -122,8 +122,7 @@ static void load_target(struct coord_write *write)
 {
     struct coord *coord = write->op.coord;
     table_cache_load(coord->tables, &coord->caps, TABLE_VIEWS, write->write.target.database,
-                     write->write.target.table, NULL, coord->config->clickhouse_timeout_ms,
-                     target_loaded, write);
+                     write->write.target.table, NULL, target_loaded, write);
 }
 
 /* With an old definition, a write would silently lose the values of a column that was added. */
@@ -221,8 +220,7 @@ static void load_rules(struct coord_write *write)
         write->rules = json_incref(target->rules);
         tables_known(write);
     } else {
-        view_rules_load(coord->client, write->graph, coord->config->clickhouse_timeout_ms,
-                        rules_loaded, write);
+        view_rules_load(coord->client, write->graph, rules_loaded, write);
     }
 }
 
@@ -263,8 +261,7 @@ void write_views(struct op *op)
         use_graph(write, write->seen);
     else
         view_graph_load(coord->client, coord->tables, &coord->caps, &write->seen->tables[0],
-                        write->target->graph, coord->config->clickhouse_timeout_ms, graph_loaded,
-                        write);
+                        write->target->graph, graph_loaded, write);
 }
 
 /* ---- profile ---- */
@@ -441,8 +438,7 @@ void write_quorum(struct op *op)
     if (code)
         op_end(op, code);
     else if (asks)
-        insert_quorum_load(op->coord->client, &op->coord->caps, &asked,
-                           op->coord->config->clickhouse_timeout_ms, quorum_known, write);
+        insert_quorum_load(op->coord->client, &op->coord->caps, &asked, quorum_known, write);
     else
         quorum_checked(write);
 }

@@ -130,8 +130,7 @@ static inline struct lab_table lab_load(const char *database, const char *table)
     struct lab_table ret = {0};
     lab_waiting = true;
     struct table_cache *none = table_cache_new(lab_client);
-    table_cache_load(none, &lab_caps, TABLE_ANEW, database, table, NULL, LAB_TIMEOUT_MS, lab_loaded,
-                     &ret);
+    table_cache_load(none, &lab_caps, TABLE_ANEW, database, table, NULL, lab_loaded, &ret);
     lab_wait();
     table_cache_free(none);
     return ret;
@@ -179,7 +178,7 @@ static inline void lab_setup(void)
     ck_assert_msg(ch_client_new(&lab_loop, &config, &lab_client, &error) == 0, "%s",
                   error_message(&error));
     lab_waiting = true;
-    ch_caps_probe(lab_client, LAB_TIMEOUT_MS, lab_probed, NULL);
+    ch_caps_probe(lab_client, lab_probed, NULL);
     lab_wait();
     lab_drop();
     lab_sql("CREATE DATABASE " LAB_DATABASE);

@@ -27,8 +27,7 @@ static struct lab_table ask(enum table_ask how)
 {
     struct lab_table ret = {0};
     lab_waiting = true;
-    table_cache_load(cache, &lab_caps, how, LAB_DATABASE, TABLE, NULL, LAB_TIMEOUT_MS, lab_loaded,
-                     &ret);
+    table_cache_load(cache, &lab_caps, how, LAB_DATABASE, TABLE, NULL, lab_loaded, &ret);
     lab_wait();
     return ret;
 }
@@ -183,8 +182,7 @@ START_TEST(test_several)
     for (size_t i = 0; i < SEVERAL; i++)
         wanted[i] = (struct ch_table_wanted){LAB_DATABASE, names[i], NULL, &loaded[i]};
     lab_waiting = true;
-    table_cache_load_several(cache, &lab_caps, TABLE_KNOWN, wanted, SEVERAL, LAB_TIMEOUT_MS,
-                             one_loaded);
+    table_cache_load_several(cache, &lab_caps, TABLE_KNOWN, wanted, SEVERAL, one_loaded);
     ck_assert_uint_eq(n_loaded, 0); /* never inside the call */
     lab_wait();
     for (size_t i = 0; i < SEVERAL; i++) {
@@ -208,8 +206,7 @@ static void one_of_two_loaded(void *arg, int code, struct error *error, struct c
 {
     one_loaded(arg, code, error, table);
     if (n_loaded == 1)
-        table_cache_load_several(cache, &lab_caps, TABLE_KNOWN, wanted_again, 2, LAB_TIMEOUT_MS,
-                                 one_loaded);
+        table_cache_load_several(cache, &lab_caps, TABLE_KNOWN, wanted_again, 2, one_loaded);
 }
 
 START_TEST(test_at_the_same_time)
@@ -221,8 +218,7 @@ START_TEST(test_at_the_same_time)
         lab_sql("CREATE TABLE " LAB_DATABASE ".%s (k UInt64) ENGINE = MergeTree ORDER BY k",
                 wanted[i].table);
     lab_waiting = true;
-    table_cache_load_several(cache, &lab_caps, TABLE_KNOWN, wanted, 2, LAB_TIMEOUT_MS,
-                             one_of_two_loaded);
+    table_cache_load_several(cache, &lab_caps, TABLE_KNOWN, wanted, 2, one_of_two_loaded);
     lab_wait();
     for (size_t i = 0; i < 2; i++) {
         ck_assert_msg(again[i].code == 0, "%s", again[i].message);

@@ -324,7 +324,7 @@ static void setup(void)
                                      .timeout_ms = TIMEOUT_MS};
     ck_assert_int_eq(scratch_pool_new(&loop, client, &scratch, &pool), 0);
     bool loaded = false;
-    table_cache_load(tables, &caps, TABLE_ANEW, "d", "t", NULL, TIMEOUT_MS, got_table, &loaded);
+    table_cache_load(tables, &caps, TABLE_ANEW, "d", "t", NULL, got_table, &loaded);
     run_until(&loaded);
     buf_clear(&seen);
 }
