@@ -6,12 +6,11 @@
 #include "ch/ch_overrides.h"
 
 #include "base/mem.h"
+#include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "sql/no_effect.h"
-#include "sql/sql.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 static const struct ch_param fixed[] = {
     /* These could drop rows without an error. */
@@ -75,12 +74,11 @@ static const struct ch_param fixed[] = {
     "arrayMap(n -> toUInt32OrZero(n), splitByChar('.', version())) >= [25, 8]"
 #define DEFAULTS_SQL                                                                               \
     "SELECT name, default FROM system.settings WHERE match(name, '" ALWAYS "') OR "                \
-    "value != default AND match(name, '" IF_SET "') UNION ALL " ZONE_SQL " FORMAT TabSeparated"
+    "value != default AND match(name, '" IF_SET "') UNION ALL " ZONE_SQL
 
 struct search {
     struct ch_client *client;
-    struct ch_param *params;
-    size_t n_params;
+    struct ch_params params;
     ch_profile_cb *done;
     void *arg;
 };
@@ -88,7 +86,7 @@ struct search {
 static void search_end(struct search *search, int code, struct error *error)
 {
     search->done(search->arg, code, error);
-    ch_params_free(search->params, search->n_params);
+    ch_params_clear(&search->params);
     free(search);
 }
 
@@ -100,11 +98,12 @@ static bool is_shared(const char *name)
 
 static void give_to_client(const struct search *search)
 {
-    struct ch_param *sorted = mem_array(search->n_params, sizeof *sorted);
-    size_t n_shared = 0, first_other = search->n_params;
-    for (size_t i = 0; i < search->n_params; i++)
-        sorted[is_shared(search->params[i].name) ? n_shared++ : --first_other] = search->params[i];
-    ch_client_override(search->client, sorted, search->n_params, n_shared);
+    struct ch_param *sorted = mem_array(search->params.n, sizeof *sorted);
+    size_t n_shared = 0, first_other = search->params.n;
+    for (size_t i = 0; i < search->params.n; i++)
+        sorted[is_shared(search->params.items[i].name) ? n_shared++ : --first_other] =
+            search->params.items[i];
+    ch_client_override(search->client, sorted, search->params.n, n_shared);
     free(sorted);
 }
 
@@ -113,15 +112,6 @@ static void all_tried(void *arg, int code, struct error *error)
     if (code == 0)
         give_to_client(arg);
     search_end(arg, code, error);
-}
-
-static void add_unless_known(struct search *search, const char *name, const char *value)
-{
-    for (size_t i = 0; i < search->n_params; i++)
-        if (strcmp(search->params[i].name, name) == 0)
-            return;
-    search->params = mem_realloc(search->params, (search->n_params + 1) * sizeof *search->params);
-    search->params[search->n_params++] = (struct ch_param){mem_strdup(name), mem_strdup(value)};
 }
 
 static void defaults_listed(void *arg, const struct ch_answer *answer)
@@ -137,16 +127,12 @@ static void defaults_listed(void *arg, const struct ch_answer *answer)
         search_end(search, answer->code, answer->error);
         return;
     }
-    char *lines = mem_strdup(answer->body), *rest = lines, *value;
-    while ((value = strsep(&rest, "\n")) != NULL) {
-        const char *name = strsep(&value, "\t");
-        if (value) {
-            sql_tsv_unescape(value);
-            add_unless_known(search, name, value);
-        }
+    for (size_t i = 0; i < ch_row_count(answer->rows); i++) {
+        const char *name = ch_text(answer->rows, i, 0);
+        if (!ch_params_find(search->params.items, search->params.n, name))
+            ch_params_add(&search->params, name, ch_text(answer->rows, i, 1));
     }
-    free(lines);
-    ch_profile_try(search->client, search->params, &search->n_params, 0, all_tried, search);
+    ch_profile_try(search->client, &search->params, 0, all_tried, search);
 }
 
 static void fixed_tried(void *arg, int code, struct error *error)
@@ -157,15 +143,14 @@ static void fixed_tried(void *arg, int code, struct error *error)
         return;
     }
     give_to_client(search);
-    const struct ch_statement statement = {.sql = DEFAULTS_SQL};
-    ch_query(search->client, &statement, defaults_listed, search);
+    ch_select(search->client, CH_ROWS("tt"), defaults_listed, search, DEFAULTS_SQL);
 }
 
 void ch_overrides_find(struct ch_client *client, ch_profile_cb *done, void *arg)
 {
     struct search *search = mem_alloc(sizeof *search);
-    *search = (struct search){client, ch_params_copy(fixed, N_FIXED), N_FIXED, done, arg};
+    *search = (struct search){.client = client, .done = done, .arg = arg};
+    ch_params_add_all(&search->params, fixed, N_FIXED);
     ch_client_override(client, NULL, 0, 0); /* from an earlier probe, maybe of another version */
-    ch_profile_try(client, search->params, &search->n_params, N_FIXED - N_OPTIONAL, fixed_tried,
-                   search);
+    ch_profile_try(client, &search->params, N_FIXED - N_OPTIONAL, fixed_tried, search);
 }

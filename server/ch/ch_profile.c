@@ -14,8 +14,7 @@
 
 struct trial {
     struct ch_client *client;
-    struct ch_param *params;
-    size_t *n_params;
+    struct ch_params *params;
     size_t n_needed;
     ch_profile_cb *done;
     void *arg;
@@ -36,23 +35,13 @@ static size_t first_named(const struct trial *trial, const char *message)
         size_t len = 0;
         while (is_word(message[len]))
             len++;
-        for (size_t i = 0; i < *trial->n_params; i++)
-            if (strlen(trial->params[i].name) == len &&
-                strncmp(trial->params[i].name, message, len) == 0)
+        for (size_t i = 0; i < trial->params->n; i++)
+            if (strlen(trial->params->items[i].name) == len &&
+                strncmp(trial->params->items[i].name, message, len) == 0)
                 return i;
         message += len ? len : 1;
     }
-    return *trial->n_params;
-}
-
-static void remove_setting(struct trial *trial, size_t i)
-{
-    mem_free_text(trial->params[i].name);
-    mem_free_text(trial->params[i].value);
-    (*trial->n_params)--;
-    memmove(&trial->params[i], &trial->params[i + 1],
-            (*trial->n_params - i) * sizeof *trial->params);
-    trial->n_needed -= i < trial->n_needed;
+    return trial->params->n;
 }
 
 static void trial_send(struct trial *trial);
@@ -65,23 +54,24 @@ static void tried(void *arg, const struct ch_answer *answer)
     bool forbidden = answer->ch_code == CH_SETTING_CONSTRAINT_VIOLATION ||
                      answer->ch_code == CH_READONLY || answer->ch_code == CH_READONLY_SETTING;
     size_t i = unknown || forbidden ? first_named(trial, error_message(answer->error)) : SIZE_MAX;
-    if (forbidden && i == *trial->n_params && trial->n_sent)
+    if (forbidden && i == trial->params->n && trial->n_sent)
         i = trial->n_sent - 1;
-    bool searches = trial->n_sent ? code == 0 : forbidden && i == *trial->n_params;
-    if (searches && trial->n_sent < *trial->n_params) {
+    bool searches = trial->n_sent ? code == 0 : forbidden && i == trial->params->n;
+    if (searches && trial->n_sent < trial->params->n) {
         trial->n_sent++;
         trial_send(trial);
         return;
     }
     trial->n_sent = 0;
     if (forbidden && i < trial->n_needed) {
-        code =
-            error_set(answer->error, CHXA_E_SETTING_REFUSED,
-                      "chxad's account needs a profile of its own in ClickHouse: the present "
-                      "one forbids %s = '%s'. %s",
-                      trial->params[i].name, trial->params[i].value, error_message(answer->error));
-    } else if (i < *trial->n_params) {
-        remove_setting(trial, i);
+        code = error_set(answer->error, CHXA_E_SETTING_REFUSED,
+                         "chxad's account needs a profile of its own in ClickHouse: the present "
+                         "one forbids %s = '%s'. %s",
+                         trial->params->items[i].name, trial->params->items[i].value,
+                         error_message(answer->error));
+    } else if (i < trial->params->n) {
+        ch_params_remove(trial->params, i);
+        trial->n_needed -= i < trial->n_needed;
         trial_send(trial);
         return;
     }
@@ -92,17 +82,16 @@ static void tried(void *arg, const struct ch_answer *answer)
 static void trial_send(struct trial *trial)
 {
     const struct ch_statement statement = {.sql = "SELECT 1",
-                                           .params = trial->params,
+                                           .params = trial->params->items,
                                            .n_params =
-                                               trial->n_sent ? trial->n_sent : *trial->n_params};
+                                               trial->n_sent ? trial->n_sent : trial->params->n};
     ch_query(trial->client, &statement, tried, trial);
 }
 
-void ch_profile_try(struct ch_client *client, struct ch_param *params, size_t *n_params,
-                    size_t n_needed, ch_profile_cb *done, void *arg)
+void ch_profile_try(struct ch_client *client, struct ch_params *params, size_t n_needed,
+                    ch_profile_cb *done, void *arg)
 {
     struct trial *trial = mem_alloc(sizeof *trial);
-    *trial = (struct trial){client, params, NULL, n_needed, done, arg, 0};
-    trial->n_params = n_params;
+    *trial = (struct trial){client, params, n_needed, done, arg, 0};
     trial_send(trial);
 }

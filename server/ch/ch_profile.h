@@ -17,7 +17,7 @@ typedef void ch_profile_cb(void *arg, int code, struct error *error);
 /* Removes the settings that the server does not know from *params, which must live until the
  * callback. If a constraint forbids one, that is an error for the first n_needed; the others are
  * removed too. */
-void ch_profile_try(struct ch_client *client, struct ch_param *params, size_t *n_params,
-                    size_t n_needed, ch_profile_cb *done, void *arg);
+void ch_profile_try(struct ch_client *client, struct ch_params *params, size_t n_needed,
+                    ch_profile_cb *done, void *arg);
 
 #endif

@@ -54,7 +54,7 @@ const char *inbox_format(const struct ch_table *table, const struct ch_caps *cap
 /* Appends the SELECT that gives one part's rows, in their order. */
 void inbox_put_select(const struct scratch *inbox, const struct inbox_columns *listed,
                       const char *part, const char *format, struct buf *sql);
-/* Appends the INSERT that takes those rows. Run it with caps->inbox_read_params. */
+/* Appends the INSERT that takes those rows. Run it with caps->inbox_read_params.items. */
 void inbox_put_insert(const struct ch_table *table, const struct inbox_columns *listed,
                       const char *format, struct buf *sql);
 

@@ -671,10 +671,10 @@ static void run_statement(struct making *making)
     free(*params->query_id);
     *params->query_id = mem_printf("%s:%zu", params->name, making->n_sent++);
     const struct statement *own = &making->statements[making->at];
-    size_t n = params->caps->n_create_params;
+    size_t n = params->caps->create_params.n;
     struct ch_param *settings = mem_array(n + 1, sizeof *settings);
     for (size_t i = 0; i < n; i++)
-        settings[i] = params->caps->create_params[i];
+        settings[i] = params->caps->create_params.items[i];
     if (own->database)
         settings[n++] = (struct ch_param){"database", own->database};
     struct ch_statement statement = {

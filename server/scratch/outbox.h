@@ -32,9 +32,9 @@ const struct cluster_shard *outbox_shard(const struct ch_table *table, const cha
 void outbox_put_select(const struct ch_table *table, const struct ch_caps *caps,
                        const struct scratch *outbox, const char *part, bool has_settings,
                        struct buf *sql);
-/* True if that SELECT needs caps->create_params. */
+/* True if that SELECT needs caps->create_params.items. */
 bool outbox_wraps(const struct ch_table *table);
-/* Appends the INSERT that takes those rows on a shard. Run it with caps->share_params. */
+/* Appends the INSERT that takes those rows on a shard. Run it with caps->share_params.items. */
 void outbox_put_insert(const struct ch_table *table, struct buf *sql);
 
 /* Returns a fingerprint of the types in those rows, of at most 61 bits. 0: unknown. */

@@ -203,8 +203,8 @@ static struct ch_request *pool_query(struct scratch_pool *pool, ch_answer_cb *do
     sql_vput(&sql, format, args);
     va_end(args);
     struct ch_statement statement = {.sql = buf_str(&sql),
-                                     .params = pool->caps->drop_params,
-                                     .n_params = pool->caps->n_drop_params};
+                                     .params = pool->caps->drop_params.items,
+                                     .n_params = pool->caps->drop_params.n};
     struct ch_request *request = ch_query(pool->client, &statement, done, arg);
     buf_clear(&sql);
     return request;
@@ -782,16 +782,16 @@ static struct ch_request *drop_left_inbox(struct scratch_pool *pool, const char 
                                           const char *name)
 {
     const struct ch_caps *caps = pool->caps;
-    struct ch_param *params = mem_array(caps->n_drop_params + 1, sizeof *params);
-    for (size_t i = 0; i < caps->n_drop_params; i++) {
-        params[i] = caps->drop_params[i];
+    struct ch_param *params = mem_array(caps->drop_params.n + 1, sizeof *params);
+    for (size_t i = 0; i < caps->drop_params.n; i++) {
+        params[i] = caps->drop_params.items[i];
         if (strstr(params[i].name, "synchronously"))
             params[i].value = "0";
     }
     struct buf sql = {0};
     sql_put(&sql, "DROP TABLE IF EXISTS %t", database, name);
     const struct ch_statement statement = {
-        .sql = buf_str(&sql), .params = params, .n_params = caps->n_drop_params};
+        .sql = buf_str(&sql), .params = params, .n_params = caps->drop_params.n};
     struct ch_request *request = ch_query(pool->client, &statement, leftover_dropped, pool);
     buf_clear(&sql);
     free(params);

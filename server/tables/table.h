@@ -49,24 +49,15 @@ struct ch_caps {
     char *scratch_settings;
     char *merge_settings; /* the same, in addition, for a copy that merges parts for its target */
     /* Settings for a scratch table's CREATE, so that no check refuses the target's definition. */
-    struct ch_param *create_params;
-    size_t n_create_params;
-    struct ch_param *drop_params; /* for its DROP: at once, and whatever its size */
-    size_t n_drop_params;
-    struct ch_param *insert_params; /* settings for an INSERT into a scratch table */
-    size_t n_insert_params;
-    struct ch_param *one_thread_params; /* the same, if more threads would not help */
-    size_t n_one_thread_params;
-    struct ch_param *guest_params; /* the same, if the user may not read with the node's rights */
-    size_t n_guest_params;
-    struct ch_param *share_params; /* the same, for rows from an outbox */
-    size_t n_share_params;
-    struct ch_param *inbox_read_params; /* the same, for rows from an inbox */
-    size_t n_inbox_read_params;
-    struct ch_param *fill_params; /* for a user's own INSERT into an inbox; has insert_params */
-    size_t n_fill_params;
-    struct ch_param *unlimited_params; /* lift the limit on partitions, if the account may */
-    size_t n_unlimited_params;
+    struct ch_params create_params;
+    struct ch_params drop_params;       /* for its DROP: at once, and whatever its size */
+    struct ch_params insert_params;     /* settings for an INSERT into a scratch table */
+    struct ch_params one_thread_params; /* the same, if more threads would not help */
+    struct ch_params guest_params; /* the same, if the user may not read with the node's rights */
+    struct ch_params share_params; /* the same, for rows from an outbox */
+    struct ch_params inbox_read_params; /* the same, for rows from an inbox */
+    struct ch_params fill_params; /* for a user's own INSERT into an inbox; has insert_params */
+    struct ch_params unlimited_params; /* lift the limit on partitions, if the account may */
     /* How materialized views behave, as probed by view_probe.h. */
     char *views_trouble; /* why the probe failed, or NULL */
     /* A view's rows fire the views that read from that view, not from its target. */
@@ -213,7 +204,7 @@ void table_cache_load_several(struct table_cache *cache, const struct ch_caps *c
 /* Returns a malloc'd copy of path without doubled or trailing slashes. Pure. */
 char *ch_path_clean(const char *path);
 
-/* DDL of an empty scratch table like `table`. Appends to out. Run it with caps->create_params. */
+/* DDL of an empty scratch table like `table`. Appends to out. Run it with caps->create_params.items. */
 void ch_table_scratch_ddl(const struct ch_table *table, const char *database, const char *name,
                           struct buf *out);
 /* Appends "(columns) ENGINE = …" for the same table. False if the columns are unknown. */

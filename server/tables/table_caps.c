@@ -5,6 +5,7 @@
 #include "tables/table.h"
 
 #include "base/mem.h"
+#include "ch/ch_ask.h"
 #include "ch/ch_overrides.h"
 #include "ch/ch_profile.h"
 #include "ch/ch_version.h"
@@ -13,14 +14,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct setting {
-    const char *name, *value;
-};
-
 /* A scratch table keeps every part as the INSERT left it, accepts any number of parts, and deletes
  * outdated ones at once. On 26.7, a TTL drop of a whole part ignores the merge size limits; only
  * max_number_of_merges_with_ttl_in_pool stops it. */
-static const struct setting scratch_settings[] = {
+static const struct ch_param scratch_settings[] = {
     {"max_bytes_to_merge_at_max_space_in_pool", "1"},
     {"max_bytes_to_merge_at_min_space_in_pool", "1"},
     {"max_number_of_merges_with_ttl_in_pool", "0"},
@@ -60,7 +57,7 @@ static const struct setting scratch_settings[] = {
 
 /* A copy that merges parts for its target must not store its own block numbers in them: rows of the
  * target would share those. Nor may it drop the rows that delete others. */
-static const struct setting merge_settings[] = {
+static const struct ch_param merge_settings[] = {
     {"enable_block_number_column", "0"},
     {"enable_block_offset_column", "0"},
     {"allow_experimental_block_number_column", "0"},
@@ -73,7 +70,7 @@ static const struct setting merge_settings[] = {
     "^allow_(suspicious|experimental)_.*(types?|index|indices|codecs|statistics?|functions?|"      \
     "expressions|key|by)$|^enable_.*_type$"
 /* Further settings for that CREATE. */
-static const struct setting create_settings[] = {
+static const struct ch_param create_settings[] = {
     {"allow_deprecated_syntax_for_merge_tree", "1"},
     {"allow_minmax_index_for_json", "1"},
     {"allow_nonconst_timezone_arguments", "1"},
@@ -92,7 +89,7 @@ static const struct setting create_settings[] = {
 
 /* These override the server's profiles, so that all rows are stored when a staged INSERT returns.
  * On newer servers, insert_deduplicate alone does not disable deduplication. */
-static const struct setting insert_settings[] = {
+static const struct ch_param insert_settings[] = {
     {"async_insert", "0"},
     /* Settings at the start of the data would override these. */
     {"allow_settings_after_format_in_insert", "0"},
@@ -104,13 +101,13 @@ static const struct setting insert_settings[] = {
 };
 
 /* Starting threads costs a small INSERT more time than they save. */
-static const struct setting one_thread_settings[] = {
+static const struct ch_param one_thread_settings[] = {
     {"input_format_parallel_parsing", "0"},
     {"max_threads", "1"},
 };
 
 /* Restrict rows to plain values: see insert_setting_reads. */
-static const struct setting guest_settings[] = {
+static const struct ch_param guest_settings[] = {
     {"input_format_values_interpret_expressions", "0"},
     {"input_format_values_deduce_templates_of_expressions", "0"},
     {"format_schema_source", "file"},
@@ -118,30 +115,30 @@ static const struct setting guest_settings[] = {
 
 /* How a member reads a share. A Distributed table does not turn a NULL into the default of its
  * shard's column. */
-static const struct setting share_settings[] = {
+static const struct ch_param share_settings[] = {
     {"input_format_null_as_default", "0"},
     {"input_format_native_allow_types_conversion", "1"},
     {"input_format_native_decode_types_in_binary_format", "0"},
 };
 
 /* How the node reads the rows of an inbox, besides share_settings. */
-static const struct setting inbox_read_settings[] = {
+static const struct ch_param inbox_read_settings[] = {
     {"input_format_binary_read_json_as_string", "0"},
     {"format_binary_max_string_size", "0"},
     {"format_binary_max_array_size", "0"},
 };
 
 /* What a user's own INSERT gets besides insert_settings, and `throw` for each overflow mode. */
-static const struct setting fill_settings[] = {
+static const struct ch_param fill_settings[] = {
     {"parts_to_delay_insert", "0"},          {"parts_to_throw_insert", "0"},
     {"implicit_transaction", "0"},           {"input_format_connection_handling", "0"},
     {"input_format_max_block_wait_ms", "0"},
 };
 
-static const struct setting unlimited_settings[] = {{"max_partitions_per_insert_block", "0"}};
+static const struct ch_param unlimited_settings[] = {{"max_partitions_per_insert_block", "0"}};
 
 /* Scratch tables never hold data worth protecting. */
-static const struct setting drop_settings[] = {
+static const struct ch_param drop_settings[] = {
     {"database_atomic_wait_for_drop_and_detach_synchronously", "1"},
     {"max_table_size_to_drop", "0"},
     {"max_partition_size_to_drop", "0"},
@@ -160,22 +157,22 @@ void ch_caps_clear(struct ch_caps *caps)
     mem_free_texts(caps->roots, caps->n_roots);
     free(caps->scratch_settings);
     free(caps->merge_settings);
-    ch_params_free(caps->create_params, caps->n_create_params);
-    ch_params_free(caps->drop_params, caps->n_drop_params);
-    ch_params_free(caps->insert_params, caps->n_insert_params);
-    ch_params_free(caps->one_thread_params, caps->n_one_thread_params);
-    ch_params_free(caps->guest_params, caps->n_guest_params);
-    ch_params_free(caps->share_params, caps->n_share_params);
-    ch_params_free(caps->inbox_read_params, caps->n_inbox_read_params);
-    ch_params_free(caps->fill_params, caps->n_fill_params);
-    ch_params_free(caps->unlimited_params, caps->n_unlimited_params);
+    ch_params_clear(&caps->create_params);
+    ch_params_clear(&caps->drop_params);
+    ch_params_clear(&caps->insert_params);
+    ch_params_clear(&caps->one_thread_params);
+    ch_params_clear(&caps->guest_params);
+    ch_params_clear(&caps->share_params);
+    ch_params_clear(&caps->inbox_read_params);
+    ch_params_clear(&caps->fill_params);
+    ch_params_clear(&caps->unlimited_params);
     free(caps->views_trouble);
     *caps = (struct ch_caps){0};
 }
 
 /* ---- the query ---- */
 
-static void put_names(struct buf *sql, const struct setting *settings, size_t n)
+static void put_names(struct buf *sql, const struct ch_param *settings, size_t n)
 {
     for (size_t i = 0; i < n; i++)
         sql_put(sql, "%q, ", settings[i].name);
@@ -218,119 +215,107 @@ static char *caps_sql(void)
     put_names(&sql, unlimited_settings, COUNT(unlimited_settings));
     for (size_t i = 0; i < COUNT(query_settings); i++)
         sql_put(&sql, "%q, ", query_settings[i]);
-    buf_puts(&sql, "'') FORMAT TSV");
+    buf_puts(&sql, "'')");
     return buf_take(&sql);
 }
 
 /* ---- the answer ---- */
 
-/* True if the answer has the line "kind\tname". `body` must start with a newline. */
-static bool has_line(const char *body, const char *kind, const char *name)
+/* Each row is a kind and a name. */
+static bool has_row(const json_t *rows, const char *kind, const char *name)
 {
-    char *line = mem_printf("\n%s\t%s\n", kind, name);
-    bool found = strstr(body, line);
-    free(line);
-    return found;
+    for (size_t i = 0; i < ch_row_count(rows); i++)
+        if (strcmp(ch_text(rows, i, 0), kind) == 0 && strcmp(ch_text(rows, i, 1), name) == 0)
+            return true;
+    return false;
 }
 
-/* Returns the name in the first line that starts with `kind`, or NULL. */
-static char *name_of(const char *body, const char *kind)
+/* Returns a copy of the first name of that kind, or NULL. */
+static char *name_of(const json_t *rows, const char *kind)
 {
-    const char *line = strstr(body, kind);
-    if (line == NULL)
-        return NULL;
-    char *name = mem_strndup(line + strlen(kind), strcspn(line + strlen(kind), "\n"));
-    sql_tsv_unescape(name);
-    return name;
+    for (size_t i = 0; i < ch_row_count(rows); i++)
+        if (strcmp(ch_text(rows, i, 0), kind) == 0)
+            return mem_strdup(ch_text(rows, i, 1));
+    return NULL;
 }
 
-static char *settings_known(const char *body, const struct setting *settings, size_t n)
+static char *settings_known(const json_t *rows, const struct ch_param *settings, size_t n)
 {
     struct buf text = {0};
     for (size_t i = 0; i < n; i++)
-        if (has_line(body, "merge_tree", settings[i].name))
+        if (has_row(rows, "merge_tree", settings[i].name))
             buf_printf(&text, "%s%s = %s", text.len ? ", " : "", settings[i].name,
                        settings[i].value);
     return buf_take(&text);
 }
 
-static void add_param(struct ch_param **params, size_t *n, char *name, const char *value)
+static void add_kind(const json_t *rows, const char *kind, const char *value,
+                     struct ch_params *params)
 {
-    *params = mem_grow(*params, *n, sizeof **params);
-    (*params)[(*n)++] = (struct ch_param){name, mem_strdup(value)};
+    for (size_t i = 0; i < ch_row_count(rows); i++)
+        if (strcmp(ch_text(rows, i, 0), kind) == 0)
+            ch_params_add(params, ch_text(rows, i, 1), value);
 }
 
-static void add_known(const char *body, const struct setting *settings, size_t n_settings,
-                      struct ch_param **params, size_t *n)
+static void add_known(const json_t *rows, const struct ch_param *settings, size_t n_settings,
+                      struct ch_params *params)
 {
     for (size_t i = 0; i < n_settings; i++)
-        if (has_line(body, "setting", settings[i].name))
-            add_param(params, n, mem_strdup(settings[i].name), settings[i].value);
+        if (has_row(rows, "setting", settings[i].name))
+            ch_params_add(params, settings[i].name, settings[i].value);
 }
 
-static void read_inbox_params(const char *body, struct ch_caps *caps)
+static void read_inbox_params(const json_t *rows, struct ch_caps *caps)
 {
-    static const char overflow[] = "\noverflow\t";
-    struct ch_param **copy = &caps->inbox_read_params, **fill = &caps->fill_params;
-    add_known(body, share_settings, COUNT(share_settings), copy, &caps->n_inbox_read_params);
-    add_known(body, inbox_read_settings, COUNT(inbox_read_settings), copy,
-              &caps->n_inbox_read_params);
-    add_known(body, insert_settings, COUNT(insert_settings), fill, &caps->n_fill_params);
-    add_known(body, fill_settings, COUNT(fill_settings), fill, &caps->n_fill_params);
-    for (const char *at = body; (at = strstr(at, overflow)) != NULL; at++)
-        add_param(fill, &caps->n_fill_params, name_of(at, overflow), "throw");
+    add_known(rows, share_settings, COUNT(share_settings), &caps->inbox_read_params);
+    add_known(rows, inbox_read_settings, COUNT(inbox_read_settings), &caps->inbox_read_params);
+    add_known(rows, insert_settings, COUNT(insert_settings), &caps->fill_params);
+    add_known(rows, fill_settings, COUNT(fill_settings), &caps->fill_params);
+    add_kind(rows, "overflow", "throw", &caps->fill_params);
 }
 
-static void caps_read(const char *body, struct ch_caps *caps)
+static void caps_read(const json_t *rows, struct ch_caps *caps)
 {
-    caps->version = name_of(body, "\nversion\t");
-    caps->default_database = name_of(body, "\ndatabase\t");
-    caps->has_data_paths = has_line(body, "column tables", "data_paths");
-    caps->has_uuid = has_line(body, "column tables", "uuid");
-    caps->has_unique_key = has_line(body, "column tables", "unique_key");
-    caps->has_metadata_version = has_line(body, "column tables", "metadata_version");
-    caps->may_drop_repeats = has_line(body, "setting", "insert_keeper_max_retries");
+    caps->version = name_of(rows, "version");
+    caps->default_database = name_of(rows, "database");
+    caps->has_data_paths = has_row(rows, "column tables", "data_paths");
+    caps->has_uuid = has_row(rows, "column tables", "uuid");
+    caps->has_unique_key = has_row(rows, "column tables", "unique_key");
+    caps->has_metadata_version = has_row(rows, "column tables", "metadata_version");
+    caps->may_drop_repeats = has_row(rows, "setting", "insert_keeper_max_retries");
     caps->deduplicates = caps->version && ch_version_compare(caps->version, "24.8") >= 0 &&
-                         has_line(body, "on", "insert_deduplicate");
-    caps->attach_adds_id = caps->deduplicates || has_line(body, "setting", "deduplicate_insert");
-    caps->has_disks = has_line(body, "table", "disks") && has_line(body, "column disks", "type");
-    caps->has_disk_encrypted = has_line(body, "column disks", "is_encrypted");
-    caps->has_disk_cache = has_line(body, "column disks", "cache_path");
-    caps->has_mutations = has_line(body, "table", "mutations");
-    caps->has_zookeeper_names = has_line(body, "column replicas", "zookeeper_name") &&
-                                has_line(body, "column zookeeper", "zookeeperName");
+                         has_row(rows, "on", "insert_deduplicate");
+    caps->attach_adds_id = caps->deduplicates || has_row(rows, "setting", "deduplicate_insert");
+    caps->has_disks = has_row(rows, "table", "disks") && has_row(rows, "column disks", "type");
+    caps->has_disk_encrypted = has_row(rows, "column disks", "is_encrypted");
+    caps->has_disk_cache = has_row(rows, "column disks", "cache_path");
+    caps->has_mutations = has_row(rows, "table", "mutations");
+    caps->has_zookeeper_names = has_row(rows, "column replicas", "zookeeper_name") &&
+                                has_row(rows, "column zookeeper", "zookeeperName");
     caps->hides_zookeepers =
-        has_line(body, "column replicas", "zookeeper_name") && !caps->has_zookeeper_names;
-    caps->has_replicated_settings = has_line(body, "table", "replicated_merge_tree_settings");
+        has_row(rows, "column replicas", "zookeeper_name") && !caps->has_zookeeper_names;
+    caps->has_replicated_settings = has_row(rows, "table", "replicated_merge_tree_settings");
     caps->has_drop_sync =
-        has_line(body, "setting", "database_atomic_wait_for_drop_and_detach_synchronously");
-    caps->has_parallel_quorum = has_line(body, "setting", "insert_quorum_parallel");
-    caps->has_lazy_tables = has_line(body, "column databases", "engine_full");
-    caps->converts_native = has_line(body, "setting", "input_format_native_allow_types_conversion");
-    caps->reads_names = has_line(body, "setting", "input_format_with_names_use_header");
-    caps->has_disk_setting = has_line(body, "merge_tree", "disk");
-    caps->checks_references = has_line(body, "on", "check_referential_table_dependencies");
-    caps->limits_size = has_line(body, "on", "size");
-    caps->has_dependencies = has_line(body, "column tables", "loading_dependencies_database");
-    caps->scratch_settings = settings_known(body, scratch_settings, COUNT(scratch_settings));
-    caps->merge_settings = settings_known(body, merge_settings, COUNT(merge_settings));
-    static const char create[] = "\ncreate\t";
-    for (const char *at = body; (at = strstr(at, create)) != NULL; at++)
-        add_param(&caps->create_params, &caps->n_create_params, name_of(at, create), "1");
-    add_known(body, create_settings, COUNT(create_settings), &caps->create_params,
-              &caps->n_create_params);
-    add_known(body, drop_settings, COUNT(drop_settings), &caps->drop_params, &caps->n_drop_params);
-    add_known(body, insert_settings, COUNT(insert_settings), &caps->insert_params,
-              &caps->n_insert_params);
-    add_known(body, one_thread_settings, COUNT(one_thread_settings), &caps->one_thread_params,
-              &caps->n_one_thread_params);
-    add_known(body, guest_settings, COUNT(guest_settings), &caps->guest_params,
-              &caps->n_guest_params);
-    add_known(body, share_settings, COUNT(share_settings), &caps->share_params,
-              &caps->n_share_params);
-    add_known(body, unlimited_settings, COUNT(unlimited_settings), &caps->unlimited_params,
-              &caps->n_unlimited_params);
-    read_inbox_params(body, caps);
+        has_row(rows, "setting", "database_atomic_wait_for_drop_and_detach_synchronously");
+    caps->has_parallel_quorum = has_row(rows, "setting", "insert_quorum_parallel");
+    caps->has_lazy_tables = has_row(rows, "column databases", "engine_full");
+    caps->converts_native = has_row(rows, "setting", "input_format_native_allow_types_conversion");
+    caps->reads_names = has_row(rows, "setting", "input_format_with_names_use_header");
+    caps->has_disk_setting = has_row(rows, "merge_tree", "disk");
+    caps->checks_references = has_row(rows, "on", "check_referential_table_dependencies");
+    caps->limits_size = has_row(rows, "on", "size");
+    caps->has_dependencies = has_row(rows, "column tables", "loading_dependencies_database");
+    caps->scratch_settings = settings_known(rows, scratch_settings, COUNT(scratch_settings));
+    caps->merge_settings = settings_known(rows, merge_settings, COUNT(merge_settings));
+    add_kind(rows, "create", "1", &caps->create_params);
+    add_known(rows, create_settings, COUNT(create_settings), &caps->create_params);
+    add_known(rows, drop_settings, COUNT(drop_settings), &caps->drop_params);
+    add_known(rows, insert_settings, COUNT(insert_settings), &caps->insert_params);
+    add_known(rows, one_thread_settings, COUNT(one_thread_settings), &caps->one_thread_params);
+    add_known(rows, guest_settings, COUNT(guest_settings), &caps->guest_params);
+    add_known(rows, share_settings, COUNT(share_settings), &caps->share_params);
+    add_known(rows, unlimited_settings, COUNT(unlimited_settings), &caps->unlimited_params);
+    read_inbox_params(rows, caps);
 }
 
 struct caps_probe {
@@ -355,29 +340,21 @@ static void try_settings(void *arg, int code, struct error *error)
 {
     struct caps_probe *probe = arg;
     struct ch_caps *caps = &probe->caps;
-    const struct {
-        struct ch_param *params;
-        size_t *n, n_needed;
-    } lists[] = {
-        {caps->insert_params, &caps->n_insert_params, caps->n_insert_params},
-        {caps->one_thread_params, &caps->n_one_thread_params, 0},
-        {caps->create_params, &caps->n_create_params, 0},
-        {caps->drop_params, &caps->n_drop_params, 0},
-        {caps->unlimited_params, &caps->n_unlimited_params, 0},
-    };
+    struct ch_params *lists[] = {&caps->insert_params, &caps->one_thread_params,
+                                 &caps->create_params, &caps->drop_params, &caps->unlimited_params};
     size_t i = probe->n_tried++;
     if (code || i == COUNT(lists))
         probe_end(probe, code, error);
     else
-        ch_profile_try(probe->client, lists[i].params, lists[i].n, lists[i].n_needed, try_settings,
-                       probe);
+        ch_profile_try(probe->client, lists[i], lists[i] == &caps->insert_params ? lists[i]->n : 0,
+                       try_settings, probe);
 }
 
 /* An older server does not know the statement. */
 static void grant_answered(void *arg, const struct ch_answer *answer)
 {
     struct caps_probe *probe = arg;
-    probe->caps.asks_grants = answer->code == 0 && strcmp(answer->body, "0\n") == 0;
+    probe->caps.asks_grants = ch_denies(answer);
     if (answer->code == CHXA_E_CLICKHOUSE_REJECTED)
         error_clear(answer->error);
     try_settings(probe, answer->error->code, answer->error);
@@ -387,19 +364,15 @@ static void disks_answered(void *arg, const struct ch_answer *answer)
 {
     struct caps_probe *probe = arg;
     struct ch_caps *caps = &probe->caps;
-    char *text = mem_strdup(answer->code ? "" : answer->body), *at = text, *path;
     int code = answer->code;
-    while ((path = strsep(&at, "\n")) != NULL)
-        if (sql_tsv_unescape(path)) {
-            caps->roots = mem_grow(caps->roots, caps->n_roots, sizeof *caps->roots);
-            caps->roots[caps->n_roots++] = mem_strdup(path);
-        }
-    free(text);
+    caps->n_roots = ch_row_count(answer->rows);
+    caps->roots = mem_array(caps->n_roots, sizeof *caps->roots);
+    for (size_t i = 0; i < caps->n_roots; i++)
+        caps->roots[i] = mem_strdup(ch_text(answer->rows, i, 0));
     if (code == 0 && caps->n_roots == 0)
         code = error_set(answer->error, CHXA_E_TARGET_UNSUPPORTED, "ClickHouse has no local disk");
-    struct ch_statement statement = {.sql = "CHECK GRANT INSERT ON *.*"};
     if (code == 0 && caps->has_uuid)
-        ch_query(probe->client, &statement, grant_answered, probe);
+        ch_run(probe->client, NULL, grant_answered, probe, "CHECK GRANT INSERT ON *.*");
     else
         try_settings(probe, code, answer->error);
 }
@@ -410,9 +383,7 @@ static void caps_answered(void *arg, const struct ch_answer *answer)
     struct ch_caps *caps = &probe->caps;
     int code = answer->code;
     if (code == 0) {
-        char *body = mem_printf("\n%s", answer->body);
-        caps_read(body, caps);
-        free(body);
+        caps_read(answer->rows, caps);
         if (caps->version == NULL || caps->default_database == NULL)
             code = error_set(answer->error, CHXA_E_CLICKHOUSE_UNKNOWN,
                              "ClickHouse did not report its version");
@@ -422,15 +393,12 @@ static void caps_answered(void *arg, const struct ch_answer *answer)
         return;
     }
     /* Without system.disks (18.16), the only disk's root is the path before data/<database>/. */
-    struct ch_statement statement = {
-        .sql = caps->has_disks
-                   ? "SELECT DISTINCT extract(path, '^(/|/.*[^/])/*$') AS root FROM system.disks "
-                     "WHERE lower(toString(type)) = 'local' AND root != '' ORDER BY root "
-                     "FORMAT TabSeparated"
-                   : "SELECT DISTINCT extract(data_path, '^(/.*[^/])/+data/') AS root "
-                     "FROM system.databases WHERE root != '' ORDER BY root FORMAT TabSeparated",
-    };
-    ch_query(probe->client, &statement, disks_answered, probe);
+    ch_select(probe->client, CH_ROWS("t"), disks_answered, probe,
+              caps->has_disks
+                  ? "SELECT DISTINCT extract(path, '^(/|/.*[^/])/*$') AS root FROM system.disks "
+                    "WHERE lower(toString(type)) = 'local' AND root != '' ORDER BY root"
+                  : "SELECT DISTINCT extract(data_path, '^(/.*[^/])/+data/') AS root "
+                    "FROM system.databases WHERE root != '' ORDER BY root");
 }
 
 static void overridden(void *arg, int code, struct error *error)
@@ -441,8 +409,7 @@ static void overridden(void *arg, int code, struct error *error)
         return;
     }
     char *sql = caps_sql();
-    struct ch_statement statement = {.sql = sql};
-    ch_query(probe->client, &statement, caps_answered, probe);
+    ch_select(probe->client, CH_ROWS("tt"), caps_answered, probe, "%s", sql);
     free(sql);
 }
 

@@ -84,8 +84,8 @@ bool table_types_check(json_t *accepted, struct ch_client *client, const struct 
     *check = (struct types_check){accepted, types, table, done, arg};
     const struct ch_statement statement = {
         .sql = buf_str(&sql),
-        .params = caps->create_params,
-        .n_params = caps->n_create_params,
+        .params = caps->create_params.items,
+        .n_params = caps->create_params.n,
     };
     ch_query(client, &statement, answered, check);
     buf_clear(&sql);

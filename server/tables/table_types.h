@@ -2,7 +2,7 @@
  *
  * Finds column types that an ATTACH would refuse. ClickHouse parses a part's types with the settings
  * of the ATTACH, and an aggregate function may be behind a setting. Neither CREATE … AS nor an INSERT
- * parses them. The ATTACH gets ch_caps.create_params, but a constraint may forbid one of those, or a
+ * parses them. The ATTACH gets ch_caps.create_params.items, but a constraint may forbid one of those, or a
  * newer server may want another. So we have ClickHouse parse each such type once, with the same
  * settings.
  *

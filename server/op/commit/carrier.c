@@ -70,8 +70,8 @@ static void run(struct carrier *carrier, const char *sql)
     const struct coord *coord = carrier->op.coord;
     const struct ch_statement statement = {
         .sql = sql,
-        .params = coord->caps.create_params,
-        .n_params = coord->caps.n_create_params,
+        .params = coord->caps.create_params.items,
+        .n_params = coord->caps.create_params.n,
         .timeout_ms = coord->config->clickhouse_timeout_ms,
     };
     ch_query(coord->client, &statement, ran, carrier);
@@ -193,8 +193,8 @@ void carrier_drop(struct coord *coord, const char *name, ch_answer_cb *done, voi
     sql_put(&sql, "DROP TABLE IF EXISTS %t", coord->config->database, name);
     const struct ch_statement statement = {
         .sql = buf_str(&sql),
-        .params = coord->caps.drop_params,
-        .n_params = coord->caps.n_drop_params,
+        .params = coord->caps.drop_params.items,
+        .n_params = coord->caps.drop_params.n,
         .timeout_ms = coord->config->clickhouse_timeout_ms,
     };
     ch_query(coord->client, &statement, done, arg);

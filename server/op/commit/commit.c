@@ -863,10 +863,10 @@ static void commit_attach(struct op *op)
     char *query_id = coord_query_id(op->coord, op->xid, "attach");
     /* ClickHouse parses the parts' types, so it needs all that a CREATE needs. */
     const struct ch_caps *caps = &op->coord->caps;
-    size_t n_params = caps->n_create_params;
+    size_t n_params = caps->create_params.n;
     struct ch_param *params = mem_array(n_params + 2, sizeof *params);
     for (size_t i = 0; i < n_params; i++)
-        params[i] = caps->create_params[i];
+        params[i] = caps->create_params.items[i];
     /* The journal relies on the parts' ids, also if the account's profile has changed. */
     if (table->now.replicated && caps->deduplicates)
         params[n_params++] = (struct ch_param){"insert_deduplicate", "1"};

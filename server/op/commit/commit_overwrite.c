@@ -481,12 +481,12 @@ static void send_replace(struct commit *commit, const char *sql)
     struct op *op = &commit->op;
     const struct ch_caps *caps = &op->coord->caps;
     struct ch_param *params =
-        mem_array(caps->n_create_params + caps->n_drop_params + 2, sizeof *params);
+        mem_array(caps->create_params.n + caps->drop_params.n + 2, sizeof *params);
     size_t n = 0;
-    for (size_t i = 0; i < caps->n_create_params; i++)
-        params[n++] = caps->create_params[i];
-    for (size_t i = 0; i < caps->n_drop_params; i++)
-        params[n++] = caps->drop_params[i];
+    for (size_t i = 0; i < caps->create_params.n; i++)
+        params[n++] = caps->create_params.items[i];
+    for (size_t i = 0; i < caps->drop_params.n; i++)
+        params[n++] = caps->drop_params.items[i];
     if (overwrite_of(op)->found.guards_emptying)
         params[n++] = (struct ch_param){TABLE_REPLACE_EMPTY, "1"};
     if (commit_table(commit)->now.replicated) /* wait for this replica, and for no other */

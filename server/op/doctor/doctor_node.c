@@ -28,8 +28,7 @@ struct visit {
     json_t *finding; /* of the current step; in `checks` */
     char *version;   /* NULL: ClickHouse does not answer */
     enum doctor_need need;
-    struct ch_param *settings;
-    size_t n_settings;
+    struct ch_params settings;
 };
 
 typedef void visit_step(struct visit *visit);
@@ -59,7 +58,7 @@ static void visit_next(struct visit *visit)
                                   "user", doctor_user(&visit->request), "ready",
                                   coord_trouble(visit->coord) == NULL && visit->version, "checks",
                                   visit->checks, "tables", visit->tables));
-    ch_params_free(visit->settings, visit->n_settings);
+    ch_params_clear(&visit->settings);
     free(visit->version);
     free(visit);
 }
@@ -235,10 +234,8 @@ static void check_profile(struct visit *visit)
         return;
     }
     add_finding(visit, "profile");
-    visit->n_settings = coord->caps.n_insert_params;
-    visit->settings = ch_params_copy(coord->caps.insert_params, visit->n_settings);
-    ch_profile_try(coord->client, visit->settings, &visit->n_settings, visit->n_settings,
-                   profile_tried, visit);
+    ch_params_append(&visit->settings, &coord->caps.insert_params);
+    ch_profile_try(coord->client, &visit->settings, visit->settings.n, profile_tried, visit);
 }
 
 static void caller_known(void *arg, int code, struct error *error,

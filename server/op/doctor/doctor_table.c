@@ -286,8 +286,8 @@ static void check_grant(struct exam *exam)
     sql_put(&sql, "INSERT INTO %t FORMAT TSV", table->database, table->table);
     const struct ch_statement statement = {
         .sql = buf_str(&sql),
-        .params = coord->caps.insert_params,
-        .n_params = coord->caps.n_insert_params,
+        .params = coord->caps.insert_params.items,
+        .n_params = coord->caps.insert_params.n,
         .timeout_ms = coord->config->clickhouse_timeout_ms,
     };
     ch_query(coord->client, &statement, grant_tried, exam);

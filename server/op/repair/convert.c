@@ -473,8 +473,8 @@ static void run(struct convert *convert, struct buf *sql, ch_answer_cb *done)
     const struct ch_caps *caps = &convert->op.coord->caps;
     struct ch_statement statement = {
         .sql = buf_str(sql),
-        .params = caps->create_params,
-        .n_params = caps->n_create_params,
+        .params = caps->create_params.items,
+        .n_params = caps->create_params.n,
         .timeout_ms = convert->op.coord->config->clickhouse_timeout_ms,
     };
     ch_query(convert->op.coord->client, &statement, done, convert);

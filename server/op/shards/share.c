@@ -412,9 +412,9 @@ static void read_on(struct share *share)
     outbox_put_select(rows->table, &coord->caps, rows->outbox, rows->parts[attempt->at],
                       share->origin->has_settings, &sql);
     /* The SELECT names types, as the outbox's CREATE does. */
-    size_t n = outbox_wraps(rows->table) ? coord->caps.n_create_params : 0;
+    size_t n = outbox_wraps(rows->table) ? coord->caps.create_params.n : 0;
     const struct ch_statement statement = {.sql = buf_str(&sql),
-                                           .params = coord->caps.create_params,
+                                           .params = coord->caps.create_params.items,
                                            .n_params = n,
                                            .timeout_ms = coord->config->clickhouse_timeout_ms};
     attempt->part_bytes = 0;

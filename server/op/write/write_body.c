@@ -339,7 +339,8 @@ static bool needs_one_thread(const struct coord_write *write)
 /* False for a setting of the write that the node replaces, or applies by itself. */
 static bool is_for_insert(const struct coord_write *write, const char *name, bool is_unlimited)
 {
-    return !(is_unlimited && strcmp(name, write->op.coord->caps.unlimited_params->name) == 0) &&
+    return !(is_unlimited &&
+             strcmp(name, write->op.coord->caps.unlimited_params.items->name) == 0) &&
            !(write->is_uncombined && strcmp(name, WRITE_COMBINES) == 0) &&
            strcmp(name, TABLE_DROP_LIMIT) != 0;
 }
@@ -363,14 +364,14 @@ void write_insert(struct op *op)
     const struct ch_caps *caps = &op->coord->caps;
     bool guest = write->caller && !write->caller->is_node;
     struct ch_param *params =
-        mem_array(write->n_settings + caps->n_one_thread_params + caps->n_insert_params +
-                      caps->n_guest_params + caps->n_share_params + 3,
+        mem_array(write->n_settings + caps->one_thread_params.n + caps->insert_params.n +
+                      caps->guest_params.n + caps->share_params.n + 3,
                   sizeof *params);
     size_t n = 0;
-    for (size_t i = 0; needs_one_thread(write) && i < caps->n_one_thread_params; i++)
-        if (write_setting(&insert, NULL, caps->one_thread_params[i].name) == NULL)
-            params[n++] = caps->one_thread_params[i];
-    bool is_unlimited = caps->n_unlimited_params && outbox_has_all_partitions(write->graph);
+    for (size_t i = 0; needs_one_thread(write) && i < caps->one_thread_params.n; i++)
+        if (write_setting(&insert, NULL, caps->one_thread_params.items[i].name) == NULL)
+            params[n++] = caps->one_thread_params.items[i];
+    bool is_unlimited = caps->unlimited_params.n && outbox_has_all_partitions(write->graph);
     write->is_uncombined = write_must_not_combine(write);
     for (size_t i = 0; i < write->n_settings; i++)
         if (is_for_insert(write, write->settings[i].name, is_unlimited))
@@ -378,14 +379,15 @@ void write_insert(struct op *op)
     if (write->is_uncombined)
         params[n++] = (struct ch_param){WRITE_COMBINES, "0"};
     if (is_unlimited)
-        params[n++] = *caps->unlimited_params;
-    for (size_t i = 0; guest && i < caps->n_guest_params; i++)
-        if (!write->values || !chxa_has_prefix(caps->guest_params[i].name, "input_format_values_"))
-            params[n++] = caps->guest_params[i];
-    for (size_t i = 0; write->share.hop && i < caps->n_share_params; i++)
-        params[n++] = caps->share_params[i];
-    for (size_t i = 0; i < caps->n_insert_params; i++)
-        params[n++] = caps->insert_params[i];
+        params[n++] = *caps->unlimited_params.items;
+    for (size_t i = 0; guest && i < caps->guest_params.n; i++)
+        if (!write->values ||
+            !chxa_has_prefix(caps->guest_params.items[i].name, "input_format_values_"))
+            params[n++] = caps->guest_params.items[i];
+    for (size_t i = 0; write->share.hop && i < caps->share_params.n; i++)
+        params[n++] = caps->share_params.items[i];
+    for (size_t i = 0; i < caps->insert_params.n; i++)
+        params[n++] = caps->insert_params.items[i];
     if (write->client_database)
         params[n++] = (struct ch_param){"database", write->client_database};
     struct ch_statement statement = {

@@ -101,9 +101,9 @@ static const struct ch_param *forbidden_setting(const struct ch_caps *caps,
     const struct ch_param *found = NULL;
     bool forbids =
         answer->ch_code == CH_SETTING_CONSTRAINT_VIOLATION || answer->ch_code == CH_READONLY;
-    for (size_t i = 0; forbids && i < caps->n_fill_params; i++)
-        if (strstr(error_message(answer->error), caps->fill_params[i].name))
-            found = &caps->fill_params[i];
+    for (size_t i = 0; forbids && i < caps->fill_params.n; i++)
+        if (strstr(error_message(answer->error), caps->fill_params.items[i].name))
+            found = &caps->fill_params.items[i];
     return found;
 }
 
@@ -189,9 +189,9 @@ static void put_statement(const struct coord_write *write, struct buf *sql)
     for (size_t i = 0; i < head->n_settings; i++)
         has_clause |=
             !head->settings[i].of_query && !insert_setting_refused(head->settings[i].name);
-    for (size_t i = 0; repeats && i < caps->n_fill_params; i++)
-        sql_put(sql, "%s %s = %q ", i || has_clause ? "," : " SETTINGS", caps->fill_params[i].name,
-                caps->fill_params[i].value);
+    for (size_t i = 0; repeats && i < caps->fill_params.n; i++)
+        sql_put(sql, "%s %s = %q ", i || has_clause ? "," : " SETTINGS",
+                caps->fill_params.items[i].name, caps->fill_params.items[i].value);
     buf_puts(sql, buf_str(&whole) + source);
     buf_clear(&whole);
 }
@@ -203,7 +203,7 @@ static struct ch_param *fill_params(const struct coord_write *write, size_t *ret
     const struct ch_caps *caps = &write->op.coord->caps;
     const struct access_caller *caller = write->caller;
     struct ch_param *params =
-        mem_array(caller->n_roles + write->own.n_params + caps->n_fill_params + 4, sizeof *params);
+        mem_array(caller->n_roles + write->own.n_params + caps->fill_params.n + 4, sizeof *params);
     size_t n = 0;
     for (size_t i = 0; i < caller->n_roles; i++)
         params[n++] = caller->roles[i];
@@ -215,8 +215,8 @@ static struct ch_param *fill_params(const struct coord_write *write, size_t *ret
     for (size_t i = 0; i < write->own.n_params; i++)
         if (!insert_setting_selects(write->own.params[i].name))
             params[n++] = write->own.params[i];
-    for (size_t i = 0; i < caps->n_fill_params; i++)
-        params[n++] = caps->fill_params[i];
+    for (size_t i = 0; i < caps->fill_params.n; i++)
+        params[n++] = caps->fill_params.items[i];
     if (write->client_database)
         params[n++] = (struct ch_param){"database", write->client_database};
     if (session_turn_expects(&write->inbox->turn))
@@ -234,8 +234,8 @@ static void let_caller_fill(struct coord_write *write)
     write->inbox->running = mem_strdup(write->query_id);
     write->is_filling = true;
     write_watch_statement(write, write->caller);
-    const struct coord_fill what = {buf_str(&sql), write->query_id, coord->caps.fill_params,
-                                    coord->caps.n_fill_params};
+    const struct coord_fill what = {buf_str(&sql), write->query_id, coord->caps.fill_params.items,
+                                    coord->caps.fill_params.n};
     write->own.filler->run(write->arg, &what);
     op_sent(&write->op);
     buf_clear(&sql);

@@ -170,7 +170,7 @@ static const struct insert_setting *setting_for_all(const struct insert_head *he
 static bool is_for_copy(const struct ch_caps *caps, const char *name)
 {
     return !insert_setting_reads(name) && !chxa_has_prefix(name, "param_") &&
-           !is_listed(caps->inbox_read_params, caps->n_inbox_read_params, name);
+           !is_listed(caps->inbox_read_params.items, caps->inbox_read_params.n, name);
 }
 
 /* In a direct INSERT, views would get it too. */
@@ -186,7 +186,7 @@ static void settle_settings(struct coord_write *write)
     const struct ch_caps *caps = &write->op.coord->caps;
     const struct insert_head *head = &write->head;
     struct ch_param *all = mem_array(
-        write->n_settings + head->n_settings + caps->n_inbox_read_params + 1, sizeof *all);
+        write->n_settings + head->n_settings + caps->inbox_read_params.n + 1, sizeof *all);
     size_t n = 0;
     for (size_t i = 0; i < write->n_settings; i++)
         if (is_for_copy(caps, write->settings[i].name) &&
@@ -205,8 +205,8 @@ static void settle_settings(struct coord_write *write)
     for (size_t i = 0; i < write->own.n_params; i++)
         write->caller->has_filters |=
             is_filter(write->own.params[i].name, write->own.params[i].value);
-    for (size_t i = 0; i < caps->n_inbox_read_params; i++)
-        all[n++] = caps->inbox_read_params[i];
+    for (size_t i = 0; i < caps->inbox_read_params.n; i++)
+        all[n++] = caps->inbox_read_params.items[i];
     struct ch_param *settled = ch_params_copy(all, n);
     ch_params_free(write->settings, write->n_settings);
     free(all);

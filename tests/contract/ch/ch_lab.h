@@ -91,7 +91,7 @@ static inline const char *lab_sql(const char *format, ...)
     va_start(args, format);
     char *sql = mem_vprintf(format, args);
     va_end(args);
-    struct lab_answer answer = lab_run(sql, lab_caps.create_params, lab_caps.n_create_params);
+    struct lab_answer answer = lab_run(sql, lab_caps.create_params.items, lab_caps.create_params.n);
     ck_assert_msg(answer.code == 0, "%s: %s", sql, answer.message);
     free(sql);
     free(answer.message);

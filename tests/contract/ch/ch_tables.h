@@ -131,8 +131,8 @@ static bool lab_make(const struct lab_kind *kind)
         return false;
     struct ch_param params[64];
     size_t n = 0;
-    for (; n < lab_caps.n_create_params; n++)
-        params[n] = lab_caps.create_params[n];
+    for (; n < lab_caps.create_params.n; n++)
+        params[n] = lab_caps.create_params.items[n];
     for (size_t i = 0; i < n; i++)
         if (strcmp(params[i].name, "flatten_nested") == 0 &&
             strcmp(kind->name, "nested_whole") != 0)

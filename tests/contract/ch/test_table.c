@@ -17,7 +17,7 @@ START_TEST(test_caps)
     ck_assert_int_eq(lab_caps.has_data_paths, lab_caps.has_disks);
     ck_assert_int_eq(lab_caps.has_uuid, lab_is_new());
     size_t n_if_new = ch_version_compare(lab_caps.version, "26.7") < 0 ? 4 : 6;
-    ck_assert_uint_eq(lab_caps.n_insert_params, lab_is_new() ? n_if_new : 1);
+    ck_assert_uint_eq(lab_caps.insert_params.n, lab_is_new() ? n_if_new : 1);
     ck_assert(lab_caps.has_mutations);
     ck_assert_ptr_nonnull(
         strstr(lab_caps.scratch_settings, "max_bytes_to_merge_at_max_space_in_pool = 1"));
