@@ -139,3 +139,12 @@ uint64_t ch_number(const json_t *rows, size_t row, size_t column)
     assert(is_number);
     return number;
 }
+
+json_t *ch_numbers_by_name(const json_t *rows)
+{
+    json_t *numbers = mem_made(json_object());
+    for (size_t i = 0; i < ch_row_count(rows); i++)
+        json_object_set_new_nocheck(numbers, ch_text(rows, i, 0),
+                                    json_integer((json_int_t)ch_number(rows, i, 1)));
+    return numbers;
+}

@@ -26,8 +26,10 @@ struct ch_shape {
  * not start with a name that users choose: see ch_http.h. */
 #define CH_ROW(letters)  ((struct ch_shape){.columns = (letters), .is_one_row = true})
 #define CH_ROWS(letters) ((struct ch_shape){.columns = (letters)})
-/* Any number of rows as JSON, which has arrays, and takes any first column. Texts lose the bytes
+/* The same as JSON, which has arrays, and takes any first column. Texts lose the bytes
  * that are not UTF-8: see ch_bytes.h. Further columns may follow, and are not checked. */
+#define CH_JSON_ROW(letters)                                                                       \
+    ((struct ch_shape){.columns = (letters), .is_one_row = true, .is_json = true})
 #define CH_JSON_ROWS(letters) ((struct ch_shape){.columns = (letters), .is_json = true})
 
 /* Returns the FORMAT clause that ends such a query, with a space before it; or "". */
@@ -42,5 +44,7 @@ size_t ch_row_count(const json_t *rows);
 /* The cell must exist, and have that type. A negative number wraps around. */
 const char *ch_text(const json_t *rows, size_t row, size_t column);
 uint64_t ch_number(const json_t *rows, size_t row, size_t column);
+/* Makes {text: number} of rows with the columns "tn", for the caller to decref. */
+json_t *ch_numbers_by_name(const json_t *rows);
 
 #endif

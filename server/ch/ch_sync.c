@@ -7,7 +7,6 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
-#include "sql/sql.h"
 
 #include <stdlib.h>
 
@@ -41,8 +40,6 @@ void ch_sync_zookeeper(struct ch_client *client, const char *database, const cha
 {
     struct syncing *syncing = mem_alloc(sizeof *syncing);
     *syncing = (struct syncing){done, arg};
-    struct buf sql = {0};
-    sql_put(&sql, "ALTER TABLE %t FORGET PARTITION ID %q", database, table, NO_PARTITION);
-    ch_query(client, &(struct ch_statement){.sql = buf_str(&sql)}, answered, syncing);
-    buf_clear(&sql);
+    ch_run(client, NULL, answered, syncing, "ALTER TABLE %t FORGET PARTITION ID %q", database,
+           table, NO_PARTITION);
 }

@@ -12,22 +12,21 @@
 #include <string.h>
 
 #define TIMEOUT_MS 10000u
-/* Each line has a prefix: "?" if it must be tried, else "=". A host that would need quoting is left
- * out. */
+/* Rows: whether it must be tried, and an address. A host that would need quoting is left out. */
 #define LOCAL_SQL                                                                                  \
-    "SELECT DISTINCT concat(match(version(), '^1[0-9][.]') ? '?' : '=', "                          \
+    "SELECT DISTINCT match(version(), '^1[0-9][.]'), concat("                                      \
     "position(host_name, ':') > 0 AND position(host_name, '[') = 0 ? concat('[', host_name, ']') " \
-    ": host_name, ':', toString(port)) AS line FROM system.clusters "                              \
-    "WHERE is_local AND match(host_name, '^[][A-Za-z0-9_.:%-]+$') ORDER BY line FORMAT TSVRaw"
+    ": host_name, ':', toString(port)) AS address FROM system.clusters "                           \
+    "WHERE is_local AND match(host_name, '^[][A-Za-z0-9_.:%-]+$') ORDER BY address"
 
 struct own_addresses {
     struct ch_client *client;
     own_addresses_cb *done;
     void *arg;
     struct buf ours, foreign; /* the entries that were tried */
-    char *lines;              /* ClickHouse's answer */
-    char *rest;               /* the lines that are left */
-    const char *trying;       /* within lines */
+    json_t *rows;             /* ClickHouse's answer */
+    size_t at;                /* the next of them */
+    const char *trying;       /* within rows */
     struct buf found;
 };
 
@@ -50,7 +49,8 @@ static void add(struct buf *addresses, const char *address)
 
 static void finish(struct own_addresses *own, bool is_whole)
 {
-    mem_replace(&own->lines, NULL);
+    json_decref(own->rows);
+    own->rows = NULL;
     char *found = buf_take(&own->found);
     own->done(own->arg, is_whole ? found : NULL);
     free(found);
@@ -67,7 +67,7 @@ static void tried(void *arg, const struct ch_answer *answer)
         finish(own, false);
         return;
     }
-    bool is_ours = answer->code == 0 && strtoul(answer->body, NULL, 10) > 0;
+    bool is_ours = answer->code == 0 && ch_number(answer->rows, 0, 0) > 0;
     add(is_ours ? &own->ours : &own->foreign, own->trying);
     if (is_ours)
         add(&own->found, own->trying);
@@ -78,9 +78,10 @@ static void try_address(struct own_addresses *own, const char *address)
 {
     char *id = mem_printf("chxa:address:%llu", (unsigned long long)clock_monotonic_us());
     char *sql = mem_printf("SELECT count() FROM remote('%s', system.processes) "
-                           "WHERE query_id = '%s' AND is_initial_query FORMAT TabSeparated",
+                           "WHERE query_id = '%s' AND is_initial_query",
                            address, id);
-    const struct ch_statement statement = {.sql = sql, .query_id = id, .timeout_ms = TIMEOUT_MS};
+    const struct ch_statement statement = {
+        .sql = sql, .query_id = id, .shape = CH_ROW("n"), .timeout_ms = TIMEOUT_MS};
     own->trying = address;
     ch_query(own->client, &statement, tried, own);
     free(sql);
@@ -89,10 +90,10 @@ static void try_address(struct own_addresses *own, const char *address)
 
 static void go_on(struct own_addresses *own)
 {
-    const char *line;
-    while ((line = strsep(&own->rest, "\n")) != NULL && *line) {
-        const char *address = line + 1;
-        if (*line == '=' || addresses_contain(own->ours.data, address)) {
+    while (own->at < ch_row_count(own->rows)) {
+        bool needs_try = ch_number(own->rows, own->at, 0);
+        const char *address = ch_text(own->rows, own->at++, 1);
+        if (!needs_try || addresses_contain(own->ours.data, address)) {
             add(&own->found, address);
         } else if (!addresses_contain(own->foreign.data, address)) {
             try_address(own, address);
@@ -109,13 +110,15 @@ static void listed(void *arg, const struct ch_answer *answer)
         finish(own, false);
         return;
     }
-    own->rest = own->lines = mem_strdup(answer->body);
+    own->rows = json_incref(answer->rows);
+    own->at = 0;
     go_on(own);
 }
 
 void own_addresses_ask(struct own_addresses *own)
 {
-    static const struct ch_statement statement = {.sql = LOCAL_SQL, .timeout_ms = TIMEOUT_MS};
+    const struct ch_statement statement = {
+        .sql = LOCAL_SQL, .shape = CH_ROWS("nt"), .timeout_ms = TIMEOUT_MS};
     ch_query(own->client, &statement, listed, own);
 }
 

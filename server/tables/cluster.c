@@ -178,39 +178,24 @@ __attribute__((format(printf, 2, 3))) static void refuse(struct route_load *load
     load_end(load);
 }
 
-static void ask(struct route_load *load, struct buf *sql, ch_answer_cb *done)
+/* Ends the load if so. */
+static bool has_failed(struct route_load *load, const struct ch_answer *answer)
 {
-    buf_puts(sql, " FORMAT JSONCompact");
-    ch_ask_tables(load->client, buf_str(sql), done, load);
-    buf_clear(sql);
-}
-
-/* Returns the answer's rows, for the caller to decref. NULL: the load has ended. */
-static json_t *rows_of(struct route_load *load, const struct ch_answer *answer)
-{
-    json_t *root = answer->code ? NULL : json_loadb(answer->body, answer->body_bytes, 0, NULL);
-    json_t *rows = json_incref(json_object_get(root, "data"));
-    json_decref(root);
-    if (rows)
-        return rows;
-    if (answer->code)
-        error_move(&load->error, answer->error);
-    else
-        error_set(&load->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
-                  "ClickHouse's answer about the cluster of %s.%s is not the JSON asked for",
-                  load->database, load->table);
+    if (answer->code == 0)
+        return false;
+    error_move(&load->error, answer->error);
     load_end(load);
-    return NULL;
+    return true;
 }
 
 static void key_described(void *arg, const struct ch_answer *answer)
 {
     struct route_load *load = arg;
     struct cluster_route *route = load->route;
-    json_t *rows = rows_of(load, answer);
-    if (rows == NULL)
+    const json_t *rows = answer->rows;
+    if (has_failed(load, answer))
         return;
-    const char *type = member_at(json_array_get(rows, 0), 1);
+    const char *type = ch_text(rows, 0, 1);
     route->key_bits = distributed_key_bits(type);
     if (route->key_bits)
         load_end(load);
@@ -219,18 +204,16 @@ static void key_described(void *arg, const struct ch_answer *answer)
                "its sharding key %s is a %s: use an integer of up to 64 bits, such as "
                "cityHash64(…)",
                route->key, type);
-    json_decref(rows);
 }
 
 static void shards_listed(void *arg, const struct ch_answer *answer)
 {
     struct route_load *load = arg;
     struct cluster_route *route = load->route;
-    json_t *rows = rows_of(load, answer);
-    if (rows == NULL)
+    const json_t *rows = answer->rows;
+    if (has_failed(load, answer))
         return;
-    read_shards(route, member_at(json_array_get(rows, 0), 0));
-    json_decref(rows);
+    read_shards(route, ch_text(rows, 0, 0));
     uint64_t weight = cluster_weight(route);
     if (route->n_shards == 0) {
         refuse(load, "system.clusters does not list its cluster %s: add it to remote_servers",
@@ -244,11 +227,10 @@ static void shards_listed(void *arg, const struct ch_answer *answer)
         refuse(load, "the weights of the cluster %s add up to %llu: make that 1 to %u",
                route->cluster, (unsigned long long)weight, CLUSTER_WEIGHT_MAX);
     } else {
-        struct buf sql = {0};
         /* Without the setting, this fails if this server lacks the shards' table. */
-        sql_put(&sql, "DESCRIBE (SELECT %s FROM %t SETTINGS prefer_localhost_replica = 0)",
-                route->key, load->database, load->table);
-        ask(load, &sql, key_described);
+        ch_select_tables(load->client, CH_JSON_ROW("tt"), key_described, load,
+                         "DESCRIBE (SELECT %s FROM %t SETTINGS prefer_localhost_replica = 0)",
+                         route->key, load->database, load->table);
     }
 }
 
@@ -273,8 +255,8 @@ static void macros_listed(void *arg, const struct ch_answer *answer)
     struct route_load *load = arg;
     struct cluster_route *route = load->route;
     struct distributed_engine engine;
-    json_t *rows = rows_of(load, answer);
-    if (rows == NULL)
+    const json_t *rows = answer->rows;
+    if (has_failed(load, answer))
         return;
     bool understood = distributed_engine_read(load->engine_full, &engine);
     if (understood) {
@@ -285,8 +267,7 @@ static void macros_listed(void *arg, const struct ch_answer *answer)
         expand_macros(&route->cluster, rows);
     }
     for (size_t i = 0; i < json_array_size(rows); i++)
-        route->tells_replication |= *member_at(json_array_get(rows, i), 0) == '\0';
-    json_decref(rows);
+        route->tells_replication |= *ch_text(rows, i, 0) == '\0';
     if (!understood) {
         refuse(load,
                "its engine is %s: create it as Distributed(cluster, database, table, key), with "
@@ -297,9 +278,8 @@ static void macros_listed(void *arg, const struct ch_answer *answer)
                      "default_database: name the database in the engine");
     } else {
         struct buf sql = {0};
-        buf_puts(&sql, "SELECT ");
         cluster_put_shards(route, &sql);
-        ask(load, &sql, shards_listed);
+        ch_select_tables(load->client, CH_JSON_ROW("t"), shards_listed, load, "SELECT %b", &sql);
     }
 }
 
@@ -316,10 +296,9 @@ void cluster_route_load(struct ch_client *client, const char *database, const ch
         .arg = arg,
         .route = mem_alloc(sizeof *load->route),
     };
-    struct buf sql = {0};
     /* A row without a name says that system.clusters has the column. */
-    buf_puts(&sql, "SELECT concat('{', macro, '}') AS braced, substitution FROM system.macros"
-                   " UNION ALL SELECT '', '' FROM system.columns WHERE database = 'system'"
-                   " AND table = 'clusters' AND name = 'internal_replication'");
-    ask(load, &sql, macros_listed);
+    ch_select_tables(client, CH_JSON_ROWS("tt"), macros_listed, load,
+                     "SELECT concat('{', macro, '}') AS braced, substitution FROM system.macros"
+                     " UNION ALL SELECT '', '' FROM system.columns WHERE database = 'system'"
+                     " AND table = 'clusters' AND name = 'internal_replication'");
 }

@@ -17,7 +17,6 @@
 #define SETTINGS_SQL                                                                               \
     "SELECT toString(getSetting('insert_quorum')), toUInt8(getSetting('insert_quorum_parallel'))"
 #define OLD_SETTINGS_SQL "SELECT value, 1 FROM system.settings WHERE name = 'insert_quorum'"
-#define AS_TSV           " FORMAT TSV"
 
 struct asking {
     struct ch_client *client;
@@ -107,17 +106,16 @@ static void count_next(struct asking *asking)
 
 /* ---- settings ---- */
 
-/* "<insert_quorum>\t<insert_quorum_parallel>\n" */
-static int read_settings(struct asking *asking, const char *line, struct error *error)
+static int read_settings(struct asking *asking, const json_t *rows, struct error *error)
 {
-    const char *parallel = strchr(line, '\t');
-    bool majority = strncmp(line, "auto", strlen("auto")) == 0;
-    uint64_t number = strtoull(line, NULL, 10);
-    if (parallel == NULL)
+    if (ch_row_count(rows) == 0)
         return error_set(error, CHXA_E_CLICKHOUSE_REJECTED,
                          "ClickHouse does not report insert_quorum: check the user's profile for "
                          "settings that change results");
-    if ((majority || number > 1) && parallel[1] == '0')
+    const char *quorum = ch_text(rows, 0, 0);
+    bool majority = strncmp(quorum, "auto", strlen("auto")) == 0;
+    uint64_t number = strtoull(quorum, NULL, 10);
+    if ((majority || number > 1) && ch_number(rows, 0, 1) == 0)
         return error_set(error, CHXA_E_SETTING_REFUSED,
                          "a transaction cannot honour insert_quorum_parallel = 0: readers with "
                          "select_sequential_consistency would not see its rows. Set it to 1");
@@ -131,7 +129,7 @@ static void settings_told(void *arg, const struct ch_answer *answer)
     struct asking *asking = arg;
     struct error *error = answer->error;
     if (answer->code == 0)
-        read_settings(asking, answer->body, error);
+        read_settings(asking, answer->rows, error);
     else if (answer->code != CHXA_E_CLICKHOUSE_REJECTED || ch_refusal_passes(answer->ch_code) ||
              ch_is_overloaded(answer->ch_code, error_message(error)))
         error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE, "cannot ask for insert_quorum: %s",
@@ -144,18 +142,17 @@ static void settings_told(void *arg, const struct ch_answer *answer)
 
 static void ask_settings(struct asking *asking)
 {
-    const struct insert_quorum *insert = &asking->insert;
-    struct ch_param params[2];
-    struct ch_statement statement = {
-        .sql = asking->caps->has_parallel_quorum ? SETTINGS_SQL AS_TSV : OLD_SETTINGS_SQL AS_TSV,
-        .params = params,
+    struct ch_params params = {0};
+    ch_params_add(&params, "insert_quorum", asking->insert.quorum);
+    ch_params_add(&params, "insert_quorum_parallel", asking->insert.parallel);
+    const struct ch_statement statement = {
+        .sql = asking->caps->has_parallel_quorum ? SETTINGS_SQL : OLD_SETTINGS_SQL,
+        .params = params.items,
+        .n_params = params.n,
+        .shape = CH_ROWS("tn"),
     };
-    if (insert->quorum)
-        params[statement.n_params++] = (struct ch_param){"insert_quorum", insert->quorum};
-    if (insert->parallel)
-        params[statement.n_params++] =
-            (struct ch_param){"insert_quorum_parallel", insert->parallel};
     ch_query(asking->client, &statement, settings_told, asking);
+    ch_params_clear(&params);
 }
 
 void insert_quorum_load(struct ch_client *client, const struct ch_caps *caps,

@@ -10,8 +10,6 @@
 #include "sql/sql.h"
 #include "staging/part_files.h"
 
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -57,13 +55,6 @@ static void question_free(struct question *question)
     free(question);
 }
 
-static void ask(struct question *question, struct buf *sql, ch_answer_cb *answered)
-{
-    struct ch_statement statement = {.sql = buf_str(sql)};
-    ch_query(question->client, &statement, answered, question);
-    buf_clear(sql);
-}
-
 static void where_table(const struct replica *replica, struct buf *sql)
 {
     sql_put(sql, " database = %q AND table = %q", replica->database, replica->table);
@@ -91,67 +82,37 @@ static void from_zookeeper(const struct replica *replica, const char *parent, co
     free(path);
 }
 
-/* Terminates the line in place. Returns the next one, or NULL if there is no newline. next_field
- * does the same at a tab. */
-static char *next_line(char *line)
-{
-    char *end = strchr(line, '\n');
-    if (end == NULL)
-        return NULL;
-    *end = '\0';
-    return end + 1;
-}
-
-static char *next_field(char *field)
-{
-    char *end = field ? strchr(field, '\t') : NULL;
-    if (end == NULL)
-        return NULL;
-    *end = '\0';
-    return end + 1;
-}
-
 /* ---- the replica ---- */
 
-static bool replica_read(char *line, struct replica *replica)
+static void replica_read(const json_t *rows, struct replica *replica)
 {
-    char *readonly = line, *parts_kept = next_field(readonly), *ids_kept = next_field(parts_kept);
-    char *ids_max = next_field(ids_kept), *zookeeper = next_field(ids_max);
-    char *path = next_field(zookeeper), *own_path = next_field(path);
-    if (own_path == NULL)
-        return false;
-    replica->readonly = strcmp(readonly, "0") != 0;
-    replica->parts_kept_ms = strtoull(parts_kept, NULL, 10) * 1000;
-    replica->ids_kept_ms = strtoull(ids_kept, NULL, 10) * 1000;
-    replica->ids_max = strtoull(ids_max, NULL, 10);
-    if (strcmp(zookeeper, "default") != 0)
-        replica->zookeeper = mem_strndup(zookeeper, sql_tsv_unescape(zookeeper));
-    replica->path = mem_strndup(path, sql_tsv_unescape(path));
-    replica->own_path = mem_strndup(own_path, sql_tsv_unescape(own_path));
-    return true;
+    enum { READONLY, PARTS_KEPT, IDS_KEPT, IDS_MAX, ZOOKEEPER, PATH, OWN_PATH };
+    replica->readonly = ch_number(rows, 0, READONLY) != 0;
+    replica->parts_kept_ms = ch_number(rows, 0, PARTS_KEPT) * 1000;
+    replica->ids_kept_ms = ch_number(rows, 0, IDS_KEPT) * 1000;
+    replica->ids_max = ch_number(rows, 0, IDS_MAX);
+    if (strcmp(ch_text(rows, 0, ZOOKEEPER), "default") != 0)
+        replica->zookeeper = mem_strdup(ch_text(rows, 0, ZOOKEEPER));
+    replica->path = mem_strdup(ch_text(rows, 0, PATH));
+    replica->own_path = mem_strdup(ch_text(rows, 0, OWN_PATH));
 }
 
 static void replica_known(void *arg, const struct ch_answer *answer)
 {
     struct question *question = arg;
     struct replica *replica = question->replica;
-    struct error error = {0};
     int code = answer->code;
-    char *line = mem_strdup(answer->code ? "" : answer->body);
-    next_line(line);
-    if (code)
-        error_move(&error, answer->error);
-    else if (!replica_read(line, replica))
-        code = error_set(&error, CHXA_E_BLOCKED,
+    if (ch_row_count(answer->rows))
+        replica_read(answer->rows, replica);
+    else if (code == 0)
+        code = error_set(answer->error, CHXA_E_BLOCKED,
                          "%s.%s is not a replicated table any more; or " TABLE_UNLISTED_ADVICE,
                          replica->database, replica->table);
     if (code) {
         replica_free(replica);
         replica = NULL;
     }
-    ((replica_cb *)question->done)(question->arg, code, &error, replica);
-    error_clear(&error);
-    free(line);
+    ((replica_cb *)question->done)(question->arg, code, answer->error, replica);
     question_free(question);
 }
 
@@ -185,9 +146,7 @@ void replica_load(struct ch_client *client, const struct ch_caps *caps, const ch
     buf_printf(&sql, "%s, zookeeper_path, replica_path FROM system.replicas WHERE",
                caps->has_zookeeper_names ? "zookeeper_name" : "'default'");
     where_table(replica, &sql);
-    buf_puts(&sql, " FORMAT TabSeparated");
-    ch_ask_tables(client, buf_str(&sql), replica_known, question);
-    buf_clear(&sql);
+    ch_select_tables(client, CH_ROWS("nnnnttt"), replica_known, question, "%b", &sql);
 }
 
 /* ---- lists ---- */
@@ -216,12 +175,11 @@ static void lists_known(void *arg, const struct ch_answer *answer)
 {
     struct question *question = arg;
     struct replica_lists lists = {.cleared = UINT64_MAX};
-    char *text = mem_strdup(answer->code ? "" : answer->body), name[64];
-    uint64_t changes, children, last;
-    for (char *line = text, *next; (next = next_line(line)) != NULL; line = next) {
-        if (sscanf(line, "%63s %" SCNu64 " %" SCNu64 " %" SCNu64, name, &changes, &children,
-                   &last) != 4)
-            continue;
+    const json_t *rows = answer->rows;
+    for (size_t i = 0; i < ch_row_count(rows); i++) {
+        const char *name = ch_text(rows, i, 0);
+        uint64_t changes = ch_number(rows, i, 1), children = ch_number(rows, i, 2);
+        uint64_t last = ch_number(rows, i, 3);
         if (strcmp(name, "alter_partition_version") == 0) {
             lists.cleared = last;
         } else if (strcmp(name, "lost_part_count") == 0) {
@@ -239,7 +197,6 @@ static void lists_known(void *arg, const struct ch_answer *answer)
     else if (lists.cleared != UINT64_MAX && lists.cleared > lists.now.ids)
         lists.now.ids = lists.cleared;
     ((replica_lists_cb *)question->done)(question->arg, answer->code, answer->error, &lists);
-    free(text);
     question_free(question);
 }
 
@@ -259,8 +216,7 @@ void replica_lists_load(struct ch_client *client, const struct replica *replica,
         sql_put(&sql, " UNION ALL SELECT %q, 0, 0, min(czxid)", id_folders[i]);
         from_zookeeper(replica, replica->path, id_folders[i], &sql);
     }
-    buf_puts(&sql, " FORMAT TabSeparated");
-    ask(question, &sql, lists_known);
+    ch_select(client, CH_ROWS("tiii"), lists_known, question, "%b", &sql);
 }
 
 /* True if no id that was added after the zxid `then` has expired. The folder that takes a part's id
@@ -302,34 +258,32 @@ static struct replica_trace *trace_of(const struct question *question, const cha
     return NULL;
 }
 
-/* "<what>\t<hash>\t<emptied>\t<name>" */
-static void trace_read(const struct question *question, char *line)
+static void trace_read(const struct question *question, const json_t *rows, size_t i)
 {
-    char *hash = next_field(line), *emptied = next_field(hash), *name = next_field(emptied);
-    struct replica_trace *trace = name ? trace_of(question, hash) : NULL;
+    enum { WHAT, HASH, EMPTIED, NAME };
+    const char *what = ch_text(rows, i, WHAT), *name = ch_text(rows, i, NAME);
+    struct replica_trace *trace = trace_of(question, ch_text(rows, i, HASH));
     if (trace == NULL)
         return;
     if (*name && strlen(name) < sizeof trace->name)
         memcpy(trace->name, name, strlen(name) + 1);
-    if (strcmp(line, "served") == 0)
+    if (strcmp(what, "served") == 0)
         trace->served = true;
     else
         trace->listed = true;
-    if (strcmp(line, "part") == 0)
+    if (strcmp(what, "part") == 0)
         trace->registered = true;
-    if (strcmp(emptied, "1") == 0)
+    if (ch_number(rows, i, EMPTIED))
         trace->emptied = true;
 }
 
 static void traces_known(void *arg, const struct ch_answer *answer)
 {
     struct question *question = arg;
-    char *text = mem_strdup(answer->code ? "" : answer->body);
-    for (char *line = text, *next; (next = next_line(line)) != NULL; line = next)
-        trace_read(question, line);
+    for (size_t i = 0; i < ch_row_count(answer->rows); i++)
+        trace_read(question, answer->rows, i);
     ((replica_traces_cb *)question->done)(question->arg, answer->code, answer->error,
                                           question->traces, question->n_traces);
-    free(text);
     question_free(question);
 }
 
@@ -386,8 +340,8 @@ void replica_traces_load(struct ch_client *client, const struct replica *replica
         " UNION ALL SELECT 'served', hash_of_all_files, 0, name FROM system.parts WHERE active AND "
         "position(path, '/detached/') = 0 AND");
     where_table(replica, &sql);
-    buf_printf(&sql, " AND has(%s, hash_of_all_files) FORMAT TabSeparated", buf_str(&all));
-    ask(question, &sql, traces_known);
+    buf_printf(&sql, " AND has(%s, hash_of_all_files)", buf_str(&all));
+    ch_select(client, CH_ROWS("ttnt"), traces_known, question, "%b", &sql);
     buf_clear(&all);
     buf_clear(&empty);
 }
@@ -416,7 +370,8 @@ static bool any_covers(const char *names, const char *name, bool name_is_outer)
 {
     char *lines = mem_strdup(names);
     bool found = false;
-    for (char *line = lines, *next; !found && (next = next_line(line)) != NULL; line = next) {
+    for (char *rest = lines; !found && rest;) {
+        const char *line = strsep(&rest, "\n");
         const char *outer = name_is_outer ? name : line, *inner = name_is_outer ? line : name;
         found = covers(outer, inner, false) || covers(outer, inner, true);
     }
@@ -457,11 +412,9 @@ static void registered_known(void *arg, const struct ch_answer *answer)
         return;
     }
     question->parts.registered = mem_printf("\n%s", answer->body);
-    struct buf sql = {0};
-    buf_puts(&sql, "SELECT name FROM system.parts WHERE active AND");
-    where_table(question->about, &sql);
-    buf_puts(&sql, " FORMAT TabSeparated");
-    ask(question, &sql, active_known);
+    ch_select(question->client, CH_ROWS("t"), active_known, question,
+              "SELECT name FROM system.parts WHERE active AND database = %q AND table = %q",
+              question->about->database, question->about->table);
 }
 
 void replica_parts_load(struct ch_client *client, const struct replica *replica,
@@ -472,6 +425,5 @@ void replica_parts_load(struct ch_client *client, const struct replica *replica,
     struct buf sql = {0};
     buf_puts(&sql, "SELECT name");
     from_zookeeper(replica, replica->own_path, "/parts", &sql);
-    buf_puts(&sql, " FORMAT TabSeparated");
-    ask(question, &sql, registered_known);
+    ch_select(client, CH_ROWS("t"), registered_known, question, "%b", &sql);
 }

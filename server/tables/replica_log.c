@@ -6,7 +6,7 @@
 #include "tables/replica_log.h"
 
 #include "base/mem.h"
-#include "proto/member.h"
+#include "ch/ch_ask.h"
 #include "sql/sql.h"
 #include "tables/replica.h"
 
@@ -63,15 +63,12 @@ static void look_failed(struct replica_log *log, const char *why)
     error_clear(&error);
 }
 
-/* Returns the answer's rows, for the caller to release. NULL: the look has ended. */
-static json_t *rows_of(struct replica_log *log, const struct ch_answer *answer)
+/* Ends the look if so. */
+static bool has_failed(struct replica_log *log, const struct ch_answer *answer)
 {
-    json_t *root = answer->code ? NULL : json_loadb(answer->body, answer->body_bytes, 0, NULL);
-    json_t *rows = json_incref(json_object_get(root, "data"));
-    json_decref(root);
-    if (rows == NULL)
-        look_failed(log, answer->code ? error_message(answer->error) : "the answer is not JSON");
-    return rows;
+    if (answer->code)
+        look_failed(log, error_message(answer->error));
+    return answer->code != 0;
 }
 
 /* Adds a SELECT of `label` and `value` over the children of a znode below the table's. */
@@ -93,27 +90,23 @@ static void put_select_of(const struct replica_log *log, const char *replica, co
 }
 
 /* Ends the look if there is nothing to ask. */
-static void ask(struct replica_log *log, struct buf *sql, ch_answer_cb *done)
+static void select_or_end(struct replica_log *log, struct buf *sql, ch_answer_cb *done)
 {
-    if (sql->len == 0) {
+    if (sql->len)
+        ch_select(log->client, CH_JSON_ROWS("tt"), done, log, "%b", sql);
+    else
         look_end(log);
-        return;
-    }
-    buf_puts(sql, " FORMAT JSONCompact");
-    ch_query(log->client, &(struct ch_statement){.sql = buf_str(sql)}, done, log);
-    buf_clear(sql);
 }
 
 /* Rows: [a replica, its entries that replace a partition or copy another replica]. */
 static void queues_listed(void *arg, const struct ch_answer *answer)
 {
     struct replica_log *log = arg;
-    json_t *rows = rows_of(log, answer);
-    if (rows == NULL)
+    const json_t *rows = answer->rows;
+    if (has_failed(log, answer))
         return;
-    for (size_t i = 0; i < json_array_size(rows); i++)
-        json_object_del(log->past, member_at(json_array_get(rows, i), 0));
-    json_decref(rows);
+    for (size_t i = 0; i < ch_row_count(rows); i++)
+        json_object_del(log->past, ch_text(rows, i, 0));
     json_object_update(log->finished, log->past);
     look_end(log);
 }
@@ -124,20 +117,19 @@ static void pointers_listed(void *arg, const struct ch_answer *answer)
 {
     struct replica_log *log = arg;
     struct buf sql = {0};
-    json_t *rows = rows_of(log, answer);
-    if (rows == NULL)
+    const json_t *rows = answer->rows;
+    if (has_failed(log, answer))
         return;
     json_object_clear(log->past);
-    for (size_t i = 0; i < json_array_size(rows); i++) {
-        const char *name = member_at(json_array_get(rows, i), 0);
-        if (strtoull(member_at(json_array_get(rows, i), 1), NULL, 10) < log->end)
+    for (size_t i = 0; i < ch_row_count(rows); i++) {
+        const char *name = ch_text(rows, i, 0);
+        if (strtoull(ch_text(rows, i, 1), NULL, 10) < log->end)
             continue;
         json_object_set_new(log->past, name, json_true());
         put_select_of(log, name, "name", "/queue", &sql);
         buf_puts(&sql, " AND match(value, '\\n(REPLACE_RANGE|source replica: )\\n')");
     }
-    json_decref(rows);
-    ask(log, &sql, queues_listed);
+    select_or_end(log, &sql, queues_listed);
 }
 
 /* Rows: ["replica", a name], and at the first look ["log", the last entry]. */
@@ -145,12 +137,12 @@ static void replicas_listed(void *arg, const struct ch_answer *answer)
 {
     struct replica_log *log = arg;
     struct buf sql = {0};
-    json_t *rows = rows_of(log, answer);
-    if (rows == NULL)
+    const json_t *rows = answer->rows;
+    if (has_failed(log, answer))
         return;
-    for (size_t i = 0; i < json_array_size(rows); i++) {
-        const char *name = member_at(json_array_get(rows, i), 1);
-        if (strcmp(member_at(json_array_get(rows, i), 0), "log") == 0) {
+    for (size_t i = 0; i < ch_row_count(rows); i++) {
+        const char *name = ch_text(rows, i, 1);
+        if (strcmp(ch_text(rows, i, 0), "log") == 0) {
             if (chxa_has_prefix(name, ENTRY_PREFIX))
                 log->end = strtoull(name + strlen(ENTRY_PREFIX), NULL, 10) + 1;
         } else if (json_object_get(log->finished, name) == NULL) {
@@ -161,8 +153,7 @@ static void replicas_listed(void *arg, const struct ch_answer *answer)
         }
     }
     log->has_end = true;
-    json_decref(rows);
-    ask(log, &sql, pointers_listed);
+    select_or_end(log, &sql, pointers_listed);
 }
 
 static void list_replicas(struct replica_log *log)
@@ -171,7 +162,7 @@ static void list_replicas(struct replica_log *log)
     put_select(log, "replica", "name", "replicas", &sql);
     if (!log->has_end)
         put_select(log, "log", "max(name)", "log", &sql);
-    ask(log, &sql, replicas_listed);
+    select_or_end(log, &sql, replicas_listed);
 }
 
 static void replica_loaded(void *arg, int code, struct error *error, struct replica *replica)

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "ch/ch_ask.h"
 #include "proto/member.h"
 #include "sql/sql.h"
 #include "staging/part_files.h"
@@ -25,23 +26,13 @@
 #define SHARED_PAUSE_MS    1000u
 #define SHARED_PAUSE_TIMES 10u
 
-/* Returns the rows of a JSONCompact answer, or NULL with the error set. The caller releases them. */
+/* Returns the answer's rows, or NULL with an error that clients retry. */
 static json_t *rows_of(const struct ch_answer *answer)
 {
-    json_t *root = answer->code ? NULL : json_loadb(answer->body, answer->body_bytes, 0, NULL);
-    json_t *rows = json_incref(json_object_get(root, "data"));
-    json_decref(root);
-    if (rows == NULL)
+    if (answer->code)
         error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE, "cannot ask for the replicas: %s",
-                  answer->code ? error_message(answer->error) : "the answer is not JSON");
-    return rows;
-}
-
-static void send_query(struct ch_client *client, struct buf *sql, ch_answer_cb *done, void *arg)
-{
-    buf_puts(sql, " FORMAT JSONCompact");
-    ch_query(client, &(struct ch_statement){.sql = buf_str(sql)}, done, arg);
-    buf_clear(sql);
+                  error_message(answer->error));
+    return answer->rows;
 }
 
 /* ---- counting replicas ---- */
@@ -55,14 +46,13 @@ static void counted(void *arg, const struct ch_answer *answer)
 {
     struct counting *counting = arg;
     json_t *rows = rows_of(answer);
-    const json_t *row = json_array_get(rows, 0);
-    struct replica_count count = {strtoull(member_at(row, 0), NULL, 10),
-                                  strtoull(member_at(row, 1), NULL, 10)};
+    struct replica_count count = {0};
+    if (ch_row_count(rows))
+        count = (struct replica_count){ch_number(rows, 0, 0), ch_number(rows, 0, 1)};
     if (rows && count.total == 0)
         error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                   "cannot count the replicas: the table has no session with its ZooKeeper");
     counting->done(counting->arg, answer->error->code, answer->error, count);
-    json_decref(rows);
     free(counting);
 }
 
@@ -71,12 +61,10 @@ void replica_count_load(struct ch_client *client, const struct ch_table *table,
 {
     struct counting *counting = mem_alloc(sizeof *counting);
     *counting = (struct counting){done, arg};
-    struct buf sql = {0};
-    sql_put(&sql,
-            "SELECT toString(total_replicas), toString(active_replicas) FROM system.replicas"
-            " WHERE database = %q AND table = %q",
-            table->database, table->table);
-    send_query(client, &sql, counted, counting);
+    ch_select(client, CH_JSON_ROWS("nn"), counted, counting,
+              "SELECT total_replicas, active_replicas FROM system.replicas"
+              " WHERE database = %q AND table = %q",
+              table->database, table->table);
 }
 
 /* ---- parts as ranges of blocks ---- */
@@ -368,8 +356,8 @@ static void replaced_listed(void *arg, const struct ch_answer *answer)
     struct spans dropped = {0};
     json_t *rows = rows_of(answer);
     size_t n = 0;
-    for (size_t i = 0; i < json_array_size(rows); i++)
-        spans_add_part(&dropped, member_at(json_array_get(rows, i), 0), watch->old_syntax);
+    for (size_t i = 0; i < ch_row_count(rows); i++)
+        spans_add_part(&dropped, ch_text(rows, i, 0), watch->old_syntax);
     spans_reduce(&dropped);
     for (size_t i = 0; i < watch->wanted.n; i++) {
         struct span *span = &watch->wanted.items[i];
@@ -381,7 +369,6 @@ static void replaced_listed(void *arg, const struct ch_answer *answer)
     }
     watch->wanted.n = n;
     spans_clear(&dropped);
-    json_decref(rows);
     conclude(watch, answer->error);
 }
 
@@ -394,7 +381,7 @@ static void list_replaced(struct replica_watch *watch)
     sql_put(&sql, "SELECT DISTINCT extract(value, %q)",
             "\\nREPLACE_RANGE\\ndrop_range_name: ([^_]+_[0-9]+_[0-9]+_999999999)");
     replica_put_from(strcmp(zookeeper, "default") != 0 ? zookeeper : NULL, path, &sql);
-    send_query(watch->client, &sql, replaced_listed, watch);
+    ch_select(watch->client, CH_JSON_ROWS("t"), replaced_listed, watch, "%b", &sql);
     free(path);
 }
 
@@ -404,18 +391,16 @@ static void served_listed(void *arg, const struct ch_answer *answer)
     struct replica_watch *watch = arg;
     struct spans served[SERVED_COUNT] = {{0}};
     json_t *rows = rows_of(answer);
-    for (size_t i = 0; i < json_array_size(rows); i++) {
-        const json_t *row = json_array_get(rows, i);
-        size_t kind = (size_t)json_integer_value(json_array_get(row, 1));
+    for (size_t i = 0; i < ch_row_count(rows); i++) {
+        size_t kind = ch_number(rows, i, 1);
         if (kind < SERVED_COUNT)
-            spans_add_part(&served[kind], member_at(row, 0), watch->old_syntax);
+            spans_add_part(&served[kind], ch_text(rows, i, 0), watch->old_syntax);
     }
     for (size_t i = 0; i < SERVED_COUNT; i++)
         spans_reduce(&served[i]);
     bool is_news = rows && find_missing(watch, served);
     for (size_t i = 0; i < SERVED_COUNT; i++)
         spans_clear(&served[i]);
-    json_decref(rows);
     if (is_news)
         list_replaced(watch);
     else
@@ -432,7 +417,7 @@ static void list_served(struct replica_watch *watch)
             " FROM system.parts WHERE (active OR rows > 0) AND database = %q AND table = %q)",
             member_at(watch->place, PLACE_DATABASE), member_at(watch->place, PLACE_TABLE));
     in_partitions(watch, &sql);
-    send_query(watch->client, &sql, served_listed, watch);
+    ch_select(watch->client, CH_JSON_ROWS("tn"), served_listed, watch, "%b", &sql);
 }
 
 static void count_copies(struct spans *wanted, const struct spans *listed, size_t n)
@@ -449,14 +434,13 @@ static void take_parts(struct replica_watch *watch, const json_t *rows, struct e
 {
     size_t n = json_array_size(watch->replicas);
     struct spans *listed = mem_array(n, sizeof *listed);
-    for (size_t i = 0; i < json_array_size(rows); i++) {
-        const json_t *row = json_array_get(rows, i);
-        size_t replica = (size_t)json_integer_value(json_array_get(row, 0));
+    for (size_t i = 0; i < ch_row_count(rows); i++) {
+        size_t replica = ch_number(rows, i, 0);
         if (replica < n)
-            spans_add_part(&listed[replica], member_at(row, 1), watch->old_syntax);
+            spans_add_part(&listed[replica], ch_text(rows, i, 1), watch->old_syntax);
     }
     for (size_t i = 0; rows && i < n; i++) {
-        const char *name = member_at(json_array_get(watch->replicas, i), 0);
+        const char *name = ch_text(watch->replicas, i, 0);
         spans_reduce(&listed[i]);
         if (!watch->looked && strcmp(name, member_at(watch->place, PLACE_REPLICA)) == 0)
             want_own_parts(watch, &listed[i]);
@@ -479,7 +463,6 @@ static void parts_listed(void *arg, const struct ch_answer *answer)
     json_t *rows = rows_of(answer);
     listing_renewed(arg, rows);
     take_parts(arg, rows, answer->error);
-    json_decref(rows);
 }
 
 /* Appends the FROM and WHERE for all replicas (NULL), or for one replica's parts. */
@@ -511,7 +494,7 @@ static void replicas_listed(void *arg, const struct ch_answer *answer)
 {
     struct replica_watch *watch = arg;
     json_decref(watch->replicas);
-    watch->replicas = rows_of(answer);
+    watch->replicas = json_incref(rows_of(answer));
     if (watch->replicas && json_array_size(watch->replicas) == 0)
         error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                   "ZooKeeper lists no replica of %s.%s", watch->database, watch->table);
@@ -523,12 +506,12 @@ static void replicas_listed(void *arg, const struct ch_answer *answer)
     buf_puts(&sql, "SELECT replica, name FROM (");
     for (size_t i = 0; i < json_array_size(watch->replicas); i++) {
         buf_printf(&sql, "%sSELECT toUInt32(%zu) AS replica, name", i ? " UNION ALL " : "", i);
-        from_zookeeper(watch, member_at(json_array_get(watch->replicas, i), 0), &sql);
+        from_zookeeper(watch, ch_text(watch->replicas, i, 0), &sql);
     }
     buf_puts(&sql, ")");
     if (!watch->renews)
         in_partitions(watch, &sql);
-    send_query(watch->client, &sql, parts_listed, watch);
+    ch_select(watch->client, CH_JSON_ROWS("nt"), parts_listed, watch, "%b", &sql);
 }
 
 static void list_replicas(struct replica_watch *watch)
@@ -536,7 +519,7 @@ static void list_replicas(struct replica_watch *watch)
     struct buf sql = {0};
     buf_puts(&sql, "SELECT name");
     from_zookeeper(watch, NULL, &sql);
-    send_query(watch->client, &sql, replicas_listed, watch);
+    ch_select(watch->client, CH_JSON_ROWS("t"), replicas_listed, watch, "%b", &sql);
 }
 
 /* Takes a newer shared list, renews it, or else repeats the last result. After a failure the watch
@@ -578,7 +561,6 @@ static void place_known(void *arg, const struct ch_answer *answer)
         error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                   "ClickHouse has no such replicated table now: it may be dropped or detached");
     }
-    json_decref(rows);
     if (place)
         look_at_place(watch, answer->error);
     else
@@ -605,5 +587,5 @@ void replica_watch_look(struct replica_watch *watch, struct replica_listings *li
                 member_at(watch->place, PLACE_REPLICA));
     else
         sql_put(&sql, " WHERE database = %q AND table = %q", watch->database, watch->table);
-    send_query(client, &sql, place_known, watch);
+    ch_select(client, CH_JSON_ROWS("ttttt"), place_known, watch, "%b", &sql);
 }

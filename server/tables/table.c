@@ -256,7 +256,8 @@ static char *load_sql(const struct ch_caps *caps, struct loading *const *loading
         put_which(&sql, loadings, n, "table");
         buf_puts(&sql, " AND match(command, '^[(]?RENAME COLUMN ')");
     }
-    buf_puts(&sql, loadings[0]->in_hex ? ") FORMAT JSONCompact" : " FORMAT JSONCompact");
+    if (loadings[0]->in_hex)
+        buf_puts(&sql, ")");
     return buf_take(&sql);
 }
 
@@ -805,9 +806,8 @@ static void moved_answered(void *arg, const struct ch_answer *answer)
 {
     struct loading *loading = arg;
     struct ch_table *table = &loading->table;
-    if (answer->code == 0 && answer->body_bytes) {
-        free(table->moved_to);
-        table->moved_to = mem_strndup(answer->body + 1, strcspn(answer->body + 1, "\n"));
+    if (ch_row_count(answer->rows)) {
+        mem_replace(&table->moved_to, ch_text(answer->rows, 0, 0) + strlen("="));
         if (loading->code == CHXA_E_TARGET_NOT_FOUND)
             error_set(&loading->error, loading->code, "the table %s.%s was renamed: it is now %s",
                       table->database, table->table, table->moved_to);
@@ -822,13 +822,10 @@ static bool ask_where_it_went(struct loading *loading, const json_t *rows)
     if (uuid == NULL || *uuid == '\0' || !loading->caps->has_uuid ||
         strcmp(member_at(row_of(rows, "table"), TABLE_UUID), uuid) == 0)
         return false;
-    struct buf sql = {0};
-    sql_put(&sql,
-            "SELECT concat('=', database, '.', name) FROM system.tables WHERE toString(uuid) = %q"
-            " FORMAT TSVRaw",
-            uuid);
-    ch_ask_tables(loading->cache->client, buf_str(&sql), moved_answered, loading);
-    buf_clear(&sql);
+    ch_select_tables(
+        loading->cache->client, CH_ROWS("t"), moved_answered, loading,
+        "SELECT concat('=', database, '.', name) FROM system.tables WHERE toString(uuid) = %q",
+        uuid);
     return true;
 }
 
@@ -840,7 +837,7 @@ static void lazy_answered(void *arg, const struct ch_answer *answer)
     loading->code = answer->code;
     if (answer->code)
         error_move(&loading->error, answer->error);
-    loading->table.unlisted = answer->code == 0 && strcmp(answer->body, "1\n") == 0;
+    loading->table.unlisted = answer->code == 0 && ch_number(answer->rows, 0, 0) == 1;
     table_read(loading);
 }
 
@@ -851,13 +848,10 @@ static bool ask_whether_lazy(struct loading *loading, const json_t *rows)
     if (loading->code || !loading->table.replicated || !loading->caps->has_lazy_tables ||
         strcmp(member_at(row_of(rows, "table"), TABLE_REPLICA), "0") != 0)
         return false;
-    struct buf sql = {0};
-    sql_put(&sql,
-            "SELECT count() FROM system.databases WHERE name = %q"
-            " AND match(engine_full, 'lazy_load_tables = (1|true)') FORMAT TSV",
-            loading->table.database);
-    ch_ask_tables(loading->cache->client, buf_str(&sql), lazy_answered, loading);
-    buf_clear(&sql);
+    ch_select_tables(loading->cache->client, CH_ROW("n"), lazy_answered, loading,
+                     "SELECT count() FROM system.databases WHERE name = %q"
+                     " AND match(engine_full, 'lazy_load_tables = (1|true)')",
+                     loading->table.database);
     return true;
 }
 
@@ -880,11 +874,9 @@ static bool wake(struct loading *loading, const json_t *rows)
 {
     if (loading->woken || strcmp(member_at(row_of(rows, "table"), TABLE_ENGINE), NOT_LOADED) != 0)
         return false;
-    struct buf sql = {0};
     loading->woken = true;
-    sql_put(&sql, "SELECT 1 FROM %t LIMIT 0", loading->table.database, loading->table.table);
-    ch_ask_tables(loading->cache->client, buf_str(&sql), woken, loading);
-    buf_clear(&sql);
+    ch_select_tables(loading->cache->client, CH_ROWS("n"), woken, loading,
+                     "SELECT 1 FROM %t LIMIT 0", loading->table.database, loading->table.table);
     return true;
 }
 
@@ -893,14 +885,8 @@ static void take_rows(struct loading *loading, const json_t *rows)
 {
     if (wake(loading, rows))
         return;
-    if (json_is_array(rows))
-        loading->code = read_rows(loading, rows);
-    else
-        loading->code = error_set(&loading->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
-                                  "ClickHouse's answer about %s.%s is not the JSON asked for",
-                                  loading->table.database, loading->table.table);
-    if (!json_is_array(rows) ||
-        !(ask_where_it_went(loading, rows) || ask_whether_lazy(loading, rows)))
+    loading->code = read_rows(loading, rows);
+    if (!ask_where_it_went(loading, rows) && !ask_whether_lazy(loading, rows))
         table_read(loading);
 }
 
@@ -931,21 +917,20 @@ static void table_answered(void *arg, const struct ch_answer *answer)
         load_alone(loading);
         return;
     }
-    json_t *root = json_loadb(answer->body, answer->body_bytes, JSON_ALLOW_NUL, NULL);
-    const json_t *rows = json_object_get(root, "data");
+    const json_t *rows = answer->rows;
     if (loading->in_hex)
         ch_bytes_decode(rows, 1, CH_BYTES_ESCAPED);
     if (!loading->asks_version && needs_version(loading, rows))
         load_with_version(loading);
     else
         take_rows(loading, rows);
-    json_decref(root);
 }
 
 static void load_alone(struct loading *loading)
 {
     char *sql = load_sql(loading->caps, &loading, 1);
-    ch_ask_tables(loading->cache->client, sql, table_answered, loading);
+    ch_select_tables(loading->cache->client, CH_JSON_ROWS("ta"), table_answered, loading, "%s",
+                     sql);
     free(sql);
 }
 
@@ -967,12 +952,10 @@ static json_t *rows_of_table(const json_t *rows, const struct ch_table *table)
 static void several_answered(void *arg, const struct ch_answer *answer)
 {
     struct together *together = arg;
-    json_t *root =
-        answer->code ? NULL : json_loadb(answer->body, answer->body_bytes, JSON_ALLOW_NUL, NULL);
-    const json_t *rows = json_object_get(root, "data");
+    const json_t *rows = answer->rows;
     for (size_t i = 0; i < together->n; i++) {
         struct loading *loading = together->loadings[i];
-        json_t *own = json_is_array(rows) ? rows_of_table(rows, &loading->table) : NULL;
+        json_t *own = rows_of_table(rows, &loading->table);
         if (answer->code) {
             loading->code =
                 error_set(&loading->error, answer->code, "%s", error_message(answer->error));
@@ -986,7 +969,6 @@ static void several_answered(void *arg, const struct ch_answer *answer)
         }
         json_decref(own);
     }
-    json_decref(root);
     free(together->loadings);
     free(together);
 }
@@ -997,9 +979,7 @@ static void views_answered(void *arg, const struct ch_answer *answer)
 {
     struct loading *loading = arg;
     struct known *known = find_same(loading);
-    json_t *root =
-        answer->code ? NULL : json_loadb(answer->body, answer->body_bytes, JSON_ALLOW_NUL, NULL);
-    const json_t *row = json_array_get(json_object_get(root, "data"), 0);
+    const json_t *row = json_array_get(answer->rows, 0);
     if (answer->code) {
         loading->code = answer->code;
         error_move(&loading->error, answer->error);
@@ -1012,7 +992,6 @@ static void views_answered(void *arg, const struct ch_answer *answer)
         known->table.n_views = json_array_size(json_array_get(row, 0));
         take_known(loading, known);
     }
-    json_decref(root);
 }
 
 static void load_views(struct loading *loading)
@@ -1024,10 +1003,10 @@ static void load_views(struct loading *loading)
         buf_puts(&sql, ", ");
         cluster_put_shards(known->table.route, &sql);
     }
-    sql_put(&sql, " FROM system.tables WHERE database = %q AND name = %q FORMAT JSONCompact",
-            loading->table.database, loading->table.table);
-    ch_ask_tables(loading->cache->client, buf_str(&sql), views_answered, loading);
-    buf_clear(&sql);
+    sql_put(&sql, " FROM system.tables WHERE database = %q AND name = %q", loading->table.database,
+            loading->table.table);
+    ch_select_tables(loading->cache->client, CH_JSON_ROWS("a"), views_answered, loading, "%b",
+                     &sql);
 }
 
 /* ---- checking the definition files ---- */
@@ -1069,7 +1048,8 @@ static void looked(uv_work_t *work, int status)
     if (together->n > 1) {
         struct loading *first = loadings[0];
         char *sql = load_sql(first->caps, loadings, together->n);
-        ch_ask_tables(first->cache->client, sql, several_answered, together);
+        ch_select_tables(first->cache->client, CH_JSON_ROWS("ta"), several_answered, together, "%s",
+                         sql);
         free(sql);
     } else {
         if (together->n)

@@ -150,18 +150,14 @@ static struct room *room_of(struct table_rooms *rooms, const struct ch_table *ta
     return &rooms->rooms[strtoul(digits, NULL, 16) % ROOMS];
 }
 
-/* Lines of "<name>\t<number>". */
-static struct figures figures_read(const char *body)
+/* Each row is a name and a number. */
+static struct figures figures_read(const json_t *rows)
 {
     struct figures figures = {0};
-    char *text = mem_strdup(body), *at = text, *line;
-    while ((line = strsep(&at, "\n")) != NULL) {
-        const char *name = strsep(&line, "\t");
-        for (size_t i = 0; line && i < FIGURES; i++)
-            if (strcmp(name, names[i]) == 0)
-                figures.of[i] = strtoull(line, NULL, 10);
-    }
-    free(text);
+    for (size_t row = 0; row < ch_row_count(rows); row++)
+        for (size_t i = 0; i < FIGURES; i++)
+            if (strcmp(ch_text(rows, row, 0), names[i]) == 0)
+                figures.of[i] = ch_number(rows, row, 1);
     return figures;
 }
 
@@ -172,7 +168,7 @@ static void answered(void *arg, const struct ch_answer *answer)
     uint64_t now_ms = clock_monotonic_ms(), delay_ms = 0;
     int code = answer->code;
     if (code == 0) {
-        struct figures figures = figures_read(answer->body);
+        struct figures figures = figures_read(answer->rows);
         asking->rooms->server[table->replicated].settings = figures;
         asking->rooms->server[table->replicated].until_ms = now_ms + SETTINGS_KEPT_MS;
         apply_own_settings(table, &figures);
@@ -202,7 +198,7 @@ static char *figures_sql(const struct ch_caps *caps, const struct ch_table *tabl
                                                                : "merge_tree_settings");
     for (size_t i = 0; i < SETTINGS; i++)
         sql_put(&sql, i ? ", %q" : " IN (%q", names[i]);
-    buf_puts(&sql, ") FORMAT TSV");
+    buf_puts(&sql, ")");
     return buf_take(&sql);
 }
 
@@ -240,7 +236,7 @@ bool table_room_check(struct table_rooms *rooms, struct ch_client *client,
     struct asking *asking = mem_alloc(sizeof *asking);
     *asking = (struct asking){rooms, table, n_parts, done, arg};
     char *sql = figures_sql(caps, table);
-    ch_ask_tables(client, sql, answered, asking);
+    ch_select_tables(client, CH_ROWS("tn"), answered, asking, "%s", sql);
     free(sql);
     return false;
 }

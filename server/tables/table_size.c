@@ -114,12 +114,14 @@ static uint64_t before_last(const struct table_size *size, enum measure measure,
     return sum ? sum - least : 0;
 }
 
-/* line: for each measure, the server's limit and what the table has. */
-static int judge(const struct table_size *size, char *line, struct error *error)
+/* The row has for each measure the server's limit and what the table has. */
+static int judge(const struct table_size *size, const json_t *rows, struct error *error)
 {
     const struct ch_table *table = size->table;
+    size_t column = 0;
     for (enum measure i = 0; i < MEASURES; i++) {
-        uint64_t limit = strtoull(line, &line, 10), has = strtoull(line, &line, 10);
+        uint64_t limit = ch_number(rows, 0, column++);
+        uint64_t has = ch_number(rows, 0, column++);
         table_engine_number(table->engine_plain, measures[i].setting, &limit);
         if (limit && has + before_last(size, i, false) > limit)
             return error_set(error, CHXA_E_CLICKHOUSE_REJECTED,
@@ -140,9 +142,8 @@ static int judge(const struct table_size *size, char *line, struct error *error)
 static void answered(void *arg, const struct ch_answer *answer)
 {
     struct table_size *size = arg;
-    char *line = answer->code ? NULL : mem_strdup(answer->body);
-    size->done(size->arg, line ? judge(size, line, answer->error) : answer->code, answer->error);
-    free(line);
+    int code = answer->code ? answer->code : judge(size, answer->rows, answer->error);
+    size->done(size->arg, code, answer->error);
     for (size_t i = 0; i < size->n_parts; i++) {
         free(size->parts[i].root);
         free(size->parts[i].xid);
@@ -162,10 +163,9 @@ static void parts_read(uv_work_t *work, int status)
                 i ? "," : "SELECT",
                 table->replicated ? "replicated_merge_tree_settings" : "merge_tree_settings",
                 measures[i].setting, measures[i].sum);
-    sql_put(&sql, " FROM system.parts WHERE database = %q AND table = %q FORMAT TSV",
-            table->database, table->table);
-    ch_ask_tables(size->client, buf_str(&sql), answered, size);
-    buf_clear(&sql);
+    sql_put(&sql, " FROM system.parts WHERE database = %q AND table = %q", table->database,
+            table->table);
+    ch_select_tables(size->client, CH_ROW("nnnnnn"), answered, size, "%b", &sql);
 }
 
 void table_size_check(struct table_size *size, struct ch_client *client, table_size_cb *done,

@@ -79,15 +79,8 @@ bool table_types_check(json_t *accepted, struct ch_client *client, const struct 
         sql_put(&sql, "%sdefaultValueOfTypeName(%q)", sql.len ? ", " : "SELECT ", array);
         free(array);
     }
-    buf_puts(&sql, " FORMAT Null");
     struct types_check *check = mem_alloc(sizeof *check);
     *check = (struct types_check){accepted, types, table, done, arg};
-    const struct ch_statement statement = {
-        .sql = buf_str(&sql),
-        .params = caps->create_params.items,
-        .n_params = caps->create_params.n,
-    };
-    ch_query(client, &statement, answered, check);
-    buf_clear(&sql);
+    ch_run(client, &caps->create_params, answered, check, "%b FORMAT Null", &sql);
     return false;
 }

@@ -6,7 +6,6 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
-#include "proto/text.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
@@ -65,13 +64,13 @@ static void put_parts(struct buf *sql, const char *database, const char *table,
             database, table);
 }
 
-static bool read_line(char *line, struct table_window *window)
+static void read_row(const json_t *rows, size_t row, struct table_window *window)
 {
-    const char *kind = strsep(&line, "\t"), *a = strsep(&line, "\t"), *b = strsep(&line, "\t");
+    const char *kind = ch_text(rows, row, 0), *a = ch_text(rows, row, 1),
+               *b = ch_text(rows, row, 2);
     uint64_t n[N_NUMBERS];
     for (size_t i = 0; i < N_NUMBERS; i++)
-        if (line == NULL || !chxa_number(strsep(&line, "\t"), 0, UINT64_MAX - 1, &n[i]))
-            return false;
+        n[i] = ch_number(rows, row, 3 + i);
     if (strcmp(kind, "table") == 0) {
         window->engine = a;
         window->identity = b;
@@ -89,22 +88,16 @@ static bool read_line(char *line, struct table_window *window)
         window->partitions[window->n_partitions++] =
             (struct window_partition){a, n[0], n[1], n[2], n[3]};
     }
-    return true;
 }
 
 static void answered(void *arg, const struct ch_answer *answer)
 {
     struct load *load = arg;
     struct table_window window = {.path = ""};
-    char *text = mem_strdup(answer->code ? "" : answer->body), *at = text, *line;
-    int code = answer->code;
-    while (code == 0 && (line = strsep(&at, "\n")) != NULL)
-        if (*line && !read_line(line, &window))
-            code = error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
-                             "ClickHouse's answer about a deduplication window cannot be read");
-    load->done(load->arg, code, answer->error, &window);
+    for (size_t i = 0; i < ch_row_count(answer->rows); i++)
+        read_row(answer->rows, i, &window);
+    load->done(load->arg, answer->code, answer->error, &window);
     free(window.partitions);
-    free(text);
     free(load);
 }
 
@@ -118,7 +111,5 @@ void table_window_load(struct ch_client *client, const struct ch_caps *caps, con
     put_table(&sql, caps, database, table);
     if (n_partitions)
         put_parts(&sql, database, table, partitions, n_partitions);
-    buf_puts(&sql, " FORMAT TSV");
-    ch_ask_tables(client, buf_str(&sql), answered, load);
-    buf_clear(&sql);
+    ch_select_tables(client, CH_ROWS("tttnnnn"), answered, load, "%b", &sql);
 }
