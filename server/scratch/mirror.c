@@ -401,22 +401,13 @@ static void copies_synced(uv_work_t *work, int status)
 static void paths_answered(void *arg, const struct ch_answer *answer)
 {
     struct making *making = arg;
-    struct error error = {0};
-    int code = answer->code;
-    if (code) {
-        error_move(&error, answer->error);
-    } else {
-        json_t *root = json_loadb(answer->body, answer->body_bytes, JSON_ALLOW_NUL, NULL);
-        code = read_copies(making, json_object_get(root, "data"), &error);
-        json_decref(root);
-    }
+    int code = answer->code ? answer->code : read_copies(making, answer->rows, answer->error);
     making->work.data = making;
     if (code == 0 && making->params.fsync)
         uv_queue_work(ch_client_loop(making->params.client), &making->work, sync_copies,
                       copies_synced);
     else
-        making_end(making, code, &error, NULL);
-    error_clear(&error);
+        making_end(making, code, answer->error, NULL);
 }
 
 static void ask_paths(struct making *making)
@@ -437,10 +428,9 @@ static void ask_paths(struct making *making)
     sql_put(&sql, " FROM system.tables WHERE database IN (%s)", buf_str(&databases));
     if (graph->n_views == 0)
         sql_put(&sql, " AND name IN (%q)", params->name);
-    buf_puts(&sql, " FORMAT JSONCompact");
     buf_clear(&databases);
-    ch_ask_tables(making->params.client, buf_str(&sql), paths_answered, making);
-    buf_clear(&sql);
+    ch_select_tables(making->params.client, CH_JSON_ROWS("tta"), paths_answered, making, "%b",
+                     &sql);
 }
 
 /* ---- checking that the originals are unchanged ---- */
@@ -562,19 +552,13 @@ static struct mirror_copies copies_of(const struct making *making)
 static void compare_answered(void *arg, const struct ch_answer *answer)
 {
     struct making *making = arg;
-    json_t *root = answer->code ? NULL : json_loadb(answer->body, answer->body_bytes, 0, NULL);
-    const json_t *rows = json_object_get(root, "data");
-    const struct mirror_copies copies = copies_of(making);
-    if (answer->code == 0 && !json_is_array(rows))
-        error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
-                  "ClickHouse's answer about the scratch tables is not the JSON asked for");
-    if (json_is_array(rows)) {
-        making->difference = mirror_compare(&copies, rows);
-        load_again(making);
-    } else {
-        making_end(making, answer->error->code, answer->error, NULL);
+    if (answer->code) {
+        making_end(making, answer->code, answer->error, NULL);
+        return;
     }
-    json_decref(root);
+    const struct mirror_copies copies = copies_of(making);
+    making->difference = mirror_compare(&copies, answer->rows);
+    load_again(making);
 }
 
 static void compare(struct making *making)
@@ -582,8 +566,8 @@ static void compare(struct making *making)
     const struct mirror_copies copies = copies_of(making);
     struct buf sql = {0};
     mirror_compare_put_sql(&copies, &sql);
-    ch_ask_tables(making->params.client, buf_str(&sql), compare_answered, making);
-    buf_clear(&sql);
+    ch_select_tables(making->params.client, CH_JSON_ROWS("ttta"), compare_answered, making, "%b",
+                     &sql);
 }
 
 /* ---- running ---- */
@@ -610,7 +594,7 @@ static bool falls_back(struct making *making)
 static bool lacks_grant(struct making *making, const struct ch_answer *answer)
 {
     const struct ch_table *table = making->statements[making->at].granted;
-    if (table == NULL || answer->code || strcmp(answer->body, "0\n") != 0)
+    if (table == NULL || !ch_denies(answer))
         return false;
     struct buf name = {0};
     sql_table(&name, table->database, table->table);
@@ -671,20 +655,17 @@ static void run_statement(struct making *making)
     free(*params->query_id);
     *params->query_id = mem_printf("%s:%zu", params->name, making->n_sent++);
     const struct statement *own = &making->statements[making->at];
-    size_t n = params->caps->create_params.n;
-    struct ch_param *settings = mem_array(n + 1, sizeof *settings);
-    for (size_t i = 0; i < n; i++)
-        settings[i] = params->caps->create_params.items[i];
-    if (own->database)
-        settings[n++] = (struct ch_param){"database", own->database};
+    struct ch_params settings = {0};
+    ch_params_append(&settings, &params->caps->create_params);
+    ch_params_add(&settings, "database", own->database);
     struct ch_statement statement = {
         .sql = own->sql,
         .query_id = *params->query_id,
-        .params = settings,
-        .n_params = n,
+        .params = settings.items,
+        .n_params = settings.n,
     };
     *params->running = ch_query(params->client, &statement, answered, making);
-    free(settings);
+    ch_params_clear(&settings);
 }
 
 void mirror_make(const struct mirror_params *params, struct scratch *ret_copies, mirror_cb *done,

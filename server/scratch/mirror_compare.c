@@ -51,7 +51,6 @@ void mirror_compare_put_sql(const struct mirror_copies *copies, struct buf *sql)
     buf_puts(sql, " UNION ALL SELECT 'column', database, table, [hex(name), hex(type),"
                   " hex(default_kind), hex(default_expression)] FROM system.columns");
     put_which(copies, false, "table", sql);
-    buf_puts(sql, " FORMAT JSONCompact");
 }
 
 /* Returns the texts of each row of that kind and table, for the caller to decref. */

@@ -286,11 +286,9 @@ int outbox_check_zone(const struct ch_table *table, const char *insert,
                       const struct insert_head *head, uint64_t types,
                       const struct ch_param *settings, size_t n_settings, struct error *error)
 {
-    const char *zone = "";
-    for (size_t i = 0; types && i < n_settings; i++)
-        if (strcmp(settings[i].name, "session_timezone") == 0)
-            zone = settings[i].value;
-    if (*zone == '\0' || (differences(table, insert, head, types) & TIMES_MASK) == 0)
+    const char *zone = types ? ch_params_find(settings, n_settings, "session_timezone") : NULL;
+    if (zone == NULL || *zone == '\0' ||
+        (differences(table, insert, head, types) & TIMES_MASK) == 0)
         return 0;
     return error_set(error, CHXA_E_SETTING_REFUSED,
                      "%s.%s has other types of dates or times than the Distributed table, and with "

@@ -538,20 +538,10 @@ static void definitions_answered(void *arg, const struct ch_answer *answer)
         ask(load);
         return;
     }
-    json_t *root = json_loadb(answer->body, answer->body_bytes, JSON_ALLOW_NUL, NULL);
     if (load->in_hex)
-        ch_bytes_decode(json_object_get(root, "data"), CREATE, CH_BYTES_ESCAPED);
+        ch_bytes_decode(answer->rows, CREATE, CH_BYTES_ESCAPED);
     /* If two rows have the same name, the first one wins. */
-    if (json_array_extend(load->definitions, json_object_get(root, "data")))
-        load->code = error_set(&load->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
-                               "ClickHouse's answer about the views of %s.%s is not the JSON "
-                               "asked for",
-                               load->root.database, load->root.table);
-    json_decref(root);
-    if (load->code) {
-        load_end(load);
-        return;
-    }
+    json_array_extend(load->definitions, answer->rows);
     note_missing(load);
     mem_free_texts(load->wanted, load->n_wanted);
     load->wanted = NULL;
@@ -580,9 +570,8 @@ static void ask(struct graph_load *load)
     put_names(&sql, load, 0);
     buf_puts(&sql, ") AND name IN (");
     put_names(&sql, load, 1);
-    buf_puts(&sql, ") FORMAT JSONCompact");
-    ch_ask_tables(load->client, buf_str(&sql), definitions_answered, load);
-    buf_clear(&sql);
+    buf_puts(&sql, ")");
+    ch_select_tables(load->client, CH_JSON_ROWS("ttttta"), definitions_answered, load, "%b", &sql);
 }
 
 static void step(struct graph_load *load)

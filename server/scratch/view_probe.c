@@ -24,7 +24,7 @@ static const char *const statements[] = {
     "CREATE MATERIALIZED VIEW %s.by_target ENGINE = Memory AS SELECT n FROM %s.target",
     "INSERT INTO %s.source SELECT 1",
     "SELECT (SELECT count() FROM %s.by_name), (SELECT count() FROM %s.by_target),"
-    " (SELECT sum(n) FROM %s.target) FORMAT TSV",
+    " (SELECT sum(n) FROM %s.target)",
     "DROP DATABASE IF EXISTS %s",
 };
 #define N_STATEMENTS (sizeof statements / sizeof statements[0])
@@ -62,11 +62,10 @@ static void answered(void *arg, const struct ch_answer *answer)
         caps->views_trouble = mem_strdup(error_message(answer->error));
     } else if (probe->at == ANSWER && answer->code == 0) {
         /* Row counts: by_name, by_target, and the view's second read of its source. */
-        const char *body = answer->body;
-        bool by_target = strncmp(body, "0\t1\t", 4) == 0;
-        caps->views_fire_by_name = strncmp(body, "1\t0\t", 4) == 0;
-        caps->views_reread_table = strstr(body, "\t1\n") == NULL;
-        if (!by_target && !caps->views_fire_by_name)
+        uint64_t by_name = ch_number(answer->rows, 0, 0), by_target = ch_number(answer->rows, 0, 1);
+        caps->views_fire_by_name = by_name == 1 && by_target == 0;
+        caps->views_reread_table = ch_number(answer->rows, 0, 2) != 1;
+        if (by_name + by_target != 1)
             caps->views_trouble = mem_strdup("they fire in an unknown way");
     }
     if (probe->at == DROP) {
@@ -87,9 +86,10 @@ static void run(struct probe *probe)
         buf_puts(&sql, probe->database);
     }
     buf_puts(&sql, from);
-    struct ch_statement statement = {.sql = buf_str(&sql)};
-    ch_query(probe->client, &statement, answered, probe);
-    buf_clear(&sql);
+    if (probe->at == ANSWER)
+        ch_select(probe->client, CH_ROW("nnn"), answered, probe, "%b", &sql);
+    else
+        ch_run(probe->client, NULL, answered, probe, "%b", &sql);
 }
 
 void view_probe(struct ch_client *client, const char *database, struct ch_caps *caps,

@@ -169,9 +169,8 @@ static void load_next(struct rules_load *load)
     while (load->part < N_QUERIES && (load->is_hidden || !is_needed(load)))
         load->part++;
     if (load->part < N_QUERIES) {
-        char *sql = mem_printf("%s FORMAT JSONCompact", queries[load->part]);
-        ch_ask_tables(load->client, sql, answered, load);
-        free(sql);
+        /* The columns differ, and many may be NULL. */
+        ch_select_tables(load->client, CH_JSON_ROWS(""), answered, load, "%s", queries[load->part]);
     } else if (load->is_hidden || has_filter(load, "")) {
         load->work.data = load;
         uv_queue_work(ch_client_loop(load->client), &load->work, read_files, files_read);
@@ -183,22 +182,15 @@ static void load_next(struct rules_load *load)
 static void answered(void *arg, const struct ch_answer *answer)
 {
     struct rules_load *load = arg;
-    struct error error = {0};
-    json_t *root =
-        answer->code ? NULL : json_loadb(answer->body, answer->body_bytes, JSON_ALLOW_NUL, NULL);
-    if (answer->ch_code == CH_ACCESS_DENIED)
+    if (answer->code && answer->ch_code != CH_ACCESS_DENIED) {
+        load_end(load, answer->error);
+        return;
+    }
+    if (answer->code)
         load->is_hidden = true;
-    else if (answer->code)
-        error_move(&error, answer->error);
-    else if (json_array_set(load->rules, load->part++, json_object_get(root, "data")))
-        error_set(&error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
-                  "ClickHouse's answer about row policies and profiles is not the JSON asked for");
-    json_decref(root);
-    if (error.code)
-        load_end(load, &error);
     else
-        load_next(load);
-    error_clear(&error);
+        json_array_set(load->rules, load->part++, answer->rows);
+    load_next(load);
 }
 
 void view_rules_load(struct ch_client *client, struct view_graph *graph, view_rules_cb *done,
