@@ -20,9 +20,9 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "scratch/mirror.h"
-#include "sql/sql.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -79,8 +79,8 @@ struct starting {
     scratch_done_cb *done; /* NULL: not starting */
     void *arg;
     struct ch_request *request;
-    char *names,
-        *at; /* leftovers to drop, one per line; each is a name, a tab, and an inbox in it or nothing */
+    json_t *leftovers; /* to drop: each row is a name, and an inbox in it or "" */
+    size_t at;
 };
 
 struct scratch_pool {
@@ -193,23 +193,6 @@ static void move_borrowers(struct scratch_pool *pool, const struct view_graph *f
 
 /* ---- statements ---- */
 
-/* For simplicity, every statement gets the settings for DROP. */
-static struct ch_request *pool_query(struct scratch_pool *pool, ch_answer_cb *done, void *arg,
-                                     const char *format, ...)
-{
-    struct buf sql = {0};
-    va_list args;
-    va_start(args, format);
-    sql_vput(&sql, format, args);
-    va_end(args);
-    struct ch_statement statement = {.sql = buf_str(&sql),
-                                     .params = pool->caps->drop_params.items,
-                                     .n_params = pool->caps->drop_params.n};
-    struct ch_request *request = ch_query(pool->client, &statement, done, arg);
-    buf_clear(&sql);
-    return request;
-}
-
 /* ---- one table ---- */
 
 static void entry_set_state(struct entry *entry, enum entry_state state)
@@ -282,10 +265,11 @@ static void drop_statement(struct entry *entry)
     struct scratch_pool *pool = entry->pool;
     char *database = mirror_database(entry->graph, entry->home ? entry->home : pool->database,
                                      entry->name, entry->n_dropped);
-    entry->request =
-        entry->graph->n_views
-            ? pool_query(pool, dropped, entry, "DROP DATABASE IF EXISTS %i", database)
-            : pool_query(pool, dropped, entry, "DROP TABLE IF EXISTS %t", database, entry->name);
+    entry->request = entry->graph->n_views
+                         ? ch_run(pool->client, &pool->caps->drop_params, dropped, entry,
+                                  "DROP DATABASE IF EXISTS %i", database)
+                         : ch_run(pool->client, &pool->caps->drop_params, dropped, entry,
+                                  "DROP TABLE IF EXISTS %t", database, entry->name);
     free(database);
 }
 
@@ -301,7 +285,7 @@ static void processes_seen(void *arg, const struct ch_answer *answer)
     struct entry *entry = arg;
     struct scratch_pool *pool = entry->pool;
     entry->request = NULL;
-    if (answer->code == 0 && strcmp(answer->body, "0\n") == 0 && !pool->deadline_passed) {
+    if (answer->code == 0 && ch_number(answer->rows, 0, 0) == 0 && !pool->deadline_passed) {
         mem_replace(&entry->query_id, NULL);
         entry_drop(entry);
         return;
@@ -317,9 +301,9 @@ static void entry_reap(struct entry *entry)
     if (entry->query_id == NULL)
         entry_drop(entry);
     else
-        entry->request = pool_query(
-            entry->pool, processes_seen, entry,
-            "SELECT count() FROM system.processes WHERE query_id = %q FORMAT TSV", entry->query_id);
+        entry->request =
+            ch_select(entry->pool->client, CH_ROW("n"), processes_seen, entry,
+                      "SELECT count() FROM system.processes WHERE query_id = %q", entry->query_id);
 }
 
 /* The entry is never lent again. It is dropped once query_id, if given, has ended. */
@@ -758,7 +742,7 @@ static void start_end(struct scratch_pool *pool, struct error *error)
     struct starting ended = pool->starting;
     pool->starting = (struct starting){0};
     pool->ready = pool->ready || error->code == 0;
-    free(ended.names);
+    json_decref(ended.leftovers);
     ended.done(ended.arg, error->code, error);
     try_close(pool);
 }
@@ -781,31 +765,26 @@ static void leftover_dropped(void *arg, const struct ch_answer *answer);
 static struct ch_request *drop_left_inbox(struct scratch_pool *pool, const char *database,
                                           const char *name)
 {
-    const struct ch_caps *caps = pool->caps;
-    struct ch_param *params = mem_array(caps->drop_params.n + 1, sizeof *params);
-    for (size_t i = 0; i < caps->drop_params.n; i++) {
-        params[i] = caps->drop_params.items[i];
-        if (strstr(params[i].name, "synchronously"))
-            params[i].value = "0";
+    struct ch_params params = {0};
+    for (size_t i = 0; i < pool->caps->drop_params.n; i++) {
+        const struct ch_param *param = &pool->caps->drop_params.items[i];
+        ch_params_add(&params, param->name,
+                      strstr(param->name, "synchronously") ? "0" : param->value);
     }
-    struct buf sql = {0};
-    sql_put(&sql, "DROP TABLE IF EXISTS %t", database, name);
-    const struct ch_statement statement = {
-        .sql = buf_str(&sql), .params = params, .n_params = caps->drop_params.n};
-    struct ch_request *request = ch_query(pool->client, &statement, leftover_dropped, pool);
-    buf_clear(&sql);
-    free(params);
+    struct ch_request *request = ch_run(pool->client, &params, leftover_dropped, pool,
+                                        "DROP TABLE IF EXISTS %t", database, name);
+    ch_params_clear(&params);
     return request;
 }
 
 static void drop_next_leftover(struct scratch_pool *pool)
 {
     struct error none = {0};
-    char *name;
-    while ((name = strsep(&pool->starting.at, "\n")) != NULL) {
-        char *inbox = name;
-        sql_tsv_unescape(strsep(&inbox, "\t"));
-        if (inbox && inbox_owns(pool->database, name) && scratch_owns(inbox)) {
+    const json_t *rows = pool->starting.leftovers;
+    while (pool->starting.at < ch_row_count(rows)) {
+        const char *name = ch_text(rows, pool->starting.at, 0);
+        const char *inbox = ch_text(rows, pool->starting.at++, 1);
+        if (inbox_owns(pool->database, name) && scratch_owns(inbox)) {
             pool->starting.request = drop_left_inbox(pool, name, inbox);
             return;
         }
@@ -813,9 +792,10 @@ static void drop_next_leftover(struct scratch_pool *pool)
         if (!is_table && !mirror_owns(pool->database, name))
             continue;
         pool->starting.request =
-            is_table ? pool_query(pool, leftover_dropped, pool, "DROP TABLE IF EXISTS %t",
-                                  pool->database, name)
-                     : pool_query(pool, leftover_dropped, pool, "DROP DATABASE IF EXISTS %i", name);
+            is_table ? ch_run(pool->client, &pool->caps->drop_params, leftover_dropped, pool,
+                              "DROP TABLE IF EXISTS %t", pool->database, name)
+                     : ch_run(pool->client, &pool->caps->drop_params, leftover_dropped, pool,
+                              "DROP DATABASE IF EXISTS %i", name);
         return;
     }
     start_end(pool, &none);
@@ -849,13 +829,13 @@ static void leftovers_listed(void *arg, const struct ch_answer *answer)
     struct scratch_pool *pool = arg;
     if (start_failed(pool, answer))
         return;
-    pool->starting.at = pool->starting.names = mem_strdup(answer->body);
-    if (answer->body_bytes && pool->config.insert_ids)
+    pool->starting.leftovers = json_incref(answer->rows);
+    if (ch_row_count(answer->rows) && pool->config.insert_ids)
         pool->starting.request =
-            pool_query(pool, inserts_killed, pool,
-                       "KILL QUERY WHERE position(query_id, %q) = 1 OR match(query, '(?i)INTO "
-                       "+(TABLE +)?`%s(`[.]`|_)s_') ASYNC",
-                       pool->config.insert_ids, pool->config.database);
+            ch_run(pool->client, NULL, inserts_killed, pool,
+                   "KILL QUERY WHERE position(query_id, %q) = 1 OR match(query, '(?i)INTO "
+                   "+(TABLE +)?`%s(`[.]`|_)s_') ASYNC",
+                   pool->config.insert_ids, pool->config.database);
     else
         drop_next_leftover(pool);
 }
@@ -864,13 +844,13 @@ static void database_created(void *arg, const struct ch_answer *answer)
 {
     struct scratch_pool *pool = arg;
     if (!start_failed(pool, answer))
-        pool->starting.request = pool_query(
-            pool, leftovers_listed, pool,
+        pool->starting.request = ch_select(
+            pool->client, CH_ROWS("tt"), leftovers_listed, pool,
             "SELECT name AS a, '' AS b FROM system.tables WHERE database = %q AND "
             "substring(name, 1, 2) = 's_' UNION ALL SELECT name, '' FROM system.databases "
             "WHERE position(name, '%s_s_') = 1 AND position(name, '%s" INBOX_INFIX "') != 1 "
             "UNION ALL SELECT database, name FROM system.tables "
-            "WHERE position(database, '%s" INBOX_INFIX "') = 1 FORMAT TSV",
+            "WHERE position(database, '%s" INBOX_INFIX "') = 1",
             pool->database, pool->database, pool->database, pool->database);
 }
 
@@ -880,8 +860,8 @@ void scratch_pool_start(struct scratch_pool *pool, const struct ch_caps *caps,
     assert(!pool->closing && pool->starting.done == NULL && TAILQ_EMPTY(&pool->entries));
     pool->caps = caps;
     pool->starting = (struct starting){.done = done, .arg = arg};
-    pool->starting.request = pool_query(pool, database_created, pool,
-                                        "CREATE DATABASE IF NOT EXISTS %i", pool->database);
+    pool->starting.request = ch_run(pool->client, NULL, database_created, pool,
+                                    "CREATE DATABASE IF NOT EXISTS %i", pool->database);
 }
 
 /* ---- the pool ---- */

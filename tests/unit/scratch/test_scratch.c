@@ -554,8 +554,8 @@ START_TEST(test_start_fails)
     ck_assert_int_eq(start().code, CHXA_E_CLICKHOUSE_UNKNOWN);
     n_rules = 0;
     rule("substring(name", ANSWER, 0,
-         "s_1234567890ab_1\ns_other\ns_2234567890ab_2\ns_3234567890ab_3\ns_`x_1\n"
-         "s_2024_01\nchxa_s_2024_01\n");
+         "s_1234567890ab_1\t\ns_other\t\ns_2234567890ab_2\t\ns_3234567890ab_3\t\ns_`x_1\t\n"
+         "s_2024_01\t\nchxa_s_2024_01\t\n");
     rule("`s_2234567890ab_2`", REFUSE, 359, "too large");
     ck_assert_int_eq(start().code, 0);
     ck_assert_int_eq(start().code, 0);
