@@ -5,6 +5,7 @@
 #include "tables/table_replace.h"
 
 #include "base/mem.h"
+#include "ch/ch_ask.h"
 #include "ch/ch_version.h"
 #include "proto/member.h"
 #include "sql/sql.h"
@@ -99,10 +100,11 @@ uint64_t table_drop_limit_of(const struct chxa_record *record, const struct chxa
 
 /* ---- the partitions ---- */
 
-void table_partitions_put_sql(const struct ch_table *table, const struct replica *replica,
-                              struct buf *sql)
+void table_partitions_ask(struct ch_client *client, const struct ch_table *table,
+                          const struct replica *replica, ch_answer_cb *done, void *arg)
 {
-    sql_put(sql,
+    struct buf sql = {0};
+    sql_put(&sql,
             "SELECT 'partition', partition_id, toString(sumIf(bytes_on_disk, active)) FROM "
             "system.parts WHERE database = %q AND table = %q GROUP BY partition_id"
             " UNION ALL SELECT if(changed, 'limit', 'setting'), name, value FROM system.settings "
@@ -113,11 +115,11 @@ void table_partitions_put_sql(const struct ch_table *table, const struct replica
             table->database, table->table, TABLE_REPLACE_EMPTY);
     if (replica) {
         char *path = mem_printf("%s/block_numbers", replica->path);
-        buf_puts(sql, " UNION ALL SELECT 'partition', name, '0'");
-        replica_put_from(replica->zookeeper, path, sql);
+        buf_puts(&sql, " UNION ALL SELECT 'partition', name, '0'");
+        replica_put_from(replica->zookeeper, path, &sql);
         free(path);
     }
-    buf_puts(sql, " FORMAT TabSeparated");
+    ch_select_tables(client, CH_ROWS("ttn"), done, arg, "%b", &sql);
 }
 
 static void add_partition(json_t *bytes, const char *id, size_t len, uint64_t more,
@@ -129,26 +131,23 @@ static void add_partition(json_t *bytes, const char *id, size_t len, uint64_t mo
     json_object_setn_new(bytes, id, len, json_integer(before + (json_int_t)more));
 }
 
-struct table_partitions table_partitions_read(const char *answer, const struct part_list *folders,
+struct table_partitions table_partitions_read(const json_t *rows, const struct part_list *folders,
                                               const json_t *wanted)
 {
     struct table_partitions found = {.bytes = mem_made(json_object())};
     bool has_own_limit = false; /* the account's setting goes before the server's */
-    char *text = mem_strdup(answer);
-    char *rest = text;
-    for (char *line = strsep(&rest, "\n"); rest; line = strsep(&rest, "\n")) {
-        const char *kind = strsep(&line, "\t");
-        const char *name = strsep(&line, "\t");
-        uint64_t number = line ? strtoull(line, NULL, 10) : 0;
+    for (size_t i = 0; i < ch_row_count(rows); i++) {
+        const char *kind = ch_text(rows, i, 0);
+        const char *name = ch_text(rows, i, 1);
+        uint64_t number = ch_number(rows, i, 2);
         bool is_own_limit = strcmp(kind, "limit") == 0;
-        if (name && strcmp(kind, "partition") == 0)
+        if (strcmp(kind, "partition") == 0)
             add_partition(found.bytes, name, strlen(name), number, wanted);
         if (is_own_limit || (strcmp(kind, "server") == 0 && !has_own_limit))
             found.bytes_max = number;
         has_own_limit |= is_own_limit;
         found.guards_emptying |= strcmp(kind, "guard") == 0;
     }
-    free(text);
     for (size_t i = 0; i < folders->n_entries; i++) {
         const char *name = folders->entries[i].name;
         add_partition(found.bytes, name, strcspn(name, "_"), 0, wanted);
@@ -164,31 +163,29 @@ bool table_revives_parts(const struct ch_caps *caps, const struct ch_table *tabl
 }
 
 /* The rows are a kind and a part's name. */
-void table_replaced_put_sql(const struct ch_table *table, struct buf *sql)
+void table_replaced_ask(struct ch_client *client, const struct ch_table *table, ch_answer_cb *done,
+                        void *arg)
 {
-    sql_put(sql,
-            "SELECT multiIf(active, 'active', rows = 0, 'empty', "
-            "refcount > 1 OR removal_state ILIKE %q, 'held', "
-            "toUInt32(remove_time) > 0, 'ages', 'due'), name FROM system.parts "
-            "WHERE database = %q AND table = %q"
-            " UNION ALL SELECT if(is_mutation, 'mutation', 'merge'), result_part_name "
-            "FROM system.merges WHERE database = %q AND table = %q FORMAT TabSeparated",
-            "%transaction%", table->database, table->table, table->database, table->table);
+    ch_select_tables(client, CH_ROWS("tt"), done, arg,
+                     "SELECT multiIf(active, 'active', rows = 0, 'empty', "
+                     "refcount > 1 OR removal_state ILIKE %q, 'held', "
+                     "toUInt32(remove_time) > 0, 'ages', 'due'), name FROM system.parts "
+                     "WHERE database = %q AND table = %q"
+                     " UNION ALL SELECT if(is_mutation, 'mutation', 'merge'), result_part_name "
+                     "FROM system.merges WHERE database = %q AND table = %q",
+                     "%transaction%", table->database, table->table, table->database, table->table);
 }
 
 /* Returns {kind: {name: true}}. */
-static json_t *read_kinds(const char *answer)
+static json_t *read_kinds(const json_t *rows)
 {
     json_t *kinds = mem_made(json_object());
-    char *text = mem_strdup(answer);
-    char *rest = text;
-    for (char *line = strsep(&rest, "\n"); rest; line = strsep(&rest, "\n")) {
-        const char *kind = strsep(&line, "\t");
+    for (size_t i = 0; i < ch_row_count(rows); i++) {
+        const char *kind = ch_text(rows, i, 0);
         if (json_object_get(kinds, kind) == NULL)
             json_object_set_new(kinds, kind, json_object());
-        json_object_set_new(json_object_get(kinds, kind), line, json_true());
+        json_object_set_new(json_object_get(kinds, kind), ch_text(rows, i, 1), json_true());
     }
-    free(text);
     return kinds;
 }
 
@@ -237,10 +234,10 @@ static bool is_covered(const json_t *spans, const struct part_entry *folder)
 /* A restart loads every folder that no other covers. That includes parts which others inserted
  * after `above` was noted, and which the REPLACE has removed. An empty part brings no row back,
  * and ClickHouse keeps it as long as the stale parts that it covers. */
-struct replaced_parts table_replaced_judge(const char *answer, const struct part_list *folders,
+struct replaced_parts table_replaced_judge(const json_t *rows, const struct part_list *folders,
                                            const json_t *ids, uint64_t above)
 {
-    json_t *kinds = read_kinds(answer);
+    json_t *kinds = read_kinds(rows);
     struct replaced_parts found = {.stale = mem_made(json_object()),
                                    .merges = json_object_get(kinds, "merge") != NULL,
                                    .mutates = json_object_get(kinds, "mutation") != NULL};
@@ -271,8 +268,9 @@ void table_replaced_clear(struct replaced_parts *parts)
     *parts = (struct replaced_parts){0};
 }
 
-void table_sweep_put_sql(const struct ch_table *table, struct buf *sql)
+void table_sweep(struct ch_client *client, const struct ch_table *table, ch_answer_cb *done,
+                 void *arg)
 {
-    sql_put(sql, "ALTER TABLE %t DETACH PARTITION ID %q", table->database, table->table,
-            NO_PARTITION);
+    ch_run(client, NULL, done, arg, "ALTER TABLE %t DETACH PARTITION ID %q", table->database,
+           table->table, NO_PARTITION);
 }

@@ -38,11 +38,11 @@ struct table_partitions {
 #define TABLE_REPLACE_EMPTY "allow_replace_partition_from_empty_source"
 
 /* replica: NULL for a plain table. A replica also lists partitions that it has not fetched yet. */
-void table_partitions_put_sql(const struct ch_table *table, const struct replica *replica,
-                              struct buf *sql);
-/* Adds the answer, and the partitions of the table's folders, which also show a table that
+void table_partitions_ask(struct ch_client *client, const struct ch_table *table,
+                          const struct replica *replica, ch_answer_cb *done, void *arg);
+/* Adds those rows, and the partitions of the table's folders, which also show a table that
  * ClickHouse has not loaded. Keeps only the wanted ones; NULL: all. The caller releases `bytes`. */
-struct table_partitions table_partitions_read(const char *answer, const struct part_list *folders,
+struct table_partitions table_partitions_read(const json_t *rows, const struct part_list *folders,
                                               const json_t *wanted);
 
 /* ---- replaced parts ---- */
@@ -66,17 +66,19 @@ struct replaced_parts {
     json_t *stale;
     bool merges, mutates; /* in any partition of the table, right now */
 };
-/* Appends the query for the table's parts and merges. */
-void table_replaced_put_sql(const struct ch_table *table, struct buf *sql);
+/* Asks for the table's parts and merges. */
+void table_replaced_ask(struct ch_client *client, const struct ch_table *table, ch_answer_cb *done,
+                        void *arg);
 /* folders: listed before that query. ids: the replaced partitions. above: the table's highest block
  * before the REPLACE. The caller clears the result. */
-struct replaced_parts table_replaced_judge(const char *answer, const struct part_list *folders,
+struct replaced_parts table_replaced_judge(const json_t *rows, const struct part_list *folders,
                                            const json_t *ids, uint64_t above);
 void table_replaced_clear(struct replaced_parts *parts);
 
 /* ClickHouse looks for parts to remove about once a second; 26.3 only after 30 seconds or more. A
  * DETACH PARTITION removes those that are due at once, also if it names a partition that cannot
  * exist. But it cancels the table's running merges and mutations. */
-void table_sweep_put_sql(const struct ch_table *table, struct buf *sql);
+void table_sweep(struct ch_client *client, const struct ch_table *table, ch_answer_cb *done,
+                 void *arg);
 
 #endif

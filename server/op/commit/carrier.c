@@ -68,13 +68,7 @@ static void ran(void *arg, const struct ch_answer *answer)
 static void run(struct carrier *carrier, const char *sql)
 {
     const struct coord *coord = carrier->op.coord;
-    const struct ch_statement statement = {
-        .sql = sql,
-        .params = coord->caps.create_params.items,
-        .n_params = coord->caps.create_params.n,
-        .timeout_ms = coord->config->clickhouse_timeout_ms,
-    };
-    ch_query(coord->client, &statement, ran, carrier);
+    ch_run(coord->client, &coord->caps.create_params, ran, carrier, "%s", sql);
     op_sent(&carrier->op);
 }
 
@@ -168,20 +162,15 @@ json_t *carrier_rows(const struct chxa_part *parts, size_t n_parts)
 
 void carrier_count(struct coord *coord, const char *name, ch_answer_cb *done, void *arg)
 {
-    struct buf sql = {0};
-    sql_put(&sql,
-            "SELECT concat('{', arrayStringConcat(groupArray(member), ','), '}') FROM (SELECT "
-            "concat('\"', partition_id, '\":', toString(sum(rows))) AS member FROM system.parts "
-            "WHERE active AND database = %q AND table = %q GROUP BY partition_id) "
-            "FORMAT TabSeparatedRaw",
-            coord->config->database, name);
-    ch_ask_tables(coord->client, buf_str(&sql), done, arg);
-    buf_clear(&sql);
+    ch_select_tables(coord->client, CH_ROWS("tn"), done, arg,
+                     "SELECT partition_id, sum(rows) FROM system.parts"
+                     " WHERE active AND database = %q AND table = %q GROUP BY partition_id",
+                     coord->config->database, name);
 }
 
 bool carrier_has_rows(const struct ch_answer *answer, const json_t *rows)
 {
-    json_t *counted = json_loads(answer->body, 0, NULL);
+    json_t *counted = ch_numbers_by_name(answer->rows);
     bool is_whole = json_equal(counted, rows);
     json_decref(counted);
     return is_whole;
@@ -189,14 +178,6 @@ bool carrier_has_rows(const struct ch_answer *answer, const json_t *rows)
 
 void carrier_drop(struct coord *coord, const char *name, ch_answer_cb *done, void *arg)
 {
-    struct buf sql = {0};
-    sql_put(&sql, "DROP TABLE IF EXISTS %t", coord->config->database, name);
-    const struct ch_statement statement = {
-        .sql = buf_str(&sql),
-        .params = coord->caps.drop_params.items,
-        .n_params = coord->caps.drop_params.n,
-        .timeout_ms = coord->config->clickhouse_timeout_ms,
-    };
-    ch_query(coord->client, &statement, done, arg);
-    buf_clear(&sql);
+    ch_run(coord->client, &coord->caps.drop_params, done, arg, "DROP TABLE IF EXISTS %t",
+           coord->config->database, name);
 }

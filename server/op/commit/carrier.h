@@ -32,7 +32,7 @@ void carrier_make(const struct op *user, const struct carrier_plan *plan, carrie
 
 /* Returns {partition id: rows} of the parts. */
 json_t *carrier_rows(const struct chxa_part *parts, size_t n_parts);
-/* Asks for the same of a carrier. Errors as of ch_ask_tables. */
+/* Asks for the same of a carrier. Errors as of ch_query_tables. */
 void carrier_count(struct coord *coord, const char *name, ch_answer_cb *done, void *arg);
 /* Compares that answer with the result of carrier_rows. */
 bool carrier_has_rows(const struct ch_answer *answer, const json_t *rows);

@@ -863,26 +863,23 @@ static void commit_attach(struct op *op)
     char *query_id = coord_query_id(op->coord, op->xid, "attach");
     /* ClickHouse parses the parts' types, so it needs all that a CREATE needs. */
     const struct ch_caps *caps = &op->coord->caps;
-    size_t n_params = caps->create_params.n;
-    struct ch_param *params = mem_array(n_params + 2, sizeof *params);
-    for (size_t i = 0; i < n_params; i++)
-        params[i] = caps->create_params.items[i];
+    struct ch_params params = {0};
+    ch_params_append(&params, &caps->create_params);
     /* The journal relies on the parts' ids, also if the account's profile has changed. */
     if (table->now.replicated && caps->deduplicates)
-        params[n_params++] = (struct ch_param){"insert_deduplicate", "1"};
+        ch_params_add(&params, "insert_deduplicate", "1");
     /* A retry could publish the part under a new replica of the same name, after a takeover. */
     if (op->txn->record.copy)
-        params[n_params++] = (struct ch_param){"insert_keeper_max_retries", "0"};
+        ch_params_add(&params, "insert_keeper_max_retries", "0");
     struct ch_statement statement = {
         .sql = buf_str(&sql),
         .query_id = query_id,
-        .params = params,
-        .n_params = n_params,
-        .timeout_ms = op->coord->config->clickhouse_timeout_ms,
+        .params = params.items,
+        .n_params = params.n,
     };
     ch_query(op->coord->client, &statement, commit_attached, commit);
     op_sent(op);
-    free(params);
+    ch_params_clear(&params);
     free(query_id);
     buf_clear(&sql);
 }

@@ -25,11 +25,11 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "ch/ch_ask.h"
 #include "op/commit/commit_state.h"
 #include "op/txn/promise.h"
 #include "op/txn/saved.h"
 #include "op/txn/store_restored.h"
-#include "sql/sql.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -181,7 +181,7 @@ static void quiet_answered(void *arg, const struct ch_answer *answer)
     struct op *op = &commit->op;
     if (answer->code) {
         commit_wait_for_clickhouse(commit, answer->error);
-    } else if (strcmp(answer->body, "0\n") != 0) {
+    } else if (ch_number(answer->rows, 0, 0) != 0) {
         txn_note(op->txn, "waiting for an ATTACH that is still running");
         op_retry(op, NULL, QUIET_POLL_MS);
     } else {
@@ -217,17 +217,8 @@ void commit_quiet(struct op *op)
         return;
     }
     char *prefix = coord_query_prefix(op->xid, "attach");
-    struct buf sql = {0};
-    sql_put(&sql,
-            "SELECT count() FROM system.processes WHERE position(query_id, %q) = 1 "
-            "FORMAT TabSeparated",
-            prefix);
-    struct ch_statement statement = {
-        .sql = buf_str(&sql),
-        .timeout_ms = op->coord->config->clickhouse_timeout_ms,
-    };
-    ch_query(op->coord->client, &statement, quiet_answered, commit);
-    buf_clear(&sql);
+    ch_select(op->coord->client, CH_ROW("n"), quiet_answered, commit,
+              "SELECT count() FROM system.processes WHERE position(query_id, %q) = 1", prefix);
     free(prefix);
 }
 

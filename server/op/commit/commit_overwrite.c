@@ -24,7 +24,6 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "ch/ch_ask.h"
 #include "ch/ch_sync.h"
 #include "op/commit/carrier.h"
 #include "op/commit/commit_moved.h"
@@ -99,12 +98,6 @@ static struct commit_overwrite *overwrite_of(const struct op *op)
 static void let_carrier_go(struct commit_overwrite *overwrite)
 {
     mem_replace(&overwrite->carrier, NULL);
-}
-
-static void ask(struct op *op, struct buf *sql, ch_answer_cb *done)
-{
-    ch_ask_tables(op->coord->client, buf_str(sql), done, op);
-    buf_clear(sql);
 }
 
 /* Returns true, and ends the step, if a statement has failed. */
@@ -246,7 +239,7 @@ static void listed(void *arg, const struct ch_answer *answer)
     if (has_failed(commit, answer->code, answer->error))
         return;
     json_decref(overwrite->found.bytes);
-    overwrite->found = table_partitions_read(answer->body, &overwrite->folders, overwrite->wanted);
+    overwrite->found = table_partitions_read(answer->rows, &overwrite->folders, overwrite->wanted);
     if (!commit_is_decided(commit) && check_sizes(commit, &commit->op.error)) {
         commit_trouble(commit, &commit->op.error);
         return;
@@ -259,9 +252,8 @@ static void listed(void *arg, const struct ch_answer *answer)
 static void list_partitions(struct op *op)
 {
     const struct commit_table *table = commit_table((struct commit *)op);
-    struct buf sql = {0};
-    table_partitions_put_sql(&table->now, table->now.replicated ? table->replica : NULL, &sql);
-    ask(op, &sql, listed);
+    table_partitions_ask(op->coord->client, &table->now,
+                         table->now.replicated ? table->replica : NULL, listed, op);
 }
 
 static void synced(void *arg, int code, struct error *error)
@@ -480,29 +472,24 @@ static void send_replace(struct commit *commit, const char *sql)
 {
     struct op *op = &commit->op;
     const struct ch_caps *caps = &op->coord->caps;
-    struct ch_param *params =
-        mem_array(caps->create_params.n + caps->drop_params.n + 2, sizeof *params);
-    size_t n = 0;
-    for (size_t i = 0; i < caps->create_params.n; i++)
-        params[n++] = caps->create_params.items[i];
-    for (size_t i = 0; i < caps->drop_params.n; i++)
-        params[n++] = caps->drop_params.items[i];
+    struct ch_params params = {0};
+    ch_params_append(&params, &caps->create_params);
+    ch_params_append(&params, &caps->drop_params);
     if (overwrite_of(op)->found.guards_emptying)
-        params[n++] = (struct ch_param){TABLE_REPLACE_EMPTY, "1"};
+        ch_params_add(&params, TABLE_REPLACE_EMPTY, "1");
     if (commit_table(commit)->now.replicated) /* wait for this replica, and for no other */
-        params[n++] = (struct ch_param){"alter_sync", "1"};
+        ch_params_add(&params, "alter_sync", "1");
     char *query_id = coord_query_id(op->coord, op->xid, "attach"); /* "quiet" looks for it */
     const struct ch_statement statement = {
         .sql = sql,
         .query_id = query_id,
-        .params = params,
-        .n_params = n,
-        .timeout_ms = op->coord->config->clickhouse_timeout_ms,
+        .params = params.items,
+        .n_params = params.n,
     };
     ch_query(op->coord->client, &statement, replaced, commit);
     op_sent(op);
     free(query_id);
-    free(params);
+    ch_params_clear(&params);
 }
 
 void commit_replace(struct op *op)
@@ -546,16 +533,6 @@ static void swept(void *arg, const struct ch_answer *answer)
     look_again(op);
 }
 
-static void sweep(struct op *op)
-{
-    struct buf sql = {0};
-    table_sweep_put_sql(&commit_table((struct commit *)op)->now, &sql);
-    const struct ch_statement statement = {.sql = buf_str(&sql),
-                                           .timeout_ms = op->coord->config->clickhouse_timeout_ms};
-    ch_query(op->coord->client, &statement, swept, op);
-    buf_clear(&sql);
-}
-
 static const char *cause_of_wait(const struct replaced_parts *old)
 {
     if (old->fate == REPLACED_DUE)
@@ -578,7 +555,7 @@ static void active_known(void *arg, const struct ch_answer *answer)
     if (has_failed(commit, answer->code, answer->error))
         return;
     table_replaced_clear(old);
-    *old = table_replaced_judge(answer->body, &overwrite->folders, overwrite->found.bytes,
+    *old = table_replaced_judge(answer->rows, &overwrite->folders, overwrite->found.bytes,
                                 overwrite->above);
     if (old->fate == REPLACED_GONE) {
         txn_note(op->txn, NULL);
@@ -598,7 +575,7 @@ static void active_known(void *arg, const struct ch_answer *answer)
                  "a restart would bring back. %s",
                  table->target->database, table->target->table, old->name, cause_of_wait(old));
         if (old->fate == REPLACED_DUE && !old->merges && !old->mutates)
-            sweep(op);
+            table_sweep(op->coord->client, &table->now, swept, op);
         else
             look_again(op);
     }
@@ -606,11 +583,9 @@ static void active_known(void *arg, const struct ch_answer *answer)
 
 static void folders_known(struct op *op)
 {
-    struct buf sql = {0};
-    if (commit_work_failed(op))
-        return;
-    table_replaced_put_sql(&commit_table((struct commit *)op)->now, &sql);
-    ask(op, &sql, active_known);
+    if (!commit_work_failed(op))
+        table_replaced_ask(op->coord->client, &commit_table((struct commit *)op)->now, active_known,
+                           op);
 }
 
 void commit_outlive(struct op *op)

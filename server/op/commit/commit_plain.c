@@ -113,7 +113,7 @@ static void hashes_known(void *arg, const struct ch_answer *answer)
         commit_wait_for_clickhouse(commit, answer->error);
         return;
     }
-    mem_replace(&commit_table(commit)->hashes, answer->body);
+    mem_replace(&commit_table(commit)->hashes, ch_text(answer->rows, 0, 1));
     op_blocking(&commit->op, room_work, room_known);
 }
 
@@ -135,7 +135,5 @@ void commit_confirm_plain(struct commit *commit)
     sql_put(&sql, "SELECT (SELECT count() FROM system.tables WHERE database = %q AND name = %q), ",
             table->target->database, table->target->table);
     commit_moved_put_sql(table, &sql);
-    buf_puts(&sql, " FORMAT TabSeparated");
-    ch_ask_tables(op->coord->client, buf_str(&sql), hashes_known, commit);
-    buf_clear(&sql);
+    ch_select_tables(op->coord->client, CH_ROW("nt"), hashes_known, commit, "%b", &sql);
 }

@@ -264,7 +264,7 @@ static void compact_compare(struct op *op)
 static void timed(void *arg, const struct ch_answer *answer)
 {
     struct compact *compact = arg;
-    compact->uptime_s = answer->code ? 0 : strtoull(answer->body, NULL, 10);
+    compact->uptime_s = answer->code ? 0 : ch_number(answer->rows, 0, 0);
     compact->timed_ms = clock_monotonic_ms();
     answered(compact, answer);
 }
@@ -272,7 +272,7 @@ static void timed(void *arg, const struct ch_answer *answer)
 /* A restart undoes "hold", so "list" must notice one. */
 static void compact_time(struct op *op)
 {
-    ch_ask_tables(op->coord->client, "SELECT uptime() FORMAT TabSeparated", timed, op);
+    ch_select_tables(op->coord->client, CH_ROW("n"), timed, op, "SELECT uptime()");
 }
 
 /* An expired row may still have to replace or cancel one in the target. A carrier without the TTL
@@ -285,13 +285,9 @@ static void compact_hold(struct op *op)
         op_next(op);
         return;
     }
-    struct buf sql = {0};
-    sql_put(&sql, "SYSTEM STOP TTL MERGES %t", coord->config->database, compact->carrier);
-    const struct ch_statement statement = {.sql = buf_str(&sql),
-                                           .timeout_ms = coord->config->clickhouse_timeout_ms};
-    ch_query(coord->client, &statement, answered, compact);
+    ch_run(coord->client, NULL, answered, compact, "SYSTEM STOP TTL MERGES %t",
+           coord->config->database, compact->carrier);
     op_sent(op);
-    buf_clear(&sql);
 }
 
 static void counted(void *arg, const struct ch_answer *answer)
@@ -372,7 +368,7 @@ static void listed(void *arg, const struct ch_answer *answer)
         answered(compact, answer);
         return;
     }
-    compact->results = json_loads(answer->body, 0, NULL);
+    compact->results = ch_numbers_by_name(answer->rows);
     uint64_t uptime_s = (uint64_t)member_number(compact->results, UPTIME);
     const char *wrong = NULL;
     if (json_object_del(compact->results, UPTIME) != 0)
@@ -388,15 +384,13 @@ static void listed(void *arg, const struct ch_answer *answer)
 static void compact_list(struct op *op)
 {
     struct compact *compact = (struct compact *)op;
-    struct buf sql = {0};
     compact->uptime_s += (clock_monotonic_ms() - compact->timed_ms) / SLOW_SECOND_MS;
-    sql_put(&sql,
-            "SELECT concat('{', arrayStringConcat(groupArray(concat('\"', name, '\":', "
-            "toString(rows), ','))), '\"" UPTIME "\":', toString(uptime()), '}') FROM system.parts "
-            "WHERE active AND rows > 0 AND database = %q AND table = %q FORMAT TabSeparatedRaw",
-            op->coord->config->database, compact->carrier);
-    ch_ask_tables(op->coord->client, buf_str(&sql), listed, compact);
-    buf_clear(&sql);
+    /* The uptime comes last, so it also shows that the list is whole. */
+    ch_select_tables(op->coord->client, CH_ROWS("tn"), listed, compact,
+                     "SELECT name, rows FROM (SELECT name, rows FROM system.parts"
+                     " WHERE active AND rows > 0 AND database = %q AND table = %q"
+                     " UNION ALL SELECT %q, toUInt64(uptime())) ORDER BY name = %q",
+                     op->coord->config->database, compact->carrier, UPTIME, UPTIME);
 }
 
 static int link_result(struct compact *compact, const struct part_entry *found, uint64_t rows,
