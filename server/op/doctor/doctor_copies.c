@@ -46,7 +46,7 @@ static void conclude(struct inquiry *inquiry, const char *node, const struct err
 static void counted(void *arg, const struct ch_answer *answer)
 {
     struct inquiry *inquiry = arg;
-    size_t place = answer->code ? 0 : strtoul(answer->body, NULL, 10);
+    size_t place = answer->code ? 0 : ch_number(answer->rows, 0, 0);
     const json_t *lonely = place ? json_array_get(inquiry->replicas, place - 1) : NULL;
     struct error why = {0};
     if (lonely)
@@ -72,10 +72,10 @@ static void count_replicas(struct inquiry *inquiry)
     }
     buf_printf(&sql,
                "SELECT max(indexOf([%s], (database, table))) FROM system.replicas"
-               " WHERE (database, table) IN (%s) AND total_replicas = 1 FORMAT TabSeparated",
+               " WHERE (database, table) IN (%s) AND total_replicas = 1",
                buf_str(&names), buf_str(&names));
     buf_clear(&names);
-    doctor_ask(inquiry->coord, NULL, &sql, counted, inquiry);
+    doctor_select(inquiry->coord, NULL, CH_ROW("n"), &sql, counted, inquiry);
 }
 
 static void tell_unanswered(struct inquiry *inquiry, const struct error *failures)

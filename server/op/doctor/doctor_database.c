@@ -9,6 +9,7 @@
 #include "op/doctor/doctor_private.h"
 
 #include "base/mem.h"
+#include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "sql/sql.h"
 
@@ -42,7 +43,7 @@ static void end(struct choice *choice, const struct error *error)
 /* A server without CHECK GRANT cannot say no. It shows only databases with some grant. */
 static bool is_granted(const struct ch_answer *answer)
 {
-    return answer->code ? answer->ch_code == CH_SYNTAX_ERROR : answer->body[0] != '0';
+    return answer->ch_code == CH_SYNTAX_ERROR || ch_grants(answer);
 }
 
 static void pass_over(struct choice *choice, const struct ch_answer *answer)
@@ -98,9 +99,7 @@ static void listed(void *arg, const struct ch_answer *answer)
         end(choice, answer->error);
         return;
     }
-    json_t *whole = json_loads(answer->body, 0, NULL);
-    choice->candidates = json_incref(json_object_get(whole, "data"));
-    json_decref(whole);
+    choice->candidates = json_incref(answer->rows);
     ask_node(choice);
 }
 
@@ -116,7 +115,7 @@ void doctor_choose_database(const struct doctor_request *request, doctor_databas
             "SELECT name FROM system.databases WHERE name = %q"
             " OR engine IN ('Ordinary', 'Atomic', 'Replicated') AND name NOT IN ('system', %q)"
             " AND position(name, concat(%q, '_s_')) != 1"
-            " ORDER BY name != %q, name LIMIT " CANDIDATES_MAX " FORMAT JSONCompact",
+            " ORDER BY name != %q, name LIMIT " CANDIDATES_MAX,
             usual, own, own, usual);
-    doctor_ask(coord, NULL, &sql, listed, choice);
+    doctor_select(coord, NULL, CH_JSON_ROWS("t"), &sql, listed, choice);
 }

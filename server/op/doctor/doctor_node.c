@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "callers/caller_profile.h"
 #include "callers/inbox_grant.h"
+#include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "ch/ch_profile.h"
 #include "ch/ch_version.h"
@@ -179,7 +180,7 @@ static void need_told(void *arg, const struct ch_answer *answer)
         guess_needs(visit);
     else if (answer->code)
         finding_fail(visit->finding, visit->coord, answer->error);
-    else if (answer->body[0] == '0')
+    else if (ch_denies(answer))
         finding_grant_need(visit->finding, visit->coord, visit->need, visit->version);
     if (answer->code == 0 && ++visit->need < NEED_COUNT)
         ask_need(visit);
@@ -382,7 +383,7 @@ static void database_counted(void *arg, const struct ch_answer *answer)
     const char *user = doctor_user(&visit->request), *database = visit->request.database;
     if (answer->code)
         finding_set(visit->finding, DOCTOR_FAILED, "%s", error_message(answer->error));
-    else if (answer->body[0] == '0')
+    else if (ch_row_count(answer->rows) == 0)
         finding_set(visit->finding, DOCTOR_FAILED,
                     "database %s does not exist, or user %s has no grant on it", database, user);
     else
@@ -405,9 +406,9 @@ static void tables_listed(void *arg, json_t *tables, const struct error *error)
     } else if (is_empty && !visit->coord->halted) {
         struct buf sql = {0};
         add_finding(visit, "tables");
-        sql_put(&sql, "SELECT count() FROM system.databases WHERE name = %q FORMAT TSV",
-                request->database);
-        doctor_ask(visit->coord, request->caller, &sql, database_counted, visit);
+        sql_put(&sql, "SELECT 1 FROM system.databases WHERE name = %q", request->database);
+        doctor_select(visit->coord, request->caller, CH_JSON_ROWS("n"), &sql, database_counted,
+                      visit);
         return;
     }
     visit_next(visit);

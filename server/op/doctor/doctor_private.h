@@ -39,6 +39,9 @@ const char *doctor_user(const struct doctor_request *request);
 /* Runs a statement as the caller, or with NULL as the node. Clears sql. */
 void doctor_ask(struct coord *coord, const struct access_caller *caller, struct buf *sql,
                 ch_answer_cb *done, void *arg);
+/* The same for a SELECT, whose rows done reads. */
+void doctor_select(struct coord *coord, const struct access_caller *caller, struct ch_shape shape,
+                   struct buf *sql, ch_answer_cb *done, void *arg);
 
 /* Asks ClickHouse which of the request's tables the caller sees: [{"database", "table", "engine"}],
  * for the callback to own; NULL after an error. Views and the like are listed only when named. */

@@ -210,7 +210,7 @@ static void create_table(struct self_test *test)
 static void rows_counted(void *arg, const struct ch_answer *answer)
 {
     struct self_test *test = arg;
-    unsigned long rows = answer->code ? 0 : strtoul(answer->body, NULL, 10);
+    unsigned long rows = answer->code ? 0 : ch_number(answer->rows, 0, 0);
     int code = answer->code;
     if (code == 0 && rows != steps[test->at].rows)
         code = error_set(answer->error, CHXA_E_TARGET_UNSUPPORTED,
@@ -223,9 +223,9 @@ static void count_rows(struct self_test *test)
 {
     struct buf sql = {0};
     /* The condition makes ClickHouse read the parts. */
-    sql_put(&sql, "SELECT count() FROM %t WHERE NOT ignore(n) FORMAT TSV", test->request.database,
+    sql_put(&sql, "SELECT count() FROM %t WHERE NOT ignore(n)", test->request.database,
             test->table);
-    doctor_ask(test->coord, NULL, &sql, rows_counted, test);
+    doctor_select(test->coord, NULL, CH_ROW("n"), &sql, rows_counted, test);
 }
 
 /* ---- the transaction ---- */

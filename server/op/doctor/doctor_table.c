@@ -9,10 +9,10 @@
 #include "op/doctor/doctor_private.h"
 
 #include "base/mem.h"
+#include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "op/copies/copy_place.h"
 #include "scratch/view_readers.h"
-#include "sql/sql.h"
 #include "sql/table_engine.h"
 #include "tables/replica.h"
 #include "tables/table_room.h"
@@ -249,15 +249,11 @@ static void check_select(struct exam *exam)
         return;
     }
     const struct view *view = &exam->graph->views[exam->view];
-    char *sql = mem_printf("DESCRIBE (%s)", view->definition + view->select);
-    const struct ch_statement statement = {
-        .sql = sql,
-        .params = &(struct ch_param){"database", view->database},
-        .n_params = 1,
-        .timeout_ms = exam->coord->config->clickhouse_timeout_ms,
-    };
-    ch_query(exam->coord->client, &statement, select_described, exam);
-    free(sql);
+    struct ch_params params = {0};
+    ch_params_add(&params, "database", view->database);
+    ch_run(exam->coord->client, &params, select_described, exam, "DESCRIBE (%s)",
+           view->definition + view->select);
+    ch_params_clear(&params);
 }
 
 /* ---- the write ---- */
@@ -282,16 +278,8 @@ static void check_grant(struct exam *exam)
 {
     struct coord *coord = exam->coord;
     const struct ch_table *table = &exam->graph->tables[exam->filled];
-    struct buf sql = {0};
-    sql_put(&sql, "INSERT INTO %t FORMAT TSV", table->database, table->table);
-    const struct ch_statement statement = {
-        .sql = buf_str(&sql),
-        .params = coord->caps.insert_params.items,
-        .n_params = coord->caps.insert_params.n,
-        .timeout_ms = coord->config->clickhouse_timeout_ms,
-    };
-    ch_query(coord->client, &statement, grant_tried, exam);
-    buf_clear(&sql);
+    ch_run(coord->client, &coord->caps.insert_params, grant_tried, exam,
+           "INSERT INTO %t FORMAT TSV", table->database, table->table);
 }
 
 static void removed(void *arg, const struct error *error)

@@ -32,18 +32,25 @@ const char *doctor_user(const struct doctor_request *request)
                                    : request->caller->user;
 }
 
-void doctor_ask(struct coord *coord, const struct access_caller *caller, struct buf *sql,
-                ch_answer_cb *done, void *arg)
+void doctor_select(struct coord *coord, const struct access_caller *caller, struct ch_shape shape,
+                   struct buf *sql, ch_answer_cb *done, void *arg)
 {
     struct ch_param account[ACCESS_ACCOUNT_HEADERS];
     const struct ch_statement statement = {
         .sql = buf_str(sql),
         .account = account,
         .n_account = caller && !caller->is_node ? access_account(caller, account) : 0,
+        .shape = shape,
         .timeout_ms = STATEMENT_MS,
     };
     ch_query(coord->client, &statement, done, arg);
     buf_clear(sql);
+}
+
+void doctor_ask(struct coord *coord, const struct access_caller *caller, struct buf *sql,
+                ch_answer_cb *done, void *arg)
+{
+    doctor_select(coord, caller, (struct ch_shape){0}, sql, done, arg);
 }
 
 /* One answer of ClickHouse is limited in size, so a list comes in pages. */
@@ -70,8 +77,7 @@ static void page_listed(void *arg, const struct ch_answer *answer)
 {
     struct listing *listing = arg;
     const struct doctor_request *request = listing->request;
-    json_t *whole = answer->code ? NULL : json_loadb(answer->body, answer->body_bytes, 0, NULL);
-    const json_t *rows = json_object_get(whole, "data"), *row;
+    const json_t *rows = answer->rows, *row;
     size_t i;
     json_array_foreach (rows, i, row)
         if (request->table || !is_ours(request->coord, member_at(row, 0)))
@@ -86,13 +92,10 @@ static void page_listed(void *arg, const struct ch_answer *answer)
         listing->done(listing->arg, listing->tables, NULL);
         free(listing);
     } else {
-        if (answer->code == 0)
-            error_set(answer->error, CHXA_E_CLICKHOUSE_UNKNOWN, "ClickHouse's answer is not JSON");
         listing->done(listing->arg, NULL, answer->error);
         json_decref(listing->tables);
         free(listing);
     }
-    json_decref(whole);
 }
 
 /* Lists the tables after this one. */
@@ -114,8 +117,8 @@ static void list_page(struct listing *listing, const char *database, const char 
     else
         buf_puts(&sql, " AND engine NOT LIKE '%View' AND engine != 'Dictionary'"
                        " AND name NOT LIKE '.inner%'");
-    buf_puts(&sql, " ORDER BY database, name LIMIT " PAGE_TABLES " FORMAT JSONCompact");
-    doctor_ask(request->coord, request->caller, &sql, page_listed, listing);
+    buf_puts(&sql, " ORDER BY database, name LIMIT " PAGE_TABLES);
+    doctor_select(request->coord, request->caller, CH_JSON_ROWS("ttt"), &sql, page_listed, listing);
 }
 
 void doctor_list_tables(const struct doctor_request *request, doctor_tables_cb *done, void *arg)
