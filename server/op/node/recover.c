@@ -33,11 +33,11 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "ch/ch_ask.h"
 #include "ch/ch_version.h"
 #include "proto/text.h"
 #include "scratch/mirror.h"
 #include "scratch/view_probe.h"
-#include "sql/sql.h"
 #include "staging/session_marker.h"
 #include "staging/staging_lock.h"
 #include "staging/staging_request.h"
@@ -387,15 +387,9 @@ static void recover_sweep(struct op *op)
         op_next(op);
         return;
     }
-    struct buf sql = {0};
-    sql_put(&sql, "SELECT name FROM system.databases WHERE position(name, '%s_s_') = 1 FORMAT TSV",
-            op->coord->config->database);
-    struct ch_statement statement = {
-        .sql = buf_str(&sql),
-        .timeout_ms = op->coord->config->clickhouse_timeout_ms,
-    };
-    ch_query(op->coord->client, &statement, databases_known, op);
-    buf_clear(&sql);
+    ch_select(op->coord->client, CH_ROWS("t"), databases_known, op,
+              "SELECT name FROM system.databases WHERE position(name, '%s_s_') = 1",
+              op->coord->config->database);
 }
 
 /* ---- history ---- */

@@ -468,20 +468,6 @@ static void carried(void *arg, int code, struct error *error)
         op_next(&convert->op);
 }
 
-static void run(struct convert *convert, struct buf *sql, ch_answer_cb *done)
-{
-    const struct ch_caps *caps = &convert->op.coord->caps;
-    struct ch_statement statement = {
-        .sql = buf_str(sql),
-        .params = caps->create_params.items,
-        .n_params = caps->create_params.n,
-        .timeout_ms = convert->op.coord->config->clickhouse_timeout_ms,
-    };
-    ch_query(convert->op.coord->client, &statement, done, convert);
-    op_sent(&convert->op);
-    buf_clear(sql);
-}
-
 static void convert_create(struct op *op)
 {
     struct convert *convert = (struct convert *)op;
@@ -520,9 +506,10 @@ static void convert_create(struct op *op)
 static void counted(void *arg, const struct ch_answer *answer)
 {
     struct convert *convert = arg;
-    if (answer->code == 0 && strtoull(answer->body, NULL, 10) != convert->rows)
+    unsigned long long rows = answer->code ? 0 : ch_number(answer->rows, 0, 0);
+    if (answer->code == 0 && rows != convert->rows)
         convert_failed(convert, "with the old table structure, ClickHouse reads %llu rows of %llu",
-                       strtoull(answer->body, NULL, 10), (unsigned long long)convert->rows);
+                       rows, (unsigned long long)convert->rows);
     else
         carried(arg, answer->code, answer->error);
 }
@@ -531,9 +518,13 @@ static void convert_count(struct op *op)
 {
     struct convert *convert = (struct convert *)op;
     struct buf sql = {0};
-    sql_put(&sql, "SELECT count() FROM %t FORMAT TabSeparated", op->coord->config->database,
-            convert->name);
-    run(convert, &sql, counted);
+    sql_put(&sql, "SELECT count() FROM %t", op->coord->config->database, convert->name);
+    const struct ch_params *params = &op->coord->caps.create_params;
+    const struct ch_statement statement = {
+        .sql = buf_str(&sql), .params = params->items, .n_params = params->n, .shape = CH_ROW("n")};
+    ch_query(op->coord->client, &statement, counted, convert);
+    op_sent(op);
+    buf_clear(&sql);
 }
 
 /* ---- write ---- */

@@ -20,7 +20,6 @@
 #include "proto/member.h"
 #include "proto/text.h"
 #include "record/record_branch.h"
-#include "sql/sql.h"
 #include "staging/part_explain.h"
 #include "staging/staging_survey.h"
 
@@ -769,23 +768,11 @@ static void fsck_load(struct op *op)
 
 /* ---- tables ---- */
 
-/* Returns the next field of a line, unescaped in place, and moves *at past it. */
-static char *field(char **at, char end)
-{
-    char *text = *at, *stop = strchr(text, end);
-    if (stop == NULL)
-        return NULL;
-    *stop = '\0';
-    *at = stop + 1;
-    sql_tsv_unescape(text);
-    return text;
-}
-
-static void add_table(struct fsck *fsck, const char *database, const char *table, char *path)
+static void add_table(struct fsck *fsck, const char *database, const char *table, const char *path)
 {
     size_t len = strlen(path);
     while (len > 1 && path[len - 1] == '/')
-        path[--len] = '\0';
+        len--;
     if (strcmp(database, fsck->op.coord->config->database) == 0) {
         fsck->scratch = mem_realloc(fsck->scratch, (fsck->n_scratch + 1) * sizeof *fsck->scratch);
         fsck->scratch[fsck->n_scratch++] = mem_strdup(table);
@@ -793,7 +780,7 @@ static void add_table(struct fsck *fsck, const char *database, const char *table
     }
     fsck->tables = mem_realloc(fsck->tables, (fsck->n_tables + 1) * sizeof *fsck->tables);
     fsck->tables[fsck->n_tables++] =
-        (struct fsck_table){mem_strdup(database), mem_strdup(table), mem_strdup(path)};
+        (struct fsck_table){mem_strdup(database), mem_strdup(table), mem_strndup(path, len)};
 }
 
 static void tables_known(void *arg, const struct ch_answer *answer)
@@ -802,16 +789,9 @@ static void tables_known(void *arg, const struct ch_answer *answer)
     if (answer->code) {
         fsck->clickhouse_away = mem_strdup(error_message(answer->error));
     } else {
-        char *text = mem_strdup(answer->body), *at = text;
-        while (*at) {
-            char *path = field(&at, '\t');
-            char *database = path ? field(&at, '\t') : NULL;
-            char *table = database ? field(&at, '\n') : NULL;
-            if (table == NULL)
-                break;
-            add_table(fsck, database, table, path);
-        }
-        free(text);
+        const json_t *rows = answer->rows;
+        for (size_t i = 0; i < ch_row_count(rows); i++)
+            add_table(fsck, ch_text(rows, i, 1), ch_text(rows, i, 2), ch_text(rows, i, 0));
         tell_scratch(fsck);
     }
     op_next(&fsck->op);
@@ -822,11 +802,11 @@ static void fsck_tables(struct op *op)
     struct fsck *fsck = (struct fsck *)op;
     /* The path comes first. Users choose the names, and an answer that starts like an exception is
      * treated as one. */
-    char *sql = mem_printf("SELECT %s, database, name FROM system.tables WHERE engine LIKE "
-                           "'%%MergeTree' AND database != 'system' FORMAT TabSeparated",
-                           op->coord->caps.has_data_paths ? "arrayJoin(data_paths)" : "data_path");
-    ch_ask_tables(op->coord->client, sql, tables_known, fsck);
-    free(sql);
+    ch_select_tables(op->coord->client, CH_ROWS("ttt"), tables_known, fsck,
+                     "SELECT %s, database, name FROM system.tables"
+                     " WHERE engine LIKE %q AND database != 'system'",
+                     op->coord->caps.has_data_paths ? "arrayJoin(data_paths)" : "data_path",
+                     "%MergeTree");
 }
 
 /* ---- look ---- */
