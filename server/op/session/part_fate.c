@@ -121,30 +121,21 @@ static enum part_fate fate_of_all(const struct search *search)
     return counts[FATE_THINNED] ? FATE_THINNED : FATE_DROPPED;
 }
 
-static bool read_line(char *line, struct search *search)
-{
-    struct listed part = {.partition = strsep(&line, "\t")};
-    part.identity = strsep(&line, "\t");
-    for (size_t i = 0; i < N_NUMBERS; i++)
-        if (line == NULL || !chxa_number(strsep(&line, "\t"), 0, UINT64_MAX - 1, &part.n[i]))
-            return false;
-    search->parts = mem_grow(search->parts, search->n_parts, sizeof part);
-    search->parts[search->n_parts++] = part;
-    return true;
-}
-
 static void answered(void *arg, const struct ch_answer *answer)
 {
     struct search *search = arg;
-    char *text = mem_strdup(answer->code ? "" : answer->body), *at = text, *line;
-    int code = answer->code;
-    while (code == 0 && (line = strsep(&at, "\n")) != NULL)
-        if (*line && !read_line(line, search))
-            code = error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
-                             "ClickHouse's answer about the parts of a table cannot be read");
-    search->done(search->arg, code, answer->error, fate_of_all(search));
+    const json_t *rows = answer->rows;
+    search->n_parts = ch_row_count(rows);
+    search->parts = mem_array(search->n_parts, sizeof *search->parts);
+    for (size_t row = 0; row < search->n_parts; row++) {
+        struct listed *part = &search->parts[row];
+        part->partition = ch_text(rows, row, 0);
+        part->identity = ch_text(rows, row, 1);
+        for (size_t i = 0; i < N_NUMBERS; i++)
+            part->n[i] = ch_number(rows, row, 2 + i);
+    }
+    search->done(search->arg, answer->code, answer->error, fate_of_all(search));
     free(search->parts);
-    free(text);
     free(search);
 }
 
@@ -183,8 +174,7 @@ void part_fate_find(struct ch_client *client, const struct fate_question *questi
         const char *id = json_string_value(json_array_get(json_array_get(question->parts, i), 0));
         sql_put(&sql, ", %q", id ? id : "");
     }
-    buf_puts(&sql, ") FORMAT TSV");
-    ch_ask_tables(client, buf_str(&sql), answered, search);
-    buf_clear(&sql);
+    buf_puts(&sql, ")");
+    ch_select_tables(client, CH_ROWS("ttnnnnnnnnn"), answered, search, "%b", &sql);
     buf_clear(&of_table);
 }

@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
+#include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "op/commit/commit.h"
 
@@ -197,11 +198,9 @@ static void asked(void *arg, const struct ch_answer *answer)
 
 static void statement_ask(struct op *op)
 {
-    const struct ch_statement ask = {.sql = ASK_OWN,
-                                     .timeout_ms = op->coord->config->clickhouse_timeout_ms};
     if (may_be_clickhouses((struct statement *)op) &&
         op->coord->sessions->clickhouses_own == OWN_UNKNOWN)
-        ch_query(op->coord->client, &ask, asked, op);
+        ch_run(op->coord->client, NULL, asked, op, ASK_OWN);
     else
         op_next(op);
 }
