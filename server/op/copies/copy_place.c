@@ -121,7 +121,7 @@ struct question {
 static void counted(void *arg, const struct ch_answer *answer)
 {
     struct question *question = arg;
-    if (answer->code == 0 && strtoull(answer->body, NULL, 10) != question->n_tables)
+    if (answer->code == 0 && ch_number(answer->rows, 0, 0) != question->n_tables)
         error_set(answer->error, CHXA_E_TARGET_UNSUPPORTED,
                   "its ClickHouse does not have another, writable replica of each table");
     question->done(question->arg,
@@ -142,8 +142,9 @@ void coord_has_replicas(struct coord *coord, const json_t *tables, coord_cb *don
                 member_text(table, "database"), member_text(table, "table"),
                 member_text(table, "path"), member_text(table, "replica"));
     }
-    buf_puts(&sql, ") FORMAT TabSeparated");
-    const struct ch_statement statement = {.sql = buf_str(&sql), .timeout_ms = BRANCH_GRACE_MS};
+    buf_puts(&sql, ")");
+    const struct ch_statement statement = {
+        .sql = buf_str(&sql), .shape = CH_ROW("n"), .timeout_ms = BRANCH_GRACE_MS};
     ch_query(coord->client, &statement, counted, question);
     buf_clear(&sql);
 }

@@ -7,6 +7,7 @@
 #include "op/copies/replica_proof.h"
 
 #include "base/mem.h"
+#include "ch/ch_ask.h"
 #include "proto/member.h"
 #include "sql/sql.h"
 #include "staging/part_files.h"
@@ -246,14 +247,9 @@ static void put_drops(const struct question *question, struct buf *sql)
              " WHERE queue_size > inserts_in_queue + merges_in_queue + part_mutations_in_queue");
 }
 
-static int read_entries(const struct ch_answer *answer, struct entries *list)
+static void read_entries(json_t *rows, struct entries *list)
 {
-    json_t *root = json_loadb(answer->body, answer->body_bytes, 0, NULL);
-    list->rows = json_incref(json_object_get(root, "data"));
-    json_decref(root);
-    if (!json_is_array(list->rows))
-        return error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
-                         "ClickHouse does not report the parts of a replicated table");
+    list->rows = json_incref(rows);
     list->items = mem_array(json_array_size(list->rows), sizeof *list->items);
     for (size_t i = 0; i < json_array_size(list->rows); i++) {
         const json_t *row = json_array_get(list->rows, i);
@@ -263,7 +259,6 @@ static int read_entries(const struct ch_answer *answer, struct entries *list)
         if (parse(&entry))
             list->items[list->n++] = entry;
     }
-    return 0;
 }
 
 static void ask(struct question *question);
@@ -271,8 +266,9 @@ static void ask(struct question *question);
 static void answered(void *arg, const struct ch_answer *answer)
 {
     struct question *question = arg;
-    int code =
-        answer->code ? answer->code : read_entries(answer, &question->seen.lists[question->at]);
+    int code = answer->code;
+    if (code == 0)
+        read_entries(answer->rows, &question->seen.lists[question->at]);
     if (code == 0 && question->thorough && ++question->at < LIST_COUNT) {
         ask(question);
         return;
@@ -289,16 +285,14 @@ static void answered(void *arg, const struct ch_answer *answer)
 static void ask(struct question *question)
 {
     struct buf sql = {0};
+    const char *columns = question->at == LIST_DROPS ? "t" : "ttt";
     if (question->at == LIST_ACTIVE)
         put_active(question, &sql);
     else if (question->at == LIST_REGISTERED)
         put_registered(question, &sql);
     else
         put_drops(question, &sql);
-    buf_puts(&sql, " FORMAT JSONCompact");
-    const struct ch_statement statement = {.sql = buf_str(&sql)};
-    ch_query(question->client, &statement, answered, question);
-    buf_clear(&sql);
+    ch_select(question->client, CH_JSON_ROWS(columns), answered, question, "%b", &sql);
 }
 
 void replica_proof_load(struct ch_client *client, const struct replica *replica, json_t *partitions,

@@ -5,6 +5,7 @@
 #include "op/copies/replica_view.h"
 
 #include "base/mem.h"
+#include "ch/ch_ask.h"
 #include "proto/member.h"
 #include "sql/sql.h"
 
@@ -25,34 +26,16 @@ const char *replica_name(const struct replica *replica)
     return slash ? slash + 1 : replica->own_path;
 }
 
-static void ask(const struct coord *coord, struct buf *sql, ch_answer_cb *answered,
-                struct question question)
+static struct question *question_new(void (*done)(void), void *arg)
 {
-    struct question *kept = mem_alloc(sizeof *kept);
-    *kept = question;
-    buf_puts(sql, " FORMAT JSONCompact");
-    const struct ch_statement statement = {.sql = buf_str(sql),
-                                           .timeout_ms = coord->config->clickhouse_timeout_ms};
-    ch_query(coord->client, &statement, answered, kept);
-    buf_clear(sql);
-}
-
-/* Returns the answer's rows, or NULL with the error set. The caller releases them. */
-static json_t *rows_of(const struct ch_answer *answer, size_t at_least)
-{
-    json_t *root = answer->code ? NULL : json_loadb(answer->body, answer->body_bytes, 0, NULL);
-    json_t *rows = json_object_get(root, "data");
-    rows = json_is_array(rows) && json_array_size(rows) >= at_least ? json_incref(rows) : NULL;
-    json_decref(root);
-    if (rows == NULL && answer->code == 0)
-        error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
-                  "ClickHouse does not report the state of a replicated table");
-    return rows;
+    struct question *question = mem_alloc(sizeof *question);
+    *question = (struct question){done, arg};
+    return question;
 }
 
 static uint64_t number_at(const json_t *rows, size_t column)
 {
-    return strtoull(member_at(json_array_get(rows, 0), column), NULL, 10);
+    return rows ? ch_number(rows, 0, column) : 0; /* NULL comes with an error */
 }
 
 /* ---- the view ---- */
@@ -77,7 +60,10 @@ enum {
 static void view_known(void *arg, const struct ch_answer *answer)
 {
     struct question *question = arg;
-    json_t *rows = rows_of(answer, 1);
+    const json_t *rows = ch_row_count(answer->rows) ? answer->rows : NULL;
+    if (rows == NULL && answer->code == 0)
+        error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "ClickHouse does not report the state of a replicated table");
     const struct replica_view view = {
         .born = number_at(rows, VIEW_BORN),
         .active = number_at(rows, VIEW_ACTIVE) != 0,
@@ -97,7 +83,6 @@ static void view_known(void *arg, const struct ch_answer *answer)
         error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                   "ZooKeeper shows no replica of a replicated table");
     ((replica_view_cb *)question->done)(question->arg, answer->error->code, answer->error, &view);
-    json_decref(rows);
     free(question);
 }
 
@@ -127,7 +112,8 @@ void replica_view_load(const struct coord *coord, const struct replica *replica,
             " toString(whole.5), toString(whole.6)"
             " FROM system.replicas WHERE database = %q AND table = %q",
             about, replica->database, replica->table);
-    ask(coord, &sql, view_known, (struct question){(void (*)(void))done, arg});
+    ch_select(coord->client, CH_JSON_ROWS("nnnnnnnnnnnnnn"), view_known,
+              question_new((void (*)(void))done, arg), "%b", &sql);
     free(replicas);
 }
 
@@ -136,11 +122,10 @@ void replica_view_load(const struct coord *coord, const struct replica *replica,
 static void fetches_known(void *arg, const struct ch_answer *answer)
 {
     struct question *question = arg;
-    json_t *rows = rows_of(answer, 1);
+    json_t *rows = answer->rows;
     uint64_t any = number_at(rows, 2) > 0;
     ((replica_fetches_cb *)question->done)(question->arg, answer->error->code, answer->error,
                                            number_at(rows, 0) + any, number_at(rows, 1) + any);
-    json_decref(rows);
     free(question);
 }
 
@@ -163,7 +148,8 @@ void replica_fetches_load(const struct coord *coord, const struct replica *repli
             sql_put(&sql, ", %q", json_object_iter_key(at));
         buf_puts(&sql, ")");
     }
-    ask(coord, &sql, fetches_known, (struct question){(void (*)(void))done, arg});
+    ch_select(coord->client, CH_JSON_ROW("nnn"), fetches_known,
+              question_new((void (*)(void))done, arg), "%b", &sql);
     free(queue);
 }
 
@@ -172,7 +158,7 @@ void replica_fetches_load(const struct coord *coord, const struct replica *repli
 static void folders_known(void *arg, const struct ch_answer *answer)
 {
     struct question *question = arg;
-    json_t *rows = rows_of(answer, 0), *folders = mem_made(json_object());
+    json_t *rows = answer->rows, *folders = mem_made(json_object());
     for (size_t i = 0; i < json_array_size(rows); i++) {
         const json_t *row = json_array_get(rows, i);
         json_object_set(folders, member_at(row, 0), json_array_get(row, 1));
@@ -180,7 +166,6 @@ static void folders_known(void *arg, const struct ch_answer *answer)
     ((replica_folders_cb *)question->done)(question->arg, answer->error->code, answer->error,
                                            folders);
     json_decref(folders);
-    json_decref(rows);
     free(question);
 }
 
@@ -195,7 +180,8 @@ void replica_folders_load(const struct coord *coord, const struct chxa_target *t
     for (size_t i = 0; i < n; i++)
         sql_put(&sql, i ? ", %q" : "%q", hashes[i]);
     buf_puts(&sql, ")");
-    ask(coord, &sql, folders_known, (struct question){(void (*)(void))done, arg});
+    ch_select(coord->client, CH_JSON_ROWS("tt"), folders_known,
+              question_new((void (*)(void))done, arg), "%b", &sql);
 }
 
 /* ---- names ---- */
@@ -203,12 +189,11 @@ void replica_folders_load(const struct coord *coord, const struct chxa_target *t
 static void names_known(void *arg, const struct ch_answer *answer)
 {
     struct question *question = arg;
-    json_t *rows = rows_of(answer, 0);
+    json_t *rows = answer->rows;
     const json_t *row = json_array_get(rows, 0);
     ((replica_names_cb *)question->done)(question->arg, answer->error->code, answer->error,
                                          row ? member_at(row, 0) : NULL,
                                          row ? member_at(row, 1) : NULL);
-    json_decref(rows);
     free(question);
 }
 
@@ -216,14 +201,13 @@ void replica_names_load(const struct coord *coord, const struct chxa_target *tar
                         replica_names_cb *done, void *arg)
 {
     json_t *schema = json_loads(target->schema, 0, NULL);
-    struct buf sql = {0};
-    sql_put(&sql,
-            "WITH toString(uuid) = %q AND notEmpty(uuid) AS is_same"
-            " SELECT database, name FROM system.tables"
-            " WHERE database IN (SELECT database FROM system.replicas)"
-            " AND startsWith(engine, 'Replicated') AND (is_same OR (database = %q AND name = %q))"
-            " ORDER BY is_same DESC",
-            member_text(schema, "uuid"), target->database, target->table);
-    ask(coord, &sql, names_known, (struct question){(void (*)(void))done, arg});
+    ch_select(coord->client, CH_JSON_ROWS("tt"), names_known,
+              question_new((void (*)(void))done, arg),
+              "WITH toString(uuid) = %q AND notEmpty(uuid) AS is_same"
+              " SELECT database, name FROM system.tables"
+              " WHERE database IN (SELECT database FROM system.replicas)"
+              " AND startsWith(engine, 'Replicated') AND (is_same OR (database = %q AND name = %q))"
+              " ORDER BY is_same DESC",
+              member_text(schema, "uuid"), target->database, target->table);
     json_decref(schema);
 }

@@ -88,10 +88,12 @@ static void ask_peers(struct suspect *suspect)
 static void clickhouse_answered(void *arg, const struct ch_answer *answer)
 {
     struct suspect *suspect = arg;
-    const char *counts = answer->code || suspect->coord->stopping ? "" : answer->body;
-    suspect->fault = strcmp(counts, "0\t0\n") == 0   ? "does not exist"
-                     : strcmp(counts, "1\t1\n") == 0 ? "is read-only"
-                                                     : NULL;
+    suspect->fault = NULL;
+    if (answer->code == 0 && !suspect->coord->stopping) {
+        bool exists = ch_number(answer->rows, 0, 0), is_readonly = ch_number(answer->rows, 0, 1);
+        if (exists == is_readonly)
+            suspect->fault = exists ? "is read-only" : "does not exist";
+    }
     if (suspect->fault)
         ask_peers(suspect);
     one_answered(suspect);
@@ -103,11 +105,12 @@ static void look(struct suspect *suspect)
     sql_put(&sql,
             "SELECT (SELECT count() FROM system.tables WHERE database = %q AND name = %q),"
             " (SELECT count() FROM system.replicas WHERE database = %q AND table = %q"
-            " AND is_readonly) FORMAT TabSeparated",
+            " AND is_readonly)",
             suspect->database, suspect->table, suspect->database, suspect->table);
     suspect->n_asked = 1;
     suspect->is_elsewhere = false;
-    const struct ch_statement statement = {.sql = buf_str(&sql), .timeout_ms = ASK_MS};
+    const struct ch_statement statement = {
+        .sql = buf_str(&sql), .shape = CH_ROW("nn"), .timeout_ms = ASK_MS};
     ch_query_tables(suspect->coord->client, &statement, clickhouse_answered, suspect);
     buf_clear(&sql);
 }
