@@ -14,7 +14,6 @@
 #include "op/write/write_settings.h"
 #include "proto/member.h"
 #include "sql/insert_head.h"
-#include "sql/sql.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -40,29 +39,6 @@ static void inquiry_end(struct inquiry *inquiry, int code, const char *message)
     free(inquiry);
 }
 
-/* Returns the rows of a JSONCompact answer, for the caller to decref. NULL ends the inquiry. */
-static json_t *rows_of(struct inquiry *inquiry, const struct ch_answer *answer)
-{
-    if (answer->code) {
-        inquiry_end(inquiry, answer->code, error_message(answer->error));
-        return NULL;
-    }
-    json_t *whole = json_loadb(answer->body, answer->body_bytes, 0, NULL);
-    json_t *rows = json_incref(json_object_get(whole, "data"));
-    json_decref(whole);
-    if (rows == NULL)
-        inquiry_end(inquiry, CHXA_E_CLICKHOUSE_UNAVAILABLE, "ClickHouse's answer is not JSON");
-    return rows;
-}
-
-static void ask(struct inquiry *inquiry, struct buf *sql, ch_answer_cb *done)
-{
-    const struct api *api = inquiry->call->api;
-    buf_puts(sql, " FORMAT JSONCompact");
-    ch_ask_tables(api->clickhouse, buf_str(sql), done, inquiry);
-    buf_clear(sql);
-}
-
 static void route_added(void *arg, int code, struct error *error)
 {
     inquiry_end(arg, code, code ? error_message(error) : NULL);
@@ -71,9 +47,11 @@ static void route_added(void *arg, int code, struct error *error)
 static void columns_came(void *arg, const struct ch_answer *answer)
 {
     struct inquiry *inquiry = arg;
-    json_t *rows = rows_of(inquiry, answer), *row;
-    if (rows == NULL)
+    const json_t *rows = answer->rows, *row;
+    if (answer->code) {
+        inquiry_end(inquiry, answer->code, error_message(answer->error));
         return;
+    }
     json_t *columns = json_array();
     size_t i;
     json_array_foreach (rows, i, row)
@@ -83,7 +61,6 @@ static void columns_came(void *arg, const struct ch_answer *answer)
                                         "default_expression", member_at(row, 3)));
     json_object_set_new(inquiry->answer, "read_only",
                         json_boolean(strcmp(member_at(json_array_get(rows, 0), 4), "1") == 0));
-    json_decref(rows);
     json_object_set_new(inquiry->answer, "columns", columns);
     const struct api *api = inquiry->call->api;
     if (json_array_size(columns)) {
@@ -112,13 +89,12 @@ static void profile_told(void *arg, int code, struct error *error,
         if (json_object_get(settings, setting->name))
             json_object_set_new(settings, setting->name, json_string(setting->value));
     }
-    struct buf sql = {0};
-    sql_put(&sql,
-            "SELECT name, type, default_kind, default_expression, toString((SELECT count() FROM"
-            " system.replicas WHERE database = %q AND table = %q AND is_readonly))"
-            " FROM system.columns WHERE database = %q AND table = %q",
-            inquiry->database, inquiry->head.table, inquiry->database, inquiry->head.table);
-    ask(inquiry, &sql, columns_came);
+    ch_select_tables(
+        inquiry->call->api->clickhouse, CH_JSON_ROWS("ttttt"), columns_came, inquiry,
+        "SELECT name, type, default_kind, default_expression, toString((SELECT count() FROM"
+        " system.replicas WHERE database = %q AND table = %q AND is_readonly))"
+        " FROM system.columns WHERE database = %q AND table = %q",
+        inquiry->database, inquiry->head.table, inquiry->database, inquiry->head.table);
 }
 
 static void access_told(void *arg, int code, struct error *error)
@@ -139,9 +115,11 @@ static void settings_came(void *arg, const struct ch_answer *answer)
 {
     struct inquiry *inquiry = arg;
     const struct insert_head *head = &inquiry->head;
-    json_t *rows = rows_of(inquiry, answer), *row;
-    if (rows == NULL)
+    const json_t *rows = answer->rows, *row;
+    if (answer->code) {
+        inquiry_end(inquiry, answer->code, error_message(answer->error));
         return;
+    }
     json_t *settings = json_object();
     size_t i;
     json_array_foreach (rows, i, row)
@@ -153,7 +131,6 @@ static void settings_came(void *arg, const struct ch_answer *answer)
     inquiry->database = mem_strdup(head->database ? head->database
                                    : current      ? current
                                                   : member_at(row, 3));
-    json_decref(rows);
 
     char *clauses =
         mem_strndup(inquiry->query + head->target_end, head->source_begin - head->target_end);
@@ -173,11 +150,11 @@ static void session_known(void *arg, int code, struct error *error)
         inquiry_end(arg, code, error_message(error));
         return;
     }
-    struct buf sql = {0};
-    buf_puts(&sql, "SELECT name, value, version(), currentDatabase() FROM system.settings WHERE"
-                   " match(name, '^(input_format_|format_csv_|format_tsv_|date_time_input_)')"
-                   " OR name = 'max_partitions_per_insert_block'");
-    ask(arg, &sql, settings_came);
+    struct inquiry *inquiry = arg;
+    ch_select_tables(inquiry->call->api->clickhouse, CH_JSON_ROWS("tttt"), settings_came, inquiry,
+                     "SELECT name, value, version(), currentDatabase() FROM system.settings WHERE"
+                     " match(name, '^(input_format_|format_csv_|format_tsv_|date_time_input_)')"
+                     " OR name = 'max_partitions_per_insert_block'");
 }
 
 void api_target(struct api_call *call)

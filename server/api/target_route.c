@@ -7,8 +7,6 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
-#include "proto/member.h"
-#include "sql/sql.h"
 #include "tables/table.h"
 
 #include <stdlib.h>
@@ -33,27 +31,22 @@ static void inquiry_end(struct inquiry *inquiry, int code, struct error *error)
 static void ask_engine(struct inquiry *inquiry, const char *database, const char *table,
                        ch_answer_cb *done)
 {
-    struct buf sql = {0};
-    sql_put(&sql,
-            "SELECT engine, engine_full, sorting_key FROM system.tables WHERE database = %q"
-            " AND name = %q FORMAT JSONEachRow",
-            database, table);
-    ch_ask_tables(inquiry->client, buf_str(&sql), done, inquiry);
-    buf_clear(&sql);
-}
-
-/* Returns the answer's row, for the caller to decref. NULL: there is none. */
-static json_t *row_of(const struct ch_answer *answer)
-{
-    return answer->code ? NULL : json_loadb(answer->body, answer->body_bytes, 0, NULL);
+    ch_select_tables(
+        inquiry->client, CH_JSON_ROWS("ttt"), done, inquiry,
+        "SELECT engine, engine_full, sorting_key FROM system.tables WHERE database = %q"
+        " AND name = %q",
+        database, table);
 }
 
 static void local_table_came(void *arg, const struct ch_answer *answer)
 {
     struct inquiry *inquiry = arg;
-    json_t *row = row_of(answer);
-    if (row)
-        json_object_set_new(json_object_get(inquiry->answer, "route"), "local", row);
+    const json_t *rows = answer->rows;
+    if (ch_row_count(rows))
+        json_object_set_new(json_object_get(inquiry->answer, "route"), "local",
+                            json_pack("{s:s, s:s, s:s}", "engine", ch_text(rows, 0, 0),
+                                      "engine_full", ch_text(rows, 0, 1), "sorting_key",
+                                      ch_text(rows, 0, 2)));
     inquiry_end(inquiry, answer->code, answer->error);
 }
 
@@ -91,13 +84,12 @@ static void route_came(void *arg, int code, struct error *error, struct cluster_
 static void engine_came(void *arg, const struct ch_answer *answer)
 {
     struct inquiry *inquiry = arg;
-    json_t *row = row_of(answer);
-    if (strcmp(member_text(row, "engine"), TABLE_DISTRIBUTED) == 0)
-        cluster_route_load(inquiry->client, inquiry->database, inquiry->table,
-                           member_text(row, "engine_full"), route_came, inquiry);
+    const json_t *rows = answer->rows;
+    if (ch_row_count(rows) && strcmp(ch_text(rows, 0, 0), TABLE_DISTRIBUTED) == 0)
+        cluster_route_load(inquiry->client, inquiry->database, inquiry->table, ch_text(rows, 0, 1),
+                           route_came, inquiry);
     else
         inquiry_end(inquiry, answer->code, answer->error);
-    json_decref(row);
 }
 
 void target_route_add(struct ch_client *client, const char *database, const char *table,
