@@ -46,7 +46,7 @@ chxa_layer(chxa_record server/record chxa_base)
 chxa_layer(chxa_core server/core chxa_proto)
 chxa_layer(chxa_store server/store chxa_record chxa_core PkgConfig::SQLITE PkgConfig::UV
   ${ZOOKEEPER_ST_LIBRARY})
-chxa_layer(chxa_sql server/sql chxa_base)
+chxa_layer(chxa_sql server/sql chxa_record)
 chxa_layer(chxa_format server/format chxa_base PkgConfig::CODECS)
 chxa_layer(chxa_staging server/staging chxa_record chxa_sql chxa_format)
 chxa_layer(chxa_ch server/ch chxa_core chxa_staging PkgConfig::CURL PkgConfig::UV)

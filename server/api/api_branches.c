@@ -35,7 +35,6 @@ static bool is_number(const json_t *body, const char *name, json_int_t max)
 static const char *check_begin(const struct api_call *call, const struct coord_begin *begin)
 {
     const json_t *checkpointed = json_object_get(call->body, "checkpointed");
-    const json_t *compact = json_object_get(call->body, "compact");
     if (json_object_get(call->body, "copy_of") &&
         (!chxa_xid_valid(begin->copy_of) || !begin->token))
         return "a copy needs its holder's id in copy_of, and an id that begins with copy.<token>.";
@@ -52,8 +51,6 @@ static const char *check_begin(const struct api_call *call, const struct coord_b
         return "timeout_ms must be a whole number";
     if (!is_number(call->body, "quorum", COORD_QUORUM_MAX))
         return "quorum must be a whole number from 0 to 1000";
-    if (compact && !json_is_boolean(compact))
-        return "compact must be true or false";
     return checkpointed && !json_is_boolean(checkpointed) ? "checkpointed must be true or false"
                                                           : NULL;
 }
@@ -71,14 +68,12 @@ void api_branch_begin(struct api_call *call)
         .user = json_string_value(json_object_get(call->body, "user")),
         .timeout_ms = member_number(call->body, "timeout_ms"),
         .quorum = (uint64_t)member_number(call->body, "quorum"),
-        .compact = member_true(call->body, "compact"),
         .checkpointed = member_true(call->body, "checkpointed"),
     };
     const char *wrong = check_begin(call, &begin);
-    wrong = wrong ? wrong : api_read_copies(call->body, &begin);
     if (wrong)
         api_answer_error(call, CHXA_E_INVALID_REQUEST, "%s", wrong);
-    else
+    else if (api_read_options(call, &begin.options))
         coord_begin(call->api->coord, call->xid, &begin, begun, call);
     free(token);
 }

@@ -25,8 +25,8 @@
  */
 #include "api/caller.h"
 #include "api/implicit_token.h"
-#include "api/overwrite_params.h"
 #include "api/relay.h"
+#include "api/request_options.h"
 #include "api/write_request.h"
 #include "base/clock.h"
 #include "base/hash.h"
@@ -66,17 +66,14 @@ struct proxy {
     struct api *api;              /* same as call->api */
     struct http_request *request; /* same as call->request */
     enum proxy_state state;
-    struct write_request in; /* the body; used in every state */
+    struct write_request in; /* the options and the body; used in every state */
 
     /* from the request */
-    struct overwrite_settings said;
     char xid[CHXA_XID_BYTES_MAX + 1]; /* "": none was named */
     bool implicit;                    /* none was named, so an INSERT gets its own */
     bool begun_anew;                  /* begun again, because the earlier one was rolled back */
     bool needs_txn;                   /* none was named, and an INSERT without one is refused */
-    bool compacts;                    /* chxa_compact=1 */
-    struct copies_option copies;
-    bool reads_only; /* forwarded with readonly=2 */
+    bool reads_only;                  /* forwarded with readonly=2 */
     char write_id[CHXA_XID_BYTES_MAX + 1];
     char *query_id; /* returned in the answer; owned */
 
@@ -136,7 +133,6 @@ static void forget_beginning(struct proxy *proxy)
 
 static void proxy_free(struct proxy *proxy)
 {
-    overwrite_settings_clear(&proxy->said);
     buf_clear(&proxy->raw);
     buf_clear(&proxy->text);
     error_clear(&proxy->failure);
@@ -697,9 +693,7 @@ static void begin_implicit(struct proxy *proxy)
 {
     const struct coord_begin params = {.caller = proxy->call->caller,
                                        .meta = proxy->token.meta,
-                                       .compact = proxy->compacts,
-                                       .copies = proxy->copies.copies,
-                                       .copies_min = proxy->copies.copies_min};
+                                       .options = proxy->in.options.begin};
     coord_begin(proxy->api->coord, proxy->xid, &params, begun, proxy);
 }
 
@@ -780,26 +774,31 @@ struct names {
     const char *what;
     int (*compare)(const char *, const char *, size_t);
     const char *prefix; /* our names start with this */
-    const char *own;    /* all our names, space-separated */
     const char *insert; /* ClickHouse's names that decide where an INSERT's rows go */
 };
 static const struct names param_names = {
     "parameter",
     strncmp,
-    "chxa_",
-    "chxa_txn chxa_txn_required chxa_write_id chxa_views chxa_epoch chxa_overwrite chxa_compact"
-    " chxa_copies chxa_copies_min",
+    OPTION_PREFIX,
     "query query_id database decompress session_id",
 };
 static const struct names header_names = {
     "header",
     strncasecmp,
     "X-Chxa-",
-    "X-Chxa-Transaction X-Chxa-Transaction-Required X-Chxa-Write-Id X-Chxa-Views X-Chxa-Epoch"
-    " X-Chxa-Compact X-Chxa-Copies X-Chxa-Copies-Min " OVERWRITE_HEADER " " PEERS_ADDRESSEE
-    " " RELAY_MARK " " WRITE_RELAYED_SESSION,
     "Content-Encoding Content-Type X-ClickHouse-Database X-ClickHouse-Query-Id",
 };
+
+static bool is_known(const struct names *names, const char *name)
+{
+    if (names == &param_names)
+        return option_find(name) != NULL;
+    for (size_t i = 0; i < OPTION_COUNT; i++)
+        if (strcasecmp(option_rows[i].header, name) == 0)
+            return true;
+    return chxa_has_word(PEERS_ADDRESSEE " " RELAY_MARK " " WRITE_RELAYED_SESSION, name,
+                         strncasecmp);
+}
 
 /* A name with our prefix must be known, unique and have a value: a typo would leave a write outside
  * its transaction. Duplicates are refused because ClickHouse and we could read them differently. */
@@ -809,7 +808,7 @@ static int check_names(const struct names *names, const struct http_field *field
     for (size_t i = 0; i < n; i++) {
         const char *name = fields[i].name;
         bool own = strncasecmp(name, names->prefix, strlen(names->prefix)) == 0;
-        if (own && !chxa_has_word(names->own, name, names->compare))
+        if (own && !is_known(names, name))
             return error_set(error, CHXA_E_INVALID_REQUEST, "%.100s is not a %s of chxad", name,
                              names->what);
         if (own && *fields[i].value == '\0')
@@ -826,41 +825,17 @@ static int check_names(const struct names *names, const struct http_field *field
 static int read_names(struct proxy *proxy, struct error *error)
 {
     struct http_request *request = proxy->request;
-    const char *xid = named(request, "chxa_txn", "X-Chxa-Transaction");
-    const char *required = named(request, "chxa_txn_required", "X-Chxa-Transaction-Required");
-    const char *write_id = named(request, "chxa_write_id", "X-Chxa-Write-Id");
-    const char *views = named(request, "chxa_views", "X-Chxa-Views");
-    const char *epoch = named(request, "chxa_epoch", "X-Chxa-Epoch");
-    const char *overwrite = named(request, "chxa_overwrite", OVERWRITE_HEADER);
-    const char *compact = named(request, "chxa_compact", "X-Chxa-Compact");
+    struct options *options = &proxy->in.options;
+    if (request_options_read(request, NULL, options, error))
+        return error->code;
+    const char *xid = options->txn, *write_id = options->write_id;
     const char *query_id = named(request, "query_id", "X-ClickHouse-Query-Id");
-    const char *in_header = http_request_header(request, "X-Chxa-Transaction");
-    if (in_header && *in_header && strcmp(xid, in_header) != 0)
-        return error_set(error, CHXA_E_INVALID_REQUEST,
-                         "chxa_txn and X-Chxa-Transaction name different transactions");
-    if (xid && !chxa_xid_valid(xid))
-        return error_set(error, CHXA_E_INVALID_XID, "%s", chxa_error_text(CHXA_E_INVALID_XID));
-    if (required && strcmp(required, "1") != 0)
-        return error_set(error, CHXA_E_INVALID_REQUEST, "chxa_txn_required may only be 1");
-    if (compact && strcmp(compact, "0") != 0 && strcmp(compact, "1") != 0)
-        return error_set(error, CHXA_E_INVALID_REQUEST, "chxa_compact must be 0 or 1");
-    proxy->compacts = compact && *compact == '1';
-    const char *wrong =
-        copies_option_read(&proxy->copies, named(request, "chxa_copies", "X-Chxa-Copies"),
-                           named(request, "chxa_copies_min", "X-Chxa-Copies-Min"));
-    if (wrong)
-        return error_set(error, CHXA_E_INVALID_REQUEST, "%s", wrong);
-    if (write_id && !chxa_xid_valid(write_id))
-        return error_set(error, CHXA_E_INVALID_REQUEST,
-                         "chxa_write_id must be 1-280 characters of A-Z a-z 0-9 . _ : -");
     if (xid)
         memcpy(proxy->xid, xid, strlen(xid) + 1);
     bool has_none = xid == NULL && !proxy->sql.is_bound;
-    proxy->implicit = has_none && !required && proxy->api->config->implicit_transactions;
-    /* Any staging option implies that the client wants a transaction. */
-    proxy->needs_txn = has_none && !proxy->implicit &&
-                       (required || write_id || views || epoch || overwrite || proxy->compacts ||
-                        copies_option_asks(proxy->copies));
+    proxy->implicit =
+        has_none && !options->txn_required && proxy->api->config->implicit_transactions;
+    proxy->needs_txn = has_none && !proxy->implicit && options_need_txn(options);
     if (write_id == NULL && query_id && !chxa_xid_valid(query_id)) {
         /* ClickHouse accepts any text as a query id; write ids are stricter. */
         char hash[HASH_HEX_BYTES + 1];
@@ -871,19 +846,6 @@ static int read_names(struct proxy *proxy, struct error *error)
     }
     proxy->query_id = mem_strdup(query_id);
     return 0;
-}
-
-/* The INSERT's SETTINGS clause may ask for them, as the request may. */
-static int take_begin_options(struct proxy *proxy, struct error *error)
-{
-    const char *value = proxy->said.compact;
-    bool compacts = value && chxa_has_word("1 true", value, strncasecmp);
-    if (value && !compacts && !chxa_has_word("0 false", value, strncasecmp))
-        return error_set(error, CHXA_E_INVALID_REQUEST, "chxa_compact must be 0 or 1");
-    proxy->compacts |= compacts;
-    const char *wrong =
-        copies_option_read(&proxy->copies, proxy->said.copies, proxy->said.copies_min);
-    return wrong ? error_set(error, CHXA_E_INVALID_REQUEST, "%s", wrong) : 0;
 }
 
 /* Validates the INSERT before anything is begun. */
@@ -897,24 +859,9 @@ static int check_insert(struct proxy *proxy, const char *statement, struct error
     if (why)
         return error_set(error, CHXA_E_NOT_READY, "%s", why);
     proxy->in.is_implicit = proxy->implicit;
-    const char *views = named(proxy->request, "chxa_views", "X-Chxa-Views");
-    struct coord_overwrite overwrite = {0};
-    overwrite_settings_take(proxy->request, statement, &proxy->said);
-    int code = overwrite_params_read(proxy->request, "chxa_overwrite", &proxy->said, &views,
-                                     &overwrite, error);
-    if (proxy->said.statement)
-        statement = proxy->said.statement;
-    if (code == 0)
-        code = take_begin_options(proxy, error);
-    if (code == 0)
-        code = write_request_name(&proxy->in, proxy->xid, statement,
-                                  *proxy->write_id ? proxy->write_id : NULL, views, param_names.own,
-                                  error);
-    proxy->in.params.overwrite = overwrite;
-    proxy->in.params.needs_compact = proxy->compacts;
-    proxy->in.params.needs_copies = proxy->copies;
-    const char *epoch = named(proxy->request, "chxa_epoch", "X-Chxa-Epoch");
-    return code || epoch == NULL ? code : write_request_writer(&proxy->in, NULL, epoch, error);
+    int code = write_request_name(&proxy->in, proxy->xid, statement, NULL, error);
+    proxy->in.params.write_id = *proxy->write_id ? proxy->write_id : NULL;
+    return code;
 }
 
 /* True if an INSERT in this request must be staged or refused, never forwarded. */
@@ -933,10 +880,11 @@ static void ask_ruling(struct api_call *call)
     const struct sql_request request = {
         .statement = proxy->statement,
         .caller = call->caller,
-        .named = named(proxy->request, "chxa_txn", "X-Chxa-Transaction"),
-        .requires_txn = named(proxy->request, "chxa_txn_required", "X-Chxa-Transaction-Required"),
-        .compacts = proxy->compacts,
-        .copies = proxy->copies,
+        .named = proxy->in.options.txn,
+        /* A BEGIN with a bad option was meant for chxad, too. */
+        .requires_txn =
+            proxy->in.options.txn_required || proxy->cause.code == CHXA_E_INVALID_REQUEST,
+        .options = proxy->in.options.begin,
         .session_id = http_request_param(proxy->request, "session_id"),
         .cause = proxy->cause.code ? &proxy->cause : NULL,
         .is_stranger = proxy->is_stranger,

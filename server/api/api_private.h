@@ -88,8 +88,8 @@ void api_answer_error_with(struct api_call *call, int status, const struct error
 void api_answer_code(struct api_call *call, int code);
 /* Logs and answers a request that failed its access check. */
 void api_refuse(struct api_call *call, const struct error *error);
-/* Reads `copies` and `copies_min` of a begin. Returns what is wrong with them, or NULL. */
-const char *api_read_copies(const json_t *body, struct coord_begin *begin);
+/* Reads the options in the body of a begin. False: the call was answered with 400 and freed. */
+bool api_read_options(struct api_call *call, struct txn_options *options);
 /* Sends the coordinator's reply: the record (202 if pending) or an error. NOT_OWNER is 307 with
  * `redirect`, else 421. TXN_NOT_FOUND adds the history and the state of the parameter `sink`. */
 void api_answer_reply(struct api_call *call, const struct coord_reply *reply, bool redirect);

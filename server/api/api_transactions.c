@@ -18,17 +18,14 @@ static void begun(void *arg, const struct coord_reply *reply)
     api_answer_reply(call, reply, false);
 }
 
-const char *api_read_copies(const json_t *body, struct coord_begin *begin)
+bool api_read_options(struct api_call *call, struct txn_options *options)
 {
-    const json_t *copies = json_object_get(body, "copies");
-    const json_t *least = json_object_get(body, "copies_min");
-    begin->copies = (uint64_t)json_integer_value(copies);
-    begin->copies_min = (uint64_t)json_integer_value(least);
-    if (copies && (begin->copies < 1 || begin->copies > COORD_COPIES_MAX))
-        return "copies must be 1 or 2. For more replicas, add a quorum";
-    if (least && (begin->copies_min < 1 || begin->copies_min > COORD_COPIES_MAX))
-        return "copies_min must be 1 or 2";
-    return NULL;
+    struct error error = {0};
+    if (txn_options_from_json(call->body, options, &error) == 0)
+        return true;
+    api_answer_error(call, error.code, "%s", error_message(&error));
+    error_clear(&error);
+    return false;
 }
 
 /* Why a client that has another node to try should do so; or NULL. */
@@ -45,7 +42,6 @@ void api_begin(struct api_call *call)
     const json_t *sink = json_object_get(call->body, "sink");
     const json_t *epoch = json_object_get(call->body, "epoch");
     const json_t *batch = json_object_get(call->body, "batch");
-    const json_t *compact = json_object_get(call->body, "compact");
     const json_t *quorum = json_object_get(call->body, "quorum");
     const char *retention = http_request_header(call->request, "X-Chxa-Retention");
     const char *fail_over = http_request_header(call->request, "X-Chxa-Fail-Over");
@@ -55,14 +51,15 @@ void api_begin(struct api_call *call)
         .sink = json_string_value(sink),
         .epoch = (uint64_t)json_integer_value(epoch),
         .batch = json_is_true(batch),
-        .compact = json_is_true(compact),
         .quorum = (uint64_t)json_integer_value(quorum),
         .checkpointed = retention != NULL,
         .fails_over = fail_over != NULL,
         .meta = call->meta,
         .caller = call->caller,
     };
-    const char *wrong = api_read_copies(call->body, &begin);
+    const char *wrong = NULL;
+    if (!api_read_options(call, &begin.options))
+        return;
     if (timeout_ms && begin.timeout_ms < 1)
         wrong = "timeout_ms must be a whole number above 0";
     else if (sink && !json_is_null(sink) && !chxa_xid_valid(begin.sink))
@@ -71,8 +68,6 @@ void api_begin(struct api_call *call)
         wrong = "epoch must be a whole number";
     else if (batch && !json_is_boolean(batch))
         wrong = "batch must be true or false";
-    else if (compact && !json_is_boolean(compact))
-        wrong = "compact must be true or false";
     else if (quorum && (!json_is_integer(quorum) || begin.quorum > COORD_QUORUM_MAX))
         wrong = "quorum must be a whole number from 0 to 1000";
     else if (retention && (strcmp(retention, "checkpoint") != 0 || begin.sink == NULL))

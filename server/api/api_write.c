@@ -3,7 +3,7 @@
  * POST /v1/transactions/{xid}/writes: one INSERT, its statement in the URL and its rows in the
  * body.
  */
-#include "api/overwrite_params.h"
+#include "api/request_options.h"
 #include "api/write_request.h"
 #include "base/mem.h"
 
@@ -79,18 +79,12 @@ static void session_known(void *arg, int code, struct error *error)
     api_answer_error(call, error->code, "%s", error_message(error));
 }
 
-/* Returns the URL parameter, or else the header that stands for it at "/". */
-static const char *named(const struct http_request *request, const char *param, const char *header)
-{
-    const char *value = http_request_param(request, param);
-    return value ? value : http_request_header(request, header);
-}
-
 void api_write(struct api_call *call)
 {
+    static const char own[] = "write_id views overwrite sink epoch share_hop share_copies "
+                              "share_types share_view share_batched";
     struct http_request *request = call->request;
     const char *query = http_request_param(request, "query");
-    const char *epoch = named(request, "epoch", "X-Chxa-Epoch");
     const char *xid = http_request_header(request, "X-Chxa-Transaction");
     struct error error = {0};
     if (query == NULL) {
@@ -104,29 +98,14 @@ void api_write(struct api_call *call)
         return;
     }
     struct write_request *in = mem_alloc(sizeof *in);
-    const char *views = named(request, "views", "X-Chxa-Views");
-    struct coord_overwrite overwrite = {0};
     int code = write_request_open(in, call, &error);
     if (code == 0)
-        code = overwrite_params_read(request, "overwrite", NULL, &views, &overwrite, &error);
+        code = request_options_read(request, own, &in->options, &error);
     if (code == 0)
-        code = write_request_name(
-            in, call->xid, query, named(request, "write_id", "X-Chxa-Write-Id"), views,
-            "write_id views overwrite sink epoch share_hop share_copies share_types share_view "
-            "share_batched",
-            &error);
-    in->params.overwrite = overwrite;
-    const char *compact = http_request_header(request, "X-Chxa-Compact");
-    in->params.needs_compact = compact && strcmp(compact, "0") != 0;
-    const char *wrong =
-        copies_option_read(&in->params.needs_copies, http_request_header(request, "X-Chxa-Copies"),
-                           http_request_header(request, "X-Chxa-Copies-Min"));
-    if (code == 0 && wrong)
-        code = error_set(&error, CHXA_E_INVALID_REQUEST, "%s", wrong);
+        code = write_request_name(in, call->xid, query, own, &error);
     if (code == 0)
         code = read_share(request, &in->params.share, &error);
-    if (code == 0 && epoch)
-        code = write_request_writer(in, http_request_param(request, "sink"), epoch, &error);
+    in->params.writer.sink = http_request_param(request, "sink");
     if (code || write_request_read_session(in, session_known, in))
         session_known(in, code, &error);
     error_clear(&error);

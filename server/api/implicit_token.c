@@ -61,9 +61,10 @@ static void note_made(void *arg, int code, struct error *error, json_t *note)
         return;
     }
     char *meta = mem_made(json_dumps(note, JSON_COMPACT));
-    coord_begin(noting->call->api->coord, noting->xid,
-                &(struct coord_begin){.caller = noting->call->caller, .meta = meta, .copies = 1},
-                note_begun, noting);
+    coord_begin(
+        noting->call->api->coord, noting->xid,
+        &(struct coord_begin){.caller = noting->call->caller, .meta = meta, .options.copies = 1},
+        note_begun, noting);
     free(meta);
 }
 

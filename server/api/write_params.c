@@ -147,9 +147,10 @@ static int read_settings(struct write_params *params, const struct api_call *cal
         bool applies;
         if (judge_setting(params, call->caller, &setting, &applies, error))
             return error->code;
+        bool is_own = own ? chxa_has_word(own, name, strncmp) : option_find(name) != NULL;
         bool selects = insert_setting_selects(name) && *setting.value;
         if (!(applies || selects || insert_setting_reads(name)) ||
-            chxa_has_word(parameters_applied, name, strncmp) || chxa_has_word(own, name, strncmp) ||
+            chxa_has_word(parameters_applied, name, strncmp) || is_own ||
             chxa_has_word(CALLER_PARAMS, name, strncasecmp) ||
             no_effect(NO_EFFECT_PARAMETER, name) ||
             (chxa_has_prefix(name, "param_") && !uses_parameters))

@@ -33,7 +33,7 @@ void write_params_clear(struct write_params *params);
 /* An insert_parameter whose arg is the http_request. */
 insert_parameter write_params_find;
 
-/* Reads the URL and the headers. own: the endpoint's own URL parameters, separated by spaces.
+/* Reads the URL and the headers. own: as for request_options_read.
  * is_implicit: the caller takes care of a deduplication token. Errors: INVALID_REQUEST,
  * ACCESS_DENIED. */
 int write_params_read(struct write_params *params, struct api_call *call, const char *statement,

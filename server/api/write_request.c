@@ -4,8 +4,10 @@
  */
 #include "api/write_request.h"
 
+#include "api/request_options.h"
 #include "base/metrics.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 /* Bytes to decode at a time. */
@@ -36,6 +38,7 @@ void write_request_close(struct write_request *in)
     body_decoder_free(in->decoder);
     buf_clear(&in->rows);
     hash_free(in->sent);
+    options_clear(&in->options);
     write_params_clear(&in->taken);
     if (in->call)
         budget_give(in->call->api->budget, in->held);
@@ -229,26 +232,25 @@ static void probe(void *arg)
 /* ---- names and settings ---- */
 
 int write_request_name(struct write_request *in, const char *xid, const char *query,
-                       const char *write_id, const char *views, const char *own,
-                       struct error *error)
+                       const char *own, struct error *error)
 {
     int64_t body_bytes = http_request_body_bytes(in->call->request);
-    if (write_id && !chxa_xid_valid(write_id))
-        return error_set(error, CHXA_E_INVALID_REQUEST,
-                         "a write's id must be 1-280 characters of A-Z a-z 0-9 . _ : -");
-    bool skip_views = views && strcmp(views, "skip") == 0;
-    if (views && !skip_views && strcmp(views, "apply") != 0)
-        return error_set(error, CHXA_E_INVALID_REQUEST, "views must be apply or skip");
+    char *rest = NULL;
+    int code =
+        request_options_take_insert(in->call->request, own, query, &in->options, &rest, error);
     in->params = (struct coord_write_params){
         .xid = xid,
-        .write_id = write_id,
-        .skip_views = skip_views,
         .caller = in->call->caller,
         .body_bytes = in->clear && body_bytes > 0 ? (uint64_t)body_bytes : 0,
         .flow = flow,
         .probe = probe,
     };
-    return write_params_read(&in->taken, in->call, query, own, in->is_implicit, error);
+    coord_write_take_options(&in->params, &in->options);
+    if (code == 0)
+        code = write_params_read(&in->taken, in->call, rest ? rest : query, own, in->is_implicit,
+                                 error);
+    free(rest);
+    return code;
 }
 
 void write_request_name_parts(struct write_request *in, const char *xid, const char *write_id)
@@ -277,16 +279,6 @@ int write_request_take_session(struct write_request *in, struct error *error)
     in->params.n_settings = in->taken.n_settings;
     in->params.own = (struct coord_own){in->taken.own, in->taken.n_own, in->taken.reads, NULL};
     return code;
-}
-
-int write_request_writer(struct write_request *in, const char *sink, const char *epoch,
-                         struct error *error)
-{
-    if (!chxa_number(epoch, 0, INT64_MAX, &in->writer.epoch))
-        return error_set(error, CHXA_E_INVALID_REQUEST, "a write's epoch must be a whole number");
-    in->writer.sink = sink;
-    in->params.writer = &in->writer;
-    return 0;
 }
 
 /* ---- the INSERT ---- */

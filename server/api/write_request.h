@@ -31,9 +31,9 @@ struct write_request {
     size_t held;       /* budget reserved for decoder, rows and beside */
 
     struct coord_write_params params;
-    struct coord_writer writer; /* params may point to it */
-    struct write_params taken;  /* and to this */
-    bool is_implicit;           /* set it before write_request_name */
+    struct options options;    /* params may point into it */
+    struct write_params taken; /* and to this */
+    bool is_implicit;          /* set it before write_request_name */
     struct coord_write *write;
     bool wanted; /* the coordinator is ready for rows */
     bool ended;  /* the write has ended or failed: feed no more rows */
@@ -54,17 +54,12 @@ int write_request_decode(struct write_request *in, char *to, size_t room, size_t
 /* Releases budget after memory use has shrunk. */
 void write_request_count(struct write_request *in);
 
-/* Describes the write. xid and write_id (may be NULL) must live until the start. views: "apply",
- * "skip" or NULL. own and the errors: as for write_params_read. */
+/* Describes the write; request_options_read has filled in->options. xid must live until the start.
+ * own and the errors: as for write_params_read. */
 int write_request_name(struct write_request *in, const char *xid, const char *query,
-                       const char *write_id, const char *views, const char *own,
-                       struct error *error);
+                       const char *own, struct error *error);
 /* The same for a stream of parts. write_request_start comes next. */
 void write_request_name_parts(struct write_request *in, const char *xid, const char *write_id);
-/* Sets coord_write_params.writer; call it after write_request_name. sink may be NULL, and must live
- * until the start. 0 or INVALID_REQUEST. */
-int write_request_writer(struct write_request *in, const char *sink, const char *epoch,
-                         struct error *error);
 /* Reads the caller's session, as session_read does. Then write_request_take_session applies it, or
  * refuses the write. Both come before the start. */
 bool write_request_read_session(struct write_request *in, session_cb *done, void *arg);

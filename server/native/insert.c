@@ -166,17 +166,10 @@ static struct ch_param *parameters_of(const struct native_statement *statement, 
 static void start_write(struct native_statement *statement)
 {
     static const struct coord_filler filler = {fill, stop_fill};
-    const struct native_options *options = &statement->options;
-    struct coord_writer writer = {0};
     struct coord_write_params params = {
         .xid = statement->xid,
         .query = statement->options.insert,
-        .write_id = options->write_id,
         .database = statement->session.database,
-        .skip_views = options->views && strcmp(options->views, "skip") == 0,
-        .needs_compact = native_options_compact(options),
-        .needs_copies = native_options_copies(options),
-        .overwrite = {options->overwrite, native_options_views(options)},
         .own = {.params = statement->session.settings,
                 .n_params = statement->session.n_settings,
                 .filler = &filler},
@@ -185,8 +178,7 @@ static void start_write(struct native_statement *statement)
     };
     struct ch_param *parameters = parameters_of(statement, &params.n_settings);
     params.settings = parameters;
-    if (options->epoch && chxa_number(options->epoch, 0, INT64_MAX, &writer.epoch))
-        params.writer = &writer;
+    coord_write_take_options(&params, &statement->options.own);
     statement->write = coord_write_start(node_of(statement)->coord, &params, written, statement);
     ch_params_free(parameters, params.n_settings);
     if (statement->abort.code)
@@ -204,10 +196,7 @@ static void begun(void *arg, const struct coord_reply *reply)
 static void begin_implicit(struct native_statement *statement)
 {
     struct coord *coord = node_of(statement)->coord;
-    const struct copies_option copies = native_options_copies(&statement->options);
-    const struct coord_begin params = {.compact = native_options_compact(&statement->options),
-                                       .copies = copies.copies,
-                                       .copies_min = copies.copies_min,
+    const struct coord_begin params = {.options = statement->options.own.begin,
                                        .caller = statement->caller};
     char *made = coord_op_id(coord);
     snprintf(statement->xid, sizeof statement->xid, "insert:%s", made);
@@ -226,7 +215,7 @@ static int check_implicit(const struct native_statement *statement, struct error
         has_token |= strcmp(session->settings[i].name, INSERT_TOKEN) == 0;
     if (statement->txn != TXN_IMPLICIT)
         return 0;
-    if (!has_token && statement->options.write_id == NULL)
+    if (!has_token && statement->options.own.write_id == NULL)
         return sql_orphans_check(node_of(statement)->coord, statement->caller, error);
     /* A repeat would get another transaction, and store the rows again. */
     return error_set(error, CHXA_E_SETTING_REFUSED,

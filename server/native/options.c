@@ -16,10 +16,6 @@
 #include <string.h>
 #include <strings.h>
 
-#define PREFIX "chxa_"
-#define YES    "1 true True"
-#define NO     "0 false False"
-
 /* ---- the INSERT ---- */
 
 /* Skips a word and the string behind it, if they come next. */
@@ -67,20 +63,6 @@ static char *insert_text(struct wire_text sql)
 
 /* ---- settings ---- */
 
-static char **place_of(struct native_options *options, struct wire_text name)
-{
-    return wire_is(name, "chxa_txn")            ? &options->txn
-           : wire_is(name, "chxa_txn_required") ? &options->txn_required
-           : wire_is(name, "chxa_write_id")     ? &options->write_id
-           : wire_is(name, "chxa_views")        ? &options->views
-           : wire_is(name, "chxa_epoch")        ? &options->epoch
-           : wire_is(name, "chxa_overwrite")    ? &options->overwrite
-           : wire_is(name, "chxa_compact")      ? &options->compact
-           : wire_is(name, "chxa_copies")       ? &options->copies
-           : wire_is(name, "chxa_copies_min")   ? &options->copies_min
-                                                : NULL;
-}
-
 /* After a SET, clickhouse-client repeats the setting with every statement. */
 static bool is_echo(struct wire_text name)
 {
@@ -104,24 +86,22 @@ static char *bare_value(struct wire_text value)
 static int take_option(struct native_options *options, const struct client_setting *setting,
                        struct error *error)
 {
-    char **place = place_of(options, setting->name), *value = bare_value(setting->value);
-    int len = setting->name.len < 100 ? (int)setting->name.len : 100;
-    if (place == NULL)
-        error_set(error, CHXA_E_INVALID_REQUEST, "%.*s is not a setting of chxad's native port",
-                  len, setting->name.data);
-    else if (value == NULL || *value == '\0')
-        error_set(error, CHXA_E_INVALID_REQUEST, "%.*s is empty", len, setting->name.data);
-    else if (*place && strcmp(*place, value) != 0)
-        error_set(error, CHXA_E_INVALID_REQUEST, "%.*s has two values", len, setting->name.data);
+    char *name = wire_copy(setting->name), *value = bare_value(setting->value);
+    const struct option_row *row = name ? option_find(name) : NULL;
+    if (row)
+        options_set(&options->own, row, value ? value : "", error);
     else
-        mem_replace(place, value);
+        error_set(error, CHXA_E_INVALID_REQUEST, "%.100s is not a setting of chxad's native port",
+                  name ? name : "a name with a NUL");
+    free(name);
     free(value);
     return error->code;
 }
 
 static bool is_ours(struct wire_text name)
 {
-    return name.len >= strlen(PREFIX) && strncasecmp(name.data, PREFIX, strlen(PREFIX)) == 0;
+    return name.len >= strlen(OPTION_PREFIX) &&
+           strncasecmp(name.data, OPTION_PREFIX, strlen(OPTION_PREFIX)) == 0;
 }
 
 struct clause_reader {
@@ -189,65 +169,6 @@ static int check_set(struct wire_text sql, struct error *error)
     return 0;
 }
 
-static bool is_overwrite(const char *value)
-{
-    char *parsed = overwrite_parse(value);
-    bool is_good = parsed != NULL;
-    free(parsed);
-    return is_good;
-}
-
-bool native_options_compact(const struct native_options *options)
-{
-    return options->compact && chxa_has_word(YES, options->compact, strncmp);
-}
-
-struct copies_option native_options_copies(const struct native_options *options)
-{
-    struct copies_option copies = {0};
-    copies_option_read(&copies, options->copies, options->copies_min);
-    return copies;
-}
-
-enum coord_views native_options_views(const struct native_options *options)
-{
-    if (options->views == NULL)
-        return COORD_VIEWS_UNSAID;
-    return strcmp(options->views, "overwrite") == 0 ? COORD_VIEWS_OVERWRITE : COORD_VIEWS_KEEP;
-}
-
-static int check_values(const struct native_options *options, struct error *error)
-{
-    uint64_t epoch;
-    const char *wrong =
-        copies_option_read(&(struct copies_option){0}, options->copies, options->copies_min);
-    if (wrong)
-        return error_set(error, CHXA_E_INVALID_REQUEST, "%s", wrong);
-    if (options->txn && !chxa_xid_valid(options->txn))
-        return error_set(error, CHXA_E_INVALID_XID, "%s", chxa_error_text(CHXA_E_INVALID_XID));
-    if (options->txn_required && !chxa_has_word(YES, options->txn_required, strncmp))
-        return error_set(error, CHXA_E_INVALID_REQUEST, "chxa_txn_required may only be 1");
-    if (options->compact && !chxa_has_word(YES " " NO, options->compact, strncmp))
-        return error_set(error, CHXA_E_INVALID_REQUEST, "chxa_compact must be 0 or 1");
-    if (options->write_id && !chxa_xid_valid(options->write_id))
-        return error_set(error, CHXA_E_INVALID_REQUEST,
-                         "chxa_write_id must be 1-280 characters of A-Z a-z 0-9 . _ : -");
-    if (options->views && !chxa_has_word("apply skip overwrite", options->views, strncmp))
-        return error_set(error, CHXA_E_INVALID_REQUEST,
-                         "chxa_views must be apply, skip or overwrite");
-    if (options->overwrite && !is_overwrite(options->overwrite))
-        return error_set(error, CHXA_E_INVALID_REQUEST,
-                         "chxa_overwrite must be all, written, or partition ids as in "
-                         "system.parts.partition_id, with commas between them");
-    if (options->insert && options->overwrite == NULL &&
-        native_options_views(options) == COORD_VIEWS_OVERWRITE)
-        return error_set(error, CHXA_E_INVALID_REQUEST,
-                         "chxa_views = 'overwrite' needs chxa_overwrite on the same INSERT");
-    if (options->epoch && !chxa_number(options->epoch, 0, INT64_MAX, &epoch))
-        return error_set(error, CHXA_E_INVALID_REQUEST, "chxa_epoch must be a whole number");
-    return 0;
-}
-
 int native_options_read(const struct client_query *query, struct native_options *ret_options,
                         struct error *error)
 {
@@ -263,20 +184,12 @@ int native_options_read(const struct client_query *query, struct native_options 
             return error->code;
     if (read_insert(query->sql, ret_options, error) || check_set(query->sql, error))
         return error->code;
-    return check_values(ret_options, error);
+    return ret_options->insert ? options_check_insert(&ret_options->own, error) : 0;
 }
 
 void native_options_clear(struct native_options *options)
 {
-    free(options->txn);
-    free(options->txn_required);
-    free(options->write_id);
-    free(options->views);
-    free(options->epoch);
-    free(options->overwrite);
-    free(options->compact);
-    free(options->copies);
-    free(options->copies_min);
+    options_clear(&options->own);
     free(options->insert);
     buf_clear(&options->settings);
     *options = (struct native_options){0};

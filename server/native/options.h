@@ -7,11 +7,11 @@
 
 #include "base/error.h"
 #include "native/client_packet.h"
-#include "op/coord.h"
+#include "sql/options.h"
 
-/* The chxa_… settings and parameters; NULL: not given. Start with it zeroed. */
+/* Start with it zeroed. */
 struct native_options {
-    char *txn, *txn_required, *write_id, *views, *epoch, *overwrite, *compact, *copies, *copies_min;
+    struct options own;  /* the chxa_… settings and parameters */
     struct buf settings; /* the list of all other settings */
     /* An INSERT as HTTP would have it: without these options and the name of the file that
      * clickhouse-client reads, and with a format. NULL: it is no INSERT, or has a NUL. */
@@ -22,9 +22,6 @@ struct native_options {
  * INVALID_REQUEST, INVALID_XID: a name is unknown, has two values, or a bad one; or a SET has it. */
 int native_options_read(const struct client_query *query, struct native_options *ret_options,
                         struct error *error);
-bool native_options_compact(const struct native_options *options);
-struct copies_option native_options_copies(const struct native_options *options);
-enum coord_views native_options_views(const struct native_options *options);
 void native_options_clear(struct native_options *options);
 
 #endif

@@ -127,7 +127,7 @@ void statement_sweep(struct native_statement *statement, uint64_t now_ms)
 static bool is_implicit(const struct native_statement *statement)
 {
     return statement->connection->port->node.config->implicit_transactions &&
-           statement->options.txn == NULL && statement->options.txn_required == NULL;
+           statement->options.own.txn == NULL && statement->options.own.txn_required == NULL;
 }
 
 /* Returns true if the statement may pass on. Otherwise it is an INSERT, or *error is set. */
@@ -143,9 +143,9 @@ static bool may_pass(struct native_statement *statement, struct error *error)
                   "chxad does not know this kind of statement%s%s: on its native port it passes on "
                   "only statements that cannot insert rows",
                   problem ? ", because it has " : "", problem ? problem : "");
-    } else if (statement->options.txn) {
+    } else if (statement->options.own.txn) {
         statement->txn = TXN_NAMED;
-        memcpy(statement->xid, statement->options.txn, strlen(statement->options.txn) + 1);
+        memcpy(statement->xid, statement->options.own.txn, strlen(statement->options.own.txn) + 1);
     } else if (is_implicit(statement)) {
         statement->txn = TXN_IMPLICIT;
     } else {
@@ -213,10 +213,9 @@ static struct sql_request request_of(const struct native_statement *statement)
     struct wire_text sql = statement->query.sql;
     struct sql_request request = {
         .caller = statement->caller,
-        .named = statement->options.txn,
+        .named = statement->options.own.txn,
         .requires_txn = true, /* so a BEGIN is never for ClickHouse's own transactions */
-        .compacts = native_options_compact(&statement->options),
-        .copies = native_options_copies(&statement->options),
+        .options = statement->options.own.begin,
         .is_implicit = is_implicit(statement),
     };
     txn_statement_read(sql.data, sql.len, true, &request.statement);

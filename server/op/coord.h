@@ -20,7 +20,7 @@
 #include "callers/caller_profile.h"
 #include "core/txn_state.h"
 #include "scratch/scratch.h"
-#include "sql/copies_option.h"
+#include "sql/options.h"
 #include "store/store.h"
 
 #include <stdbool.h>
@@ -87,18 +87,16 @@ struct coord_reply {
 typedef void coord_cb(void *arg, const struct coord_reply *reply);
 
 #define COORD_QUORUM_MAX 1000u
-#define COORD_COPIES_MAX COPIES_MAX
 
 struct coord_begin {
     int64_t timeout_ms; /* 0: the node's setting */
     const char *sink;   /* or NULL */
     uint64_t epoch;
-    const char *meta;  /* JSON text or NULL */
-    bool batch;        /* small writes are joined, see batch.h */
-    bool compact;      /* each partition appears in one step, see op/commit/compact.h */
+    const char *meta; /* JSON text or NULL */
+    bool batch;       /* small writes are joined, see batch.h */
+    struct txn_options options;
     bool checkpointed; /* the sink's checkpoint answers for it: see retention.c */
     uint64_t quorum;   /* replicas that must have the rows before the commit succeeds; 0: none */
-    uint64_t copies, copies_min; /* see op/copies/copies.h; 0: the node's settings */
     struct access_caller *caller;
     const char *user; /* the transaction's user if there is no caller; or NULL */
     bool fails_over;  /* its client knows other nodes, see op/copies/unfit.h */
@@ -277,6 +275,7 @@ void coord_sink_recover(struct coord *coord, const struct coord_sink_recover *pa
 struct coord_write; /* lives from coord_write_start until its done callback */
 
 struct coord_writer {
+    bool is_given;
     const char *sink;
     uint64_t epoch;
 };
@@ -335,13 +334,12 @@ struct coord_write_params {
     const char *query;    /* the INSERT */
     const char *write_id; /* NULL: generate one */
     const char *database; /* the client's default database, or NULL */
-    /* The writer, or NULL if not given. A NULL sink means the transaction's. FENCED, before any
+    /* A NULL sink means the transaction's. FENCED, before any
      * other error: the sink has a newer epoch. WRONG_STATE: another writer began the
      * transaction. */
-    const struct coord_writer *writer;
-    bool skip_views;                   /* views=skip */
-    bool needs_compact;                /* INVALID_REQUEST unless the transaction has `compact` */
-    struct copies_option needs_copies; /* … or at least these */
+    struct coord_writer writer;
+    bool skip_views;          /* views=skip */
+    struct txn_options needs; /* INVALID_REQUEST unless the transaction has them */
     struct coord_overwrite overwrite;
     uint64_t body_bytes;             /* as declared by the client; 0: unknown */
     const struct ch_param *settings; /* the client's settings */
@@ -359,6 +357,8 @@ struct coord_write_params {
      * to be gone, call coord_write_fail. */
     void (*probe)(void *arg);
 };
+/* Fills in what a client's options say of the write. The params then point into them. */
+void coord_write_take_options(struct coord_write_params *params, const struct options *options);
 /* Never returns NULL. If done comes before any flow(true), the body is not needed. */
 struct coord_write *coord_write_start(struct coord *coord, const struct coord_write_params *params,
                                       coord_cb *done, void *arg);

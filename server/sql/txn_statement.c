@@ -167,49 +167,38 @@ static void read_ending(struct reader *reader, enum txn_verb plain, enum txn_ver
         statement->is_clickhouses = !take_word(reader, "TRANSACTION") && !take_word(reader, "WORK");
 }
 
-/* Reads = and a value of one character, which it returns; or "". A flag may be true or false. */
-static const char *read_digit(struct reader *reader, bool is_flag, char ret_digit[2])
+/* Reads = and a short word or number. Returns the problem, or NULL. */
+static const char *read_option(struct reader *reader, const struct option_row *row,
+                               struct txn_options *options)
 {
-    ret_digit[0] = ret_digit[1] = '\0';
-    if (!take_char(reader, '='))
-        return ret_digit;
-    if (is_flag && (at_word(reader, "TRUE") || at_word(reader, "FALSE")))
-        ret_digit[0] = at_word(reader, "TRUE") ? '1' : '0';
-    else if (!at_end(reader) && reader->token.end == reader->token.begin + 1)
-        ret_digit[0] = reader->lexer.text[reader->token.begin];
-    if (ret_digit[0])
+    char value[24] = "";
+    if (take_char(reader, '=') && !at_end(reader) &&
+        reader->token.end - reader->token.begin < sizeof value) {
+        memcpy(value, reader->lexer.text + reader->token.begin,
+               reader->token.end - reader->token.begin);
         advance(reader);
-    return ret_digit;
+    }
+    return txn_options_set(options, row, value);
 }
 
-/* Returns the problem, or NULL. *compact: its digit, once it has been given. */
-static const char *read_begin_setting(struct reader *reader, char *compact,
-                                      struct copies_option *copies)
+static const char *read_begin_setting(struct reader *reader, struct txn_options *options)
 {
-    char digit[2];
-    if (take_word(reader, "chxa_copies"))
-        return copies_option_read(copies, read_digit(reader, false, digit), NULL);
-    if (take_word(reader, "chxa_copies_min"))
-        return copies_option_read(copies, NULL, read_digit(reader, false, digit));
-    if (!take_word(reader, "chxa_compact"))
-        return "the only settings of a BEGIN are chxa_compact, chxa_copies and chxa_copies_min";
-    read_digit(reader, true, digit);
-    if (*digit != '0' && *digit != '1')
-        return "chxa_compact must be 0 or 1";
-    if (*compact && *compact != *digit)
-        return "chxa_compact is given twice, with different values";
-    *compact = *digit;
-    return NULL;
+    static const char unknown[] = "the only settings of a BEGIN are those of a whole transaction:"
+#define TXN_OPTION(name, kind, setting, ...) " " setting
+#include "sql/options.def"
+        ;
+    for (const struct option_row *row = option_rows; row < option_rows + OPTION_COUNT; row++)
+        if (row->lacking && take_word(reader, row->setting))
+            return read_option(reader, row, options);
+    return unknown;
 }
 
 /* The current token follows the SETTINGS of a BEGIN. */
 static void read_begin_settings(struct reader *reader, struct txn_statement *statement)
 {
-    char compact = '\0';
     do
-        statement->problem = read_begin_setting(reader, &compact, &statement->copies);
+        statement->problem = read_begin_setting(reader, &statement->options);
     while (statement->problem == NULL && take_char(reader, ','));
-    statement->compacts = compact == '1';
     statement->is_clickhouses = false;
 }
 

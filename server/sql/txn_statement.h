@@ -9,8 +9,7 @@
  *   COMMIT PREPARED 'id'                                    SET chxa_commit = 'id'
  *   ROLLBACK PREPARED 'id'                                  SET chxa_rollback = 'id'
  *
- * A BEGIN or START may end with SETTINGS chxa_compact = 1, chxa_copies = 2, chxa_copies_min = 1, or
- * with some of them.
+ * A BEGIN or START may end with SETTINGS, and options of a transaction (options.def).
  * Case and comments do not matter. `;` and `FORMAT x` may follow. The second column is for
  * clickhouse-client, which sends only what ClickHouse's own parser accepts.
  */
@@ -18,7 +17,7 @@
 #define CHXA_SQL_TXN_STATEMENT_H
 
 #include "proto/text.h"
-#include "sql/copies_option.h"
+#include "sql/options.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -45,8 +44,7 @@ struct txn_statement {
     enum txn_verb verb;
     char xid[CHXA_XID_BYTES_MAX + 1]; /* "": it names none */
     const char *problem;              /* why it is malformed (static); or NULL */
-    bool compacts;                    /* a BEGIN with chxa_compact */
-    struct copies_option copies;      /* of a BEGIN */
+    struct txn_options options;       /* of a BEGIN */
     bool is_clickhouses;              /* ClickHouse's experimental transactions have it, too */
 };
 

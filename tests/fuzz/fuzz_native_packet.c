@@ -52,7 +52,6 @@ static void read_statement(const char *text, size_t len)
     struct native_options options = {0};
     struct error error = {0};
     native_options_read(&query, &options, &error);
-    native_options_compact(&options);
     native_options_clear(&options);
     error_clear(&error);
 }

@@ -67,21 +67,21 @@ static void begin_if_unwritten(struct move *move, const struct chxa_record *reco
         answer(move, record, true);
         return;
     }
-    const struct coord_begin begin = {
+    struct coord_begin begin = {
         .timeout_ms = record->timeout_ms,
         .sink = record->sink,
         .epoch = record->sink_epoch,
         .meta = record->meta,
         .batch = record->batch,
-        .compact = record->compact,
+        .options = txn_options_of(record),
         .checkpointed = record->checkpointed,
         .quorum = record->quorum,
-        .copies = record->copies ? record->copies : 1,
-        .copies_min = record->copies_min,
         .user = record->user,
         .fails_over = true,
         .moved = record,
     };
+    if (record->copies == 0) /* one copy, whatever this node's setting is */
+        begin.options.copies = 1;
     coord_begin(move->coord, record->xid, &begin, begun, move);
 }
 

@@ -201,7 +201,7 @@ void doctor_write(const struct doctor_request *request, const char *xid, const c
 {
     struct trial *trial = trial_new(request, xid, done, arg);
     const struct coord_begin params = {
-        .timeout_ms = TRANSACTION_MS, .copies = 1, .caller = request->caller};
+        .timeout_ms = TRANSACTION_MS, .options.copies = 1, .caller = request->caller};
     trial->rows = rows;
     coord_begin(request->coord, xid, &params, begun, trial);
 }

@@ -250,26 +250,16 @@ static bool refuse_other_quorum(struct waiter *waiter)
     return true;
 }
 
-static bool refuse_other_compact(struct waiter *waiter)
+static bool refuse_other_options(struct waiter *waiter)
 {
-    if (!waiter->begin.compact || waiter->txn->record.compact)
-        return false;
-    waiter_answer_error(waiter, CHXA_E_WRONG_STATE,
-                        "begin is not possible: transaction %s was begun without compact",
-                        txn_xid(waiter->txn));
-    return true;
-}
-
-static bool refuse_other_copies(struct waiter *waiter)
-{
-    const struct chxa_record *record = &waiter->txn->record, *asked = &waiter->begin;
-    if ((asked->copies <= 1 || asked->copies <= record->copies) &&
-        (asked->copies_min <= 1 || asked->copies_min <= record->copies_min))
-        return false;
-    waiter_answer_error(waiter, CHXA_E_WRONG_STATE,
-                        "begin is not possible: transaction %s was begun with fewer copies",
-                        record->xid);
-    return true;
+    const struct chxa_record *record = &waiter->txn->record;
+    struct txn_options asked = txn_options_of(&waiter->begin);
+    const struct option_row *row = txn_options_lacking(asked, record);
+    if (row)
+        waiter_answer_error(waiter, CHXA_E_WRONG_STATE,
+                            "begin is not possible: transaction %s was begun %s", record->xid,
+                            row->lacking);
+    return row != NULL;
 }
 
 static void answer_waive(struct waiter *waiter)
@@ -439,7 +429,7 @@ static bool answer_waiter(struct waiter *waiter)
     struct txn_cell cell = txn_next(txn->record.state, waiter->event);
     if (waiter->event == TXN_BEGIN && cell.verdict == TXN_REPLAY && !waiter->started &&
         (refuse_other_writer(waiter) || refuse_other_quorum(waiter) ||
-         refuse_other_compact(waiter) || refuse_other_copies(waiter) || stands_in(waiter)))
+         refuse_other_options(waiter) || stands_in(waiter)))
         return true;
     if ((waiter->role == WAITER_CHECKS || waiter->role == WAITER_TRIES) &&
         cell.verdict == TXN_REPLAY && !waiter->started)

@@ -254,7 +254,7 @@ static void convert_begin(struct op *op)
     char *meta = mem_printf("{\"converts\": \"%s\"}", op->xid);
     const struct chxa_record *record = &op->txn->record;
     const struct coord_begin params = {
-        .meta = meta, .compact = record->compact, .copies = 1, .user = record->user};
+        .meta = meta, .options = {.compact = record->compact, .copies = 1}, .user = record->user};
     coord_begin(op->coord, convert->other, &params, other_begun, convert);
     op_sent(op);
     free(meta);

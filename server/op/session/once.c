@@ -175,7 +175,7 @@ static void claimed(void *arg, const struct coord_reply *reply)
 static void claim(struct once *once)
 {
     char *meta = claim_meta(once, NULL);
-    const struct coord_begin params = {.caller = once->caller, .meta = meta, .copies = 1};
+    const struct coord_begin params = {.caller = once->caller, .meta = meta, .options.copies = 1};
     coord_begin(once->coord, once->claim, &params, claimed, once);
     free(meta);
 }

@@ -45,8 +45,7 @@ struct sql_request {
     struct access_caller *caller;   /* logged in; referenced until the reply */
     const char *named;              /* the xid in a header or a parameter, or NULL */
     bool requires_txn;              /* chxa_txn_required=1 */
-    bool compacts;                  /* chxa_compact=1 */
-    struct copies_option copies;    /* beside the statement */
+    struct txn_options options;     /* beside the statement */
     bool is_implicit; /* after a reconnect, a native client's INSERTs would commit one by one */
     const char *session_id; /* over HTTP; NULL: the session is a native connection */
     /* Why chxad cannot take the statement, or NULL. A BEGIN binds its session all the same. */

@@ -120,7 +120,7 @@ bool sql_turn_run(struct sql_turn *turn, const struct sql_request *asked, sql_cb
 {
     struct sql_request whole = *asked, *request = &whole;
     if (whole.statement.verb == VERB_BEGIN && whole.statement.problem == NULL)
-        whole.statement.problem = copies_option_add(&whole.statement.copies, whole.copies);
+        whole.statement.problem = txn_options_add(&whole.statement.options, whole.options);
     enum txn_verb verb = request->statement.verb;
     if (!turn->is_bound && turn->binding == NULL && *turn->key)
         sql_turn_bind(turn);
@@ -177,8 +177,8 @@ static void follow(struct statement *statement, struct sql_ruling ruling)
 static bool may_be_clickhouses(const struct statement *statement)
 {
     const struct sql_request *request = &statement->request;
-    return request->statement.is_clickhouses && !request->requires_txn && !request->compacts &&
-           !copies_option_asks(request->copies) && !sql_state_is_bound(state_of(statement->turn));
+    return request->statement.is_clickhouses && !request->requires_txn &&
+           !txn_options_ask(request->options) && !sql_state_is_bound(state_of(statement->turn));
 }
 
 static void asked(void *arg, const struct ch_answer *answer)
@@ -351,9 +351,7 @@ static void statement_begin(struct op *op)
 {
     struct statement *statement = (struct statement *)op;
     const struct sql_request *request = &statement->request;
-    const struct coord_begin params = {.compact = request->compacts || request->statement.compacts,
-                                       .copies = request->statement.copies.copies,
-                                       .copies_min = request->statement.copies.copies_min,
+    const struct coord_begin params = {.options = request->statement.options,
                                        .caller = request->caller};
     if (is_held_up(statement))
         return;

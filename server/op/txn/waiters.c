@@ -256,16 +256,14 @@ void coord_begin(struct coord *coord, const char *xid, const struct coord_begin 
         .sink_epoch = params->epoch,
         .meta = mem_strdup(params->meta),
         .batch = params->batch,
-        .compact = params->compact,
         .checkpointed = params->checkpointed,
         .quorum = params->quorum,
-        .copies = params->copies,
-        .copies_min = params->copies_min,
         .copy_of = mem_strdup(params->copy_of),
         .token = mem_strdup(params->token),
         .parent = mem_strdup(params->parent),
         .parent_owner = mem_strdup(params->parent_owner),
     };
+    txn_options_put(params->options, &waiter->begin);
     waiter->fails_over = params->fails_over;
     if (params->moved) {
         waiter->begin.replaces = params->moved->version;

@@ -45,6 +45,7 @@
 #include "record/record_overwrite.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 static const struct op_step write_steps[] = {
     /* with an epoch: check that it is still the sink's newest */
@@ -129,6 +130,20 @@ static const struct op_kind parts_kind = {
     "write", write_steps_for_parts, sizeof write_steps_for_parts / sizeof write_steps_for_parts[0],
     write_finished, write_release};
 
+void coord_write_take_options(struct coord_write_params *params, const struct options *options)
+{
+    const char *views = options->views;
+    params->write_id = options->write_id;
+    params->writer.is_given =
+        options->epoch && chxa_number(options->epoch, 0, INT64_MAX, &params->writer.epoch);
+    params->skip_views = views && strcmp(views, "skip") == 0;
+    params->overwrite.value = options->overwrite;
+    if (views)
+        params->overwrite.views =
+            strcmp(views, "overwrite") == 0 ? COORD_VIEWS_OVERWRITE : COORD_VIEWS_KEEP;
+    params->needs = options->begin;
+}
+
 struct coord_write *coord_write_start(struct coord *coord, const struct coord_write_params *params,
                                       coord_cb *done, void *arg)
 {
@@ -141,15 +156,14 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->query = mem_strdup(params->query);
     write->write_id = params->write_id ? mem_strdup(params->write_id) : coord_op_id(coord);
     write->client_database = mem_strdup(params->database);
-    if (params->writer) {
+    if (params->writer.is_given) {
         write->names_epoch = true;
-        write->sink = mem_strdup(params->writer->sink);
-        write->epoch = params->writer->epoch;
+        write->sink = mem_strdup(params->writer.sink);
+        write->epoch = params->writer.epoch;
     }
     write->body_bytes_told = params->body_bytes;
     write->skip_views = params->skip_views;
-    write->needs_compact = params->needs_compact;
-    write->needs_copies = params->needs_copies;
+    write->needs = params->needs;
     write->overwrite.views = params->overwrite.views;
     if (params->overwrite.value)
         write->overwrite.value = mem_made(overwrite_parse(params->overwrite.value));

@@ -126,12 +126,13 @@ static void refuse_for_state(struct op *op, const struct txn *txn, int code)
     free(state);
 }
 
-/* A record has 0 for one copy. */
-static bool lacks_copies(const struct coord_write *write, const struct chxa_record *record)
+static void refuse_option(struct coord_write *write, const struct option_row *row)
 {
-    const struct copies_option *needs = &write->needs_copies;
-    return (needs->copies > 1 && needs->copies > record->copies) ||
-           (needs->copies_min > 1 && needs->copies_min > record->copies_min);
+    unsigned long long value = txn_options_get(&write->needs, row);
+    op_fail(&write->op, CHXA_E_INVALID_REQUEST,
+            "transaction %s was begun %s, and a write cannot change that. Ask for it at the begin: "
+            "BEGIN TRANSACTION SETTINGS %s = %llu, or --param_%s=%llu for clickhouse-client",
+            write->op.xid, row->lacking, row->setting, value, row->setting, value);
 }
 
 /* It comes after the join, so that a syntax error's reply includes the transaction. */
@@ -192,6 +193,7 @@ static void admit(struct coord_write *write, struct txn *txn)
     struct op *op = &write->op;
     struct coord *coord = op->coord;
     struct txn_cell cell = txn_next(txn->record.state, TXN_WRITE);
+    const struct option_row *lacking = txn_options_lacking(write->needs, &txn->record);
     const char *user = txn->record.user;
     bool is_share = write->share.hop > 0; /* it belongs to a write that was admitted */
     if (coord->stopping && !is_share) {
@@ -230,18 +232,8 @@ static void admit(struct coord_write *write, struct txn *txn)
                !(is_share && prepare_drains(txn))) {
         op_fail(op, CHXA_E_WRONG_STATE, "cannot write: the %s of transaction %s has begun",
                 txn->op->kind->name, op->xid);
-    } else if (write->needs_compact && !txn->record.compact) {
-        op_fail(op, CHXA_E_INVALID_REQUEST,
-                "transaction %s was begun without compact, and a write cannot turn it on. Ask for "
-                "it at the begin: BEGIN TRANSACTION SETTINGS chxa_compact = 1, or "
-                "--param_chxa_compact=1 for clickhouse-client",
-                op->xid);
-    } else if (lacks_copies(write, &txn->record)) {
-        op_fail(op, CHXA_E_INVALID_REQUEST,
-                "transaction %s was begun with fewer copies, and a write cannot add any. Ask for "
-                "them at the begin: BEGIN TRANSACTION SETTINGS chxa_copies = 2, or "
-                "--param_chxa_copies=2 for clickhouse-client",
-                op->xid);
+    } else if (lacking) {
+        refuse_option(write, lacking);
     } else if (txn->has_dropped) {
         op_fail(op, CHXA_E_WRONG_STATE,
                 "cannot write: a prepare of transaction %s has listed its writes", op->xid);

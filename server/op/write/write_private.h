@@ -28,8 +28,7 @@ struct coord_write {
     void *flow_arg;
     /* what the client asked for */
     char *query, *write_id, *client_database;
-    bool needs_compact;
-    struct copies_option needs_copies;
+    struct txn_options needs;
     bool names_epoch; /* the client gave an epoch: the next two fields apply */
     char *sink;       /* or NULL: the transaction's */
     uint64_t epoch;

@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Checks and holds the options of options.def. A port only finds their names and values. Pure; any
+ * thread.
+ */
+#ifndef CHXA_SQL_OPTIONS_H
+#define CHXA_SQL_OPTIONS_H
+
+#include "base/error.h"
+#include "record/record.h"
+
+#define OPTION_PREFIX "chxa_"
+
+enum option_id {
+#define TXN_OPTION(name, ...)   OPTION_##name,
+#define WRITE_OPTION(name, ...) OPTION_##name,
+#include "sql/options.def"
+    OPTION_COUNT
+};
+
+enum option_kind {
+    OPTION_FLAG,
+    OPTION_COPIES,
+    OPTION_YES,
+    OPTION_XID,
+    OPTION_ID,
+    OPTION_VIEWS,
+    OPTION_PARTITIONS,
+    OPTION_NUMBER,
+};
+
+struct option_row {
+    const char *name, *setting, *header;
+    const char *lacking;       /* NULL: it is an option of a write */
+    const char *wrong, *twice; /* messages, which begin with the setting */
+    size_t offset;
+    enum option_kind kind;
+    bool routes;
+};
+extern const struct option_row option_rows[OPTION_COUNT];
+
+/* Returns the option with this setting, or NULL. */
+const struct option_row *option_find(const char *setting);
+
+/* ---- of a transaction ---- */
+
+/* A plain value. 0 means off, or the node's setting. */
+struct txn_options {
+#define TXN_OPTION(name, ...) uint64_t name;
+#include "sql/options.def"
+    unsigned given; /* a bit for each option_id that a client has named */
+};
+
+/* These two return what is wrong (static), or NULL. */
+const char *txn_options_set(struct txn_options *options, const struct option_row *row,
+                            const char *value);
+/* Joins the options in a statement with those beside it. Either place can turn a flag on. */
+const char *txn_options_add(struct txn_options *options, struct txn_options more);
+/* Reads the members of a begin's body. INVALID_REQUEST. */
+int txn_options_from_json(const json_t *body, struct txn_options *options, struct error *error);
+
+struct txn_options txn_options_of(const struct chxa_record *record);
+void txn_options_put(struct txn_options options, struct chxa_record *record);
+uint64_t txn_options_get(const struct txn_options *options, const struct option_row *row);
+/* Returns an option that asks for more than the record has, or NULL. */
+const struct option_row *txn_options_lacking(struct txn_options asked,
+                                             const struct chxa_record *record);
+/* True if they ask for something that only a transaction of chxad can give. */
+bool txn_options_ask(struct txn_options options);
+
+/* ---- of a request ---- */
+
+/* The texts are owned and valid; NULL: not given. Start with it zeroed. */
+struct options {
+#define WRITE_OPTION(name, ...) char *name;
+#include "sql/options.def"
+    struct txn_options begin;
+};
+
+/* INVALID_REQUEST or INVALID_XID: the value is bad, or the option has another one already. */
+int options_set(struct options *options, const struct option_row *row, const char *value,
+                struct error *error);
+/* INVALID_REQUEST unless all options of an INSERT fit together. */
+int options_check_insert(const struct options *options, struct error *error);
+/* True if an INSERT with these options must not go straight into its table. */
+bool options_need_txn(const struct options *options);
+void options_clear(struct options *options);
+
+#endif
