@@ -41,7 +41,6 @@ void api_begin(struct api_call *call)
     const json_t *timeout_ms = json_object_get(call->body, "timeout_ms");
     const json_t *sink = json_object_get(call->body, "sink");
     const json_t *epoch = json_object_get(call->body, "epoch");
-    const json_t *batch = json_object_get(call->body, "batch");
     const json_t *quorum = json_object_get(call->body, "quorum");
     const char *retention = http_request_header(call->request, "X-Chxa-Retention");
     const char *fail_over = http_request_header(call->request, "X-Chxa-Fail-Over");
@@ -50,7 +49,6 @@ void api_begin(struct api_call *call)
         .timeout_ms = json_integer_value(timeout_ms),
         .sink = json_string_value(sink),
         .epoch = (uint64_t)json_integer_value(epoch),
-        .batch = json_is_true(batch),
         .quorum = (uint64_t)json_integer_value(quorum),
         .checkpointed = retention != NULL,
         .fails_over = fail_over != NULL,
@@ -66,8 +64,6 @@ void api_begin(struct api_call *call)
         wrong = "sink must be 1-280 characters of A-Z a-z 0-9 . _ : -";
     else if (epoch && (!json_is_integer(epoch) || json_integer_value(epoch) < 0))
         wrong = "epoch must be a whole number";
-    else if (batch && !json_is_boolean(batch))
-        wrong = "batch must be true or false";
     else if (quorum && (!json_is_integer(quorum) || begin.quorum > COORD_QUORUM_MAX))
         wrong = "quorum must be a whole number from 0 to 1000";
     else if (retention && (strcmp(retention, "checkpoint") != 0 || begin.sink == NULL))

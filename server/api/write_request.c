@@ -245,6 +245,8 @@ int write_request_name(struct write_request *in, const char *xid, const char *qu
         .flow = flow,
         .probe = probe,
     };
+    if (in->is_implicit)
+        options_make_implicit(&in->options);
     coord_write_take_options(&in->params, &in->options);
     if (code == 0)
         code = write_params_read(&in->taken, in->call, rest ? rest : query, own, in->is_implicit,

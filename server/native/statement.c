@@ -148,6 +148,7 @@ static bool may_pass(struct native_statement *statement, struct error *error)
         memcpy(statement->xid, statement->options.own.txn, strlen(statement->options.own.txn) + 1);
     } else if (is_implicit(statement)) {
         statement->txn = TXN_IMPLICIT;
+        options_make_implicit(&statement->options.own);
     } else {
         error_set(
             error, CHXA_E_WRONG_STATE,

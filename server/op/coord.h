@@ -93,7 +93,6 @@ struct coord_begin {
     const char *sink;   /* or NULL */
     uint64_t epoch;
     const char *meta; /* JSON text or NULL */
-    bool batch;       /* small writes are joined, see batch.h */
     struct txn_options options;
     bool checkpointed; /* the sink's checkpoint answers for it: see retention.c */
     uint64_t quorum;   /* replicas that must have the rows before the commit succeeds; 0: none */

@@ -230,6 +230,11 @@ bool options_need_txn(const struct options *options)
     return has_any || txn_options_ask(options->begin);
 }
 
+void options_make_implicit(struct options *options)
+{
+    options->begin.batch = false;
+}
+
 void options_clear(struct options *options)
 {
 #define WRITE_OPTION(name, ...) free(options->name);

@@ -84,6 +84,9 @@ int options_set(struct options *options, const struct option_row *row, const cha
 int options_check_insert(const struct options *options, struct error *error);
 /* True if an INSERT with these options must not go straight into its table. */
 bool options_need_txn(const struct options *options);
+/* The INSERT gets a transaction of its own. It has no other write to join, and a repeat must find it
+ * in the record, so this turns batch off. */
+void options_make_implicit(struct options *options);
 void options_clear(struct options *options);
 
 #endif

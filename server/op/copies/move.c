@@ -72,7 +72,6 @@ static void begin_if_unwritten(struct move *move, const struct chxa_record *reco
         .sink = record->sink,
         .epoch = record->sink_epoch,
         .meta = record->meta,
-        .batch = record->batch,
         .options = txn_options_of(record),
         .checkpointed = record->checkpointed,
         .quorum = record->quorum,

@@ -254,6 +254,7 @@ static bool refuse_other_options(struct waiter *waiter)
 {
     const struct chxa_record *record = &waiter->txn->record;
     struct txn_options asked = txn_options_of(&waiter->begin);
+    asked.batch = false; /* it promises nothing, and every release has accepted such a begin */
     const struct option_row *row = txn_options_lacking(asked, record);
     if (row)
         waiter_answer_error(waiter, CHXA_E_WRONG_STATE,

@@ -255,7 +255,6 @@ void coord_begin(struct coord *coord, const char *xid, const struct coord_begin 
         .sink = mem_strdup(params->sink),
         .sink_epoch = params->epoch,
         .meta = mem_strdup(params->meta),
-        .batch = params->batch,
         .checkpointed = params->checkpointed,
         .quorum = params->quorum,
         .copy_of = mem_strdup(params->copy_of),

@@ -163,7 +163,7 @@ def check_of_transaction(at, option):
     if at.port != "rest":
         assert at.insert("void", asked) == ""
         [implicit] = at.client.list(prefix="insert:").ok()["transactions"]
-        assert implicit.get(name) == value, implicit
+        assert implicit.get(name, False) == (name != "batch" and value), implicit
         assert at.client.request("DELETE", at.client.path(implicit["xid"])).status == 200
 
 

@@ -338,7 +338,7 @@ static struct chxa_record *found(enum chxa_state state)
 START_TEST(batched_elsewhere)
 {
     struct asked begun = {0}, prepared = {0}, committed = {0}, rolled_back = {0}, again = {0};
-    coord_begin(coord, "x", &(struct coord_begin){.batch = true}, answered, &begun);
+    coord_begin(coord, "x", &(struct coord_begin){.options.batch = true}, answered, &begun);
     found(CHXA_INITIALIZED)->batch = true; /* another process knows what was batched */
     answer(STORE_OP_CREATE, CHXA_E_STORE_CONFLICT);
     ck_answered(&begun, 0);
@@ -351,7 +351,7 @@ START_TEST(batched_elsewhere)
     ck_stores(CHXA_ABORTED, 0);
     ck_answered(&rolled_back, 0);
     ck_assert_ptr_null(txn_find(coord, "x"));
-    coord_begin(coord, "x", &(struct coord_begin){.batch = true}, answered, &again);
+    coord_begin(coord, "x", &(struct coord_begin){.options.batch = true}, answered, &again);
     answer(STORE_OP_CREATE, 0);
     ck_answered(&again, 0);
     struct asked promised = {0};
