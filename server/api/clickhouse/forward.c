@@ -1,0 +1,281 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Passes a request on to ClickHouse, streamed in both directions.
+ */
+#include "api/clickhouse/proxy.h"
+
+#include "base/clock.h"
+#include "base/metrics.h"
+#include "http/reply.h"
+#include "sql/insert_head.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#define CH_READONLY "164"
+/* What ClickHouse says to a BEGIN: not implemented, a syntax error, or an unknown setting. */
+#define CH_REFUSES_BEGIN "48 62 115"
+
+static void answer_drained(struct http_request *request, void *arg)
+{
+    struct proxy *proxy = arg;
+    (void)request;
+    ch_proxy_resume(proxy->forwarded);
+}
+
+/* True if a crafted link could control the answer: its text with a statement, or its Content-Type
+ * with a setting. ClickHouse's own pages use other parameters. */
+static bool is_chosen_by_link(const struct http_head *head)
+{
+    static const char names[] = "query http_response_headers session_id";
+    for (size_t i = 0; i < head->n_params; i++)
+        if (chxa_has_word(names, head->params[i].name, strncasecmp))
+            return true;
+    return false;
+}
+
+static void answer_head(void *arg, int status, const struct ch_param *from, size_t n_from,
+                        int64_t body_bytes)
+{
+    struct proxy *proxy = arg;
+    struct http_field headers[HEADERS_MAX];
+    size_t n = 0;
+    session_turn_answered(&proxy->turn, status == 200);
+    for (size_t i = 0; (proxy->reads_only || proxy->may_begin) && i < n_from; i++)
+        if (strcasecmp(from[i].name, "X-ClickHouse-Exception-Code") == 0)
+            proxy->is_stopped = chxa_has_word(proxy->may_begin ? CH_REFUSES_BEGIN : CH_READONLY,
+                                              from[i].value, strncmp);
+    if (proxy->is_stopped)
+        return;
+    /* Without a last chunk to wait for, the client's next statement may come before answer_end. */
+    if (body_bytes >= 0 || strcmp(http_request_head(proxy->request)->method, "HEAD") == 0)
+        sql_turn_leave(&proxy->sql);
+    /* Scripts in such an answer would run with the rights of this node's page, and with the
+     * browser's saved password. Other sites must not read data with that password either. */
+    bool is_chosen = is_chosen_by_link(http_request_head(proxy->request));
+    if (is_chosen)
+        headers[n++] = (struct http_field){"Content-Security-Policy", "sandbox"};
+    for (size_t i = 0; i < n_from && n < HEADERS_MAX; i++)
+        if (!is_chosen || strcasecmp(from[i].name, "Access-Control-Allow-Credentials") != 0)
+            headers[n++] = (struct http_field){from[i].name, from[i].value};
+    proxy->answer_status = status;
+    http_request_read_on(proxy->request);
+    /* The answer to a HEAD has a Content-Length, but no body. */
+    http_reply_start(proxy->request, status, headers, n, body_bytes, answer_drained, proxy);
+}
+
+static bool answer_data(void *arg, const void *data, size_t len)
+{
+    struct proxy *proxy = arg;
+    return proxy->is_stopped || http_reply_data(proxy->request, data, len);
+}
+
+static void body_drained(void *arg)
+{
+    struct proxy *proxy = arg;
+    if (proxy->in.reading && !proxy->in.body_over)
+        http_request_resume(proxy->request);
+}
+
+static void answer_end(void *arg, const struct ch_answer *end)
+{
+    struct proxy *proxy = arg;
+    struct api_call *call = proxy->call;
+    if (proxy->is_stopped) {
+        proxy->is_ruled = false; /* it was no read */
+        proxy->forwarded = NULL;
+        http_request_on_gone(proxy->request, NULL, NULL);
+        if (proxy->may_begin) {
+            proxy_refuse_begin(proxy);
+            return;
+        }
+        api_answer_error(call, CHXA_E_METHOD_NOT_ALLOWED,
+                         "Cannot execute query in readonly mode. chxad has set readonly = 2, "
+                         "because it cannot read "
+                         "multipart/form-data, or another method than POST and PUT, and an INSERT "
+                         "there would bypass "
+                         "its transaction. Send the statement, and its rows, as a plain POST");
+        return;
+    }
+    if (proxy->answer_status == 0) {
+        api_answer_error(call, end->code, "%s", error_message(end->error));
+        return;
+    }
+    http_request_on_gone(proxy->request, NULL, NULL);
+    metrics_http(call->route->pattern, proxy->answer_status,
+                 clock_monotonic_us() - call->started_us);
+    http_reply_end(proxy->request, end->code == 0);
+    write_request_close(&proxy->in);
+    proxy_free(proxy);
+    api_call_free(call);
+}
+
+static void client_gone(struct http_request *request, void *arg)
+{
+    struct proxy *proxy = arg;
+    (void)request;
+    if (proxy->forwarded)
+        ch_request_cancel(proxy->forwarded); /* ClickHouse sees it and may stop the query */
+}
+
+/* Returns the target without our own parameters. */
+static char *make_target(const struct http_head *head, bool reads_only)
+{
+    const char *target = head->target;
+    size_t path = strcspn(target, "?"), n = 0;
+    struct buf out = {0};
+    buf_append(&out, target, path);
+    if (reads_only)
+        buf_puts(&out, "?readonly=2");
+    for (const char *pair = target + path; *pair;) {
+        size_t len = strcspn(++pair, "&");
+        const char *name = len ? head->params[n++].name : ""; /* decoded */
+        if (strncmp(name, "chxa_", 5) != 0 && !(reads_only && strcmp(name, "readonly") == 0)) {
+            buf_puts(&out, out.len == path ? "?" : "&");
+            buf_append(&out, pair, len);
+        }
+        pair += len;
+    }
+    return buf_take(&out);
+}
+
+bool proxy_is_ping(const struct http_request *request)
+{
+    char *target = make_target(http_request_head(request), false);
+    bool plain = strcmp(target, "/ping") == 0 || strcmp(target, "/") == 0;
+    free(target);
+    return plain && proxy_is_get(request) && http_request_body_bytes(request) == 0;
+}
+
+/* Returns why the request may not be proxied, or NULL if it may. */
+static const char *refusal(const struct proxy *proxy)
+{
+    const struct http_request *request = proxy->request;
+    if (proxy->api->config->proxy == API_PROXY_NONE && !proxy_is_ping(request))
+        return *proxy->xid ? "inside a transaction only INSERTs are allowed here (proxy = none)"
+                           : "only INSERTs with a transaction (chxa_txn) are allowed here "
+                             "(proxy = none)";
+    /* 18.16 lets a form's parameter override the URL's. */
+    if (proxy->api->config->proxy == API_PROXY_READS && proxy_has_form(request))
+        return "multipart forms are not allowed here, because they could change data "
+               "(proxy = reads)";
+    return NULL;
+}
+
+#define FORWARDED_FOR "X-Forwarded-For"
+
+/* ClickHouse reads only one X-Forwarded-For header, and treats its last address as the client's. */
+static char *make_route(const struct http_request *request)
+{
+    const struct http_head *head = http_request_head(request);
+    struct buf route = {0};
+    for (size_t i = 0; i < head->n_headers; i++)
+        if (strcasecmp(head->headers[i].name, FORWARDED_FOR) == 0)
+            buf_printf(&route, "%s, ", head->headers[i].value);
+    buf_puts(&route, http_request_address(request));
+    return buf_take(&route);
+}
+
+static enum session_effect effect_of(const struct proxy *proxy, const char *text, size_t len)
+{
+    if (proxy_has_form(proxy->request))
+        return SESSION_MAY_CHANGE;
+    if (len == 0 || insert_head_keeps_session(text, len))
+        return SESSION_KEEPS;
+    return txn_statement_sort(text, len, true) == VERB_SET ? SESSION_SETS : SESSION_MAY_CHANGE;
+}
+
+/* Notices a BEGIN in a GET, a PUT or a form. */
+static void note_begin(struct proxy *proxy, const char *text, size_t len)
+{
+    static const char field[] = "name=\"query\"\r\n\r\n";
+    struct txn_statement statement;
+    if (!proxy_may_bind(proxy))
+        return;
+    const char *in_form =
+        proxy_has_form(proxy->request) ? memmem(text, len, field, strlen(field)) : NULL;
+    size_t at = in_form ? (size_t)(in_form - text) + strlen(field) : 0;
+    txn_statement_read(text + at, len - at, true, &statement);
+    if (statement.verb != VERB_BEGIN)
+        return;
+    proxy->may_begin = true;
+    error_set(&proxy->cause, CHXA_E_METHOD_NOT_ALLOWED, "send BEGIN as a plain POST to the path /");
+}
+
+void proxy_note_statement(struct proxy *proxy, const char *text, size_t len)
+{
+    proxy->is_unread = false;
+    note_begin(proxy, text, len);
+    session_turn_affects(&proxy->turn, effect_of(proxy, text, len));
+}
+
+static void forward_now(void *arg)
+{
+    struct proxy *proxy = arg;
+    static const struct ch_proxy_handler handler = {answer_head, answer_data, body_drained};
+    struct http_request *request = proxy->request;
+    const struct http_head *head = http_request_head(request);
+    const char *why = refusal(proxy);
+    struct ch_param headers[HEADERS_MAX];
+    size_t n = 0;
+    proxy->state = PROXY_FORWARDING;
+    if (why) {
+        api_answer_error(proxy->call, CHXA_E_METHOD_NOT_ALLOWED, "%s", why);
+        return;
+    }
+    if (proxy->abort.code) {
+        proxy_answer_error(proxy->call, &proxy->abort);
+        return;
+    }
+    session_turn_affects(&proxy->turn, proxy->turn.effect);
+    char *route = make_route(request);
+    headers[n++] = (struct ch_param){FORWARDED_FOR, route};
+    for (size_t i = 0; i < head->n_headers && n < HEADERS_MAX; i++)
+        if (strncasecmp(head->headers[i].name, "X-Chxa-", 7) != 0 &&
+            strcasecmp(head->headers[i].name, FORWARDED_FOR) != 0)
+            headers[n++] = (struct ch_param){head->headers[i].name, head->headers[i].value};
+    /* Other sites' pages can trigger HEAD and OPTIONS, and ClickHouse runs the statement in their
+     * URL too. It already treats a GET as read-only. */
+    bool from_anywhere = head->n_params && (strcmp(head->method, "HEAD") == 0 ||
+                                            strcmp(head->method, "OPTIONS") == 0);
+    bool reads_only =
+        (proxy->api->config->proxy == API_PROXY_READS || proxy->reads_only || from_anywhere) &&
+        strcmp(head->method, "GET") != 0 && !proxy_is_ping(request);
+    char *target = make_target(head, reads_only);
+    struct ch_proxy_request to = {
+        .method = head->method,
+        .target = target,
+        .headers = headers,
+        .n_headers = n,
+        .body_bytes = http_request_body_bytes(request),
+    };
+    http_request_on_gone(request, client_gone, proxy);
+    proxy->forwarded = ch_proxy(proxy->api->clickhouse, &to, &handler, answer_end, proxy);
+    free(target);
+    free(route);
+    if (proxy->raw.len)
+        ch_upload_write(proxy->forwarded, proxy->raw.data, proxy->raw.len);
+    body_decoder_free(proxy->in.decoder);
+    proxy->in.decoder = NULL;
+    proxy_forget_beginning(proxy);
+    if (proxy->in.body_over)
+        ch_upload_end(proxy->forwarded);
+    else if (to.body_bytes != 0)
+        proxy_read_body(proxy);
+}
+
+void proxy_forward(struct proxy *proxy)
+{
+    const char *query = http_request_param(proxy->request, "query");
+    const char *text = proxy->text.len || query == NULL ? buf_str(&proxy->text) : query;
+    size_t len = proxy->text.len ? proxy->text.len : strlen(text);
+    proxy->is_unread = len == 0;
+    note_begin(proxy, text, len);
+    proxy->turn = (struct session_turn){
+        .go = forward_now, .arg = proxy, .effect = effect_of(proxy, text, len)};
+    if (session_turn_take(proxy->call->caller, &proxy->turn))
+        forward_now(proxy);
+    else
+        proxy_begin_waiting(proxy);
+}

@@ -1,0 +1,310 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Makes a write of an INSERT.
+ *
+ * An INSERT with a transaction of its own (implicit) is also begun, committed, and rolled back when
+ * it fails:
+ *
+ *   begin ──> write ──> commit ──> answered
+ *     │          └──failed──> rollback ──> answered with the write's error
+ *     └──Committed before, by the same query id──> compare ──> answered again, or refused
+ */
+#include "api/clickhouse/proxy.h"
+
+#include "api/relay.h"
+#include "base/mem.h"
+#include "op/session/once.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* Answers with the coordinator's error. */
+static void answer_reply_error(struct proxy *proxy, const struct coord_reply *reply)
+{
+    const struct chxa_record *record = reply->record;
+    struct error error = {0};
+    if (reply->code == CHXA_E_NOT_OWNER && proxy->api->config->forward) {
+        relay_answer_missed(proxy->call, proxy->xid, record);
+        return;
+    }
+    if (reply->code == CHXA_E_NOT_OWNER && record && record->owner_url)
+        error_set(&error, reply->code, "transaction %s is owned by node %s: write at %s",
+                  proxy->xid, record->owner, record->owner_url);
+    else if (reply->code == CHXA_E_WRITE_ID_REUSED && *proxy->token.xid)
+        error_set(&error, reply->code,
+                  "another INSERT had this " INSERT_TOKEN " (transaction %s); nothing of this one "
+                  "was inserted: give each INSERT a token of its own",
+                  proxy->xid);
+    else if (reply->code == CHXA_E_WRITE_ID_REUSED && proxy->implicit)
+        error_set(&error, reply->code,
+                  "another INSERT had the query id %s (transaction %s); nothing of this one "
+                  "was inserted: give each INSERT a query id of its own",
+                  proxy->write_id, proxy->xid);
+    proxy_answer_error(proxy->call, error.code ? &error : reply->error);
+    error_clear(&error);
+}
+
+static void begin_implicit(struct proxy *proxy);
+
+static void forgotten(void *arg, const struct coord_reply *reply)
+{
+    struct proxy *proxy = arg;
+    (void)reply; /* on failure, retention removes the record */
+    if (proxy->failure.code)
+        proxy_answer_error(proxy->call, &proxy->failure);
+    else
+        begin_implicit(proxy);
+}
+
+static void rolled_back(void *arg, const struct coord_reply *reply)
+{
+    struct proxy *proxy = arg;
+    if (reply->code || reply->pending)
+        forgotten(proxy, reply); /* the transaction's timeout will end it */
+    else
+        coord_forget(proxy->api->coord, proxy->call->caller, proxy->xid, forgotten, proxy);
+}
+
+/* True if a failed implicit transaction must be kept. Either a retry of the INSERT may still
+ * succeed with it, or somebody else wrote under this query id, and only they may roll back. */
+static bool leaves_it(const struct proxy *proxy, int code)
+{
+    if (code == CHXA_E_WRITE_ID_REUSED)
+        return true;
+    return *proxy->write_id && (!chxa_error_outcome_known(code) || chxa_error_retryable(code));
+}
+
+/* Rolls back and forgets an implicit transaction, so that a later INSERT can reuse its id. */
+static void remove_implicit(struct proxy *proxy)
+{
+    coord_finish(proxy->api->coord, proxy->call->caller, proxy->xid, TXN_ROLLBACK, NULL, NULL,
+                 proxy->api->config->wait_ms_default, rolled_back, proxy);
+}
+
+/* Handles a failure before the commit decision. */
+static void implicit_failed(struct proxy *proxy, const struct coord_reply *reply)
+{
+    if (leaves_it(proxy, reply->code)) {
+        answer_reply_error(proxy, reply);
+        return;
+    }
+    error_set(&proxy->failure, reply->code, "%s", error_message(reply->error));
+    remove_implicit(proxy);
+}
+
+static void token_noted(void *arg)
+{
+    struct proxy *proxy = arg;
+    proxy_answer_rows(proxy, false, proxy->totals.rows, proxy->totals.bytes);
+}
+
+static void answer_committed(struct proxy *proxy, const struct coord_reply *reply)
+{
+    proxy->totals = chxa_record_totals(reply->record);
+    if (reply->record->n_writes == 0)
+        proxy->totals = (struct chxa_totals){.rows = reply->record->total_rows,
+                                             .bytes = reply->record->total_bytes};
+    snprintf(proxy->xid, sizeof proxy->xid, "%s",
+             reply->record->xid); /* of a repeat, the earlier */
+    if (*proxy->token.xid && !reply->replay)
+        implicit_token_note(proxy->call, reply->record, token_noted, proxy);
+    else
+        proxy_answer_rows(proxy, reply->replay, proxy->totals.rows, proxy->totals.bytes);
+}
+
+static void committed(void *arg, const struct coord_reply *reply)
+{
+    struct proxy *proxy = arg;
+    const struct chxa_record *record = reply->record;
+    if (reply->code && record && record->state == CHXA_INITIALIZED)
+        implicit_failed(proxy, reply);
+    else if (reply->code)
+        answer_reply_error(proxy, reply);
+    else if (reply->pending) /* maybe still undecided; a retry of the INSERT joins this commit */
+        api_answer_error(proxy->call, CHXA_E_CLICKHOUSE_UNKNOWN,
+                         "the INSERT is still being committed, and its outcome is not known yet. "
+                         "If it has a query_id, send it again to find out");
+    else
+        answer_committed(proxy, reply);
+}
+
+static const char *setting_of(const void *arg, const char *name)
+{
+    const struct proxy *proxy = arg;
+    return write_params_setting(&proxy->in.taken, proxy->call, name);
+}
+
+static void commit_implicit(struct proxy *proxy, const struct chxa_record *record)
+{
+    const struct write_params *params = &proxy->in.taken;
+    const struct dedup_insert insert = {
+        proxy->call->caller, &params->head,      setting_of,       proxy,
+        params->settings,    params->n_settings, params->statement};
+    struct hash *sent = proxy->in.sent;
+    proxy->in.sent = NULL;
+    once_commit(proxy->api->coord, &insert, sent, record, committed, proxy);
+}
+
+void proxy_written(void *arg, const struct coord_reply *reply)
+{
+    struct proxy *proxy = arg;
+    const struct coord_reply killed = {.code = proxy->abort.code, .error = &proxy->abort};
+    if (killed.code && !reply->replay)
+        reply = &killed;
+    if (api_asks_operator(proxy->call, reply->code, reply->error))
+        return;
+    if (reply->code == 0 && !reply->replay && proxy->sql.is_bound)
+        sql_turn_staged(&proxy->sql);
+    if (reply->code == CHXA_E_WRITE_ID_REUSED && proxy->token.drops_any)
+        proxy_answer_rows(proxy, true, 0, 0);
+    else if (reply->code && proxy->implicit)
+        implicit_failed(proxy, reply);
+    else if (reply->code)
+        answer_reply_error(proxy, reply);
+    else if (proxy->implicit)
+        commit_implicit(proxy, reply->record);
+    else if (reply->batched) /* the row and byte counts are not known yet */
+        proxy_answer_written(proxy, reply->replay, "X-Chxa-Batched", "true");
+    else
+        proxy_answer_rows(proxy, reply->replay, reply->write->rows, reply->write->bytes);
+}
+
+/* The xid derives from the query id. If that transaction already committed, we compare its INSERT
+ * with this one and replay the answer. If it rolled back (on timeout, say), we start over. */
+static void begun(void *arg, const struct coord_reply *reply)
+{
+    struct proxy *proxy = arg;
+    enum chxa_state state = reply->record ? reply->record->state : CHXA_UNKNOWN;
+    bool is_there = reply->code == CHXA_E_WRONG_STATE;
+    if (reply->code == 0 || (is_there && (state == CHXA_COMMITTED || state == CHXA_COMMITTING))) {
+        write_request_start(&proxy->in, proxy_written, proxy);
+    } else if (is_there && (state == CHXA_ABORTED || state == CHXA_ABORTING) &&
+               !proxy->begun_anew) {
+        proxy->begun_anew = true;
+        remove_implicit(proxy);
+    } else {
+        answer_reply_error(proxy, reply);
+    }
+}
+
+static void begin_implicit(struct proxy *proxy)
+{
+    const struct coord_begin params = {.caller = proxy->call->caller,
+                                       .meta = proxy->token.meta,
+                                       .options = proxy->in.options.begin};
+    coord_begin(proxy->api->coord, proxy->xid, &params, begun, proxy);
+}
+
+static void token_found(void *arg, int code, struct error *error)
+{
+    struct proxy *proxy = arg;
+    if (code) {
+        proxy_answer_failure(proxy, error);
+        return;
+    }
+    if (*proxy->token.xid) {
+        if (proxy->query_id == NULL)
+            proxy->query_id = mem_strdup(*proxy->write_id ? proxy->write_id : proxy->xid);
+        memcpy(proxy->xid, proxy->token.xid, sizeof proxy->xid);
+        memcpy(proxy->write_id, IMPLICIT_TOKEN_WRITE, sizeof IMPLICIT_TOKEN_WRITE);
+        proxy->in.params.write_id = proxy->write_id;
+    }
+    begin_implicit(proxy);
+}
+
+static void name_implicit(struct proxy *proxy)
+{
+    char *made = *proxy->write_id ? NULL : coord_op_id(proxy->api->coord);
+    int bytes =
+        snprintf(proxy->xid, sizeof proxy->xid, IMPLICIT_XID, made ? made : proxy->write_id);
+    free(made);
+    proxy->in.sent = once_hash_new(proxy->api->config);
+    const char *token = write_params_setting(&proxy->in.taken, proxy->call, INSERT_TOKEN);
+    if (proxy->in.params.overwrite.value && token && *token)
+        api_answer_error(proxy->call, CHXA_E_SETTING_REFUSED,
+                         "an overwrite takes no " INSERT_TOKEN ": give it a query_id instead");
+    else if (bytes >= (int)sizeof proxy->xid)
+        api_answer_error(proxy->call, CHXA_E_INVALID_REQUEST, "the query id is too long");
+    else if (implicit_token_find(proxy->call, &proxy->in.taken,
+                                 *proxy->write_id ? proxy->xid : NULL, &proxy->token, token_found,
+                                 proxy))
+        begin_implicit(proxy);
+}
+
+/* After its body, a write may be past stopping. Its transaction is not, if that is ours to end. */
+static bool stop_insert(void *arg, const struct error *why)
+{
+    struct proxy *proxy = arg;
+    if (proxy->in.write == NULL || (proxy->in.ended && !proxy->implicit && !proxy->sql.is_bound))
+        return false;
+    error_set(&proxy->abort, why->code, "%s", error_message(why));
+    coord_write_fail(proxy->in.write, why->code, error_message(why));
+    return true;
+}
+
+static int name_query(struct proxy *proxy, struct error *error)
+{
+    proxy->query = (struct named_query){
+        .id = proxy->query_id,
+        .caller = proxy->call->caller,
+        .replaces = setting_of(proxy, "replace_running_query"),
+        .xid = proxy->implicit ? "" : proxy->xid,
+        .may_share = !proxy->implicit && !proxy->sql.is_bound && !proxy->in.taken.head.reads,
+        .stop = stop_insert,
+        .arg = proxy,
+    };
+    return named_query_start(&proxy->query, error);
+}
+
+/* ---- the start ---- */
+
+/* Validates the INSERT before anything is begun. */
+static int check_insert(struct proxy *proxy, const char *statement, struct error *error)
+{
+    const char *why = coord_not_ready(proxy->api->coord);
+    if (proxy->needs_txn)
+        return error_set(
+            error, CHXA_E_INVALID_REQUEST,
+            "this INSERT requires a transaction, but names none (chxa_txn); nothing was inserted");
+    if (why)
+        return error_set(error, CHXA_E_NOT_READY, "%s", why);
+    proxy->in.is_implicit = proxy->implicit;
+    int code = write_request_name(&proxy->in, proxy->xid, statement, NULL, error);
+    proxy->in.params.write_id = *proxy->write_id ? proxy->write_id : NULL;
+    return code;
+}
+
+static void session_known(void *arg, int code, struct error *error)
+{
+    struct proxy *proxy = arg;
+    /* A temporary table takes no transaction, and the client has asked for none. */
+    if (code == 0 && proxy->implicit && proxy->in.params.overwrite.value == NULL &&
+        write_params_is_temporary(&proxy->in.taken, proxy->call) &&
+        http_request_param(proxy->request, "close_session") == NULL &&
+        http_request_header(proxy->request, WRITE_RELAYED_SESSION) == NULL) {
+        proxy_forward(proxy);
+        return;
+    }
+    proxy->state = PROXY_WRITING;
+    proxy_forget_beginning(proxy);
+    if (code || write_request_take_session(&proxy->in, error) || name_query(proxy, error))
+        proxy_answer_failure(proxy, error);
+    else if (proxy->abort.code)
+        proxy_answer_error(proxy->call, &proxy->abort);
+    else if (proxy->implicit)
+        name_implicit(proxy);
+    else
+        write_request_start(&proxy->in, proxy_written, proxy);
+}
+
+void proxy_start_insert(struct proxy *proxy)
+{
+    struct error error = {0};
+    int code = check_insert(proxy, proxy->insert, &error);
+    mem_replace(&proxy->insert, NULL);
+    if (proxy->sql.is_bound)
+        session_doubt(proxy->api->sessions, proxy->call->caller,
+                      http_request_param(proxy->request, "session_id"));
+    if (code || write_request_read_session(&proxy->in, session_known, proxy))
+        session_known(proxy, code, &error);
+}

@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A request's memory, and what its head says about it.
+ */
+#include "api/clickhouse/proxy.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+void proxy_begin_waiting(struct proxy *proxy)
+{
+    proxy->state = PROXY_WAITING;
+    if (proxy->in.reading && !proxy->in.body_over)
+        http_request_pause(proxy->request);
+}
+
+void proxy_forget_beginning(struct proxy *proxy)
+{
+    buf_clear(&proxy->raw);
+    buf_clear(&proxy->text);
+    proxy->in.beside = 0;
+    write_request_count(&proxy->in);
+}
+
+void proxy_free(struct proxy *proxy)
+{
+    buf_clear(&proxy->raw);
+    buf_clear(&proxy->text);
+    error_clear(&proxy->failure);
+    error_clear(&proxy->abort);
+    error_clear(&proxy->cause);
+    session_turn_leave(&proxy->turn);
+    sql_turn_leave(&proxy->sql);
+    free(proxy->insert);
+    free(proxy->token.meta);
+    free(proxy->query_id);
+    free(proxy);
+}
+
+bool proxy_has_form(const struct http_request *request)
+{
+    static const char form[] = "multipart/form-data";
+    const char *type = http_request_header(request, "Content-Type");
+    return type && strncasecmp(type, form, sizeof form - 1) == 0;
+}
+
+bool proxy_is_get(const struct http_request *request)
+{
+    const char *method = http_request_head(request)->method;
+    return strcmp(method, "GET") == 0 || strcmp(method, "HEAD") == 0;
+}
+
+bool proxy_may_control(const struct http_request *request)
+{
+    const struct http_head *head = http_request_head(request);
+    return strcmp(head->method, "POST") == 0 && strcmp(head->path, "/") == 0 &&
+           !proxy_has_form(request);
+}
+
+bool proxy_may_bind(const struct proxy *proxy)
+{
+    const char *id = http_request_param(proxy->request, "session_id");
+    return id && *id && !proxy->sql.is_bound && !proxy->is_ruled;
+}
+
+bool proxy_is_staged(const struct proxy *proxy)
+{
+    return *proxy->xid || proxy->implicit || proxy->needs_txn || proxy->sql.is_bound;
+}

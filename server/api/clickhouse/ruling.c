@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Transactions in SQL: asks op/session/ what becomes of a statement, and follows its ruling.
+ */
+#include "api/clickhouse/proxy.h"
+
+#include "api/relay.h"
+#include "base/metrics.h"
+
+void proxy_ask_ruling(struct api_call *call)
+{
+    struct proxy *proxy = call->proxy;
+    const struct sql_request request = {
+        .statement = proxy->statement,
+        .caller = call->caller,
+        .named = proxy->in.options.txn,
+        /* A BEGIN with a bad option was meant for chxad, too. */
+        .requires_txn =
+            proxy->in.options.txn_required || proxy->cause.code == CHXA_E_INVALID_REQUEST,
+        .options = proxy->in.options.begin,
+        .session_id = http_request_param(proxy->request, "session_id"),
+        .cause = proxy->cause.code ? &proxy->cause : NULL,
+        .is_stranger = proxy->is_stranger,
+    };
+    proxy->is_ruled = sql_turn_run(&proxy->sql, &request, proxy_ruled, proxy);
+    if (proxy->is_ruled)
+        proxy_forward(proxy);
+    else
+        proxy_begin_waiting(proxy);
+}
+
+void proxy_served_elsewhere(struct api_call *call)
+{
+    write_request_close(&call->proxy->in);
+    proxy_free(call->proxy);
+}
+
+/* Any node and any operator may end a prepared transaction. Returns true if it sees to that. */
+static bool ends_another_way(struct proxy *proxy, const struct sql_reply *reply)
+{
+    enum txn_verb verb = proxy->statement.verb;
+    if (verb != VERB_COMMIT_PREPARED && verb != VERB_ROLLBACK_PREPARED)
+        return false;
+    if (reply->error->code != CHXA_E_NOT_OWNER || !proxy->api->config->forward)
+        return api_asks_operator(proxy->call, reply->error->code, reply->error);
+    if (proxy->is_relayed) {
+        relay_answer_missed(proxy->call, reply->xid, NULL);
+        return true;
+    }
+    proxy->is_relayed = true;
+    relay_read_or(proxy->call, reply->xid, &proxy->raw, proxy_ask_ruling, proxy_served_elsewhere);
+    return true;
+}
+
+void proxy_ruled(void *arg, const struct sql_reply *reply)
+{
+    struct proxy *proxy = arg;
+    proxy->is_ruled = reply->action != SQL_STAGE;
+    proxy->is_locked = reply->refusal == SQL_LOCKED;
+    if (reply->action == SQL_PASS) {
+        proxy_forward(proxy);
+    } else if (reply->refusal == SQL_ACCEPTED) {
+        snprintf(proxy->xid, sizeof proxy->xid, "%s", reply->xid);
+        if (reply->action == SQL_STAGE)
+            proxy_start_insert(proxy);
+        else
+            proxy_answer_rows(proxy, reply->replay, 0, 0);
+    } else if (!ends_another_way(proxy, reply)) {
+        proxy_answer_error(proxy->call, reply->error);
+    }
+}
+
+static void session_touched(void *arg)
+{
+    struct proxy *proxy = arg;
+    session_turn_leave(&proxy->turn);
+    proxy_ask_ruling(proxy->call);
+}
+
+static void controller_known(void *arg, int code, struct error *refusal)
+{
+    struct proxy *proxy = arg;
+    proxy->turn = (struct session_turn){.go = session_touched, .arg = proxy, .is_unsent = true};
+    if (code && chxa_error_retryable(code) && proxy->statement.verb == VERB_BEGIN &&
+        proxy_may_bind(proxy)) {
+        proxy->is_stranger = true;
+        error_move(&proxy->cause, refusal);
+        proxy_ask_ruling(proxy->call);
+    } else if (code) {
+        api_refuse(proxy->call, refusal);
+    } else if (session_turn_take(proxy->call->caller, &proxy->turn)) {
+        session_touched(proxy);
+    }
+}
+
+void proxy_control(struct proxy *proxy)
+{
+    proxy_begin_waiting(proxy);
+    if (proxy->sql.is_bound || access_enter(proxy->call->caller, controller_known, proxy))
+        controller_known(proxy, 0, NULL);
+}
+
+void proxy_refuse_begin(struct proxy *proxy)
+{
+    metrics_error(proxy->cause.code);
+    session_turn_leave(&proxy->turn);
+    sql_turn_leave(&proxy->sql);
+    sql_turn_open(&proxy->sql, proxy->api->coord, proxy->call->caller,
+                  http_request_param(proxy->request, "session_id"));
+    proxy->statement = (struct txn_statement){.verb = VERB_BEGIN};
+    proxy->is_ruled = proxy->sql.is_bound; /* another request has bound it meanwhile */
+    if (proxy->is_ruled)
+        proxy_answer_error(proxy->call, &proxy->cause);
+    else
+        proxy_control(proxy);
+}
+
+void proxy_refuse_statement(struct proxy *proxy, bool may_be_begin)
+{
+    if (may_be_begin && proxy_may_bind(proxy))
+        proxy_refuse_begin(proxy);
+    else
+        api_answer_error(proxy->call, proxy->cause.code, "%s", error_message(&proxy->cause));
+}
