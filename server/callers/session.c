@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "callers/session_answer.h"
+#include "callers/session_kept.h"
 #include "ch/ch_ask.h"
 #include "proto/text.h"
 
@@ -69,6 +70,8 @@ struct session_entry {
     size_t n_proxied;  /* running */
     struct session_turn *turns;
     struct session_memory memory;
+    struct session_kept kept; /* of a bound session */
+    uint64_t kept_until_ms;
     uint64_t seen_ms;   /* when ClickHouse last saw the session; 0: never */
     uint64_t timeout_s; /* the longest session_timeout of its requests */
 };
@@ -78,6 +81,7 @@ struct session_hold {
     struct session_entry *entry;
     const struct access_caller *caller;
     struct session_name name;
+    bool is_bound;
 };
 
 struct sessions {
@@ -117,6 +121,7 @@ static void entry_forget(struct session_entry *entry)
 {
     entry->memory = (struct session_memory){0};
     entry->seen_ms = entry->timeout_s = 0;
+    session_kept_clear(&entry->kept);
 }
 
 static void drop_oldest(struct sessions *sessions)
@@ -129,6 +134,7 @@ static void drop_oldest(struct sessions *sessions)
     TAILQ_REMOVE(&sessions->entries, entry, link);
     sessions->n_entries--;
     buf_clear(&entry->answer);
+    session_kept_clear(&entry->kept);
     free(entry->user);
     free(entry->id);
     free(entry);
@@ -167,6 +173,17 @@ static bool is_recent(const struct session_entry *entry)
     return entry->read_ms && clock_monotonic_ms() - entry->read_ms < most_ms;
 }
 
+static uint64_t usual_ms(const struct session_entry *usual)
+{
+    return is_recent(usual) ? usual->read_ms : 0;
+}
+
+/* How long ClickHouse may go without seeing the session. */
+static uint64_t touch_ms(const struct session_entry *entry)
+{
+    return entry->n_empty ? PERIOD_MS : TOUCH_MS;
+}
+
 /* ---- asks ---- */
 
 /* True if only a look of its own can answer it. */
@@ -175,9 +192,34 @@ static bool is_special(const struct ask *ask)
     return ask->name.checks || ask->name.closes || ask->name.guard;
 }
 
+static bool has_binding(const struct ask *ask)
+{
+    return ask->own && ask->caller->hold && ask->caller->hold->is_bound;
+}
+
+/* Keeps the ask's result for the next ones, and frees what has expired in other sessions. */
+static void ask_keep(const struct ask *ask)
+{
+    uint64_t now_ms = clock_monotonic_ms();
+    struct session_entry *entry;
+    TAILQ_FOREACH (entry, &ask->own->sessions->entries, link)
+        if (entry->kept.usual_ms && now_ms >= entry->kept_until_ms)
+            session_kept_clear(&entry->kept);
+    session_kept_put(&ask->own->kept, ask->session, usual_ms(ask->usual));
+    ask->own->kept_until_ms = now_ms + touch_ms(ask->own);
+}
+
+/* Returns true if a kept result has answered the ask. */
+static bool ask_recall(const struct ask *ask)
+{
+    return has_binding(ask) && !is_special(ask) && clock_monotonic_ms() < ask->own->kept_until_ms &&
+           session_kept_get(&ask->own->kept, usual_ms(ask->usual), ask->session);
+}
+
 static bool needs_look(const struct ask *ask)
 {
-    return ask->own && (is_special(ask) || ask->own->n_empty < LOOKS_MAX || !is_recent(ask->own));
+    return ask->own && (is_special(ask) || has_binding(ask) || ask->own->n_empty < LOOKS_MAX ||
+                        !is_recent(ask->own));
 }
 
 static void ask_free(struct ask *ask)
@@ -285,6 +327,7 @@ static void entry_pump(struct session_entry *entry)
     }
     entry->state = ENTRY_LOOKS;
     entry->lifts = false;
+    session_kept_clear(&entry->kept);
     look_send(entry);
 }
 
@@ -315,7 +358,7 @@ static void entry_locked(struct session_entry *entry)
         next = TAILQ_NEXT(ask, link);
         if (ask->until_ms == 0)
             ask->until_ms = now_ms + LOCKED_MS;
-        if (entry->n_empty && !is_special(ask)) {
+        if (entry->n_empty && !is_special(ask) && !has_binding(ask)) {
             session_answer_empty(&ask->usual->answer, ask->session);
             ask_move(ask, &entry->asks, &empty);
         } else if (now_ms >= ask->until_ms) {
@@ -388,6 +431,8 @@ static void session_looked(struct session_entry *entry)
     entry->seen_ms = clock_monotonic_ms();
     if (entry->state == ENTRY_CLOSES)
         entry_forget(entry);
+    else if (lost.code == 0 && has_binding(first))
+        ask_keep(first);
     look_end(entry, &ended, lost.code ? &lost : NULL);
     error_clear(&lost);
 }
@@ -484,6 +529,10 @@ bool session_read(struct sessions *sessions, const struct access_caller *caller,
         .caller = caller, .name = *name, .session = ret_session, .done = done, .arg = arg};
     ask->usual = entry_use(sessions, caller->login, NULL);
     ask->own = name->id ? entry_use(sessions, caller->login, name->id) : NULL;
+    if (ask_recall(ask)) {
+        ask_free(ask);
+        return true;
+    }
     struct session_entry *entry = !is_recent(ask->usual) ? ask->usual
                                   : needs_look(ask)      ? ask->own
                                                          : NULL;
@@ -497,13 +546,11 @@ bool session_read(struct sessions *sessions, const struct access_caller *caller,
     return false;
 }
 
-void session_doubt(struct sessions *sessions, const struct access_caller *caller, const char *id)
+uint64_t session_usual_ms(struct sessions *sessions, const struct access_caller *caller)
 {
-    if (caller->login == NULL)
-        return;
-    struct session_entry *entry = entry_use(sessions, caller->login, id);
-    entry->n_empty = 0;
-    entry->n_users--;
+    struct session_entry *usual = entry_use(sessions, caller->login, NULL);
+    usual->n_users--;
+    return usual_ms(usual);
 }
 
 void session_compare(struct sessions *sessions, const struct access_caller *caller,
@@ -521,6 +568,8 @@ void session_compare(struct sessions *sessions, const struct access_caller *call
 static void touched(void *arg, const struct ch_answer *answer)
 {
     struct session_entry *entry = arg;
+    if (answer->code)
+        session_kept_clear(&entry->kept);
     if (answer->ch_code == CH_SESSION_NOT_FOUND)
         session_memory_gone(&entry->memory);
     entry->seen_ms = clock_monotonic_ms();
@@ -543,7 +592,7 @@ static void touch(const struct session_hold *hold)
 
 static bool needs_touch(const struct session_entry *entry)
 {
-    return unseen_ms(entry) >= (entry->n_empty ? PERIOD_MS : TOUCH_MS);
+    return unseen_ms(entry) >= touch_ms(entry);
 }
 
 static void hold_tick(uv_timer_t *timer)
@@ -566,7 +615,8 @@ void session_hold(struct sessions *sessions, struct access_caller *caller,
     if (name->timeout && chxa_number(name->timeout, entry->timeout_s, UINT32_MAX, &timeout_s))
         entry->timeout_s = timeout_s;
     struct session_hold *hold = caller->hold = mem_alloc(sizeof *hold);
-    *hold = (struct session_hold){.entry = entry, .caller = caller, .name = *name};
+    *hold = (struct session_hold){
+        .entry = entry, .caller = caller, .name = *name, .is_bound = is_bound};
     uv_timer_init(ch_client_loop(sessions->client), &hold->timer);
     hold->timer.data = hold;
     if (!name->closes)
@@ -596,6 +646,8 @@ bool session_turn_take(const struct access_caller *caller, struct session_turn *
     struct session_entry *entry = turn->entry = caller->hold->entry;
     turn->closes = caller->hold->name.closes;
     entry->n_users++;
+    if (turn->is_unsent) /* a transaction begins or ends */
+        session_kept_clear(&entry->kept);
     /* The statement would make a lost session anew, and hide the loss. */
     if ((turn->is_unsent || session_turn_expects(turn)) &&
         (needs_touch(entry) || turn->effect != SESSION_KEEPS))
@@ -619,8 +671,10 @@ bool session_turn_expects(const struct session_turn *turn)
 void session_turn_affects(struct session_turn *turn, enum session_effect effect)
 {
     turn->effect = effect;
-    if (turn->entry && effect != SESSION_KEEPS)
-        turn->entry->n_empty = 0;
+    if (turn->entry == NULL || effect == SESSION_KEEPS)
+        return;
+    turn->entry->n_empty = 0;
+    session_kept_clear(&turn->entry->kept);
 }
 
 void session_turn_answered(const struct session_turn *turn, bool has_succeeded)

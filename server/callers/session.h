@@ -6,8 +6,11 @@
  *
  * ClickHouse is the only source. So it does not matter how the session came to hold something.
  *
- * Every write looks, with one exception. After two looks that found nothing, a session counts as
- * empty for the rest of that second, unless a proxied statement may have changed it.
+ * Every write looks, with two exceptions. Both end when a proxied statement may change the session.
+ *   - After two looks that found nothing, a session counts as empty for the rest of that second.
+ *   - In a session that is bound to a transaction, the first write's look serves the next ones
+ *     (session_kept.h) until a touch would be due. A new look then takes the place of that touch. So
+ *     it also finds a session that was lost, or changed directly at ClickHouse.
  *
  * ClickHouse forgets a session that it does not see, and it sees no upload and no COMMIT. So each
  * request has a *hold* on its session, which *touches* it with a query now and then. If the session
@@ -69,8 +72,8 @@ bool session_read(struct sessions *sessions, const struct access_caller *caller,
                   const struct session_name *name, struct session *ret_session, session_cb *done,
                   void *arg);
 
-/* Makes the next session_read look, even if the session was just found empty. */
-void session_doubt(struct sessions *sessions, const struct access_caller *caller, const char *id);
+/* When the user's usual answer came. 0: it has expired. */
+uint64_t session_usual_ms(struct sessions *sessions, const struct access_caller *caller);
 
 /* For a look that the calling code has made itself, with session_answer_sql. Call it as soon as
  * session_read without an id has succeeded. It replaces *session. */

@@ -94,6 +94,7 @@ static void release(struct connection *connection)
     buf_clear(&connection->from_server.bytes);
     buf_clear(&connection->hello);
     access_release(connection->caller);
+    session_kept_clear(&connection->kept);
     free(connection->session_id);
     free(connection);
 }

@@ -11,6 +11,7 @@
 #ifndef CHXA_NATIVE_CONNECTION_H
 #define CHXA_NATIVE_CONNECTION_H
 
+#include "callers/session_kept.h"
 #include "http/address.h"
 #include "native/client_packet.h"
 #include "native/link.h"
@@ -72,6 +73,9 @@ struct connection {
     /* A read in a transaction keeps its turn, which holds off the idle time-out. We do not see its end,
      * but ClickHouse sends progress until then. */
     struct sql_turn read;
+    /* The last look at its session (look.c), and a hash of the settings that the look had */
+    struct session_kept kept;
+    char kept_settings[HASH_HEX_BYTES + 1];
 };
 
 /* ---- connection.c ---- */

@@ -88,6 +88,13 @@ static void start(struct native_statement *statement, enum exchange_state state,
         exchange_break(statement, statement->abort.code, error_message(&statement->abort));
 }
 
+void exchange_skip(struct native_statement *statement,
+                   void (*done)(struct native_statement *statement))
+{
+    statement->exchange.done = done;
+    end(statement);
+}
+
 void exchange_ask(struct native_statement *statement, const char *sql,
                   void (*done)(struct native_statement *statement))
 {

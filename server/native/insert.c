@@ -11,7 +11,6 @@
 #include "native/statement.h"
 
 #include "base/mem.h"
-#include "callers/session_answer.h"
 #include "callers/session_apply.h"
 #include "op/session/once.h"
 #include "proto/text.h"
@@ -305,62 +304,31 @@ static int name_query(struct native_statement *statement, struct error *error)
     return named_query_start(&statement->named, error);
 }
 
-static void usual_known(void *arg, int code, struct error *error)
+static int check_ready(const struct native_statement *statement, struct error *error)
 {
-    struct native_statement *statement = arg;
-    const struct native_node *node = node_of(statement);
-    const char *not_ready = coord_not_ready(node->coord);
-    if (code == 0 && not_ready)
-        code = error_set(error, CHXA_E_NOT_READY, "%s", not_ready);
-    if (code == 0)
-        session_compare(node->sessions, statement->caller, &statement->exchange.answer,
-                        &statement->session);
-    if (code || name_target(statement, error) || check_implicit(statement, error) ||
-        take_session(&statement->session, statement->caller, error) || name_query(statement, error))
-        statement_fail(statement, error);
+    const char *not_ready = coord_not_ready(node_of(statement)->coord);
+    if (statement->options.insert == NULL)
+        return error_set(error, CHXA_E_INVALID_QUERY,
+                         "the statement has a NUL: send the rows apart from it");
+    return not_ready ? error_set(error, CHXA_E_NOT_READY, "%s", not_ready) : 0;
+}
+
+static void session_known(struct native_statement *statement)
+{
+    struct error error = {0};
+    if (check_ready(statement, &error) || name_target(statement, &error) ||
+        check_implicit(statement, &error) ||
+        take_session(&statement->session, statement->caller, &error) ||
+        name_query(statement, &error))
+        statement_fail(statement, &error);
     else if (statement->txn == TXN_IMPLICIT)
         begin_implicit(statement);
     else
         start_write(statement);
-}
-
-static void look(struct native_statement *statement);
-
-static void looked(struct native_statement *statement)
-{
-    static const struct session_name none = {0};
-    struct exchange *exchange = &statement->exchange;
-    struct error error = {0};
-    bool is_whole = exchange->error.code == 0 && session_answer_is_whole(&exchange->answer);
-    if (!is_whole && !statement->is_lost && !statement->lifts) {
-        statement->lifts = true;
-        look(statement);
-        connection_advance(statement->connection);
-        return;
-    }
-    if (exchange->error.code)
-        error_move(&error, &exchange->error);
-    else if (!is_whole)
-        error_set(&error, CHXA_E_SETTING_REFUSED,
-                  "the connection's settings keep chxad from reading system.settings on it");
-    else if (statement->options.insert == NULL)
-        error_set(&error, CHXA_E_INVALID_QUERY,
-                  "the statement has a NUL: send the rows apart from it");
-    if (error.code || session_read(node_of(statement)->sessions, statement->caller, &none,
-                                   &statement->session, usual_known, statement))
-        usual_known(statement, error.code, &error);
     error_clear(&error);
-}
-
-/* USE and SET have gone to ClickHouse unread, and the statement brings settings of its own. */
-static void look(struct native_statement *statement)
-{
-    char *sql = session_answer_sql("", false, statement->lifts);
-    exchange_ask(statement, sql, looked);
-    free(sql);
 }
 
 void insert_start(struct native_statement *statement)
 {
-    look(statement);
+    look_start(statement, session_known);
 }

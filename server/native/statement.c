@@ -39,6 +39,8 @@ static void pass_on(struct native_statement *statement)
 {
     struct connection *connection = statement->connection;
     struct buf packet = {0};
+    if (txn_statement_sort(statement->query.sql.data, statement->query.sql.len, true) != VERB_READ)
+        session_kept_clear(&connection->kept);
     if (statement->turn.is_bound) {
         connection->read = statement->turn;
         connection->server.n_quiet = 0;

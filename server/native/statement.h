@@ -56,6 +56,7 @@ struct native_statement {
     enum { TXN_BOUND, TXN_NAMED, TXN_IMPLICIT } txn;
     char xid[CHXA_XID_BYTES_MAX + 1];
     bool lifts; /* the look at the session lifts its limits */
+    void (*after_look)(struct native_statement *statement);
     struct session session;
     struct insert_head head;  /* as it was sent */
     struct named_query named; /* its id is owned */
@@ -82,8 +83,17 @@ void statement_keep_alive(struct native_statement *statement);
 /* statement->txn and xid say where the rows go. */
 void insert_start(struct native_statement *statement);
 
+/* ---- look.c ---- */
+
+/* Fills statement->session and calls done, or fails the statement. */
+void look_start(struct native_statement *statement,
+                void (*done)(struct native_statement *statement));
+
 /* ---- exchange.c ---- */
 
+/* Says nothing to ClickHouse, and calls done on the next turn. */
+void exchange_skip(struct native_statement *statement,
+                   void (*done)(struct native_statement *statement));
 /* Runs a SELECT of one string, with the client's settings. */
 void exchange_ask(struct native_statement *statement, const char *sql,
                   void (*done)(struct native_statement *statement));

@@ -302,9 +302,6 @@ void proxy_start_insert(struct proxy *proxy)
     struct error error = {0};
     int code = check_insert(proxy, proxy->insert, &error);
     mem_replace(&proxy->insert, NULL);
-    if (proxy->sql.is_bound)
-        session_doubt(proxy->api->sessions, proxy->call->caller,
-                      http_request_param(proxy->request, "session_id"));
     if (code || write_request_read_session(&proxy->in, session_known, proxy))
         session_known(proxy, code, &error);
 }

@@ -1,0 +1,84 @@
+# SPDX-License-Identifier: Apache-2.0
+"""chxad looks once at a bound session or a native connection, and again when it may have changed."""
+
+import pytest
+
+from clickhouse_http import ask
+from native_clients import driver, port_of, refusal, start_native  # noqa: F401
+from proxies import Relay
+from rest import Client
+from skipping import Skipping
+from sql_session import Session, insert, keys
+
+COLUMNS = "k UInt32, s String"
+DEFINITION = "ENGINE = MergeTree ORDER BY k"
+SETTING_REFUSED = 452
+
+pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
+
+
+def statements(node):
+    """All that chxad has sent to ClickHouse over HTTP by itself, and the SELECTs among them."""
+    pattern = "clickhouse_statement_seconds_count"
+    return [sum(Client(node.url).metrics(pattern + kind)) for kind in ("", '{.*"select"')]
+
+
+def test_a_bound_session(engine, start_node, table):
+    node = start_node(engine, "sqlite", kind=Skipping)
+    node.stop_clock()
+    session = Session(node).begin()
+
+    def cost(*script):
+        before = statements(node)
+        session.run(*script)
+        return [now - then for now, then in zip(statements(node), before, strict=True)]
+
+    ten = [insert(table, 1)] * 10
+    session.run(ten[0], "COMMIT", "BEGIN")
+    assert cost(*ten) == [12, 2]  # the look, and the check of the table that each transaction makes
+    assert cost("SELECT 1", f"DESCRIBE {table}", *ten) == [10, 0]
+    session.run(f"USE {engine.database}", insert("t", 2))
+    assert cost(*[insert("t", 2)] * 10) == [10, 0]
+    session.run("SET format_csv_delimiter = ';'", "INSERT INTO t FORMAT CSV\n3;0\n")
+
+    ask(engine.server.url, body="SET format_csv_delimiter = '|'", **session.parameters).ok()
+    node.skip(1)
+    session.run("INSERT INTO t FORMAT CSV\n4|0\n", "COMMIT", "BEGIN", insert("t", 5))
+    ask(engine.server.url, body="SELECT 1", close_session=1, **session.parameters).ok()  # as a restart would
+    session.run(insert("t", 5))  # still what its sender means
+    node.skip(1)
+    session.fails(insert(table, 5), "has lost", number=SETTING_REFUSED)
+    assert keys(engine, table) == [1] * 21 + [2] * 11 + [3, 4]
+
+
+class Counting(Relay):
+    looks = 0
+
+    def passed(self, way, data, source, to):
+        self.looks += data.count(b"FROM system.settings") if way == "up" else 0
+        return super().passed(way, data, source, to)
+
+
+def test_a_native_connection(engine, start_native, table, request):  # noqa: F811
+    relay = Counting(("127.0.0.1", engine.server.tcp_port))
+    request.addfinalizer(relay.close)
+    node = start_native(kind=Skipping, clickhouse_native=relay.url.removeprefix("http://"), access_cache_ms=600_000)
+    session, row = driver(port_of(node), engine, user="admin"), "INSERT INTO t (k) SELECT 1"
+
+    def looks(*script, **settings):
+        before = relay.looks
+        for statement in script:
+            session.execute(statement, settings=settings)
+        return relay.looks - before
+
+    assert looks("BEGIN", row, row, "SELECT 1", row, "COMMIT", "BEGIN", row) == 1
+    assert looks("SET max_threads = 3", row, row) == 1
+    assert looks(row, row, max_threads=2) == 1
+    assert looks(row, "COMMIT") == 1
+    node.skip(601)
+    assert looks("BEGIN", row, row, "COMMIT") == 1
+    looks("CREATE TEMPORARY TABLE t (k UInt8)", "BEGIN")
+    assert "temporary table" in refusal(session, row).message
+    looks("BEGIN", row, "USE default")  # the driver has made a new connection
+    assert "default.t" in refusal(session, row).message
+    assert keys(engine, table) == [1] * 11
