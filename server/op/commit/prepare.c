@@ -37,6 +37,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "record/record_overwrite.h"
+#include "scratch/fillers.h"
 #include "tables/table_room.h"
 #include "tables/table_size.h"
 #include "tables/table_types.h"
@@ -52,6 +53,7 @@ struct prepare {
     const struct chxa_target **targets;
     size_t n_targets, at;
     unsigned failed_merges;
+    bool needs_fillers;      /* "check" has yet to look for other sources: scratch/fillers.h */
     bool merges;             /* it is in the first pass */
     struct ch_table table;   /* the current target */
     struct chxa_part *parts; /* the current target's parts; shallow copies */
@@ -155,6 +157,7 @@ static void start_targets(struct prepare *prepare)
         op_end(op, op->error.code);
         return;
     }
+    prepare->needs_fillers = !prepare->again && fillers_matter(&op->txn->record);
     prepare->targets = txn_targets(op->txn, &prepare->n_targets);
     if (op->txn->record.compact || overwrite_in(&op->txn->record))
         find_merge(prepare);
@@ -380,10 +383,30 @@ static void prepare_checked(void *arg, int code, struct error *error, struct ch_
                         seen ? seen->graph : NULL, views_loaded, prepare);
 }
 
+static void fillers_listed(void *arg, const struct ch_answer *answer)
+{
+    struct prepare *prepare = arg;
+    struct op *op = &prepare->op;
+    int code = answer->code;
+    if (code)
+        error_move(&op->error, answer->error);
+    else
+        code = fillers_check(&op->txn->record, answer->rows, &op->error);
+    prepare->needs_fillers = code != 0;
+    if (code)
+        prepare_failed(op, code);
+    else
+        op_goto(op, prepare_check);
+}
+
 static void prepare_check(struct op *op)
 {
     struct prepare *prepare = (struct prepare *)op;
     const struct chxa_target *target = prepare->targets[prepare->at];
+    if (prepare->needs_fillers) {
+        fillers_list(op->coord->client, op->coord->config->database, fillers_listed, op);
+        return;
+    }
     target_done(prepare); /* clean up after a failed attempt */
     prepare->parts = record_parts(&op->txn->record, target, &prepare->n_parts);
     bool counts_later = prepare->counting == COUNT_LATER && views_hold(prepare, VIEW_STAMP_NONE);

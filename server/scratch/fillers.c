@@ -1,0 +1,232 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See fillers.h. A flow leads from a table to each view that it fires, and from a view or a passing
+ * table to its target. We follow the flows down from the overwritten sources, and then up from the
+ * table that loses rows. Every view on the way up must have been met on the way down.
+ */
+#include "scratch/fillers.h"
+
+#include "base/mem.h"
+#include "proto/member.h"
+#include "record/record_overwrite.h"
+#include "sql/select_text.h"
+#include "sql/sql.h"
+#include "sql/table_engine.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* A row of the answer. TEXT is the beginning of a view's CREATE, an engine's clause, or for the
+ * KIND "fires" the view's name. */
+enum listed { KIND, DATABASE, NAME, UUID, TEXT };
+
+/* Names are "database.table", and a set has them as its keys. */
+struct flows {
+    json_t *down, *up; /* {name: {name: whether a view is involved}} */
+};
+
+void fillers_put_databases(const char *own, struct buf *sql)
+{
+    sql_put(sql,
+            "database IN (SELECT name FROM system.databases WHERE engine IN ('Atomic', 'Ordinary',"
+            " 'Replicated', 'Memory') AND lower(name) != 'information_schema' AND name != %q AND"
+            " NOT startsWith(name, concat(%q, '_s_')))",
+            own, own);
+}
+
+void fillers_list(struct ch_client *client, const char *own, ch_answer_cb *done, void *arg)
+{
+    struct buf databases = {0};
+    fillers_put_databases(own, &databases);
+    ch_select_tables(
+        client, CH_JSON_ROWS("ttttt"), done, arg,
+        "SELECT engine, database, name, toString(uuid), if(engine = 'MaterializedView',"
+        " leftUTF8(create_table_query, 2000), engine_full) FROM system.tables"
+        " WHERE engine IN ('MaterializedView', " FILLERS_PASSING ") AND %s"
+        " UNION ALL SELECT 'fires', database, name, '', arrayJoin(arrayMap((d, t) ->"
+        " concat(d, '.', t), dependencies_database, dependencies_table))"
+        " FROM system.tables WHERE %s",
+        buf_str(&databases), buf_str(&databases));
+    buf_clear(&databases);
+}
+
+/* ---- the flows ---- */
+
+/* REFRESH may stand before the TO. Without a TO before its columns, a view has a table of its own. */
+static char *view_target(const json_t *row)
+{
+    struct insert_lexer lexer = select_lexer(member_at(row, TEXT));
+    const char *uuid = member_at(row, UUID);
+    bool found = false;
+    char *head = select_until(&lexer, "(", &found);
+    lexer = select_lexer(head);
+    free(select_until(&lexer, "TO", &found));
+    char *target = found ? select_path(&lexer) : NULL;
+    free(head);
+    if (target)
+        return target;
+    return uuid[strspn(uuid, "0-")]
+               ? mem_printf("%s..inner_id.%s", member_at(row, DATABASE), uuid)
+               : mem_printf("%s..inner.%s", member_at(row, DATABASE), member_at(row, NAME));
+}
+
+static const char *unquote(char *argument)
+{
+    size_t len = strlen(argument);
+    if (len < 2 || strchr("'`", *argument) == NULL)
+        return argument;
+    argument[len - 1] = '\0';
+    sql_tsv_unescape(argument + 1);
+    return argument + 1;
+}
+
+/* Returns NULL if the table has none. A Distributed table counts, whatever its cluster is. */
+static char *passing_target(const json_t *row)
+{
+    const char *own = member_at(row, DATABASE);
+    char *first = NULL;
+    char *second = NULL;
+    char *target = NULL;
+    if (table_engine_alias(member_at(row, TEXT), own, &first, &second)) {
+        target = mem_printf("%s.%s", first, second);
+    } else if (table_engine_split(member_at(row, TEXT), &first, &second)) {
+        size_t at = strcmp(member_at(row, KIND), "Distributed") == 0;
+        size_t n = 0;
+        char **arguments = select_split(second, &n);
+        if (at + 1 < n) {
+            const char *database = unquote(arguments[at]);
+            target = mem_printf("%s.%s", *database ? database : own, unquote(arguments[at + 1]));
+        }
+        mem_free_texts(arguments, n);
+    }
+    free(first);
+    free(second);
+    return target;
+}
+
+static void add_flow(json_t *flows, const char *name, const char *neighbour, bool by_view)
+{
+    if (json_object_get(flows, name) == NULL)
+        json_object_set_new(flows, name, json_object());
+    json_object_set_new(json_object_get(flows, name), neighbour, json_boolean(by_view));
+}
+
+static struct flows flows_read(const json_t *rows)
+{
+    const struct flows flows = {mem_made(json_object()), mem_made(json_object())};
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        bool fires = strcmp(member_at(row, KIND), "fires") == 0;
+        bool is_view = strcmp(member_at(row, KIND), "MaterializedView") == 0;
+        char *from = mem_printf("%s.%s", member_at(row, DATABASE), member_at(row, NAME));
+        char *to = NULL;
+        if (fires)
+            to = mem_strdup(member_at(row, TEXT));
+        else
+            to = is_view ? view_target(row) : passing_target(row);
+        if (to) {
+            add_flow(flows.down, from, to, fires || is_view);
+            add_flow(flows.up, to, from, fires || is_view);
+        }
+        free(from);
+        free(to);
+    }
+    return flows;
+}
+
+/* Adds all that the flows lead to from the set, but never through one of `ends`, which may be NULL.
+ * A new key comes last, so the loop reaches it. */
+static void follow(json_t *set, const json_t *flows, const json_t *ends)
+{
+    for (void *at = json_object_iter(set); at; at = json_object_iter_next(set, at)) {
+        const char *next = NULL;
+        const json_t *unused = NULL;
+        json_object_foreach (json_object_get(flows, json_object_iter_key(at)), next, unused)
+            if (json_object_get(ends, next) == NULL)
+                json_object_set_new(set, next, json_true());
+    }
+}
+
+/* ---- the record ---- */
+
+/* Returns {table: set of the INSERTs' own tables that overwrite it}. */
+static json_t *list_losers(const struct chxa_record *record)
+{
+    json_t *losers = mem_made(json_object());
+    const struct chxa_write *first = record->writes; /* of the entry's INSERT */
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *entry = &record->writes[i];
+        if (strcmp(entry->write_id, first->write_id) != 0)
+            first = entry;
+        if (entry->overwrite == NULL || entry->dropped)
+            continue;
+        char *table = mem_printf("%s.%s", entry->target.database, entry->target.table);
+        char *source = mem_printf("%s.%s", first->target.database, first->target.table);
+        add_flow(losers, table, source, true);
+        free(table);
+        free(source);
+    }
+    return losers;
+}
+
+bool fillers_matter(const struct chxa_record *record)
+{
+    if (!overwrite_in(record))
+        return false;
+    json_t *losers = list_losers(record);
+    const char *table = NULL;
+    const json_t *sources = NULL;
+    bool matter = false;
+    json_object_foreach (losers, table, sources)
+        matter = matter || !member_true(sources, table);
+    json_decref(losers);
+    return matter;
+}
+
+static int refuse(const struct flows *flows, const char *table, const char *filler,
+                  struct error *error)
+{
+    const char *source = json_object_iter_key(json_object_iter(json_object_get(flows->up, filler)));
+    return error_set(error, CHXA_E_OUTSIDE_OVERWRITE,
+                     "%s also gets rows from %s%s%s, and views=overwrite would delete those too. "
+                     "Overwrite all its sources in one transaction, with views=overwrite and the "
+                     "same partitions. Or use views=skip, and overwrite %s with a write of its own",
+                     table, source ? source : "", source ? " through " : "", filler, table);
+}
+
+/* The way up ends at each table that loses rows, because that has its own check. */
+static int check_table(const struct flows *flows, const json_t *losers, const char *table,
+                       struct error *error)
+{
+    json_t *renewed = mem_made(json_copy(json_object_get(losers, table)));
+    json_t *above = mem_made(json_pack("{s:b}", table, true));
+    int code = 0;
+    follow(renewed, flows->down, NULL);
+    follow(above, flows->up, losers);
+    for (void *at = json_object_iter(above); at; at = json_object_iter_next(above, at)) {
+        const char *filler = NULL;
+        const json_t *by_view = NULL;
+        json_object_foreach (json_object_get(flows->up, json_object_iter_key(at)), filler, by_view)
+            if (code == 0 && json_is_true(by_view) && !member_true(renewed, filler))
+                code = refuse(flows, table, filler, error);
+    }
+    json_decref(renewed);
+    json_decref(above);
+    return code;
+}
+
+int fillers_check(const struct chxa_record *record, const json_t *rows, struct error *error)
+{
+    const struct flows flows = flows_read(rows);
+    json_t *losers = list_losers(record);
+    const char *table = NULL;
+    const json_t *sources = NULL;
+    int code = 0;
+    json_object_foreach (losers, table, sources)
+        if (code == 0 && !member_true(sources, table))
+            code = check_table(&flows, losers, table, error);
+    json_decref(losers);
+    json_decref(flows.down);
+    json_decref(flows.up);
+    return code;
+}

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds who else fills the tables that lose rows by views=overwrite. Nothing records where a row came
+ * from, so such a table would lose the rows of its other sources, too. That is right only if the
+ * transaction overwrites those sources alike, or the table itself. So the prepare decides.
+ *
+ * It goes by the definitions. An empty partition proves nothing: the other source may commit first.
+ *
+ * Threads: the loop's for fillers_list; the rest is pure. A record must have its writes.
+ */
+#ifndef CHXA_SCRATCH_FILLERS_H
+#define CHXA_SCRATCH_FILLERS_H
+
+#include "base/buf.h"
+#include "ch/ch_ask.h"
+#include "record/record.h"
+
+/* For system.tables: the engines that hand their rows to another table, besides views. */
+#define FILLERS_PASSING "'Alias', 'Buffer', 'Distributed'"
+
+/* True if a table loses rows only because a view fills it. */
+bool fillers_matter(const struct chxa_record *record);
+
+/* Appends a condition on `database`: those that can have a user's views. own: the node's database. */
+void fillers_put_databases(const char *own, struct buf *sql);
+/* Asks for the rows that fillers_check reads, as ch_select_tables does. */
+void fillers_list(struct ch_client *client, const char *own, ch_answer_cb *done, void *arg);
+/* OUTSIDE_OVERWRITE if rows of another source would go. */
+int fillers_check(const struct chxa_record *record, const json_t *rows, struct error *error);
+
+#endif
