@@ -140,6 +140,43 @@ def test_an_overwrite_beside_a_node_that_knows_no_limits_or_keys(engine_name, st
     commit(client, "beside", 2)
 
 
+def test_a_shard_whose_node_checks_no_overwrite_is_compared(engine_name, store_name, start_shards):
+    shards = start_shards()
+    restart_as(shards.nodes[1], "78173cc")
+    client, far, columns = shards.client, shards.engines[1], "at DateTime, k UInt8, n Int8"
+
+    def make(name, key="toDate(at)", zone=None, kind="MergeTree", **options):
+        table = shards.make(name, columns, "PARTITION BY toDate(at) ORDER BY k", engine=kind, **options)
+        local = shards.table(f"{name}_local")
+        far.query(f"DROP TABLE {local} SYNC")
+        create = f"CREATE TABLE {local} ({columns}) ENGINE = {kind} PARTITION BY {key} ORDER BY k"
+        far.query(create, settings={"session_timezone": zone} if zone else {})
+        shards.query_all(f"INSERT INTO {local} VALUES ('2026-12-01 12:00:00', 0, 1), ('2026-12-02 12:00:00', 1, 1)")
+        return table
+
+    def overwrite(table, value="20261201", **options):
+        """Returns the refusal, or else an empty text."""
+        xid = days.begin(client)
+        answer = client.write(xid, days.insert(table), overwrite=value, **options)
+        client.commit(xid).ok()
+        return answer.error["message"] if answer.code else ""
+
+    alike, sums = make("alike"), make("sums", kind="SummingMergeTree")
+    until(lambda: "over max_partition_size_to_drop" in overwrite(alike, max_partition_size_to_drop=1))
+    assert "differ" in overwrite(monthly := make("monthly", "toStartOfMonth(at)"))
+    assert "differ" in overwrite(make("tokyo", zone="Asia/Tokyo"))
+    assert "no shard has a newer node" in overwrite(make("alone", cluster="last"))
+    assert "cancel" in overwrite(sums, "written")
+    shards.query_all("CREATE MATERIALIZED VIEW {db}.v TO {db}.sums_local AS SELECT * FROM {db}.alike_local")
+    far.query(f"CREATE MATERIALIZED VIEW {shards.table('other')} TO {sums} AS SELECT * FROM {monthly}")
+    assert "differ" in overwrite(alike, views="overwrite")
+    names = ("alike", "sums", "monthly", "tokyo", "alone")
+    assert [shards.counts(f"{name}_local") for name in names] == [[2, 2]] * 5
+    far.query(f"DROP TABLE {shards.table('other')}")
+    assert overwrite(alike, views="overwrite") == overwrite(monthly, "all") == ""
+    assert [shards.counts(f"{name}_local") for name in names[:3]] == [[1, 1], [1, 1], [0, 0]]
+
+
 @pytest.mark.parametrize("revisions", [("7470137", None), (None, "7470137")], ids=["old-owner", "old-member"])
 def test_shards_of_two_releases(engine_name, store_name, start_shards, revisions):
     shards = start_shards()

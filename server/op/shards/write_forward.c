@@ -10,6 +10,7 @@
 #include "op/shards/shards_state.h"
 #include "op/shards/share_access.h"
 #include "op/shards/share_member.h"
+#include "op/shards/share_upgrade.h"
 #include "op/txn/write_limits.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
@@ -42,6 +43,7 @@ struct forward {
     size_t n_running;
     json_t *staged;
     json_t *key;        /* of an overwrite: the first that a member has told, with its "node" */
+    json_t *answers;    /* of an overwrite: by node */
     struct error error; /* the first */
     bool spoiled;
     bool apart;      /* a member's views would treat joined writes differently */
@@ -111,6 +113,7 @@ void forward_free(struct forward *forward)
     ch_params_free(forward->settings, forward->origin.n_settings);
     json_decref(forward->staged);
     json_decref(forward->key);
+    json_decref(forward->answers);
     error_clear(&forward->error);
     free(forward);
 }
@@ -340,7 +343,8 @@ static int check_joins(struct forward *forward, const struct share_result *resul
                      result->node);
 }
 
-/* All shards lose the same ids, so an id must mean the same rows on each. 0.3.0 tells no key. */
+/* All shards lose the same ids, so an id must mean the same rows on each. 0.3.0 tells no key:
+ * see share_upgrade.h. */
 static int check_key(struct forward *forward, const struct share_result *result)
 {
     const json_t *key = json_object_get(result->answer, "key");
@@ -384,13 +388,21 @@ static void note_staged(struct forward *forward, const struct share_result *resu
         json_object_set_new(staged, "format", json_integer(CHXA_SHARE_FORMAT_WITH_VIEWS));
         json_object_set(staged, "views", json_object_get(answer, "views"));
     }
-    if (overwrite)
+    if (overwrite) {
         json_object_set_new(
             staged, "overwrites",
             json_string(strcmp(overwrite, OVERWRITE_WRITTEN) == 0 ? overwrite : ""));
+        json_object_set_new(forward->answers, result->node, json_deep_copy(answer));
+    }
     json_array_extend(forward->staged, json_object_get(answer, "shares"));
     write_limits_note_room(forward->origin.txn, forward->target,
                            (size_t)member_number(answer, "room"));
+}
+
+static void forward_end(void *arg, struct error *error)
+{
+    struct forward *forward = arg;
+    forward->done(forward->arg, error, forward->spoiled, forward->staged);
 }
 
 static void share_ended(void *arg, const struct share_result *ended)
@@ -422,7 +434,9 @@ static void share_ended(void *arg, const struct share_result *ended)
     if (forward->n_running)
         return;
     note_joining(forward);
-    forward->done(forward->arg, &forward->error, forward->spoiled, forward->staged);
+    if (forward->error.code || !old_members_check(&forward->origin, forward->graph->tables[0].route,
+                                                  forward->answers, forward_end, forward))
+        forward_end(forward, &forward->error);
 }
 
 bool forward_start(struct forward *forward, forward_cb *done, void *arg)
@@ -430,6 +444,7 @@ bool forward_start(struct forward *forward, forward_cb *done, void *arg)
     forward->done = done;
     forward->arg = arg;
     forward->staged = mem_made(json_array());
+    forward->answers = mem_made(json_object());
     for (size_t i = 0; i < forward->n_rows; i++)
         send_rows(forward, &forward->rows[i], NULL);
     return forward->n_rows > 0;
