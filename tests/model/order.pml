@@ -5,23 +5,32 @@
  *
  * Each node has the roots of an append and of an overwrite; with ONE_NODE, the first node has all four. A claim lasts at least
  * as long as its cause. A node may restart once, and then knows only what the store and its journals have.
+ * With COMBINES, the table's engine combines rows, and the first node has the roots of two appends and of an overwrite. The
+ * appends are alike, so the one with the lower number stands for the one that began to wait first.
  *
  * What is checked:
  *   - On a shard, no commit runs beside an overwrite.
- *   - Two commits through one node, of which one overwrites, reach each shard in the order of their decisions.
+ *   - Two commits through one node, of which one overwrites, reach each shard in the order of their decisions. With COMBINES,
+ *     so do two appends.
  *   - All commits come to their end.
  *
  * Mistakes, which `run` makes one at a time to see that they are found:
  *   ONLY_HERE     a root lets the next one pass when its own shard is done
  *   BRANCH_WAITS  a branch, too, waits for the branches of its node's roots
  *   CLAIM_ALL     an overwrite that waits for other shards holds branches back
+ *   APPENDS_PASS  with COMBINES, an append does not wait for another one
  */
 #define N 4
 #define BIT(t) (1 << (t))
 #define ALL 15
 #define OVERWRITES 10 /* sets of transactions have a bit for each */
-#ifdef ONE_NODE
+#ifdef APPENDS_PASS
+#define COMBINES
+#endif
+#if defined(ONE_NODE)
 #define ROOTS(node) (node == 0 -> ALL : 0)
+#elif defined(COMBINES)
+#define ROOTS(node) (node == 0 -> 7 : 8)
 #else
 #define ROOTS(node) (node == 0 -> 3 : 12)
 #endif
@@ -34,16 +43,23 @@ bool restarted;
 
 #define IS_ROOT  (ROOTS(node) & BIT(t))
 #define CLASHING ((OVERWRITES & BIT(t)) -> ALL & ~BIT(t) : OVERWRITES)
+#ifdef COMBINES
+#define ORDERED  (ALL & ~BIT(t))
+#else
+#define ORDERED  CLASHING
+#endif
 #define WANTS    (!(decided[node] & BIT(t)) && (IS_ROOT || (decided[1 - node] & BIT(t))))
 #define HERE     (CLASHING & decided[node] & ~done[node])
 #if defined(ONLY_HERE)
 #define SHARDS 0
 #elif defined(BRANCH_WAITS)
 #define SHARDS (CLASHING & decided[node] & ROOTS(node) & ~gathered)
-#else
+#elif defined(APPENDS_PASS)
 #define SHARDS (IS_ROOT -> CLASHING & decided[node] & ROOTS(node) & ~gathered : 0)
+#else
+#define SHARDS (IS_ROOT -> ORDERED & decided[node] & ROOTS(node) & ~gathered : 0)
 #endif
-#define CLAIMED ((OVERWRITES & BIT(t)) -> 0 : (IS_ROOT -> claims[node] : binds[node]))
+#define CLAIMED ((OVERWRITES & BIT(t)) -> 0 : (IS_ROOT -> claims[node] & (OVERWRITES | (BIT(t) - 1)) : binds[node]))
 #ifdef CLAIM_ALL
 #define BINDS BIT(t)
 #else
@@ -62,7 +78,7 @@ proctype Commit(byte t; byte node)
 end:
     do
     :: d_step { WANTS && !HERE && !SHARDS && !CLAIMED ->
-        earlier[t] = (IS_ROOT -> CLASHING & decided[node] & ROOTS(node) : earlier[t]);
+        earlier[t] = (IS_ROOT -> ORDERED & decided[node] & ROOTS(node) : earlier[t]);
         assert((earlier[t] & ~done[node]) == 0);
         decided[node] = decided[node] | BIT(t);
         drop_claim() }

@@ -10,7 +10,8 @@
  * waits for nobody. So there is no deadlock.
  *
  * So that a stream of appends cannot keep an overwrite waiting, it claims its partitions for a moment.
- * It does not if the wait may be long: for another overwrite, a blocked commit, or a quorum.
+ * It does not if the wait may be long: for another overwrite, a blocked commit, or a quorum. An append
+ * claims them likewise, but only against the appends that began to wait after it.
  */
 #include "op/commit/commit_overwrite.h"
 
@@ -21,6 +22,7 @@
 #include "op/commit/quorum.h"
 #include "op/txn/txn_writes.h"
 #include "op/txn/waiters.h"
+#include "record/record_branch.h"
 #include "record/record_overwrite.h"
 
 #include <stdlib.h>
@@ -110,10 +112,13 @@ static void compare(const struct commit *commit, const struct txn *other, struct
 static bool is_ahead(const struct txn *other, const struct txn *txn, bool overwrites)
 {
     const struct txn_commit *its = other->commit;
+    bool is_older = txn->commit->ticket == 0 || its->ticket < txn->commit->ticket;
+    bool are_roots = chxa_record_is_root(&txn->record) && chxa_record_is_root(&other->record);
     bool claims = !overwrites && its->claim_ms && its->claim_ms > clock_monotonic_ms() &&
+                  (is_older || overwrite_in(&other->record)) &&
                   (its->claim_binds_branches || txn->record.parent == NULL);
     return (other->record.state == CHXA_COMMITTING || other->deciding || claims) && other != txn &&
-           txn_is_ours(other) && (overwrites || overwrite_in(&other->record));
+           txn_is_ours(other) && (overwrites || are_roots || overwrite_in(&other->record));
 }
 
 /* Returns true, and says why, if another transaction goes first. */
@@ -128,6 +133,8 @@ static bool must_wait(const struct commit *commit)
             compare(commit, other, &worst);
     if (worst.hold == HOLD_NONE)
         return false;
+    if (txn->commit->ticket == 0)
+        txn->commit->ticket = ++txn->coord->op_counter;
     txn->commit->claim_ms = worst.hold == HOLD_LONG ? 0 : clock_monotonic_ms() + CLAIM_MS;
     txn->commit->claim_binds_branches = worst.hold == HOLD_HERE;
     txn_note(txn, "waiting for the commit of transaction %s, which %s %s", txn_xid(worst.txn),

@@ -23,8 +23,9 @@ struct txn_commit {
     char *waiver;                    /* an operator's reason for ending that wait; or NULL */
     /* commit_hold.c */
     json_t *here, *on_shards;  /* its footprints; NULL until another commit may clash */
-    uint64_t claim_ms;         /* monotonic: until then, appends wait for this overwrite */
+    uint64_t claim_ms;         /* monotonic: until then, appends wait for this commit */
     bool claim_binds_branches; /* … also those whose root has decided */
+    uint64_t ticket;           /* grows with each commit that begins to wait; 0: it has not */
 };
 
 #endif

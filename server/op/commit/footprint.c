@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See footprint.h. Each table has two sets of partition ids. `true` is the set of all.
+ * See footprint.h. Each table has two sets of partition ids. `true` is the set of all. A table
+ * in which appends clash is ORDERED.
  */
 #include "op/commit/footprint.h"
 
@@ -15,6 +16,7 @@
 
 #define FILLS    "fills"
 #define REPLACES "replaces"
+#define ORDERED  "ordered"
 
 static json_t *set_of(const json_t *footprint, const char *table, const char *kind)
 {
@@ -74,21 +76,35 @@ static void add_share(json_t *footprint, const json_t *share, const char *value,
     json_decref(tables);
 }
 
+static void mark_ordered(json_t *footprint, const json_t *share)
+{
+    const json_t *tables = json_object_get(share, "combining");
+    for (size_t i = 0; i < json_array_size(tables); i++) {
+        add(footprint, member_at(tables, i), FILLS, "");
+        json_object_set_new(json_object_get(footprint, member_at(tables, i)), ORDERED, json_true());
+    }
+}
+
 json_t *footprint_on_shards(const struct chxa_record *record)
 {
     json_t *footprint = mem_made(json_object());
     if (!chxa_record_is_root(record))
         return footprint;
     json_t *written = shares_written(record);
+    json_t *nodes = chxa_branches_of(record);
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *write = &record->writes[i];
         if (write->shares == NULL || write->dropped || chxa_is_share(record, write->write_id))
             continue;
         json_t *shares = json_loads(write->shares, 0, NULL);
-        for (size_t j = 0; j < json_array_size(shares); j++)
+        for (size_t j = 0; j < json_array_size(shares); j++) {
             add_share(footprint, json_array_get(shares, j), write->overwrite, written);
+            if (json_array_size(nodes) > 1)
+                mark_ordered(footprint, json_array_get(shares, j));
+        }
         json_decref(shares);
     }
+    json_decref(nodes);
     json_decref(written);
     return footprint;
 }
@@ -110,7 +126,9 @@ static bool meet(json_t *a, const json_t *b)
 
 bool footprints_clash(const json_t *a, const json_t *b, const char *table)
 {
-    return meet(set_of(a, table, REPLACES), set_of(b, table, REPLACES)) ||
+    bool is_ordered = set_of(a, table, ORDERED) && set_of(b, table, ORDERED);
+    return (is_ordered && meet(set_of(a, table, FILLS), set_of(b, table, FILLS))) ||
+           meet(set_of(a, table, REPLACES), set_of(b, table, REPLACES)) ||
            meet(set_of(a, table, FILLS), set_of(b, table, REPLACES)) ||
            meet(set_of(b, table, FILLS), set_of(a, table, REPLACES));
 }

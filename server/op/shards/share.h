@@ -19,6 +19,7 @@
  *   joins         its views, and those of later hops, allow batches (batch_rules.h)
  *   partitions    the ids of those that the table itself has got rows for, with commas between them
  *   overwritten   with `overwrite`: [database, table, replicated] of each table that loses rows
+ *   combining     "database.table" of those, also behind views, whose engines combine rows
  *   replicated    the table is a Replicated one
  *   distributed   the table is a Distributed one
  *

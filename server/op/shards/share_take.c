@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "op/txn/answered_writes.h"
+#include "op/txn/uncombined.h"
 #include "op/txn/write_limits.h"
 #include "record/record_branch.h"
 #include "record/record_overwrite.h"
@@ -73,6 +74,17 @@ static void add_view(json_t *views, const struct ch_table *source, const struct 
     free(name);
 }
 
+static json_t *combining_of(const struct view_graph *graph)
+{
+    json_t *names = mem_made(json_array());
+    for (size_t i = 0; i < graph->n_tables; i++) {
+        const struct ch_table *table = &graph->tables[i];
+        if (table->n_disks && uncombined_engine_combines(table->engine))
+            json_array_append_new(names, json_sprintf("%s.%s", table->database, table->table));
+    }
+    return names;
+}
+
 json_t *share_answer(const struct txn *txn, const struct txn_target *target,
                      const struct view_graph *graph, const char *write_id, bool joins,
                      struct write_count read)
@@ -96,12 +108,13 @@ json_t *share_answer(const struct txn *txn, const struct txn_target *target,
             shares = mem_made(json_loads(entry->shares, 0, NULL));
     }
     return mem_made(json_pack(
-        "{s:I,s:I,s:o,s:I,s:b,s:b,s:b,s:I,s:I,s:b,s:o,s:o,s:o}", "bytes", (json_int_t)bytes,
+        "{s:I,s:I,s:o,s:I,s:b,s:b,s:b,s:I,s:I,s:b,s:o,s:o,s:o,s:o}", "bytes", (json_int_t)bytes,
         "parts", (json_int_t)parts, "shares", shares ? shares : json_array(), "room",
         (json_int_t)write_limits_room(txn, target), "replicated", outbox_replicates(graph),
         "distributed", table->route != NULL, "joins", joins, "rows_least", (json_int_t)read.least,
         "rows_most", (json_int_t)read.most, "read_only", table->is_stopped, "partitions",
-        partitions_of(&record->writes[at]), "overwritten", overwritten, "views", views));
+        partitions_of(&record->writes[at]), "overwritten", overwritten, "views", views, "combining",
+        combining_of(graph)));
 }
 
 void share_answer_add_key(json_t *answer, const struct view_graph *graph,

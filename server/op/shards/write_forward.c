@@ -388,6 +388,10 @@ static void note_staged(struct forward *forward, const struct share_result *resu
         json_object_set_new(staged, "format", json_integer(CHXA_SHARE_FORMAT_WITH_VIEWS));
         json_object_set(staged, "views", json_object_get(answer, "views"));
     }
+    if (json_array_size(json_object_get(answer, "combining"))) {
+        json_object_set_new(staged, "format", json_integer(CHXA_SHARE_FORMAT_WITH_COMBINING));
+        json_object_set(staged, "combining", json_object_get(answer, "combining"));
+    }
     if (overwrite) {
         json_object_set_new(
             staged, "overwrites",

@@ -11,6 +11,7 @@
 
 #include "record/record.h"
 
+bool uncombined_engine_combines(const char *engine);
 bool uncombined_engine_cancels(const char *engine);
 
 /* True if the table's own rows say which partitions it loses. */

@@ -168,3 +168,41 @@ def test_written_keeps_two_clusters_apart(shards):
     client.write(xid, insert(far), rows(1, 2), overwrite="written").ok()
     client.commit(xid).ok()
     assert held_by(shards, "t") == [{(1, 1): 3, **old(2, 3)}, {(2, 1): 3, **old(1, 3)}]
+
+
+@pytest.mark.slow
+def test_another_source_on_one_shard(shards):
+    table, sums, other = (make(shards, name) for name in ("t", "sums", "other"))
+    shards.query_all("CREATE MATERIALIZED VIEW {db}.v TO {db}.sums_local AS SELECT * FROM {db}.t_local")
+    shards.engines[1].query(f"CREATE MATERIALIZED VIEW {shards.table('w')} TO {sums} AS SELECT * FROM {other}")
+    xid = staged(shards.client, table, "1", rows(1, 1), views="overwrite")
+    assert ".other through " in shards.client.commit(xid).fails("OUTSIDE_OVERWRITE").error["message"]
+    shards.client.rollback(xid).ok()
+    assert held_by(shards, "t") == held_by(shards, "sums") == [old(1, 2, 3)] * 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name", ["25.8"])
+def test_appends_have_one_order_if_the_engine_combines_rows(shards, engine_name):
+    """An overwrite of another table delays the first commit's branch, which the later ones would overtake."""
+    client, far = shards.client, deleter(shards.nodes[1].url)
+    table = make(shards, "t", engine="ReplacingMergeTree")
+    source, plain, gate = (make(shards, name) for name in ("source", "plain", "gate"))
+    shards.query_all("CREATE MATERIALIZED VIEW {db}.v TO {db}.t_local AS SELECT * FROM {db}.source_local")
+    shards.engines[1].query(insert(shards.table("gate_local")), rows(0, 1, n=500))  # the reader sleeps for each row
+    first = begin(client)
+    for each in table, plain, gate:
+        client.write(first, insert(each), rows(1, 1)).ok()
+    later = [appended(client, each, rows(run, 1)) for run, each in enumerate((table, source, table, source), 2)]
+    with slow_reader(shards.engines[1], shards.table("gate_local")):
+        delay = staged(far, shards.table("gate_local"), "1")
+        waits(far, delay, "A running SELECT")
+        waits(client, first, delay)
+        for xid in later:
+            waits(client, xid, "which also writes into")
+        for each, body in (table, rows(6, 2)), (plain, rows(6, 1)), (table, rows(6, 1, n=1)):
+            client.commit(appended(client, each, body)).ok()
+    for xid in (first, *later):
+        client.commit(xid).ok()
+    winners = f"SELECT run FROM {shards.table('t_local')} FINAL WHERE day = 1 AND k = {{}}"
+    assert [engine.value(winners.format(k)) for k, engine in enumerate(shards.engines)] == ["5", "5"]
