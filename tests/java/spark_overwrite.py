@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """The tier spark: each way to overwrite replaces what it says, and no more."""
 
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
+
 import pytest
 
 from spark_fixtures import Target, add_file, engine, fails, spark  # noqa: F401
@@ -123,3 +126,50 @@ def test_the_advised_cast_of_a_text_keeps_its_day(spark, engine, node):
         target.save(rows, "overwrite", overwrite="written")
     target.save(rows.withColumn("at", rows.at.cast("TIMESTAMP_NTZ")), "overwrite", overwrite="written")
     assert target.rows("at") == [["2026-12-01 23:30:00"], ["2026-12-02 12:00:00"]]
+
+
+def test_a_set_that_foreach_batch_misses_deletes_nothing(spark, days, tmp_path):
+    table = days.in_catalog(spark)
+    overwrite, name = (f"spark.sql.catalog.{table.split('.')[0]}.{key}" for key in ("overwrite", "name"))
+    # What the stream's copy of the session has, what the user's session has, the write's options, and the result.
+    cases = [
+        ({}, {overwrite: "1"}, {}, OLD),
+        ({overwrite: "1,2"}, {overwrite: "1"}, {}, OLD),
+        ({}, {MODE: "dynamic"}, {}, OLD),
+        ({name: "monday"}, {name: "tuesday"}, {}, OLD),
+        ({}, {overwrite: "2", MODE: "dynamic"}, {"overwrite": "1"}, WRITTEN),
+        ({overwrite: "1"}, {overwrite: "1"}, {}, WRITTEN),
+        ({overwrite: "1"}, {name: "another job"}, {}, WRITTEN),
+        ({}, {}, {}, ALL),
+    ]
+    found = []
+
+    def load(batch, _):
+        rows = batch.selectExpr("1L n", "'new' s")
+        batch.sparkSession.sql(f"DESCRIBE {table}")  # another thread finds only a catalog that was used
+        for copy, origin, own, result in cases:
+            for session, settings in (batch.sparkSession, copy), (spark, origin):
+                for key in overwrite, name, MODE:
+                    session.conf.unset(key)
+                for key, value in settings.items():
+                    session.conf.set(key, value)
+            days.refill()
+            with fails("does not see a SET") if result == OLD else nullcontext(), ThreadPoolExecutor(1) as pool:
+                pool.submit(rows.write.options(**own).insertInto, table, overwrite=True).result()
+            found.append(days.rows())
+        spark.conf.set(overwrite, "2")
+        with fails("does not see a SET"):
+            batch.sparkSession.sql(f"INSERT OVERWRITE {table} VALUES (2, 'new')")
+        rows.writeTo(table).append()
+
+    add_file(tmp_path / "source", 0, 1)
+    writer = stream_of(spark, tmp_path / "source").writeStream.option("checkpointLocation", str(tmp_path / "point"))
+    writer.foreachBatch(load).trigger(availableNow=True).start().awaitTermination()
+    assert found == [case[-1] for case in cases]
+    assert days.rows() == ALL * 2
+
+
+def test_the_advised_text_of_none_is_refused(days, new):
+    with fails("overwrite", "INVALID_REQUEST"):
+        days.save(new, "overwrite", overwrite=str(None))
+    assert days.rows() == OLD

@@ -51,6 +51,29 @@ final class CatalogOptions {
             + "these rows. Say what to replace with option(\"overwrite\", …)");
     }
 
+    /**
+     * For a batch. In foreachBatch, a SET in the stream's origin may be meant for this write, or for another job. So
+     * the write fails if its own session could make it delete or skip other rows than that SET would.
+     */
+    void requireCurrent(SQLConf session, Map<String, String> own, boolean overwrites) {
+        Map<String, String> seen = read(session);
+        for (String key : overwrites ? List.of("overwrite", Options.OVERWRITE_MODE, "views", "name", "batch-id")
+            : List.of("name", "batch-id")) {
+            boolean goesByMode = !own.containsKey("overwrite") && !seen.containsKey("overwrite");
+            boolean matters = key.equals(Options.OVERWRITE_MODE) ? goesByMode
+                : key.equals("overwrite") || seen.containsKey(key);
+            if (matters && !own.containsKey(key)) {
+                String now = read(Execution.originOf(session)).get(key);
+                Options.require(now == null || now.equals(seen.get(key)), staleText(setting + "." + key, key));
+            }
+        }
+    }
+
+    static String staleText(String name, String option) {
+        return name + " has another value in the session that started this stream, and a running stream does not see "
+            + "a SET. Give the write its own option(\"" + option + "\", …)";
+    }
+
     private Map<String, String> read(SQLConf session) {
         String prefix = setting + ".";
         Map<String, String> options = new HashMap<>();

@@ -70,6 +70,12 @@ final class ChxaTable implements SupportsWrite {
         return new ChxaWrite(this, all, info, session);
     }
 
+    void requireCurrentOptions(SQLConf session, LogicalWriteInfo info, boolean overwrites) {
+        if (catalog != null) {
+            catalog.requireCurrent(session, info.options(), overwrites);
+        }
+    }
+
     /** Before an overwrite that goes by Spark's mode alone. */
     void requireNoLostOverwrite() {
         if (catalog != null) {

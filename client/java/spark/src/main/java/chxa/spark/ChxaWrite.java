@@ -15,6 +15,8 @@ import org.apache.spark.sql.sources.Filter;
 final class ChxaWrite implements SupportsOverwrite, SupportsDynamicOverwrite {
     private enum Mode { APPEND, TRUNCATE, DYNAMIC }
 
+    private static final String SESSION_MODE = "spark.sql.sources.partitionOverwriteMode";
+
     private final ChxaTable table;
     private final Options options;
     private final LogicalWriteInfo info;
@@ -56,11 +58,11 @@ final class ChxaWrite implements SupportsOverwrite, SupportsDynamicOverwrite {
         Options.require(!saysDynamic || !"all".equals(options.get("overwrite")),
             "overwrite=all contradicts an overwrite of only the written partitions");
         // save() and insertInto() ask to truncate even if this is dynamic, and the whole table would go.
-        boolean sessionIsDynamic = !options.has(Options.OVERWRITE_MODE)
-            && session.getConfString("spark.sql.sources.partitionOverwriteMode").equalsIgnoreCase("dynamic");
+        boolean sessionIsDynamic = !options.has(Options.OVERWRITE_MODE) && isDynamic(session);
         return new Write() {
             @Override
             public BatchWrite toBatch() {
+                requireNoMissedSet();
                 Sink sink = options.has("name") ? Sink.ofName(options) : null;
                 Casts casts = new Casts(session, false);
                 Job job = new Job(options, table.fieldsOf(this, info.schema(), casts), casts,
@@ -82,6 +84,18 @@ final class ChxaWrite implements SupportsOverwrite, SupportsDynamicOverwrite {
                 return "chxa " + options.tableName();
             }
         };
+    }
+
+    private static boolean isDynamic(SQLConf settings) {
+        return settings.getConfString(SESSION_MODE).equalsIgnoreCase("dynamic");
+    }
+
+    private void requireNoMissedSet() {
+        table.requireCurrentOptions(session, info, mode != Mode.APPEND);
+        boolean takesAll = mode == Mode.TRUNCATE && !options.has("overwrite") && !options.has(Options.OVERWRITE_MODE)
+            && !isDynamic(session);
+        Options.require(!takesAll || !isDynamic(Execution.originOf(session)),
+            CatalogOptions.staleText(SESSION_MODE, "overwrite"));
     }
 
     /** Null: nothing. */

@@ -3,7 +3,9 @@ package chxa.spark;
 
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import org.apache.spark.SparkContext;
+import org.apache.spark.sql.SparkSession;
 import org.apache.spark.sql.catalyst.expressions.Alias;
 import org.apache.spark.sql.catalyst.expressions.Cast;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
@@ -12,6 +14,7 @@ import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
 import org.apache.spark.sql.connector.write.Write;
 import org.apache.spark.sql.execution.QueryExecution;
 import org.apache.spark.sql.execution.SQLExecution;
+import org.apache.spark.sql.internal.SQLConf;
 import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.StructField;
 import org.apache.spark.sql.types.StructType;
@@ -86,6 +89,22 @@ final class Execution {
             }
         }
         return 0;
+    }
+
+    /** A stream runs in a copy of the session that started it. Returns that session; for any other, itself. */
+    static SQLConf originOf(SQLConf session) {
+        Object shared = get(SparkSession.active(), "sharedState");
+        for (Object stream : ((Map<?, ?>) get(shared, "activeStreamingQueries")).values()) {
+            Object batch = get(stream, "lastExecution");
+            if (batch != null && session.equals(sessionOf(batch))) {
+                return sessionOf(stream);
+            }
+        }
+        return session;
+    }
+
+    private static SQLConf sessionOf(Object owner) {
+        return (SQLConf) get(get(get(owner, "sparkSession"), "sessionState"), "conf");
     }
 
     static boolean isContinuous() {
