@@ -79,8 +79,44 @@ START_TEST(a_long_file_ends_with_a_subtotal)
 }
 END_TEST
 
+/* In a plan, each of A to D stands for 3000 rows. */
+static const struct {
+    const char *plan;
+    uint64_t line; /* 0: all are rows */
+} long_files[] = {
+    {"An,,4500\nBs,,7500\n", 3001},
+    {"An,,4500\nBs,,7500\nA", 3001},
+    {"An,\\N,4500\n\\N,\\N,4500\n", 3001},
+    {"w,a,1\nw,b,2\nw,,3\nAn,,4500\nB", 3004},
+    {"w,a,7\nw,,7\nBs,,7500\nAn,,4500\nB", 3003},
+    {"Cn total,,1500\nB", 3001},
+    {"An,,4500\nB", 0},
+    {"An,,4500\nBs,,7501\nA", 0},
+    {"An,x,4500\nBs,x,7500\nA", 0},
+    {"DD", 0},
+};
+
+START_TEST(long_groups_have_subtotals)
+{
+    static const char *const pairs[] = {NORTH, SOUTH, "N,a,9001\nN,b,-9000\n", "N,,1\nN,,1\n"};
+    struct load_bytes text = {0};
+    for (const char *at = long_files[_i].plan; *at; at++) {
+        if (*at < 'A' || *at > 'D')
+            load_bytes_add(&text, at, 1);
+        else
+            for (size_t i = 0; i < 1500; i++)
+                load_bytes_add(&text, pairs[*at - 'A'], strlen(pairs[*at - 'A']));
+    }
+    struct loaded loaded =
+        loader_run(&(struct loader){.columns = SHOPS, .format = ".CSV"}, text.data, text.len);
+    ck_assert_uint_eq(loaded.fault.line, long_files[_i].line);
+    load_bytes_free(&text);
+}
+END_TEST
+
 int main(void)
 {
     return suite_main(60, NULL, NULL, {a_file_has_rows, ROWS(files)},
-                      {a_long_file_ends_with_a_subtotal, 1});
+                      {a_long_file_ends_with_a_subtotal, 1},
+                      {long_groups_have_subtotals, ROWS(long_files)});
 }

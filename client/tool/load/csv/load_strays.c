@@ -329,12 +329,17 @@ static bool is_subtotal(struct load_strays *strays, const struct load_record *re
     return false;
 }
 
+static bool ends_with_label(struct load_field field)
+{
+    const char *begin = field.at;
+    return cut_label(&field) && field.at == begin;
+}
+
 /* Beyond the rows that are added up, a subtotal shows as the last line, by its label and a gap. */
 static bool ends_group(const struct load_strays *strays, const struct load_record *record)
 {
-    struct load_field first = record->fields[0];
     struct ties ties = ties_of(strays, record);
-    return ties.news == 0 && ties.gaps && cut_label(&first) && first.at == record->fields[0].at;
+    return ties.news == 0 && ties.gaps && ends_with_label(record->fields[0]);
 }
 
 /* ---- totals above their rows ---- */
@@ -407,6 +412,23 @@ void load_strays_read(const struct load_strays *strays, struct load_sum *sum, co
     sum->number = __builtin_isfinite(number) ? number : 0;
 }
 
+/* For a line with a label or a gap. Equal numbers would close groups of one row without end. */
+static void close_group(struct load_sum *sum, uint64_t line)
+{
+    struct load_groups *groups = &sum->groups;
+    uint64_t terms = sum->terms - groups->end_terms;
+    bool may_close =
+        terms > 1 ? __builtin_fabs(sum->number) > sum->group_peak : groups->n || sum->terms == 1;
+    if (!may_close || !load_sum_may_close(sum))
+        return;
+    groups->sum += terms ? sum->number : 0;
+    groups->end_sum = sum->sum + sum->number;
+    groups->end_terms = sum->terms + 1;
+    groups->n += terms != 1;
+    if (terms >= MANY_TERMS && groups->long_line == 0)
+        groups->long_line = line;
+}
+
 static void judge_outstanding(struct load_strays *strays, const struct load_record *record,
                               struct load_sum *sum, uint64_t line)
 {
@@ -420,13 +442,17 @@ static void judge_outstanding(struct load_strays *strays, const struct load_reco
     }
     has_label = has_label || ties.labels;
     bool is_blank = ties.gaps && ties.news == 0;
-    /* Where numbers cancel each other, any of them may equal the sum. */
-    bool is_marked = __builtin_fabs(sum->number) > sum->peak
-                         ? has_label || is_blank
-                         : is_blank && is_one_of(&record->fields[0], labels);
+    /* Where numbers cancel each other, any of them may equal the sum, above all a small one. */
+    bool is_named =
+        is_one_of(&record->fields[0], labels) ||
+        (ends_with_label(record->fields[0]) && __builtin_fabs(sum->number) >= MANY_TERMS);
+    bool is_marked =
+        __builtin_fabs(sum->number) > sum->peak ? has_label || is_blank : is_blank && is_named;
     if (is_marked && sum->terms >= MANY_TERMS && load_sum_is_near(sum->number, sum->sum) &&
         strays->sum_line == 0)
         strays->sum_line = line;
+    if (has_label || ties.gaps)
+        close_group(sum, line);
     if (has_label && load_sum_towers(sum)) {
         sum->lead_line = line;
         sum->lead = sum->number;
@@ -445,15 +471,20 @@ void load_strays_add(struct load_strays *strays, const struct load_record *recor
         if (load_sum_stands_out(sum))
             judge_outstanding(strays, record, sum, line);
         load_sum_add(sum);
+        if (sum->terms == sum->groups.end_terms)
+            sum->group_peak = 0;
     }
 }
 
-/* At the end: a line with the sum of the rows above it, of those below it, or of both; or 0. */
+/* At the end: a line with the sum of the rows above it, of those below it, or of both; or with that
+ * of a long group, if another group has one too. Else 0. */
 static uint64_t line_of_sum(const struct load_strays *strays)
 {
     for (size_t i = 0; i < strays->n_sums && strays->sum_line == 0; i++) {
         const struct load_sum *sum = &strays->sums[i];
         double others = sum->sum - sum->lead;
+        if (sum->groups.long_line && sum->groups.n > 1)
+            return sum->groups.long_line;
         if (sum->lead_line && sum->terms > MANY_TERMS && __builtin_fabs(sum->lead) >= sum->peak &&
             (load_sum_is_near(sum->lead, others) ||
              load_sum_is_near(sum->lead, others - sum->above_lead)))
@@ -500,9 +531,12 @@ void load_strays_drop(struct load_strays *strays, uint64_t line)
 {
     if (strays->sum_line == line)
         strays->sum_line = 0;
-    for (size_t i = 0; i < strays->n_sums; i++)
+    for (size_t i = 0; i < strays->n_sums; i++) {
         if (strays->sums[i].lead_line == line)
             strays->sums[i].lead_line = 0;
+        if (strays->sums[i].groups.long_line == line)
+            strays->sums[i].groups.long_line = 0;
+    }
     if (strays->lead.line == line)
         strays->lead = (struct load_lead){0};
     if (strays->totals_line == line) {

@@ -10,6 +10,15 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* The groups of rows that a line with their sum has closed. */
+struct load_groups {
+    double sum;         /* of their rows */
+    double end_sum;     /* the column's sum after the last such line */
+    uint64_t end_terms; /* … and its terms */
+    uint64_t n;         /* those of several rows */
+    uint64_t long_line; /* the first that has closed many rows; or 0 */
+};
+
 struct load_sum {
     size_t field;
     double number;    /* of the current row, which is not added yet */
@@ -18,6 +27,8 @@ struct load_sum {
     /* The last labelled line whose number towered, and the sum above it. */
     uint64_t lead_line;
     double lead, above_lead;
+    struct load_groups groups;
+    double group_peak; /* of the rows after those */
 };
 
 static inline bool load_sum_is_near(double number, double sum)
@@ -50,9 +61,18 @@ static inline bool load_sum_towers(const struct load_sum *sum)
     return __builtin_fabs(sum->number) > 2 * sum->peak;
 }
 
+/* True if the number is the sum of the open group or, right after a group's end, that of all groups. */
+static inline bool load_sum_may_close(const struct load_sum *sum)
+{
+    const struct load_groups *groups = &sum->groups;
+    return load_sum_is_near(sum->number, sum->terms > groups->end_terms ? sum->sum - groups->end_sum
+                                                                        : groups->sum);
+}
+
 static inline bool load_sum_stands_out(const struct load_sum *sum)
 {
-    return load_sum_towers(sum) || load_sum_is_near(sum->number, sum->sum);
+    return load_sum_towers(sum) || load_sum_is_near(sum->number, sum->sum) ||
+           (sum->groups.end_terms && load_sum_may_close(sum));
 }
 
 static inline void load_sum_add(struct load_sum *sum)
@@ -60,6 +80,7 @@ static inline void load_sum_add(struct load_sum *sum)
     double size = __builtin_fabs(sum->number);
     sum->sum += sum->number;
     sum->peak = size > sum->peak ? size : sum->peak;
+    sum->group_peak = size > sum->group_peak ? size : sum->group_peak;
     sum->terms += size > 0;
 }
 
