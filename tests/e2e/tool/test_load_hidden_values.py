@@ -111,3 +111,41 @@ def test_pages_are_read_or_refused(engine, node, tmp_path):
     options = {"use_dictionary": False, "data_page_size": 1 << 30, "compression": "zstd"}
     table.refuses("a.parquet", parquet(["1", "2x", *["3" * (1 << 20)] * 65], **options), 0, '"2x"')
     table.refuses("a.parquet", parquet(["3" * (1 << 20)] * 257, **options), 0, "more than 256 MiB")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("version", ["1.0", "2.0"])
+@pytest.mark.parametrize("has_dictionary", [False, True])
+def test_zeros_and_nulls_that_an_enum_lacks(engine, node, tmp_path, version, has_dictionary):
+    options, kind = {"use_dictionary": has_dictionary, "data_page_version": version}, "Enum8('a' = -1, 'b' = 1)"
+    gaps, plain, lists = (
+        Loader(engine, node, tmp_path, f"t{i}", f"x {column}")
+        for i, column in enumerate((f"Nullable({kind})", kind, f"Array({kind})"))
+    )
+    mixed = [-1, None, 1] * 7 + [None] * 300
+    gaps.refuses("a.parquet", parquet([*mixed, 0], **options), 0, "0 is none of the Enum's values")
+    gaps.loads("a.parquet", parquet(mixed, **options), [["a"]] * 7 + [["b"]] * 7 + [[None]] * 307)
+    plain.refuses("a.parquet", parquet([1, None], write_statistics=False, **options), 0, "NULL is no value")
+    lists.refuses("a.parquet", parquet([[], [1, None]], **options), 0, "NULL is no value")
+    lists.loads("a.parquet", parquet([[], None, [1]], **options), [[["b"]], [[]], [[]]])
+
+
+@pytest.mark.slow
+def test_the_whole_footer_is_read(engine, node, tmp_path):
+    table, file = Loader(engine, node, tmp_path, "numbers", "x UInt8"), io.BytesIO()
+    rows = library("pyarrow").table({"x": [1] * 299 + [256], "spare" * 12000: [0] * 300})  # each group has the name
+    library("pyarrow.parquet").write_table(rows, file, row_group_size=1)
+    assert struct.unpack("<I", file.getvalue()[-8:-4])[0] > 17 << 20
+    table.refuses("a.parquet", file.getvalue(), 0, "rows 300 to 300")
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+def test_types_that_clickhouse_chooses_get_what_a_direct_insert_stores(engine, node, tmp_path):
+    table = Loader(engine, node, tmp_path, "free", "j JSON, d Dynamic, v Variant(UInt8, Date32, String)")
+    for value in "300", '"007"', '"2024-25-11"', '"1965-03-04"':
+        row = f'{{"j": {{"a": {value}}}, "d": {value}, "v": {value}}}'
+        engine.query(f"INSERT INTO {table.table} FORMAT JSONEachRow {row}")
+        table.loads("a.jsonl", row, table.take_rows())
+    advised = [word for kind in ("dates", "datetimes") for word in ("--setting", f"input_format_try_infer_{kind}=0")]
+    table.loads("a.jsonl", row, [[{"a": "1965-03-04"}, "1965-03-04", "1965-03-04"]], *advised)

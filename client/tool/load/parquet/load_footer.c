@@ -497,6 +497,7 @@ bool load_footer_page(const unsigned char *bytes, size_t len, struct load_page *
         .packed_bytes = page.numbers[PAGE_PACKED_BYTES] & INT32_MAX,
         .bytes = page.numbers[PAGE_BYTES] & INT32_MAX,
         .level_bytes = kind == PAGE_V2 ? own.numbers[V2_LEVELS] + own.numbers[V2_REPEATS] : 0,
+        .repeat_bytes = kind == PAGE_V2 ? own.numbers[V2_REPEATS] : 0,
         .has_inner_levels = kind == PAGE_V1,
         .has_old_levels = own.numbers[V1_LEVELS] != LOAD_PAGE_RUN_LENGTHS,
         .is_packed = own.types[V2_PACKED] != THRIFT_FALSE,

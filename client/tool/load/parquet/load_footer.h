@@ -77,7 +77,8 @@ enum {
 struct load_page {
     size_t header_bytes, packed_bytes, bytes;
     uint64_t level_bytes;  /* they begin the page, and are not compressed */
-    bool has_inner_levels; /* they are compressed with the values */
+    uint64_t repeat_bytes; /* the first of those, which say where lists begin */
+    bool has_inner_levels; /* the levels are compressed with the values */
     bool has_old_levels;   /* those have no length before them */
     bool is_packed;
     uint64_t encoding; /* LOAD_PAGE_…; a dictionary is plain */
@@ -88,7 +89,7 @@ struct load_page {
 typedef bool load_extreme_fn(void *context, const struct load_extreme *extreme);
 typedef bool load_chunk_fn(void *context, const struct load_chunk *chunk);
 
-/* `bytes` may be only the start of the footer. False if the schema is malformed. */
+/* False if the schema is malformed. */
 bool load_footer_read(const unsigned char *bytes, size_t len, struct load_footer *ret_footer);
 /* The value of a key in the file's metadata, kept (tool.h); or NULL. */
 const char *load_footer_note(const struct load_footer *footer, const char *key);

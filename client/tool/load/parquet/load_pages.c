@@ -8,6 +8,7 @@
 #include "client/tool/load/input/load_bytes.h"
 #include "load_codec.h"
 #include "load_delta.h"
+#include "load_levels.h"
 
 #include <endian.h>
 #include <stdlib.h>
@@ -22,38 +23,26 @@ struct reader {
     const struct load_chunk *chunk;
     load_extreme_fn *visit;
     void *context;
+    bool wants_nulls;
 };
-
-static unsigned count_level_kinds(const struct load_footer *footer, size_t leaf)
-{
-    bool repeats = false, may_lack = false;
-    for (size_t i = 0; i <= leaf; i++) {
-        const struct load_field *field = &footer->fields[i];
-        repeats |= field->next > leaf && field->is_repeated;
-        may_lack |= field->next > leaf && field->is_optional;
-    }
-    return repeats ? 2 : may_lack;
-}
 
 /* What follows the levels of a page. */
 struct values {
     const unsigned char *at, *end;
-    uint64_t most; /* NULLs count too */
+    uint64_t most; /* a writer's padding may follow them */
     size_t width;  /* 0: it varies */
 };
 
-static bool visit_value(const struct reader *reader, const void *at, size_t len, bool may_pad)
+static bool visit_value(const struct reader *reader, const void *at, size_t len)
 {
     const struct load_chunk *chunk = reader->chunk;
     struct load_extreme value = {
         .field = chunk->field, .first_row = chunk->first_row, .last_row = chunk->last_row};
-    bool counts = load_footer_decode(&reader->footer->fields[chunk->field], at, len, &value) &&
-                  (value.value > 0 || value.value < 0 || !may_pad);
+    bool counts = load_footer_decode(&reader->footer->fields[chunk->field], at, len, &value);
     return !(counts || value.text) || reader->visit(reader->context, &value);
 }
 
-/* A value without a width begins with its length. Where NULLs count among the values, a 0 may be a
- * writer's padding. */
+/* A value without a width begins with its length. */
 static enum load_pages_end visit_plain(const struct reader *reader, struct values values)
 {
     for (size_t len = values.width; values.most > 0; values.most--, values.at += len) {
@@ -67,7 +56,7 @@ static enum load_pages_end visit_plain(const struct reader *reader, struct value
         }
         if (len > (size_t)(values.end - values.at))
             break;
-        if (!visit_value(reader, values.at, len, reader->chunk->may_have_nulls))
+        if (!visit_value(reader, values.at, len))
             return LOAD_PAGES_STOPPED;
     }
     return LOAD_PAGES_DONE;
@@ -83,7 +72,7 @@ static enum load_pages_end visit_split(const struct reader *reader, struct value
     for (size_t i = 0; i < n; i++) {
         for (size_t j = 0; j < values.width; j++)
             value[j] = values.at[j * n + i];
-        if (!visit_value(reader, value, values.width, false))
+        if (!visit_value(reader, value, values.width))
             return LOAD_PAGES_STOPPED;
     }
     return LOAD_PAGES_DONE;
@@ -94,7 +83,7 @@ static enum load_pages_end visit_deltas(const struct reader *reader, struct valu
     struct load_delta delta = load_delta_open(values.at, values.end, values.most);
     delta.is_bad |= values.width > sizeof delta.value;
     while (load_delta_next(&delta))
-        if (!visit_value(reader, &(uint64_t){htole64(delta.value)}, values.width, false))
+        if (!visit_value(reader, &(uint64_t){htole64(delta.value)}, values.width))
             return LOAD_PAGES_STOPPED;
     return delta.is_bad ? LOAD_PAGES_ENCODED : LOAD_PAGES_DONE;
 }
@@ -120,29 +109,59 @@ static enum load_pages_end visit_suffixes(const struct reader *reader, struct va
         memcpy(value + shared, at, own);
         at += own;
         len = shared + own;
-        goes_on = visit_value(reader, value, len, false);
+        goes_on = visit_value(reader, value, len);
     }
     free(value);
     return !goes_on ? LOAD_PAGES_STOPPED : lengths.is_bad ? LOAD_PAGES_ENCODED : LOAD_PAGES_DONE;
 }
 
-static enum load_pages_end visit_values(const struct reader *reader, const struct load_page *page,
-                                        const unsigned char *bytes, size_t size)
+static bool has_indexes(const struct load_page *page)
 {
-    size_t field = reader->chunk->field;
-    uint64_t at = 0;
-    unsigned kinds = page->has_inner_levels ? count_level_kinds(reader->footer, field) : 0;
-    for (; kinds > 0; kinds--) {
-        uint32_t len;
-        if (page->has_old_levels || at + sizeof len > size)
-            return LOAD_PAGES_ENCODED;
-        memcpy(&len, bytes + at, sizeof len);
-        at += sizeof len + (uint64_t)le32toh(len);
+    return page->encoding == LOAD_PAGE_INDEXES || page->encoding == LOAD_PAGE_OLD_INDEXES;
+}
+
+/* Moves values->at behind the levels of version 1. outer: those of version 2. */
+static bool read_levels(const struct load_page *page, const unsigned char *outer,
+                        struct values *values, struct load_levels *levels)
+{
+    if (page->level_bytes > page->repeat_bytes)
+        return load_levels_count(levels, outer + page->repeat_bytes,
+                                 page->level_bytes - page->repeat_bytes, page->n_values);
+    if (!page->has_inner_levels || levels->most == 0) {
+        levels->n_values = page->n_values;
+        return true;
     }
-    if (at >= size)
+    uint32_t len = 0;
+    for (unsigned kinds = levels->in_list ? 2 : 1; kinds > 0; kinds--) {
+        size_t left = (size_t)(values->end - values->at);
+        if (page->has_old_levels || left < sizeof len)
+            return false;
+        memcpy(&len, values->at, sizeof len);
+        len = le32toh(len);
+        if (len > left - sizeof len)
+            return false;
+        values->at += sizeof len + len;
+    }
+    return load_levels_count(levels, values->at - len, len, page->n_values);
+}
+
+static enum load_pages_end visit_values(const struct reader *reader, const struct load_page *page,
+                                        const unsigned char *outer, struct values values)
+{
+    const struct load_chunk *chunk = reader->chunk;
+    struct load_levels levels = load_levels_of(reader->footer, chunk->field);
+    const struct load_extreme null = {.field = chunk->field,
+                                      .is_null = true,
+                                      .first_row = chunk->first_row,
+                                      .last_row = chunk->last_row};
+    if (!read_levels(page, outer, &values, &levels))
+        return LOAD_PAGES_ENCODED;
+    if (reader->wants_nulls && levels.n_nulls && !reader->visit(reader->context, &null))
+        return LOAD_PAGES_STOPPED;
+    if (levels.n_values == 0 || has_indexes(page))
         return LOAD_PAGES_DONE;
-    const struct values values = {bytes + at, bytes + size, page->n_values,
-                                  load_footer_width(&reader->footer->fields[field])};
+    values.most = page->encoding == LOAD_PAGE_PLAIN ? levels.n_values : page->n_values;
+    values.width = load_footer_width(&reader->footer->fields[chunk->field]);
     switch (page->encoding) {
     case LOAD_PAGE_PLAIN:
         return visit_plain(reader, values);
@@ -161,28 +180,31 @@ static enum load_pages_end visit_values(const struct reader *reader, const struc
 static enum load_pages_end visit_page(const struct reader *reader, const struct load_page *page,
                                       int fd, off_t at)
 {
-    if (page->encoding == LOAD_PAGE_INDEXES || page->encoding == LOAD_PAGE_OLD_INDEXES ||
-        page->n_values == 0 || page->level_bytes > page->packed_bytes ||
-        page->level_bytes >= page->bytes)
+    if ((has_indexes(page) && !reader->wants_nulls) || page->n_values == 0 ||
+        page->level_bytes > page->packed_bytes || page->level_bytes > page->bytes)
         return LOAD_PAGES_DONE;
     if (page->packed_bytes > PAGE_BYTES_MAX || page->bytes > PAGE_BYTES_MAX)
         return LOAD_PAGES_LARGE;
     size_t len = page->packed_bytes - page->level_bytes, size = page->bytes - page->level_bytes;
-    unsigned char *packed = load_checked(malloc(len + size + 1)), *bytes = packed + len;
+    unsigned char *packed = load_checked(malloc(page->packed_bytes + size + 1));
+    unsigned char *bytes = packed + page->packed_bytes;
+    unsigned codec = page->is_packed ? reader->chunk->codec : 0;
     bool is_read =
-        pread(fd, packed, len, at + (off_t)page->level_bytes) == (ssize_t)len &&
-        load_codec_expand(page->is_packed ? reader->chunk->codec : 0, packed, len, bytes, size);
-    enum load_pages_end end = is_read ? visit_values(reader, page, bytes, size) : LOAD_PAGES_PACKED;
+        pread(fd, packed, page->packed_bytes, at) == (ssize_t)page->packed_bytes &&
+        (size == 0 || load_codec_expand(codec, packed + page->level_bytes, len, bytes, size));
+    const struct values values = {.at = bytes, .end = bytes + size};
+    enum load_pages_end end =
+        is_read ? visit_values(reader, page, packed, values) : LOAD_PAGES_PACKED;
     free(packed);
     return end;
 }
 
 enum load_pages_end load_pages_visit(const struct load_source *source,
                                      const struct load_footer *footer,
-                                     const struct load_chunk *chunk, load_extreme_fn *visit,
-                                     void *context)
+                                     const struct load_chunk *chunk, bool wants_nulls,
+                                     load_extreme_fn *visit, void *context)
 {
-    const struct reader reader = {footer, chunk, visit, context};
+    const struct reader reader = {footer, chunk, visit, context, wants_nulls};
     if (chunk->at > source->size || chunk->bytes > source->size - chunk->at)
         return LOAD_PAGES_DONE;
     for (uint64_t at = chunk->at; at < chunk->at + chunk->bytes && !load_interrupted;) {

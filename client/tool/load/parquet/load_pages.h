@@ -16,10 +16,11 @@ enum load_pages_end {
     LOAD_PAGES_ENCODED /* or not decoded */
 };
 
-/* Visits the values in the chunk's dictionary and pages. Damaged headers are left to ClickHouse. */
+/* Visits the values in the chunk's dictionary and pages, and with wants_nulls a NULL for each page
+ * that has some. Damaged headers are left to ClickHouse. */
 enum load_pages_end load_pages_visit(const struct load_source *source,
                                      const struct load_footer *footer,
-                                     const struct load_chunk *chunk, load_extreme_fn *visit,
-                                     void *context);
+                                     const struct load_chunk *chunk, bool wants_nulls,
+                                     load_extreme_fn *visit, void *context);
 
 #endif

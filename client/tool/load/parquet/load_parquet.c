@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define FOOTER_BYTES_MAX ((size_t)16 << 20) /* the schema is at its start */
+#define FOOTER_BYTES_MAX ((size_t)256 << 20)
 
 /* `with` is sent in the place of the file's bytes from `at` to `end`. */
 struct load_patch {
@@ -255,13 +255,12 @@ static void plan_names(struct load_parquet *parquet, const struct check *check, 
 
 /* ---- values ---- */
 
-static bool check_extreme(void *context, const struct load_extreme *extreme)
+static bool check_value(void *context, const struct load_extreme *extreme)
 {
     const struct check *check = context;
     const struct binding *binding = &check->bindings[extreme->field];
     struct load_flaw flaw;
-    /* Within a list, the count of NULLs includes the empty lists. */
-    if (binding->column == NULL || (extreme->is_null && binding->is_inner) ||
+    if (binding->column == NULL ||
         load_extreme_check(check->table, binding->column, check->footer.fields[extreme->field].kind,
                            extreme, &flaw))
         return true;
@@ -269,6 +268,14 @@ static bool check_extreme(void *context, const struct load_extreme *extreme)
                        "rows %" PRIu64 " to %" PRIu64 ": column %.80s (%.60s): %s %s",
                        extreme->first_row, extreme->last_row, binding->path, binding->column->type,
                        flaw.shown, flaw.problem);
+}
+
+/* Within a list, the footer's count of NULLs includes the empty lists. The pages tell them apart. */
+static bool check_extreme(void *context, const struct load_extreme *extreme)
+{
+    const struct check *check = context;
+    return (extreme->is_null && check->bindings[extreme->field].is_inner) ||
+           check_value(context, extreme);
 }
 
 static bool check_chunk(void *context, const struct load_chunk *chunk)
@@ -279,12 +286,13 @@ static bool check_chunk(void *context, const struct load_chunk *chunk)
         [LOAD_PAGES_PACKED] = "is damaged, or has a compression that this tool lacks",
         [LOAD_PAGES_ENCODED] = "is damaged, or has an encoding that this tool lacks"};
     const struct binding *binding = &check->bindings[chunk->field];
-    if (binding->column == NULL ||
-        !load_extreme_has_holes(binding->column, &check->footer.fields[chunk->field],
-                                chunk->has_extremes))
+    const struct load_column *column = binding->column;
+    const struct load_field *field = &check->footer.fields[chunk->field];
+    if (column == NULL || !load_extreme_has_holes(column, field, chunk->has_extremes))
         return true;
+    bool wants_nulls = chunk->may_have_nulls && column->lacks_zero && !column->has_default;
     enum load_pages_end end =
-        load_pages_visit(check->source, &check->footer, chunk, check_extreme, context);
+        load_pages_visit(check->source, &check->footer, chunk, wants_nulls, check_value, context);
     if (causes[end] == NULL)
         return end == LOAD_PAGES_DONE;
     return load_refuse(check->fault, 0, "write the file again, with Snappy and smaller row groups",
@@ -306,7 +314,12 @@ static bool measure_footer(const struct load_source *source, size_t *ret_len,
         memcmp(tail + 4, "PAR1", 4) != 0)
         return load_refuse(fault, 0, NULL, "the Parquet file is cut short, or encrypted");
     *ret_len = tail[0] | (size_t)tail[1] << 8 | (size_t)tail[2] << 16 | (size_t)tail[3] << 24;
-    return true;
+    if (*ret_len > source->size - 12)
+        return load_refuse(fault, 0, NULL, "the footer of the Parquet file is damaged");
+    return *ret_len <= FOOTER_BYTES_MAX ||
+           load_refuse(
+               fault, 0, "write the file again, with fewer row groups; or load it --as-is",
+               "the footer of the Parquet file cannot be checked: it has more than 256 MiB");
 }
 
 bool load_parquet_check(struct load_parquet *parquet, const struct load_table *table,
@@ -316,12 +329,10 @@ bool load_parquet_check(struct load_parquet *parquet, const struct load_table *t
     size_t whole = 0;
     if (!measure_footer(source, &whole, fault))
         return false;
-    size_t len = whole < FOOTER_BYTES_MAX ? whole : FOOTER_BYTES_MAX;
-    unsigned char *bytes = load_checked(malloc(len + 1));
-    bool is_good = whole <= source->size - 12 &&
-                   pread(source->fd, bytes, len,
-                         source->from + (off_t)(source->size - 8 - whole)) == (ssize_t)len &&
-                   load_footer_read(bytes, len, &check.footer);
+    unsigned char *bytes = load_checked(malloc(whole + 1));
+    bool is_good = pread(source->fd, bytes, whole,
+                         source->from + (off_t)(source->size - 8 - whole)) == (ssize_t)whole &&
+                   load_footer_read(bytes, whole, &check.footer);
     if (!is_good)
         load_refuse(fault, 0, NULL, "the footer of the Parquet file is damaged");
     check.bindings = tool_alloc((check.footer.n_fields + 1) * sizeof *check.bindings);
