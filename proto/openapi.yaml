@@ -1368,6 +1368,10 @@ components:
             text: {type: string}
             zone: {type: string, description: The server's time zone.}
             cut: {type: string, description: Members with the same text give each row the same partition id.}
+        combining:
+          type: array
+          description: The tables whose engines combine rows, also behind views, as "database.table".
+          items: {type: string}
         overwritten:
           type: array
           description: For each table that loses rows, its database, its name, and whether it is replicated.
@@ -1388,7 +1392,8 @@ components:
               shard: {type: integer, minimum: 1}
               table: {type: string}
               partitions: {type: string}
-              format: {type: integer, description: It is 2 if the share has `views`.}
+              format: {type: integer, description: "It is 3 if the share has `combining`, or else 2 if it has `views`."}
+              combining: {type: array, items: {type: string}}
               views: {type: object, additionalProperties: {type: string}}
               rows: {$ref: "#/components/schemas/Count"}
               bytes: {$ref: "#/components/schemas/Count"}
