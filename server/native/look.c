@@ -76,25 +76,10 @@ static void looked(struct native_statement *statement)
     error_clear(&error);
 }
 
-/* With access = none, nothing has needed the login over HTTP so far. */
-static void refuse_login(struct native_statement *statement)
-{
-    struct error error = {0};
-    error_set(&error, CHXA_E_UNAUTHENTICATED,
-              "an INSERT needs a user's name and password that HTTP can carry: UTF-8 text without "
-              "control characters, and without blanks at its ends");
-    statement_fail(statement, &error);
-    error_clear(&error);
-}
-
 void look_start(struct native_statement *statement,
                 void (*done)(struct native_statement *statement))
 {
     const struct connection *connection = statement->connection;
-    if (statement->caller->login == NULL) {
-        exchange_skip(statement, refuse_login);
-        return;
-    }
     uint64_t usual_ms = session_usual_ms(sessions_of(statement), statement->caller);
     char settings[HASH_HEX_BYTES + 1];
     hash_settings(&statement->query, settings);

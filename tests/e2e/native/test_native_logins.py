@@ -97,12 +97,3 @@ def test_a_newer_client(node):
         while b"WELCOME" not in answer:
             answer += (more := link.recv(65536))
             assert more and b"Exception" not in answer, answer
-
-
-def test_a_login_that_http_cannot_carry(engine, start_native):  # noqa: F811
-    table = engine.make("t", "k UInt32", PLAIN)
-    manage(engine, "CREATE USER OR REPLACE blank IDENTIFIED BY 'ends '", f"GRANT INSERT ON {table} TO blank")
-    node = start_native(access="none", implicit_transactions="true")
-    session = driver(port_of(node), engine, user="blank", password="ends ")
-    assert "that HTTP can carry" in refusal(session, "INSERT INTO t SELECT 1").message
-    assert session.execute("SELECT 1") == [(1,)]
