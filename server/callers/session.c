@@ -72,6 +72,8 @@ struct session_entry {
     struct session_memory memory;
     struct session_kept kept; /* of a bound session */
     uint64_t kept_until_ms;
+    bool may_differ;    /* a proxied statement may have changed it since the last look */
+    bool is_shared;     /* it has changed without one, so it is also used directly at ClickHouse */
     uint64_t seen_ms;   /* when ClickHouse last saw the session; 0: never */
     uint64_t timeout_s; /* the longest session_timeout of its requests */
 };
@@ -121,6 +123,7 @@ static void entry_forget(struct session_entry *entry)
 {
     entry->memory = (struct session_memory){0};
     entry->seen_ms = entry->timeout_s = 0;
+    entry->is_shared = false;
     session_kept_clear(&entry->kept);
 }
 
@@ -218,8 +221,8 @@ static bool ask_recall(const struct ask *ask)
 
 static bool needs_look(const struct ask *ask)
 {
-    return ask->own && (is_special(ask) || has_binding(ask) || ask->own->n_empty < LOOKS_MAX ||
-                        !is_recent(ask->own));
+    return ask->own && (is_special(ask) || (has_binding(ask) && ask->own->is_shared) ||
+                        ask->own->n_empty < LOOKS_MAX || !is_recent(ask->own));
 }
 
 static void ask_free(struct ask *ask)
@@ -422,7 +425,10 @@ static void session_looked(struct session_entry *entry)
         entry->n_empty = 0;
     }
     struct error lost = {0};
-    if (!session_memory_looked(&entry->memory, first->session->digest))
+    const char *digest = first->session->digest;
+    entry->is_shared |= !entry->may_differ && *digest && strcmp(digest, entry->memory.digest) != 0;
+    entry->may_differ = false;
+    if (!session_memory_looked(&entry->memory, digest))
         error_set(&lost, CHXA_E_SETTING_REFUSED,
                   "ClickHouse has lost what USE and SET have put into the session, so this INSERT "
                   "could mean something else. Send them again, or use a new session_id. If the "
@@ -431,7 +437,7 @@ static void session_looked(struct session_entry *entry)
     entry->seen_ms = clock_monotonic_ms();
     if (entry->state == ENTRY_CLOSES)
         entry_forget(entry);
-    else if (lost.code == 0 && has_binding(first))
+    else if (lost.code == 0 && has_binding(first) && !entry->is_shared)
         ask_keep(first);
     look_end(entry, &ended, lost.code ? &lost : NULL);
     error_clear(&lost);
@@ -674,6 +680,7 @@ void session_turn_affects(struct session_turn *turn, enum session_effect effect)
     if (turn->entry == NULL || effect == SESSION_KEEPS)
         return;
     turn->entry->n_empty = 0;
+    turn->entry->may_differ = true;
     session_kept_clear(&turn->entry->kept);
 }
 

@@ -10,7 +10,8 @@
  *   - After two looks that found nothing, a session counts as empty for the rest of that second.
  *   - In a session that is bound to a transaction, the first write's look serves the next ones
  *     (session_kept.h) until a touch would be due. A new look then takes the place of that touch. So
- *     it also finds a session that was lost, or changed directly at ClickHouse.
+ *     it also finds a session that was lost, or changed directly at ClickHouse. Once a look has
+ *     found such a change, every write of that bound session looks.
  *
  * ClickHouse forgets a session that it does not see, and it sees no upload and no COMMIT. So each
  * request has a *hold* on its session, which *touches* it with a query now and then. If the session

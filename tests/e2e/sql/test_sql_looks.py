@@ -37,18 +37,24 @@ def test_a_bound_session(engine, start_node, table):
     session.run(ten[0], "COMMIT", "BEGIN")
     assert cost(*ten) == [12, 2]  # the look, and the check of the table that each transaction makes
     assert cost("SELECT 1", f"DESCRIBE {table}", *ten) == [10, 0]
+    session.run("COMMIT", "BEGIN")
+    assert cost(ten[0]) == [2, 1]  # two looks of this second have found it empty
     session.run(f"USE {engine.database}", insert("t", 2))
     assert cost(*[insert("t", 2)] * 10) == [10, 0]
     session.run("SET format_csv_delimiter = ';'", "INSERT INTO t FORMAT CSV\n3;0\n")
+    session.run("COMMIT", "BEGIN", insert("t", 5))
 
-    ask(engine.server.url, body="SET format_csv_delimiter = '|'", **session.parameters).ok()
-    node.skip(1)
-    session.run("INSERT INTO t FORMAT CSV\n4|0\n", "COMMIT", "BEGIN", insert("t", 5))
     ask(engine.server.url, body="SELECT 1", close_session=1, **session.parameters).ok()  # as a restart would
     session.run(insert("t", 5))  # still what its sender means
     node.skip(1)
     session.fails(insert(table, 5), "has lost", number=SETTING_REFUSED)
-    assert keys(engine, table) == [1] * 21 + [2] * 11 + [3, 4]
+
+    shared = Session(node).begin()
+    for delimiter in "|;#":  # the first look finds out that it is used directly, too
+        ask(engine.server.url, body=f"SET format_csv_delimiter = '{delimiter}'", **shared.parameters).ok()
+        shared.run(f"INSERT INTO {table} FORMAT CSV\n4{delimiter}0\n")
+    shared.run("COMMIT")
+    assert keys(engine, table) == [1] * 22 + [2] * 11 + [3, 4, 4, 4]
 
 
 class Counting(Relay):
