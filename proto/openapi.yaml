@@ -208,10 +208,6 @@ paths:
           in: query
           description: The materialized view that made a share's rows.
           schema: {type: string}
-        - name: X-Chxa-Share-Ordered
-          in: header
-          description: The share is refused if a view would miss an earlier write of the transaction.
-          schema: {type: integer, enum: [1]}
         - name: share_batched
           in: query
           description: The share comes from a batch, so `parts_per_partition_max` does not refuse it.

@@ -60,8 +60,6 @@ static int read_share(const struct http_request *request, struct coord_share *sh
                                   .n_replicas = (size_t)n_copies,
                                   .types = fingerprint,
                                   .view = view,
-                                  .is_ordered =
-                                      http_request_header(request, COORD_ORDERED_HEADER) != NULL,
                                   .batched = http_request_param(request, "share_batched") != NULL};
     return 0;
 }

@@ -281,15 +281,12 @@ struct coord_writer {
 
 #define COORD_HOPS_MAX 5u /* ClickHouse's default max_distributed_depth */
 
-#define COORD_ORDERED_HEADER "X-Chxa-Share-Ordered"
-
 /* Marks a write as a share: rows that an outbox sends to their shard (op/shards/share.h). */
 struct coord_share {
     unsigned hop;      /* the Distributed tables that the rows have passed; 0: it is no share */
     size_t n_replicas; /* cluster_shard_n_replicas of the shard */
     uint64_t types;    /* outbox_types of the last of them */
     const char *view;  /* the materialized view that made the rows, or NULL */
-    bool is_ordered;   /* its views must not miss earlier writes (op/write/write_unseen.c) */
     bool batched;      /* the client has its answer already */
 };
 

@@ -238,7 +238,8 @@ static int add_view(struct graph_load *load, const json_t *definition, const cha
     free(to_database);
     free(to_table);
     view->reached = view_text_reached(view->definition + select, find_or_want, load);
-    view->reads = view_reads_find(view->definition + select, find_or_want, load);
+    view->reads =
+        view_reads_find(view->definition + select, from_database, from_table, find_or_want, load);
     view->definer = view_reads_definer(view->definition);
     return check_select(load, view);
 }

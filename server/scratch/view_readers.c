@@ -69,8 +69,7 @@ static const char *policy_of_view(const struct view_writer *writer, const struct
         struct view_sight sight = {writer->rules, read, reader, &account, false};
         if (read->definer)
             sight.direct = sight.staged = &definer;
-        else if (read->is_direct && strcmp(read->table, view->from_table) == 0 &&
-                 strcmp(read->database, view->from_database) == 0)
+        else if (read->is_source)
             sight.staged = &nobody;
         sight.is_one_user =
             is_user(&writer->user, account.name) && is_user(sight.direct, sight.staged->name);

@@ -5,7 +5,8 @@
 #include "sql/view_reads.h"
 
 #include "base/mem.h"
-#include "sql/insert_lexer.h"
+#include "proto/text.h"
+#include "sql/select_text.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 #include "sql/user_functions.h"
@@ -17,14 +18,24 @@
 /* Engines and table functions whose arguments name other tables. */
 static const struct proxy {
     const char *name;
-    unsigned skipped; /* arguments before the database */
-    bool has_pattern; /* in place of the table */
+    enum { HERE, AT_ADDRESSES, IN_CLUSTER } where; /* elsewhere: as the first argument says */
+    bool has_pattern;                              /* in place of the table */
 } proxies[] = {
-    {"Merge", 0, true},        {"Buffer", 0, false},
-    {"Alias", 0, false},       {"loop", 0, false},
-    {"remote", 1, false},      {"remoteSecure", 1, false},
-    {"cluster", 1, false},     {"clusterAllReplicas", 1, false},
-    {"Distributed", 1, false},
+    {"Merge", HERE, true},
+    {"Buffer", HERE, false},
+    {"Alias", HERE, false},
+    {"loop", HERE, false},
+    {"remote", AT_ADDRESSES, false},
+    {"remoteSecure", AT_ADDRESSES, false},
+    {"cluster", IN_CLUSTER, false},
+    {"clusterAllReplicas", IN_CLUSTER, false},
+    {"Distributed", IN_CLUSTER, false},
+};
+
+/* How a table is reached: see struct view_read. */
+struct way {
+    const char *definer, *cluster;
+    bool is_direct;
 };
 
 static bool take_char(struct insert_lexer *lexer, char wanted)
@@ -80,42 +91,81 @@ static bool is_same(const char *left, const char *right)
 }
 
 static void add(struct view_reads *reads, const char *database, const char *table,
-                const char *pattern, const char *definer, bool is_direct)
+                const char *pattern, struct way way)
 {
     for (size_t i = 0; i < reads->n; i++) {
         const struct view_read *read = &reads->items[i];
         if (is_same(read->table, table) && is_same(read->database, database) &&
-            is_same(read->pattern, pattern) && is_same(read->definer, definer) &&
-            read->is_direct == is_direct)
+            is_same(read->pattern, pattern) && is_same(read->definer, way.definer) &&
+            is_same(read->cluster, way.cluster) && read->is_direct == way.is_direct)
             return;
     }
     reads->items = mem_grow(reads->items, reads->n, sizeof *reads->items);
-    reads->items[reads->n++] =
-        (struct view_read){mem_strdup(database), mem_strdup(table), mem_strdup(pattern),
-                           mem_strdup(definer),  is_direct,         false};
+    reads->items[reads->n++] = (struct view_read){.database = mem_strdup(database),
+                                                  .table = mem_strdup(table),
+                                                  .pattern = mem_strdup(pattern),
+                                                  .definer = mem_strdup(way.definer),
+                                                  .cluster = mem_strdup(way.cluster),
+                                                  .is_direct = way.is_direct};
 }
 
-/* The lexer stands at the first argument. One that we cannot read may name anything. */
-static void add_proxied(struct view_reads *reads, const struct proxy *proxy,
-                        struct insert_lexer lexer, const char *definer)
+/* Takes an argument such as db.t or 'db.t', and its comma. Returns NULL if it is no name. */
+static char *take_argument(struct insert_lexer *lexer, bool *ret_has_more)
 {
-    bool is_read = true;
-    for (unsigned i = 0; i < proxy->skipped; i++) {
-        insert_lexer_next(&lexer);
-        is_read = is_read && take_char(&lexer, ',');
+    char *name = take_name(lexer),
+         *second = name && take_char(lexer, '.') ? take_name(lexer) : NULL;
+    char *whole = second ? mem_printf("%s.%s", name, second) : mem_strdup(name);
+    free(name);
+    free(second);
+    for (int depth = 0;;) {
+        struct token token = insert_lexer_next(lexer);
+        depth += token_is_char(lexer, &token, '(') - token_is_char(lexer, &token, ')');
+        *ret_has_more = depth == 0 && token_is_char(lexer, &token, ',');
+        if (*ret_has_more || depth < 0 || token.kind == TOKEN_END || token.kind == TOKEN_ERROR)
+            return whole;
+        mem_replace(&whole, NULL);
     }
-    char *database = is_read ? take_name(&lexer) : NULL;
-    bool has_both =
-        database && !strchr(database, '.') && (take_char(&lexer, ',') || take_char(&lexer, '.'));
-    char *table = has_both ? take_name(&lexer) : NULL;
-    add(reads, has_both && *database ? database : NULL, proxy->has_pattern ? NULL : table,
-        proxy->has_pattern ? table : NULL, definer, false);
-    free(database);
-    free(table);
 }
 
-static void add_named(struct view_reads *reads, const char *text, const char *definer,
-                      bool is_direct)
+/* The lexer stands at the first argument. One that we cannot read may name anything: then it
+ * returns false. */
+static bool add_proxied(struct view_reads *reads, const struct proxy *proxy,
+                        struct insert_lexer *lexer, struct way way)
+{
+    bool has_more = true;
+    char *place = proxy->where == HERE ? NULL : take_argument(lexer, &has_more);
+    char *first = has_more ? take_argument(lexer, &has_more) : NULL;
+    char *second = has_more ? take_argument(lexer, &(bool){false}) : NULL;
+    char *dot = first && !proxy->has_pattern ? strchr(first, '.') : NULL;
+    const char *database = (dot || has_more) && first && *first ? first : NULL;
+    const char *table = has_more ? second : first;
+    if (dot) {
+        *dot = '\0';
+        table = dot + 1;
+    }
+    if (proxy->where != HERE)
+        way.cluster = proxy->where == IN_CLUSTER && place ? place : "";
+    way.is_direct = false;
+    add(reads, database, proxy->has_pattern ? NULL : table, proxy->has_pattern ? table : NULL, way);
+    bool is_read = table != NULL;
+    free(place);
+    free(first);
+    free(second);
+    return is_read;
+}
+
+/* The lexer stands at the first argument of dictGet or its like, which no row policy limits. */
+static void add_dictionary(struct view_reads *reads, struct insert_lexer lexer, struct way way)
+{
+    char *name = take_argument(&lexer, &(bool){false}), *dot = name ? strchr(name, '.') : NULL;
+    if (dot) {
+        *dot = '\0';
+        add(reads, name, dot + 1, NULL, (struct way){VIEW_NOBODY, way.cluster, false});
+    }
+    free(name);
+}
+
+static void add_named(struct view_reads *reads, const char *text, struct way way)
 {
     struct insert_lexer lexer = {.text = text, .len = strlen(text)};
     for (struct token token = insert_lexer_next(&lexer);
@@ -125,30 +175,65 @@ static void add_named(struct view_reads *reads, const char *text, const char *de
             struct token next = insert_lexer_next(&ahead);
             char *database = token_name(&ahead, &token), *table = token_name(&ahead, &next);
             if (database && table)
-                add(reads, database, table, NULL, definer, is_direct);
+                add(reads, database, table, NULL, way);
             free(database);
             free(table);
         } else if (take_char(&ahead, '(')) {
+            if (chxa_has_prefix(text + token.begin, "dict"))
+                add_dictionary(reads, ahead, way);
             for (size_t i = 0; i < sizeof proxies / sizeof *proxies; i++)
-                if (token_is_word(&lexer, &token, proxies[i].name))
-                    add_proxied(reads, &proxies[i], ahead, definer);
+                if (token_is_word(&lexer, &token, proxies[i].name) &&
+                    add_proxied(reads, &proxies[i], &ahead, way))
+                    lexer = ahead;
         }
     }
 }
 
-/* Adds the tables that give this one its rows. */
-static void look_into(struct view_reads *reads, const char *create, const char *definer)
+/* Returns the value behind a key of a dictionary's SOURCE (malloc'd), or NULL. */
+static char *source_value(const char *source, const char *key)
 {
+    struct insert_lexer lexer = select_lexer(source);
+    bool is_found;
+    free(select_until(&lexer, key, &is_found));
+    return is_found ? take_name(&lexer) : NULL;
+}
+
+/* A dictionary of another layout answers from memory, also in a direct INSERT. */
+static void look_into_dictionary(struct view_reads *reads, const char *create, struct way way)
+{
+    static const char opening[] = " SOURCE(CLICKHOUSE(";
+    const char *source = strstr(create, opening), *layout = strstr(create, " LAYOUT(");
+    if (source == NULL || layout == NULL || !(strstr(layout, "DIRECT") || strstr(layout, "CACHE")))
+        return;
+    source += strlen(opening);
+    char *database = source_value(source, "DB"), *table = source_value(source, "TABLE");
+    char *query = source_value(source, "QUERY");
+    way.definer = VIEW_NOBODY;
+    if (table)
+        add(reads, database, table, NULL, way);
+    add_named(reads, query ? query : "", way);
+    free(database);
+    free(table);
+    free(query);
+}
+
+/* Adds the tables that give this one its rows. */
+static void look_into(struct view_reads *reads, size_t at, const char *create)
+{
+    struct view_read *read = &reads->items[at];
     const char *select = view_text_select(create); /* or the function of CREATE TABLE … AS */
     char *own = view_reads_definer(create), *database = NULL, *table = NULL, *engine = NULL;
-    if (view_text_read(create, &database, &table, &(size_t){0})) {
+    const struct way way = {own ? own : read->definer, read->cluster, false};
+    if (chxa_has_prefix(create, "CREATE DICTIONARY ")) {
+        look_into_dictionary(reads, create, way);
+    } else if (view_text_read(create, &database, &table, &(size_t){0})) {
         if (table)
-            add(reads, database, table, NULL, own ? own : definer, false);
+            add(reads, database, table, NULL, way);
     } else if (select) {
-        add_named(reads, select, own ? own : definer, false);
-    } else {
-        engine = table_engine_of(create);
-        add_named(reads, engine ? engine : "", definer, false);
+        add_named(reads, select, way);
+    } else if ((engine = table_engine_of(create)) != NULL) {
+        read->is_on_all_shards = chxa_has_prefix(engine, "Replicated") && !strstr(engine, "shard}");
+        add_named(reads, engine, way);
     }
     free(engine);
     free(database);
@@ -156,17 +241,22 @@ static void look_into(struct view_reads *reads, const char *create, const char *
     free(own);
 }
 
-struct view_reads view_reads_find(const char *select, view_text_find_cb *find, void *arg)
+struct view_reads view_reads_find(const char *select, const char *from_database,
+                                  const char *from_table, view_text_find_cb *find, void *arg)
 {
     struct view_reads reads = {0};
-    add_named(&reads, select, NULL, true);
+    add_named(&reads, select, (struct way){.is_direct = true});
     for (size_t i = 0; i < reads.n; i++) {
         struct view_read *read = &reads.items[i];
         if (read->database == NULL || read->table == NULL)
             continue;
         const char *create = find(arg, read->database, read->table);
         read->knows_user = strstr(create, " ALIAS ") && user_functions_are_in(create);
-        look_into(&reads, create, read->definer);
+        read->is_missing = *create == '\0' && read->cluster == NULL;
+        read->is_source = read->is_direct && is_same(read->database, from_database) &&
+                          is_same(read->table, from_table);
+        if (!read->is_source)
+            look_into(&reads, i, create);
     }
     return reads;
 }
@@ -178,13 +268,14 @@ void view_reads_clear(struct view_reads *reads)
         free(reads->items[i].table);
         free(reads->items[i].pattern);
         free(reads->items[i].definer);
+        free(reads->items[i].cluster);
     }
     free(reads->items);
     *reads = (struct view_reads){0};
 }
 
 /* The pattern is RE2's. glibc reads it alike, but for \d; what it cannot read may match. */
-static bool matches(const char *pattern, const char *name)
+bool view_read_matches(const char *pattern, const char *name)
 {
     struct buf posix = {0};
     regex_t compiled;
@@ -197,10 +288,4 @@ static bool matches(const char *pattern, const char *name)
         regfree(&compiled);
     buf_clear(&posix);
     return may_match;
-}
-
-bool view_read_names(const struct view_read *read, const char *database, const char *table)
-{
-    return is_same(read->database, database) &&
-           (read->pattern ? matches(read->pattern, table) : is_same(read->table, table));
 }

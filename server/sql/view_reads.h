@@ -15,8 +15,12 @@ struct view_read {
     char *database, *table; /* NULL: any, as behind a Merge table */
     char *pattern;          /* for the tables behind a Merge table; else NULL */
     char *definer;          /* of the last plain view on the way that has one; else NULL */
-    bool is_direct;         /* the SELECT itself names the table */
-    bool knows_user;        /* an ALIAS column of the table may ask who the user is */
+    char *cluster;   /* whose servers are read; "": it has their addresses; NULL: this server */
+    bool is_missing; /* the names are no table's, as with an alias and its column */
+    bool is_on_all_shards; /* it is replicated, and its path does not tell the shards apart */
+    bool is_direct;        /* the SELECT itself names the table */
+    bool is_source;        /* … and so gets the new rows in its place */
+    bool knows_user;       /* an ALIAS column of the table may ask who the user is */
 };
 
 struct view_reads {
@@ -27,11 +31,13 @@ struct view_reads {
 /* Returns a view's definer (malloc'd), or NULL if it reads as whoever has invoked it. */
 char *view_reads_definer(const char *create);
 
-/* Follows plain views, and the engines and table functions that stand for other tables. */
-struct view_reads view_reads_find(const char *select, view_text_find_cb *find, void *arg);
+/* Follows plain views, and the engines and table functions that stand for other tables. It does not
+ * follow the view's source, which stands for the new rows. Both of its names may be NULL. */
+struct view_reads view_reads_find(const char *select, const char *from_database,
+                                  const char *from_table, view_text_find_cb *find, void *arg);
 void view_reads_clear(struct view_reads *reads);
 
-/* False if the read is of another table, or does not tell of which. */
-bool view_read_names(const struct view_read *read, const char *database, const char *table);
+/* True if a Merge table with this pattern may cover the name. */
+bool view_read_matches(const char *pattern, const char *name);
 
 #endif

@@ -479,7 +479,7 @@ static struct ch_request *exchange_start(struct exchange *exchange,
     struct error error = {0};
     if (peers_client(exchange->peers, request->node, &exchange->client, &error))
         return ch_call_refused(exchange->peers->clickhouse, &error, answered, exchange);
-    struct ch_param headers[2 + ACCESS_ACCOUNT_HEADERS] = {
+    struct ch_param headers[1 + ACCESS_ACCOUNT_HEADERS] = {
         {PEERS_ADDRESSEE, request->node},
         {"X-ClickHouse-User", config->clickhouse_user},
         {"X-ClickHouse-Key", config->clickhouse_password},
@@ -489,8 +489,6 @@ static struct ch_request *exchange_start(struct exchange *exchange,
     exchange->as_node = !as_caller && !request->anonymous;
     if (as_caller)
         n_headers = 1 + access_account(request->caller, headers + 1);
-    if (request->flag)
-        headers[n_headers++] = (struct ch_param){request->flag, "1"};
     char *body = request->body ? chxa_json_dump(request->body, JSON_COMPACT) : NULL;
     const struct ch_call call = {
         .method = request->method,

@@ -71,7 +71,6 @@ struct peer_request {
     /* Logs in as this caller. NULL: as the node, with its clickhouse_user. */
     const struct access_caller *caller;
     bool anonymous;      /* logs in as nobody */
-    const char *flag;    /* a header that is sent as 1, and that older nodes ignore; or NULL */
     uint64_t timeout_ms; /* as in ch_statement; 0: none */
 };
 

@@ -541,7 +541,6 @@ static void write_there(struct share *share, const struct coord_write_params *wr
         .path = path,
         .params = params,
         .n_params = n,
-        .flag = write->share.is_ordered ? COORD_ORDERED_HEADER : NULL,
         .timeout_ms = coord->config->clickhouse_timeout_ms,
     };
     share->attempt.upload =
@@ -582,7 +581,6 @@ static void share_send(struct op *op)
                   .n_replicas = cluster_shard_n_replicas(share->rows->shard),
                   .types = outbox_types(share->rows->table),
                   .view = share->rows->view,
-                  .is_ordered = origin->as_share.is_ordered,
                   .batched = origin->as_share.batched},
         .flow = member_wants,
     };

@@ -41,7 +41,7 @@ struct forward {
     forward_cb *done;
     struct share **running;
     size_t n_running;
-    json_t *staged;
+    json_t *staged, *reads;
     json_t *key;        /* of an overwrite: the first that a member has told, with its "node" */
     json_t *answers;    /* of an overwrite: by node */
     struct error error; /* the first */
@@ -112,6 +112,7 @@ void forward_free(struct forward *forward)
     free(forward->running);
     ch_params_free(forward->settings, forward->origin.n_settings);
     json_decref(forward->staged);
+    json_decref(forward->reads);
     json_decref(forward->key);
     json_decref(forward->answers);
     error_clear(&forward->error);
@@ -225,6 +226,16 @@ void forward_note_batch(struct forward *forward, size_t n_writes, uint64_t parti
     add_setting(forward, BATCH_PARTITIONS_SETTING, most);
     forward->origin.settings = forward->settings;
     free(most);
+}
+
+bool forward_is_joined(const struct forward *forward)
+{
+    return forward->n_joined > 1;
+}
+
+json_t *forward_reads(const struct forward *forward)
+{
+    return forward->reads;
 }
 
 bool forward_joins(const struct forward *forward)
@@ -399,6 +410,7 @@ static void note_staged(struct forward *forward, const struct share_result *resu
         json_object_set_new(forward->answers, result->node, json_deep_copy(answer));
     }
     json_array_extend(forward->staged, json_object_get(answer, "shares"));
+    json_array_extend(forward->reads, json_object_get(answer, "reads"));
     write_limits_note_room(forward->origin.txn, forward->target,
                            (size_t)member_number(answer, "room"));
 }
@@ -448,6 +460,7 @@ bool forward_start(struct forward *forward, forward_cb *done, void *arg)
     forward->done = done;
     forward->arg = arg;
     forward->staged = mem_made(json_array());
+    forward->reads = mem_made(json_array());
     forward->answers = mem_made(json_object());
     for (size_t i = 0; i < forward->n_rows; i++)
         send_rows(forward, &forward->rows[i], NULL);

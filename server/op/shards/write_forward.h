@@ -38,6 +38,10 @@ bool forward_is_ready(struct forward *forward, bool *ret_ready, forward_ready_cb
 /* The write is the INSERT of a batch, which has joined so many writes. Each may fill partitions_max
  * partitions; 0: the INSERT's own setting holds. */
 void forward_note_batch(struct forward *forward, size_t n_writes, uint64_t partitions_max);
+/* True if that batch has several writes. */
+bool forward_is_joined(const struct forward *forward);
+/* The `reads` of all members' answers (share.h). */
+json_t *forward_reads(const struct forward *forward);
 /* False if a member has said that its views allow no batches. NULL is fine. */
 bool forward_joins(const struct forward *forward);
 

@@ -298,6 +298,7 @@ static void reply_what(const struct coord_write *write, struct chxa_write *shown
                                           batch_rules_graph_joins(write->graph) &&
                                               forward_joins(write->forward),
                                           write->rows_read);
+        json_object_set(reply->share, "reads", write->reads);
         if (write->keys && !write->replaying)
             share_answer_add_key(reply->share, write->graph, write->keys);
         return;
@@ -370,6 +371,7 @@ static void write_release(struct op *op)
     free(write->views);
     view_graph_release(write->graph);
     json_decref(write->rules);
+    json_decref(write->reads);
     view_graph_release(write->seen);
     chxa_write_clear(&write->write);
     insert_head_clear(&write->head);

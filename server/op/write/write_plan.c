@@ -328,12 +328,12 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
         user = NULL;
     if (write_settings_check(&insert, profile, user, &op->error) ||
         write_settings_check_request(&insert, profile, write->caller, &op->error) ||
-        check_readers(write, profile, user) || write_check_unseen(write) ||
+        check_readers(write, profile, user) ||
         outbox_check_zone(&write->graph->tables[0], write->query, &write->head, write->share.types,
                           write->settings, write->n_settings, &op->error))
         op_end(op, op->error.code);
     else
-        op_next(op);
+        write_find_reads(write);
 }
 
 static void profile_told(void *arg, int code, struct error *error,
@@ -355,7 +355,7 @@ void write_profile(struct op *op)
     const struct caller_profile *profile;
     struct caller_profile_key key;
     if (write->batches) /* its writes have brought their settings along */
-        op_next(op);
+        write_find_reads(write);
     else if (!write_settings_key(&insert, write->caller, &key) && !follows_batches(write))
         use_profile(write, NULL);
     else if ((profile = caller_profile_get(op->coord->profiles, &key, profile_told, write)))
@@ -466,8 +466,6 @@ void write_shards(struct op *op)
     };
     bool ready = true;
     origin.as_share.batched |= write->batches;
-    /* Batches end in any order. */
-    origin.as_share.is_ordered = write_keeps_order(write) && !write->batches;
     write->forward = forward_new(&origin, insert_of(write).head, write->graph, write->target);
     if (forward_check(write->forward, &op->error))
         op_end(op, op->error.code);

@@ -67,6 +67,7 @@ struct coord_write {
     unsigned n_aliases;          /* that it has followed to its target */
     struct view_graph *graph;    /* a counted reference: the target and its views' targets */
     json_t *rules;               /* of that graph: scratch/view_rules.h; or NULL */
+    json_t *reads;               /* see write_unseen.c; or NULL */
     struct scratch *scratch;     /* a scratch table for each of them */
     bool retire;                 /* the scratch tables' contents are unknown: do not reuse them */
     char *query_id;              /* of the INSERT */
@@ -189,10 +190,12 @@ int write_check_written(struct coord_write *write, struct error *error);
 
 /* ---- write_unseen.c ---- */
 
-/* 0, or TARGET_HAS_VIEWS in op.error. */
+/* Ends the step "profile": lists what the write reads, and checks that. */
+void write_find_reads(struct coord_write *write);
+/* Checks it again, after a wait for earlier batches. Sets op.error. */
 int write_check_unseen(struct coord_write *write);
-/* False for a stream: it keeps no order among its tables, and could not split its transaction. */
-bool write_keeps_order(const struct coord_write *write);
+/* The same when the shares are staged, with what their views have read. */
+int write_check_unseen_on_shards(struct coord_write *write);
 
 /* ---- write_body.c ---- */
 

@@ -48,7 +48,9 @@ void write_journal(struct op *op)
     struct txn *txn = op->txn;
     if (write_gave_up(write))
         return;
-    if (txn->record.has_writes) {
+    if (txn->record.batch && write_check_unseen(write)) {
+        op_end(op, op->error.code);
+    } else if (txn->record.has_writes) {
         op_goto(op, after_announce(write));
     } else if (txn->announcing) {
         op_retry(op, NULL, ANNOUNCE_POLL_MS);
@@ -270,13 +272,15 @@ static void forwarded(void *arg, struct error *error, bool spoiled, const json_t
     struct coord_write *write = arg;
     struct op *op = &write->op;
     write->retire = spoiled;
-    if (error->code) {
+    int code = error->code;
+    if (code)
         error_move(&op->error, error);
-        op_blocking(op, unlink_work, unlinked);
-    } else {
+    else
         write->write.shares = mem_made(json_dumps(shares, JSON_COMPACT));
+    if (code || write_check_unseen_on_shards(write))
+        op_blocking(op, unlink_work, unlinked);
+    else
         op_next(op);
-    }
 }
 
 void write_forward(struct op *op)
