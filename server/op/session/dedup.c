@@ -4,9 +4,9 @@
  */
 #include "op/session/dedup.h"
 
-#include "base/log.h"
 #include "base/mem.h"
 #include "op/session/part_fate.h"
+#include "op/session/rows_left.h"
 #include "op/txn/coordinator.h"
 #include "op/write/write_settings.h"
 #include "record/record_summary.h"
@@ -263,6 +263,7 @@ struct judging {
     struct walk walk;
     enum dedup_scope scope;
     json_t *parts;
+    const char *repeat;
     bool is_ours;                 /* this node has committed the transaction */
     bool may_lag;                 /* the current table's replica */
     enum dedup_verdict by_blocks; /* of the current table */
@@ -356,6 +357,17 @@ static void table_judged(struct judging *judging, enum dedup_verdict verdict)
         judging_end(judging, 0, NULL);
 }
 
+static void rows_found(void *arg, int code, struct error *error, enum rows_left left)
+{
+    struct judging *judging = arg;
+    if (code)
+        judging_end(judging, code, error);
+    else if (left == LEFT_ALL)
+        table_judged(judging, judging->by_blocks);
+    else
+        table_judged(judging, left == LEFT_NONE ? DEDUP_STORES : DEDUP_UNKNOWN);
+}
+
 static void fate_found(void *arg, int code, struct error *error, enum part_fate fate)
 {
     struct judging *judging = arg;
@@ -365,10 +377,11 @@ static void fate_found(void *arg, int code, struct error *error, enum part_fate 
         table_judged(judging, judging->by_blocks);
     } else if (judging->may_lag) {
         table_judged(judging, DEDUP_LAGS);
+    } else if (fate == FATE_THINNED) {
+        const struct filled *filled = &judging->walk.filled[judging->walk.at];
+        rows_left_find(judging->walk.coord, judging->repeat, filled->database, filled->table,
+                       rows_found, judging);
     } else {
-        if (fate == FATE_THINNED)
-            log_warn("a batch is repeated after a DELETE; rows that it spared may be stored twice",
-                     "earlier=%s", judging->walk.record.xid);
         table_judged(judging, fate == FATE_UNKNOWN ? DEDUP_UNKNOWN : DEDUP_STORES);
     }
 }
@@ -412,6 +425,7 @@ void dedup_judge(struct coord *coord, const struct dedup_question *question, ded
         .walk = {.coord = coord, .note = json_incref(question->note)},
         .scope = question->scope,
         .parts = json_incref(question->parts),
+        .repeat = question->repeat,
         .is_ours = strcmp(record->owner, coord->config->node) == 0,
         .verdict = record->total_rows ? DEDUP_UNKNOWN : DEDUP_STORES,
         .done = done,

@@ -243,6 +243,7 @@ static void earlier_read(void *arg, const struct coord_reply *reply)
         const struct dedup_question question = {.record = record,
                                                 .note = json_object_get(once->earlier, "note"),
                                                 .scope = once->scope,
+                                                .repeat = once->own.xid,
                                                 .parts = json_object_get(once->earlier, "parts")};
         chxa_record_copy(record, &once->committed);
         if (once->is_sharded)

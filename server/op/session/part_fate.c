@@ -116,9 +116,11 @@ static enum part_fate fate_of_all(const struct search *search)
         counts[fate_of(search, json_array_get(search->question.parts, i))]++;
     if (n == 0 || counts[FATE_UNKNOWN])
         return FATE_UNKNOWN;
+    if (counts[FATE_THINNED])
+        return FATE_THINNED;
     if (counts[FATE_KEPT])
         return counts[FATE_KEPT] == n ? FATE_KEPT : FATE_UNKNOWN;
-    return counts[FATE_THINNED] ? FATE_THINNED : FATE_DROPPED;
+    return FATE_DROPPED;
 }
 
 static void answered(void *arg, const struct ch_answer *answer)

@@ -93,14 +93,45 @@ def test_deleted_rows_are_stored_again(engine, node, definition):
         f"ALTER TABLE {{t}} DROP PART '{first}'",
     ):
         assert counts(engine, send, definition, [[4], [2], [6], delete, [2], [2]]) == [1, 2, 3, 2, 3, 3], delete
-    for mode in ("alter_update", "lightweight_update_force"):
-        delete = f"DELETE FROM {{t}} WHERE k = 2 SETTINGS lightweight_delete_mode = '{mode}'"
-        assert counts(engine, send, definition, [[2, 4], delete, [2, 4]]) == [2, 1, 3], mode
 
 
 def is_refused(node, statement):
     reply = ask(node.url, body=statement)
     return reply.status == 422 and b"looks like a repeat" in reply.body
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+@pytest.mark.parametrize(
+    "definition",
+    [f"{WINDOW}00".replace("ORDER BY k", "ORDER BY ()"), REPLICATED, REPLICATED.replace("Merge", "SummingMerge")],
+    ids=["no key", "replicated", "summing"],
+)
+def test_rows_that_a_delete_has_spared_are_not_doubled(engine, node, definition):
+    send = over_http(node.url)
+    deletes = ["DELETE FROM {} WHERE k = {}", "ALTER TABLE {} DELETE WHERE k = {} SETTINGS mutations_sync = 2"]
+    if definition == REPLICATED:
+        definition += " SETTINGS enable_block_number_column = 1, enable_block_offset_column = 1"
+        deletes.append(deletes[0] + " SETTINGS lightweight_delete_mode = 'lightweight_update_force'")
+    for delete in deletes:
+        table = engine.make(new_name(), "k UInt32", definition)
+        send(table, [2, 4])
+        send(table, [6, 8])
+        engine.query(f"OPTIMIZE TABLE {table} FINAL")
+        for key, refused, left in (6, False, "[2,4,8]"), (2, True, "[4,8]"), (4, False, "[2,4,8]"):
+            engine.query(delete.format(table, key))
+            assert is_refused(node, f"INSERT INTO {table} VALUES (2), (4)") == refused, (delete, key)
+            assert engine.value(f"SELECT arraySort(groupArray(k)) FROM {table}") == left, (delete, key)
+
+
+@pytest.mark.slow
+def test_a_spared_row_that_was_updated(engine, node):
+    table = engine.make("t", "k UInt32, v UInt8", REPLICATED)
+    over_http(node.url)(table, [2, 4])
+    for change in "DELETE WHERE k = 2", "UPDATE v = 1 WHERE 1":
+        engine.query(f"ALTER TABLE {table} {change} SETTINGS mutations_sync = 2")
+    assert is_refused(node, f"INSERT INTO {table} (k) VALUES (2), (4)")
+    assert engine.count(table) == 1
 
 
 def drop_part_of(engine, table, key):

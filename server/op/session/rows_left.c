@@ -1,0 +1,194 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See rows_left.h.
+ */
+#include "op/session/rows_left.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "op/commit/carrier.h"
+#include "op/txn/txn_writes.h"
+#include "proto/member.h"
+#include "sql/sql.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define WHOLE_ROW "sipHash128(toString(tuple(*)))"
+
+struct search {
+    struct coord *coord;
+    char *xid, *carrier;
+    /* Copies, because the transaction may be rolled back meanwhile */
+    struct chxa_target target;
+    struct chxa_part *parts;
+    size_t n_parts;
+    struct buf sql;
+    enum rows_left left;
+    struct error error;
+    rows_left_cb *done;
+    void *arg;
+};
+
+static void search_end(void *arg, const struct ch_answer *dropped)
+{
+    struct search *search = arg;
+    int code = search->error.code;
+    (void)dropped; /* the next start drops a carrier that is left */
+    if (code)
+        log_warn("cannot compare a repeated batch with its table", "xid=%s error=\"%s\"",
+                 search->xid, error_message(&search->error));
+    search->done(search->arg, code && chxa_error_retryable(code) ? code : 0, &search->error,
+                 search->left);
+    for (size_t i = 0; i < search->n_parts; i++) {
+        free(search->parts[i].name);
+        free(search->parts[i].partition_id);
+    }
+    free(search->parts);
+    mem_free_texts(search->target.roots, search->target.n_roots);
+    buf_clear(&search->sql);
+    error_clear(&search->error);
+    free(search->carrier);
+    free(search->xid);
+    free(search);
+}
+
+/* ---- the query ---- */
+
+/* Returns an expression that no UPDATE or merge changes in a row. Graphite rounds times in its key. */
+static char *key_of(const struct ch_table *table)
+{
+    json_t *schema = json_loads(table->schema, 0, NULL);
+    const char *key = strstr(table->engine, "Graphite") ? "" : member_text(schema, "sorting_key");
+    char *text = mem_printf("toString(tuple(_partition_id%s%s))", *key ? ", " : "", key);
+    json_decref(schema);
+    return text;
+}
+
+static bool merges_change_rows(const struct ch_table *table)
+{
+    return strcmp(table->engine, "MergeTree") != 0 || strstr(table->engine_plain, " GROUP BY ") ||
+           table->column_list == NULL || strstr(table->column_list, " TTL ");
+}
+
+/* A row policy may hide rows from us, and a mutation that still runs may yet delete some. */
+static void put_doubts(struct buf *sql, const struct ch_table *table)
+{
+    struct buf where = {0};
+    sql_put(&where, "WHERE database = %q AND table IN (%q, '')", table->database, table->table);
+    buf_printf(
+        sql,
+        "WITH (SELECT count() FROM system.row_policies %s) AS _chxa_hides,"
+        " (SELECT countIf(NOT is_done) FROM system.mutations %s) AS _chxa_mutates,"
+        " %d + (SELECT countIf(NOT match(command, '^[(]?(DELETE|UPDATE .?_row_exists)'))"
+        " FROM system.mutations %s) + (SELECT count() FROM system.parts_columns %s"
+        " AND column = '_block_number') AS _chxa_changes", /* a lightweight UPDATE needs it */
+        buf_str(&where), buf_str(&where), merges_change_rows(table), buf_str(&where),
+        buf_str(&where));
+    buf_clear(&where);
+}
+
+static void make_query(struct search *search, const struct ch_table *table)
+{
+    struct buf *sql = &search->sql, name = {0};
+    unsigned long long rows = 0;
+    for (size_t i = 0; i < search->n_parts; i++)
+        rows += search->parts[i].rows;
+    sql_table(&name, search->coord->config->database, search->carrier);
+    char *batch = buf_take(&name), *key = key_of(table);
+    put_doubts(sql, table);
+    buf_printf(sql,
+               " SELECT multiIf(_chxa_hides > 0 OR (SELECT count() FROM %s) != %llu, 'some',"
+               " countIf(_chxa_equal OR _chxa_changes > 0) = 0, 'none',"
+               " _chxa_mutates = 0 AND countIf(_chxa_equal) >= %llu AND uniqExactIf(_chxa_row, "
+               "_chxa_equal) ="
+               " (SELECT uniqExact(" WHOLE_ROW ") FROM %s), 'all', 'some')",
+               batch, rows, rows, batch);
+    sql_put(sql,
+            " FROM (SELECT " WHOLE_ROW " AS _chxa_row, _chxa_row IN (SELECT " WHOLE_ROW " FROM %s)"
+            " AS _chxa_equal FROM %t WHERE _partition_id IN (SELECT _partition_id FROM %s)"
+            " AND %s IN (SELECT %s FROM %s))",
+            batch, table->database, table->table, batch, key, key, batch);
+    free(key);
+    free(batch);
+}
+
+/* ---- the search ---- */
+
+static void compared(void *arg, const struct ch_answer *answer)
+{
+    struct search *search = arg;
+    if (answer->code)
+        error_move(&search->error, answer->error);
+    else if (strcmp(ch_text(answer->rows, 0, 0), "none") == 0)
+        search->left = LEFT_NONE;
+    else if (strcmp(ch_text(answer->rows, 0, 0), "all") == 0)
+        search->left = LEFT_ALL;
+    carrier_drop(search->coord, search->carrier, search_end, search);
+}
+
+static void carried(void *arg, int code, struct error *error)
+{
+    struct search *search = arg;
+    if (code)
+        compared(search, &(struct ch_answer){.code = code, .error = error});
+    else
+        ch_select_tables(search->coord->client, CH_ROW("t"), compared, search, "%s",
+                         buf_str(&search->sql));
+}
+
+static void copy_parts(struct search *search, const struct ch_table *table)
+{
+    const struct txn *txn = txn_find(search->coord, search->xid);
+    const struct chxa_target named = {.database = table->database, .table = table->table},
+                             *target = NULL;
+    for (size_t i = 0; txn && i < txn->record.n_writes; i++)
+        if (target_equal(&txn->record.writes[i].target, &named))
+            target = &txn->record.writes[i].target;
+    if (target == NULL)
+        return;
+    search->target.roots = mem_array(target->n_roots, sizeof *target->roots);
+    for (size_t i = 0; i < target->n_roots; i++)
+        search->target.roots[search->target.n_roots++] = mem_strdup(target->roots[i]);
+    search->parts = record_parts(&txn->record, target, &search->n_parts);
+    for (size_t i = 0; i < search->n_parts; i++) {
+        search->parts[i].name = mem_strdup(search->parts[i].name);
+        search->parts[i].partition_id = mem_strdup(search->parts[i].partition_id);
+    }
+}
+
+static void table_loaded(void *arg, int code, struct error *error, struct ch_table *table)
+{
+    struct search *search = arg;
+    struct coord *coord = search->coord;
+    struct buf create = {0};
+    if (code)
+        error_move(&search->error, error);
+    else
+        copy_parts(search, table);
+    if (search->n_parts == 0) {
+        search_end(search, NULL);
+        return;
+    }
+    search->carrier = scratch_pool_name(coord->pool);
+    make_query(search, table);
+    ch_table_scratch_ddl(table, coord->config->database, search->carrier, &create);
+    const struct carrier_plan plan = {.name = search->carrier,
+                                      .create = buf_str(&create),
+                                      .target = &search->target,
+                                      .parts = search->parts,
+                                      .n_parts = search->n_parts};
+    carrier_make(&(struct op){.coord = coord, .xid = search->xid}, &plan, carried, search);
+    buf_clear(&create);
+}
+
+void rows_left_find(struct coord *coord, const char *xid, const char *database, const char *table,
+                    rows_left_cb *done, void *arg)
+{
+    struct search *search = mem_alloc(sizeof *search);
+    *search = (struct search){
+        .coord = coord, .xid = mem_strdup(xid), .left = LEFT_SOME, .done = done, .arg = arg};
+    table_cache_load(coord->tables, &coord->caps, TABLE_KNOWN, database, table, NULL, table_loaded,
+                     search);
+}

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Looks for the rows of a staged batch in their table. After a DELETE, the parts cannot tell which
+ * rows of an equal batch are left.
+ *
+ * It reads the batch through a carrier (op/commit/carrier.h), and scans the batch's partitions. Where
+ * an UPDATE or a merge may have changed a row, any row with its sorting key counts as that row.
+ *
+ * Threads: the loop's. The callback may be called at once.
+ */
+#ifndef CHXA_OP_SESSION_ROWS_LEFT_H
+#define CHXA_OP_SESSION_ROWS_LEFT_H
+
+#include "op/coord.h"
+
+enum rows_left { LEFT_NONE, LEFT_ALL, LEFT_SOME /* or nothing tells */ };
+
+/* An error is worth a retry. */
+typedef void rows_left_cb(void *arg, int code, struct error *error, enum rows_left left);
+/* xid: the open transaction that has staged the batch. */
+void rows_left_find(struct coord *coord, const char *xid, const char *database, const char *table,
+                    rows_left_cb *done, void *arg);
+
+#endif
