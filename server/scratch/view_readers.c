@@ -58,6 +58,26 @@ static bool is_user(const struct view_user *user, const char *name)
 
 /* ---- row policies ---- */
 
+/* Another server reads as the cluster's user or, if the cluster has a secret, as ours does. In both
+ * cases, currentUser() is the user here. */
+static const char *policy_elsewhere(struct view_sight sight)
+{
+    const json_t *users = json_array_get(sight.rules, RULES_CLUSTER_USERS);
+    json_t *servers = view_rules_by_server(sight.rules, sight.read->cluster), *rules;
+    const char *server, *policy = NULL;
+    json_object_foreach (servers, server, rules) {
+        sight.rules = rules;
+        policy = policy ? policy : view_policies_differ(&sight);
+        for (size_t i = 0; policy == NULL && i < json_array_size(users); i++) {
+            const struct view_user user = {.name = member_at(json_array_get(users, i), 0)};
+            policy = view_policies_differ(
+                &(struct view_sight){rules, sight.read, &user, &user, sight.is_one_user});
+        }
+    }
+    json_decref(servers); /* the name is in a row that the writer's rules have, too */
+    return policy;
+}
+
 static const char *policy_of_view(const struct view_writer *writer, const struct view *view,
                                   const struct view_user *reader)
 {
@@ -74,6 +94,8 @@ static const char *policy_of_view(const struct view_writer *writer, const struct
         sight.is_one_user =
             is_user(&writer->user, account.name) && is_user(sight.direct, sight.staged->name);
         policy = view_policies_differ(&sight);
+        if (policy == NULL && read->cluster)
+            policy = policy_elsewhere(sight);
     }
     return policy;
 }
@@ -82,7 +104,8 @@ static const char *policy_of_view(const struct view_writer *writer, const struct
 static const char *check_policies(const struct view_writer *writer, const struct view *first,
                                   const struct view_user *reader, struct error *error)
 {
-    if (json_array_size(json_array_get(writer->rules, RULES_POLICIES)) == 0)
+    if (json_array_size(json_array_get(writer->rules, RULES_POLICIES)) == 0 &&
+        json_array_size(json_array_get(writer->rules, RULES_FAR_POLICIES)) == 0)
         return NULL;
     struct chain chain = chain_of(writer->graph, first, false);
     const char *policy = NULL;

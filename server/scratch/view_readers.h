@@ -19,7 +19,7 @@ struct view_writer {
     const json_t *rules;
     const char *account; /* the node's */
     struct view_user user;
-    bool is_share;  /* of a Distributed table: the roles that the user chose are not known */
+    bool is_share;  /* or a batch: the roles that the user chose are not known */
     bool is_remote; /* … and a direct INSERT would have sent it from another server */
     /* Returns the value that the write or its caller's profile gives a setting, or NULL. */
     const char *(*setting)(const void *arg, const char *name);

@@ -20,6 +20,8 @@
 
 enum view_rules_part {
     RULES_POLICIES,      /* rows */
+    RULES_FAR_POLICIES,  /* those in the clusters that the views read; a row ends with its server */
+    RULES_FAR_ROLES,     /* likewise */
     RULES_ROLES,         /* rows */
     RULES_FUNCTIONS,     /* [name, definition] of those made in SQL, which a policy may call */
     RULES_PLAIN_VIEWS,   /* [name, SELECT], which a policy may read */
@@ -58,6 +60,10 @@ void view_rules_load(struct ch_client *client, struct view_graph *graph, view_ru
                      void *arg);
 
 /* ---- pure ---- */
+
+/* Returns {server: the rules with its policies and roles}, for the caller to own. It has the servers
+ * of the cluster that have policies. */
+json_t *view_rules_by_server(const json_t *rules, const char *cluster);
 
 /* A user with the roles in force. */
 struct view_user {

@@ -209,14 +209,18 @@ static void rules_loaded(void *arg, int code, struct error *error, json_t *rules
     tables_known(write);
 }
 
-/* The INSERT of a batch needs none, because each of its writes was checked. */
+/* A query for each write would slow batches down. So these go by the last rules, and their INSERT
+ * compares them at its end. */
 static void load_rules(struct coord_write *write)
 {
     struct coord *coord = write->op.coord;
     const struct txn_target *target = write->target;
-    if (write->batches || !view_rules_exist(&coord->caps, write->graph)) {
+    bool are_recent =
+        target->graph == write->graph && clock_monotonic_ms() < target->rules_until_ms;
+    if (!view_rules_exist(&coord->caps, write->graph)) {
         tables_known(write);
-    } else if (target->graph == write->graph && clock_monotonic_ms() < target->rules_until_ms) {
+    } else if (write->batches || (follows_batches(write) && are_recent)) {
+        write->has_old_rules = true;
         write->rules = json_incref(target->rules);
         tables_known(write);
     } else {
@@ -289,12 +293,42 @@ static int check_readers(struct coord_write *write, const struct caller_profile 
         .account = account,
         .user = {user ? user : account, caller ? caller->roles : NULL,
                  caller ? caller->n_roles : 0},
-        .is_share = write->share.hop > 0,
+        .is_share = write->share.hop > 0 || write->batches,
         .is_remote = write->share.hop > 0 && caller,
         .setting = setting_of,
         .arg = &(struct profiled_insert){insert_of(write), profile},
     };
     return write->rules ? view_readers_check(&writer, &write->op.error) : 0;
+}
+
+static void rules_reloaded(void *arg, int code, struct error *error, json_t *rules)
+{
+    struct coord_write *write = arg;
+    struct op *op = &write->op;
+    bool have_changed = !json_equal(rules, write->rules);
+    json_decref(write->rules);
+    write->rules = rules;
+    write->has_old_rules = false;
+    if (code) {
+        error_move(&op->error, error);
+    } else if (have_changed) {
+        write->target->rules_until_ms = 0;
+        code =
+            check_readers(write, NULL, write->caller ? write->caller->user : op->txn->record.user);
+    }
+    write->retire |= code != 0;
+    if (code)
+        op_end(op, code);
+    else
+        op_retry(op, NULL, 0);
+}
+
+bool write_reloads_rules(struct coord_write *write)
+{
+    const struct coord *coord = write->op.coord;
+    if (write->has_old_rules)
+        view_rules_load(coord->client, write->graph, rules_reloaded, write);
+    return write->has_old_rules;
 }
 
 /* profile: NULL if nothing needs it. */

@@ -67,6 +67,7 @@ struct coord_write {
     unsigned n_aliases;          /* that it has followed to its target */
     struct view_graph *graph;    /* a counted reference: the target and its views' targets */
     json_t *rules;               /* of that graph: scratch/view_rules.h; or NULL */
+    bool has_old_rules;          /* they were loaded for an earlier write */
     json_t *reads;               /* see write_unseen.c; or NULL */
     struct scratch *scratch;     /* a scratch table for each of them */
     bool retire;                 /* the scratch tables' contents are unknown: do not reuse them */
@@ -163,6 +164,8 @@ const struct chxa_write *write_find(const struct txn *txn, const char *write_id)
 /* ---- write_plan.c ---- */
 
 op_step_run write_target, write_views, write_profile, write_quorum, write_shards;
+/* After the INSERT. True if it must check the row policies again; the step then fails, or runs again. */
+bool write_reloads_rules(struct coord_write *write);
 
 /* ---- write_source.c, write_inbox.c ---- */
 

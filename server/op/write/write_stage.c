@@ -250,6 +250,8 @@ static void write_linked(struct op *op)
 
 void write_link(struct op *op)
 {
+    if (write_reloads_rules((struct coord_write *)op))
+        return;
     op_blocking(op, link_work, write_linked);
     op_sent(op);
 }

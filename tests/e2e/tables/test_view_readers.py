@@ -7,6 +7,7 @@ import servers
 import versions
 from callers import PLAIN, WAYS, insert, refused, taken, user
 from rest import Client
+from shards import cluster_xml
 from tables import Engine
 from tool import Tool
 
@@ -255,3 +256,43 @@ def test_on_shards(start_shards):
     bob.write("bob", f"INSERT INTO {table} FORMAT TSV", ROWS).ok()
     bob.commit("bob").ok()
     assert shards.counts("v") == [1, 2]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("batch", [False, True])
+@pytest.mark.parametrize("limited", ["ann", "dora"])
+def test_a_policy_that_is_made_between_two_writes(tenants, xid, batch, limited):
+    tenants.run(view())
+    ann = Client(tenants.node.url, headers={"X-ClickHouse-User": "ann"})
+    ann.begin(xid, batch=batch).ok(201)
+    first = ann.write(xid, tenants.insert, b"1\n").ok()
+    assert not batch or first["batched"]
+    tenants.run(ONLY + limited)
+    second, end = ann.write(xid, tenants.insert, b"2\n"), ann.commit(xid)
+    if limited == "ann":
+        assert POLICY in (end if second.status == 200 else second).error["message"]
+    assert tenants.seen() == (ALL[:2] if limited == "dora" else ALL[:1] if end.status == 200 else [])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("may_look", [pytest.param(True, marks=pytest.mark.own_account), False])
+def test_a_policy_on_another_server(start_shards, may_look):
+    """The servers log in to each other as boss, or as a user who sees no policies."""
+    shards = start_shards(users=BOSS + user("ann"))
+    cluster = cluster_xml("far", shards.clickhouses.shards)
+    shards.clickhouses.define(cluster.replace("</port>", "</port><user>boss</user>") if may_look else cluster)
+    shards.make("cust", "k UInt8, tenant String", cluster="far")
+    here, there = shards.engines
+    there.query(f"INSERT INTO {shards.table('cust_local')} VALUES (1, 'ann'), (2, 'bob')")
+    table, seen = (here.make(name, "k UInt8", PLAIN) for name in ("ev", "seen"))
+    select = f"SELECT k FROM {table} WHERE k IN (SELECT k FROM {shards.table('cust')})"
+    here.query(f"CREATE MATERIALIZED VIEW {here.table('v')} TO {seen} AS {select}")
+    for condition in ("k = 1", "tenant = currentUser()")[: 1 + may_look]:
+        policy = f"CREATE ROW POLICY OR REPLACE p ON {shards.table('cust_local')} USING {condition} TO ALL"
+        there.query(policy, settings={"user": "boss"})
+        for way in "direct", "writes":
+            reply = insert(way, here, shards.nodes[0], f"INSERT INTO {table} FORMAT TSV", ROWS, user="ann")
+            differs = way == "writes" and "currentUser" in condition
+            assert refused(reply, POLICY) if differs else reply.ok()
+            assert taken(here, seen) == ([] if differs else [b"1"])
+    assert ("whose row policies chxad may not see" in shards.nodes[0].log_tail(200)) != may_look
