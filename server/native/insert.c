@@ -215,7 +215,8 @@ static int check_implicit(const struct native_statement *statement, struct error
     if (statement->txn != TXN_IMPLICIT)
         return 0;
     if (!has_token && statement->options.own.write_id == NULL)
-        return sql_orphans_check(node_of(statement)->coord, statement->caller, error);
+        return sql_orphans_check(node_of(statement)->coord, statement->caller,
+                                 statement->connection->n_disowned, error);
     /* A repeat would get another transaction, and store the rows again. */
     return error_set(error, CHXA_E_SETTING_REFUSED,
                      "on the native port, an implicit transaction takes no %s: name a transaction "

@@ -177,8 +177,9 @@ static void ruled(void *arg, const struct sql_reply *reply)
         pass_on(statement);
         leave(statement);
     } else {
-        sql_orphans_free(statement->connection->port->node.coord, statement->caller,
-                         statement->for_orphans);
+        if (statement->disowns)
+            statement->connection->n_disowned =
+                sql_orphans_count(statement->connection->port->node.coord);
         statement_end(statement);
     }
 }
@@ -233,8 +234,12 @@ static void control(struct native_statement *statement, bool is_stranger)
     struct sql_request request = request_of(statement);
     request.cause = statement->failure.code ? &statement->failure : NULL;
     request.is_stranger = is_stranger;
-    if (!statement->turn.is_bound && !is_stranger)
-        statement->for_orphans = request.statement.verb;
+    enum txn_verb verb = request.statement.verb;
+    statement->disowns = verb == VERB_BEGIN || verb == VERB_ROLLBACK;
+    if (verb == VERB_ROLLBACK_PREPARED && !statement->turn.is_bound && !is_stranger &&
+        sql_orphan_free(statement->connection->port->node.coord, statement->caller,
+                        request.statement.xid))
+        request.statement = (struct txn_statement){.verb = VERB_ROLLBACK};
     sql_turn_run(&statement->turn, &request, ruled, statement);
 }
 

@@ -46,11 +46,11 @@ struct native_statement {
     struct native_options options;
     struct access_caller *caller; /* its own, because it takes the session's roles and settings */
     struct sql_turn turn;
-    enum txn_verb for_orphans; /* see sql_orphans_free; VERB_UNDECIDED: it does not count */
-    struct error abort;        /* why it must end early */
-    struct error failure;      /* the answer, once it is known to be an error */
-    bool is_lost;              /* see connection_resume */
-    uint64_t alive_ms; /* when the waiting client gets the next sign of life; 0: it takes none */
+    bool disowns;         /* if it succeeds: see "native connections" in session.h */
+    struct error abort;   /* why it must end early */
+    struct error failure; /* the answer, once it is known to be an error */
+    bool is_lost;         /* see connection_resume */
+    uint64_t alive_ms;    /* when the waiting client gets the next sign of life; 0: it takes none */
     struct exchange exchange;
     /* an INSERT */
     enum { TXN_BOUND, TXN_NAMED, TXN_IMPLICIT } txn;

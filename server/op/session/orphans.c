@@ -4,16 +4,20 @@
  */
 #include "op/session/session_state.h"
 
+#include "base/mem.h"
 #include "op/commit/commit.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 void orphan_set(struct coord_sessions *sessions, struct binding *binding, bool is_orphan)
 {
-    if (is_orphan && !binding->is_orphan)
+    if (is_orphan && !binding->is_orphan) {
+        binding->orphan_number = ++sessions->n_orphans_ever;
         LIST_INSERT_HEAD(&sessions->orphans, binding, orphan_link);
-    else if (!is_orphan && binding->is_orphan)
+    } else if (!is_orphan && binding->is_orphan) {
         LIST_REMOVE(binding, orphan_link);
+    }
     binding->is_orphan = is_orphan;
 }
 
@@ -57,39 +61,59 @@ void sql_session_close(struct coord *coord, const struct access_caller *caller,
         binding_expire(coord, binding, NULL, NULL);
 }
 
-static struct binding *find_orphan(const struct coord *coord, const struct access_caller *caller,
-                                   bool is_refused)
+static bool is_of(const struct binding *binding, const struct access_caller *caller)
 {
-    struct binding *binding;
-    LIST_FOREACH (binding, &coord->sessions->orphans, orphan_link)
-        if ((!is_refused || binding->state == SQL_REFUSED) &&
-            strcmp(binding->user, caller->login) == 0 &&
-            strcmp(binding->address, caller->address) == 0)
-            break;
-    return binding;
+    return strcmp(binding->user, caller->login) == 0 &&
+           strcmp(binding->address, caller->address) == 0;
+}
+
+/* A refused BEGIN has left no transaction, so its orphan gets an id that none has. */
+static char *orphan_id(const struct binding *binding)
+{
+    return binding->xid ? mem_strdup(binding->xid) : mem_printf("refused:%.16s", binding->key);
 }
 
 int sql_orphans_check(const struct coord *coord, const struct access_caller *caller,
-                      struct error *error)
+                      uint64_t n_disowned, struct error *error)
 {
-    if (find_orphan(coord, caller, false) == NULL)
+    const struct binding *binding;
+    LIST_FOREACH (binding, &coord->sessions->orphans, orphan_link)
+        if (binding->orphan_number > n_disowned && is_of(binding, caller))
+            break;
+    if (binding == NULL)
         return 0;
-    return error_set(error, CHXA_E_WRONG_STATE,
-                     "a connection of user %s from %s has ended between its BEGIN and its COMMIT. "
-                     "This INSERT may belong to that transaction, so nothing was inserted. Send "
-                     "ROLLBACK, or wait for idle_timeout_ms",
-                     caller->login, caller->address);
+    char *id = orphan_id(binding);
+    error_set(error, CHXA_E_WRONG_STATE,
+              "a connection of user %s from %s has ended between its BEGIN and its COMMIT. "
+              "This INSERT may belong to that transaction, so nothing was inserted. Send "
+              "ROLLBACK first on the connection that inserts. To free all connections, send "
+              "SET chxa_rollback = '%s', or wait for idle_timeout_ms",
+              caller->login, caller->address, id);
+    free(id);
+    return error->code;
 }
 
-void sql_orphans_free(struct coord *coord, const struct access_caller *caller, enum txn_verb verb)
+uint64_t sql_orphans_count(const struct coord *coord)
+{
+    return coord->sessions->n_orphans_ever;
+}
+
+bool sql_orphan_free(struct coord *coord, const struct access_caller *caller, const char *id)
 {
     struct binding *binding;
-    if (verb != VERB_BEGIN && verb != VERB_ROLLBACK)
-        return;
-    while ((binding = find_orphan(coord, caller, verb == VERB_BEGIN))) {
-        orphan_set(coord->sessions, binding, false);
-        /* Otherwise its connection is still closing, or recovery has yet to roll it back. */
-        if (binding->n_turns == 0 && binding->state != SQL_OPEN && !coord->not_ready)
-            binding_expire(coord, binding, NULL, NULL);
+    LIST_FOREACH (binding, &coord->sessions->orphans, orphan_link) {
+        char *own = orphan_id(binding);
+        bool is_named = strcmp(own, id) == 0;
+        free(own);
+        if (is_named && is_of(binding, caller))
+            break;
     }
+    if (binding == NULL)
+        return false;
+    bool was_refused = binding->xid == NULL;
+    orphan_set(coord->sessions, binding, false);
+    /* Otherwise its connection is still closing, or recovery has yet to roll it back. */
+    if (binding->n_turns == 0 && binding->state != SQL_OPEN && !coord->not_ready)
+        binding_expire(coord, binding, NULL, NULL);
+    return was_refused;
 }

@@ -75,6 +75,9 @@ void sql_turn_fail(struct sql_turn *turn, const struct error *error, sql_cb *don
  * Drivers reconnect unasked, and their program then believes that it is still in its transaction.
  * So a bound session outlives its connection, as an *orphan*, for idle_timeout_ms. Meanwhile its user
  * gets no implicit transaction from its address.
+ *
+ * Nothing tells which connection has replaced the lost one, and pools send ROLLBACK as a routine. So a
+ * ROLLBACK or a BEGIN speaks only for its own connection, which *disowns* the orphans so far.
  */
 
 /* The connection is ending. If the session is bound, it becomes an orphan. */
@@ -84,12 +87,14 @@ void sql_session_lose(struct coord *coord, const struct access_caller *caller,
  * COMMIT, and frees the session, unless it is an orphan. No statement of it may be running. */
 void sql_session_close(struct coord *coord, const struct access_caller *caller,
                        const char *session_id);
-/* WRONG_STATE: the caller may be the client of an orphan. */
+/* The orphans that there have been. */
+uint64_t sql_orphans_count(const struct coord *coord);
+/* WRONG_STATE: the caller may be the client of an orphan after the first n_disowned. */
 int sql_orphans_check(const struct coord *coord, const struct access_caller *caller,
-                      struct error *error);
-/* This statement has succeeded on a free connection. It counts for the caller's orphans too: a ROLLBACK
- * frees all, and a BEGIN those whose own was refused. */
-void sql_orphans_free(struct coord *coord, const struct access_caller *caller, enum txn_verb verb);
+                      uint64_t n_disowned, struct error *error);
+/* Frees the caller's orphan with the id in that error, if there is one. True if it had no transaction, so that
+ * nothing is left to roll back. */
+bool sql_orphan_free(struct coord *coord, const struct access_caller *caller, const char *id);
 
 /* ---- for operators ---- */
 

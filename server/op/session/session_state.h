@@ -25,6 +25,7 @@ struct binding {
     char *address;  /* only of a native connection */
     bool has_place; /* within the limits. Without one it is SQL_REFUSED, and has no marker */
     bool is_orphan; /* its connection is lost, and its client may go on without knowing */
+    uint64_t orphan_number; /* from 1, in the order of their loss */
     LIST_ENTRY(binding) orphan_link;
     size_t n_turns;
     uint64_t expires_ms; /* monotonic */
@@ -36,6 +37,7 @@ struct coord_sessions {
     struct binding_list active;    /* all but the next */
     struct binding_list committed; /* SQL_COMMITTED and without a turn, oldest first */
     LIST_HEAD(, binding) orphans;
+    uint64_t n_orphans_ever;
     TAILQ_HEAD(, once) onces; /* implicit transactions that are being deduplicated */
     size_t n_active, n_committed, n_places;
     json_t *places; /* {user: how many are taken} */

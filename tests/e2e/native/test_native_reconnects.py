@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """With implicit transactions, a driver that reconnects unasked must not commit the rest of its transaction."""
 
+import re
+
 import pytest
 
 from native_clients import PLAIN, driver, keys, port_of, refusal, start_native  # noqa: F401
@@ -40,8 +42,24 @@ def test_inserts_are_refused_until_the_rollback(engine, node, table):
         assert "ROLLBACK" in refusal(session, "BEGIN", settings=settings).message
         assert LOST in refusal(session, INSERT, [(92,)]).message
         session.execute("ROLLBACK")
+    other = driver(port_of(node), engine)
+    for _ in range(3):  # the lost transaction, and the two that were refused
+        other.execute(re.search("SET chxa_rollback = '.*'", refusal(other, INSERT, [(93,)]).message)[0])
+    other.execute(INSERT, [(5,)])
     until(lambda: Client(node.url).metrics("bound_sessions") == [0])
-    assert (keys(engine, table), Client(node.url).metrics("unasked_rollbacks_total")) == ([1, 2, 3, 4], [1])
+    assert (keys(engine, table), Client(node.url).metrics("unasked_rollbacks_total")) == ([1, 2, 3, 4, 5], [1])
+
+
+def test_a_rollback_frees_only_its_own_connection(engine, node, table):
+    older, newer = driver(port_of(node), engine), driver(port_of(node), engine)
+    older.execute("ROLLBACK")
+    session = begun(engine, node, 90)
+    refusal(session, "SELECT nothing")
+    for key, pooled in enumerate((older, newer)):
+        pooled.execute("ROLLBACK")
+        pooled.execute(INSERT, [(key,)])
+        assert LOST in refusal(session, INSERT, [(91,)]).message
+    assert keys(engine, table) == [0, 1]
 
 
 def test_a_careful_client_holds_up_nobody(engine, node, table):
