@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "callers/session_apply.h"
 #include "op/session/once.h"
+#include "op/session/outcome.h"
 #include "proto/text.h"
 #include "sql/insert_head.h"
 
@@ -74,6 +75,8 @@ static void committed(void *arg, const struct coord_reply *reply)
                   "it. %s",
                   statement->xid,
                   reply->code ? error_message(reply->error) : "It is still running");
+    else
+        outcome_check(reply->record, &statement->failure);
     statement_end(statement);
 }
 

@@ -14,6 +14,7 @@
 #include "api/relay.h"
 #include "base/mem.h"
 #include "op/session/once.h"
+#include "op/session/outcome.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -100,6 +101,12 @@ static void token_noted(void *arg)
 
 static void answer_committed(struct proxy *proxy, const struct coord_reply *reply)
 {
+    struct error error = {0};
+    if (outcome_check(reply->record, &error)) {
+        api_answer_error(proxy->call, error.code, "%s", error_message(&error));
+        error_clear(&error);
+        return;
+    }
     proxy->totals = chxa_record_totals(reply->record);
     if (reply->record->n_writes == 0)
         proxy->totals = (struct chxa_totals){.rows = reply->record->total_rows,

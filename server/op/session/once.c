@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "op/session/outcome.h"
 #include "op/session/session_state.h"
 #include "record/record_branch.h"
 #include "tables/table_window.h"
@@ -231,11 +232,17 @@ static void earlier_read(void *arg, const struct coord_reply *reply)
 {
     struct once *once = arg;
     const struct chxa_record *record = reply->record;
+    struct error error = {0};
     if (reply->code != CHXA_E_TXN_NOT_FOUND && has_failed(once, reply))
         return;
-    if (reply->code || !is_earlier(once, record) || record->heuristic ||
-        record->state == CHXA_ABORTING || record->state == CHXA_ABORTED) {
+    if (reply->code || !is_earlier(once, record) ||
+        record->heuristic == CHXA_HEURISTIC_ROLLED_BACK || record->state == CHXA_ABORTING ||
+        record->state == CHXA_ABORTED) {
         claim_anew(once);
+    } else if (outcome_check(record, &error)) {
+        once_end(once,
+                 &(struct coord_reply){.code = error.code, .error = &error, .record = &once->own});
+        error_clear(&error);
     } else if (record->state != CHXA_COMMITTED) {
         finish(once, record->xid, record->state == CHXA_INITIALIZED ? TXN_ROLLBACK : TXN_COMMIT,
                NULL, earlier_read);

@@ -17,6 +17,7 @@
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "op/commit/commit.h"
+#include "op/session/outcome.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -33,6 +34,7 @@ struct statement {
     char *named;
     char xid[CHXA_XID_BYTES_MAX + 1]; /* the subject; "": none */
     int64_t created_ms;               /* if that is the session's own; else 0 */
+    struct error heuristic;           /* outcome_check of the subject of a commit */
     char *state_text;                 /* the subject's last state, with its reason; or NULL */
     struct sql_facts facts;
     struct sql_ruling ruling;
@@ -216,6 +218,8 @@ static enum chxa_state take_record(struct statement *statement, const struct chx
     const char *reason = record->reason ? record->reason : record->given_reason;
     free(statement->state_text);
     statement->state_text = reason ? mem_printf("%s (%s)", name, reason) : mem_strdup(name);
+    if (statement->facts.verb == VERB_COMMIT || statement->facts.verb == VERB_COMMIT_PREPARED)
+        outcome_check(record, &statement->heuristic);
     return record->state;
 }
 
@@ -546,6 +550,11 @@ static void statement_finished(struct op *op, int code)
     (void)code; /* every step goes on */
     if (statement->facts.has_failed) {
         error_move(&error, &op->error); /* unchanged, because clients parse ClickHouse's */
+    } else if (statement->heuristic.code && refusal == SQL_ACCEPTED) {
+        refusal = SQL_CAUSE;
+        error_move(&error, &statement->heuristic);
+        if (state_of(statement->turn) == SQL_COMMITTED) /* or a repeated COMMIT would succeed */
+            binding_set_state(op->coord, statement->turn->binding, SQL_FREE);
     } else if (refusal) {
         bool reconnects = refusal == SQL_MAY_STRAY && statement->request.is_implicit;
         buf_puts(&text, reconnects                 ? RECONNECTS
@@ -575,6 +584,7 @@ static void statement_release(struct op *op)
 {
     struct statement *statement = (struct statement *)op;
     access_release(statement->request.caller);
+    error_clear(&statement->heuristic);
     free(statement->named);
     free(statement->state_text);
     free(statement);
