@@ -65,6 +65,7 @@ static const struct sentence of_hazard[] = {
      CAUSE_TABLE_RECREATED},
     {"hazard: * may have been restored, or lost parts, after these parts were attached, and may",
      CAUSE_PARTS_UNPROVEN},
+    {"hazard: * had a column renamed while these parts were being attached", CAUSE_COLUMN_RENAMED},
     {0}};
 
 /* After one of these, the text quotes a branch or a copy. */

@@ -729,10 +729,13 @@ void commit_look_at_definition(struct commit_table *table)
 {
     const struct ch_table *now = &table->now;
     struct table_stamp stamp;
-    if (!table->catches_up && now->stamp.inode)
-        table->altered = table_stamp_read(now->definition, now->disks[0].table_path, &stamp)
-                             ? !table_stamp_equal(&stamp, &now->stamp)
-                             : errno != ENOENT;
+    if (now->stamp.inode == 0)
+        return;
+    bool differs = table_stamp_read(now->definition, now->disks[0].table_path, &stamp)
+                       ? !table_stamp_equal(&stamp, &now->stamp)
+                       : errno != ENOENT;
+    table->altered = differs && !table->catches_up;
+    table->was_altered |= differs;
 }
 
 /* Clones the chunk's PART_MOVE parts, or moves their clones to detached/. */

@@ -30,7 +30,7 @@
 bool commit_saw_other_table(const struct commit *commit)
 {
     for (size_t i = 0; i < commit->n_tables; i++)
-        if (commit->tables[i].refused)
+        if (commit->tables[i].refused || commit->tables[i].was_altered)
             return true;
     return false;
 }
@@ -43,11 +43,11 @@ static bool has_attached(const struct commit_table *table)
     return false;
 }
 
-static bool may_be_another(const struct commit *commit, const struct commit_table *table)
+static bool may_have_changed(const struct commit *commit, const struct commit_table *table)
 {
     const struct ch_table *now = &table->now;
     struct table_stamp stamp;
-    if (table->refused && !table_schema_same_table(table->target->schema, now->schema))
+    if (table->refused || table->was_altered)
         return true;
     if (now->stamp.inode == 0 || now->n_disks == 0) /* its files cannot tell */
         return commit->block != NULL;
@@ -79,7 +79,8 @@ void commit_suspect_tables(struct commit *commit)
         struct commit_table *table = &commit->tables[i];
         table->unproven = table->replica && table->overwrite == NULL &&
                           commit->op.txn->record.copy == NULL && has_from_before(table, UINT64_MAX);
-        table->suspect = table->unproven || (has_attached(table) && may_be_another(commit, table));
+        table->suspect =
+            table->unproven || (has_attached(table) && may_have_changed(commit, table));
         any = any || table->suspect;
     }
     if (any)
@@ -105,6 +106,7 @@ static bool is_another(const struct commit *commit, const char *staged, const ch
 }
 
 #define RECREATED "was created again after its parts were attached"
+#define RENAMED   "had a column renamed while these parts were being attached"
 #define UNPROVEN  "may have been restored, or lost parts, after these parts were attached"
 
 /* The outcome names only the first table of each cause. */
@@ -116,9 +118,10 @@ static void tell_hazard(struct commit *commit, const struct chxa_target *target,
     if (commit->outcome_causes & cause)
         return;
     commit->outcome_causes |= cause;
-    *reason =
-        mem_printf("hazard: %s.%s %s, and may lack their rows. The parts are kept in lost/%s%s",
-                   target->database, target->table, what, before ? "; " : "", before ? before : "");
+    *reason = mem_printf("hazard: %s.%s %s, and may lack their %s. The parts are kept in lost/%s%s",
+                         target->database, target->table, what,
+                         cause == CAUSE_COLUMN_RENAMED ? "values in it" : "rows",
+                         before ? "; " : "", before ? before : "");
     free(before);
 }
 
@@ -132,6 +135,13 @@ static void give_up(struct commit *commit, struct commit_table *table)
     log_error("hazard: a table " RECREATED ": they move to lost/", "xid=%s table=\"%s.%s\"",
               commit->op.xid, target->database, target->table);
     tell_hazard(commit, target, RECREATED, CAUSE_TABLE_RECREATED);
+}
+
+void commit_tell_renamed(struct commit *commit, const struct chxa_target *target)
+{
+    log_error("hazard: a table " RENAMED ": they move to lost/", "xid=%s table=\"%s.%s\"",
+              commit->op.xid, target->database, target->table);
+    tell_hazard(commit, target, RENAMED, CAUSE_COLUMN_RENAMED);
 }
 
 /* seen: NULL if nothing can be proven. */
@@ -210,6 +220,8 @@ static void identified(void *arg, int code, struct error *error, struct ch_table
     table->unproven = table->unproven && code == 0 && found->replicated;
     if (code == 0 && is_another(commit, table->target->schema, found->schema))
         give_up(commit, table);
+    else if (code == 0 && commit_checks_renames(commit, table, found))
+        return;
     commit_identify_tables(commit);
 }
 

@@ -44,6 +44,7 @@ struct commit_table {
     struct ch_table now;     /* as of the last check */
     struct ch_table ahead;   /* loaded for the first check (commit_ahead.c); no name: it was not */
     bool altered;            /* the table was altered after that check */
+    bool was_altered;        /* the same since any check, also if it catches up */
     bool catches_up;         /* a replica that applies later ALTERs to the parts that it attaches */
     struct replica *replica; /* NULL: not loaded yet */
     struct part_list listed; /* a read-only replica's parts, while ZooKeeper is asked */
@@ -71,6 +72,7 @@ struct commit {
     uint64_t epoch; /* the node's epoch when the record was read; reread it if that changes */
     struct commit_table *tables;
     size_t n_tables, at;
+    struct commit_table *renamed; /* the one that commit_renamed.c asks about */
     size_t next_ahead, n_ahead; /* the next table to load ahead, and those that are being loaded */
     size_t *chunk; /* the parts of the current ALTER, as indexes into the table's parts */
     size_t n_chunk;
@@ -172,6 +174,15 @@ bool commit_saw_other_table(const struct commit *commit);
 void commit_suspect_tables(struct commit *commit);
 /* Asks ClickHouse about them, gives up the parts of those that are gone, and calls commit_store_outcome. */
 void commit_identify_tables(struct commit *commit);
+/* Makes the outcome say that a RENAME COLUMN has missed parts of the table. */
+void commit_tell_renamed(struct commit *commit, const struct chxa_target *target);
+
+/* ---- commit_renamed.c ---- */
+
+/* False if the table never had a column renamed. Otherwise it gives up the parts that a rename has
+ * missed, and goes on with commit_identify_tables. */
+bool commit_checks_renames(struct commit *commit, struct commit_table *table,
+                           const struct ch_table *now);
 
 /* ---- commit_branches.c ---- */
 

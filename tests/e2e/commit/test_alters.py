@@ -253,9 +253,11 @@ def test_altered_within_the_attach(engine, start_node, xid, kind, alters):
     client.prepared(xid, table, b"2\t7\t8\n")
     client.commit(xid).ok()
     proxy.close()
-    reason = client.get(xid).ok()["reason"]
+    record = client.get(xid).ok()
+    reason = record["reason"]
     if not replica or versions.numbers(engine.server.version) < (26, 2):
         assert "while the rows were being attached" in reason
+        assert record["heuristic"] == "hazard"
         return
     assert reason is None
     if alters is not SWAP:

@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A part of the commit step "record": finds the parts that a RENAME COLUMN has overtaken.
+ *
+ * ClickHouse has no ATTACH on a condition, so a rename can come between our last check and the ATTACH.
+ * A rename is a mutation of the parts below its block number. A later part keeps the old name, and
+ * reads as if it lacked the column. A replica that catches up renames it there too, unless its
+ * partition is newer than the mutation.
+ *
+ * Such parts are given up as in commit_identity.c, so lost/ keeps their values.
+ */
+#include "op/commit/commit_private.h"
+
+#include "ch/ch_ask.h"
+
+#include <string.h>
+
+#define NS_PER_MS 1000000U
+
+/* A row for each rename and partition. A plain table has the one partition "". */
+enum { ALTER, PARTITION, BLOCK, CREATED_S };
+
+/* For a part whose folder is gone, only the time can tell. */
+static bool may_be_later(const struct commit *commit, const struct commit_part *part,
+                         uint64_t time_s)
+{
+    return time_s * 1000 <=
+           part->place.note.birth_ns / NS_PER_MS + commit->op.coord->config->clickhouse_timeout_ms;
+}
+
+static bool has_got(const struct commit *commit, const struct commit_part *part, const char *alter,
+                    const json_t *rows)
+{
+    const struct commit_table *table = commit->renamed;
+    const char *folder = part->place.active ? part->place.active : part->place.note.seen;
+    struct part_name name;
+    for (size_t i = 0; i < ch_row_count(rows); i++) {
+        if (strcmp(ch_text(rows, i, ALTER), alter) != 0 ||
+            (table->now.replicated &&
+             strcmp(ch_text(rows, i, PARTITION), part->part.partition_id) != 0))
+            continue;
+        if (table->catches_up)
+            return true;
+        if (folder && part_name_parse(folder, table->now.old_syntax, &name))
+            return name.min_block < ch_number(rows, i, BLOCK);
+        return !may_be_later(commit, part, ch_number(rows, i, CREATED_S));
+    }
+    return false;
+}
+
+static void renames_listed(void *arg, const struct ch_answer *answer)
+{
+    struct commit *commit = arg;
+    struct commit_table *table = commit->renamed;
+    const json_t *rows = answer->rows;
+    if (answer->code) {
+        txn_note(commit->op.txn, "waiting for ClickHouse: %s", error_message(answer->error));
+        commit_wait(commit, NULL);
+        return;
+    }
+    json_t *staged = json_loads(table->target->schema, 0, NULL);
+    size_t n_before = commit->n_lost;
+    for (size_t i = 0; i < ch_row_count(rows); i++) {
+        const char *alter = ch_text(rows, i, ALTER);
+        if (json_object_get(json_object_get(staged, "alters"), alter) ||
+            (i > 0 && strcmp(alter, ch_text(rows, i - 1, ALTER)) == 0))
+            continue;
+        for (size_t j = 0; j < table->n_parts; j++)
+            if (table->parts[j].fate == FATE_SURE &&
+                !has_got(commit, &table->parts[j], alter, rows))
+                commit_lose(commit, &table->parts[j]);
+    }
+    json_decref(staged);
+    if (commit->n_lost > n_before)
+        commit_tell_renamed(commit, table->target);
+    commit_identify_tables(commit);
+}
+
+bool commit_checks_renames(struct commit *commit, struct commit_table *table,
+                           const struct ch_table *now)
+{
+    json_t *schema = json_loads(now->schema, 0, NULL);
+    bool has_renames = json_object_size(json_object_get(schema, "alters")) > 0;
+    json_decref(schema);
+    if (!has_renames || table->target->schema == NULL)
+        return false;
+    commit->renamed = table;
+    ch_select_tables(commit->op.coord->client, CH_JSON_ROWS("ttnn"), renames_listed, commit,
+                     "SELECT concat(command, ', ', mutation_id), id, number, toUInt32(create_time)"
+                     " FROM system.mutations LEFT ARRAY JOIN `block_numbers.partition_id` AS id,"
+                     " `block_numbers.number` AS number WHERE database = %q AND table = %q"
+                     " AND match(command, '^[(]?RENAME COLUMN ')",
+                     now->database, now->table);
+    return true;
+}

@@ -1,0 +1,71 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A commit whose rows a RENAME COLUMN has missed is no success, and keeps their values."""
+
+import pytest
+
+from clickhouse_http import ask
+from native_clients import driver, port_of, refusal, start_native  # noqa: F401
+from rest import Client
+from meddling_proxy import Proxy
+from tool import Tool
+
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("only_26")]
+REPLICATED = "ReplicatedMergeTree('/renamed/{database}/{table}', 'r')"
+
+
+def make(engine, name, kind="MergeTree"):
+    table = engine.make(name, "a UInt8, b UInt8", f"ENGINE = {kind} PARTITION BY a % 2 ORDER BY a")
+    engine.query(f"INSERT INTO {table} VALUES (0, 0)")
+    return table
+
+
+def rename(engine, table, names="b TO x"):
+    engine.query(f"ALTER TABLE {table} RENAME COLUMN {names} SETTINGS alter_sync = 2, mutations_sync = 2")
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("kind", ["MergeTree", REPLICATED], ids=["plain", "replicated"])
+@pytest.mark.parametrize("when", ["before", "new partition", "lost answer", "after"])
+def test_the_outcome_tells_whether_values_are_missing(engine, start_node, xid, kind, when):
+    table, later, key = make(engine, "t", kind), make(engine, "later"), 3 if when == "new partition" else 2
+    words = b"later` ATTACH PART" if when == "after" else b"ATTACH PART"
+    proxy = Proxy(engine.server.http_port, words, lambda: rename(engine, table), lose=when in ("lost answer", "after"))
+    node = start_node(engine, "sqlite", clickhouse=proxy.url)
+    client = Client(node.url)
+    client.begin(xid).ok(201)
+    for each in table, later:
+        client.write(xid, f"INSERT INTO {each} FORMAT TSV", b"%d\t7\n" % key).ok()
+    outcome = client.commit(xid).ok()["heuristic"]
+    engine.query(f"OPTIMIZE TABLE {table} FINAL")
+    assert (outcome, engine.value(f"SELECT x FROM {table} WHERE a = {key}")) in ((None, "7"), ("hazard", "0"))
+    if outcome:  # as the manual says
+        engine.query(f"ALTER TABLE {table} DELETE WHERE a = {key} SETTINGS mutations_sync = 2")
+        rename(engine, table, "x TO b")
+        Tool(node.url)("restore", f"t-{xid}")
+        client.commit(f"{xid}:restored").fails("BLOCKED")
+        Tool(node.url)("resolve", f"{xid}:restored", "--convert", "--yes")
+        assert [engine.value(f"SELECT groupArray(b) FROM {each} WHERE a > 0") for each in (table, later)] == ["[7]"] * 2
+    proxy.close()
+
+
+@pytest.mark.parametrize("engine_name", ["25.8"])
+@pytest.mark.parametrize("way", ["COMMIT", "implicit", "query id", "native"])
+def test_clickhouses_clients_get_an_error(engine, start_native, way):  # noqa: F811
+    table = make(engine, "t", REPLICATED)
+    proxy = Proxy(engine.server.http_port, b"ATTACH PART", lambda: rename(engine, table))
+    node = start_native(clickhouse=proxy.url, implicit_transactions="true", implicit_deduplication="true")
+    insert = f"INSERT INTO {table} VALUES (2, 7)"
+    if way == "native":
+        message = refusal(driver(port_of(node), engine), f"INSERT INTO {table} VALUES", [(2, 7)]).message
+    elif way == "COMMIT":
+        replies = [ask(node.url, body=text, session_id="s") for text in ("BEGIN", insert, "COMMIT", "COMMIT")]
+        assert [reply.status for reply in replies] == [200, 200, 409, 409]
+        message = replies[2].body.decode()
+    else:
+        named = {"query_id": "load"} if way == "query id" else {}
+        message = ask(node.url, body=insert, **named).body.decode()
+        rename(engine, table, "x TO b")
+        assert ask(node.url, body=insert, **named).status == 409
+    proxy.close()
+    assert "had a column renamed" in message
+    assert engine.count(table) == 2
