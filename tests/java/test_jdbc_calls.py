@@ -36,6 +36,19 @@ def test_branches(calls, engine, secured_node):
     nothing_open(node)
 
 
+@pytest.mark.slow
+def test_each_option_of_a_transaction_is_a_property(calls, engine, secured_node):
+    node = secured_node(batch_idle_ms=20_000, batch_age_ms=20_000)
+    properties = calls(node.url, "Options").lower().split()
+    options = re.findall(r"^TXN_OPTION\((\w+)", (servers.ROOT / "server/sql/options.def").read_text(), re.M)
+    assert options and {name.replace("_", "") for name in options} <= set(properties)
+    committed = Client(node.url).list(state="Committed").ok()["transactions"]
+    assert [(each["batch"], each["compact"]) for each in committed] == [(True, True)] * 3
+    assert Client(node.url).metrics("batched_writes_total") == [22]
+    assert engine.rows(f"SELECT count(), sum(n) FROM {engine.table('a')}") == [["15", "45"]]
+    nothing_open(node)
+
+
 def test_bound_values(calls, node):
     output = calls(node.url, "Values", "suited")
     assert int(re.search(r"^stored: (\d+)", output, re.M)[1]) >= 60

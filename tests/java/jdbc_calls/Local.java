@@ -354,6 +354,12 @@ public final class Local {
             }
             connection.commit();
         }
+        try (Connection connection = manual("?retry=0&batch=true")) {
+            Setup.ask("lose the next answer");
+            Setup.fails(SQLException.class, "", () -> Setup.run(connection, "INSERT INTO a VALUES (3, '')"));
+            Setup.run(connection, "INSERT INTO a VALUES (3, '')");
+            Setup.fails(SQLTransactionRollbackException.class, "may have batched its rows", connection::commit);
+        }
         try (Connection connection = manual("")) { // the official driver repeats it
             Setup.ask("lose the next answer");
             Setup.run(connection, "INSERT INTO a VALUES (2, '')");

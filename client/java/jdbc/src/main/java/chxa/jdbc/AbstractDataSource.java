@@ -20,6 +20,8 @@ public abstract class AbstractDataSource implements CommonDataSource, Serializab
     private String password = "";
     private WriteMode writeMode = WriteMode.RANDOM;
     private String txnPrefix = "";
+    private boolean batch;
+    private boolean compact;
     private int copies;
     private int copiesMin;
     private Properties driverProperties = new Properties();
@@ -76,6 +78,24 @@ public abstract class AbstractDataSource implements CommonDataSource, Serializab
         txnPrefix = prefix;
     }
 
+    public boolean isBatch() {
+        return batch;
+    }
+
+    /** Whether the node joins small INSERTs. A bad row is then reported later. The default is false. */
+    public void setBatch(boolean batch) {
+        this.batch = batch;
+    }
+
+    public boolean isCompact() {
+        return compact;
+    }
+
+    /** Whether the rows of each partition appear in one step. The default is false. */
+    public void setCompact(boolean compact) {
+        this.compact = compact;
+    }
+
     public int getCopies() {
         return copies;
     }
@@ -120,6 +140,12 @@ public abstract class AbstractDataSource implements CommonDataSource, Serializab
         all.setProperty("password", Objects.toString(password, ""));
         all.setProperty("writeMode", writeMode.name());
         all.setProperty("txnPrefix", Objects.toString(txnPrefix, ""));
+        if (batch) {
+            all.setProperty("batch", "true");
+        }
+        if (compact) {
+            all.setProperty("compact", "true");
+        }
         if (copies != 0) {
             all.setProperty("copies", String.valueOf(copies));
         }

@@ -10,6 +10,7 @@ import java.sql.SQLException;
 /** The official driver's INSERT in RowBinary, for {@code beta.row_binary_for_simple_insert}. */
 final class BinaryStatement extends WriterStatementImpl {
     private final ChxaConnection owner;
+    private long addedRows;
 
     BinaryStatement(ChxaConnection owner, String sql, ParsedPreparedStatement parsed, TableSchema table)
         throws SQLException {
@@ -17,10 +18,18 @@ final class BinaryStatement extends WriterStatementImpl {
         this.owner = owner;
     }
 
+    @Override
+    public void addBatch() throws SQLException {
+        super.addBatch();
+        addedRows++;
+    }
+
     /** Every way to execute ends here. The write's id is that of its query. */
     @Override
     public long executeLargeUpdate() throws SQLException {
         ensureOpen();
+        long sentRows = Math.max(addedRows, 1);
+        addedRows = 0;
         Work work = owner.work();
         if (work == null) {
             owner.router.requireAutoCommit();
@@ -31,7 +40,7 @@ final class BinaryStatement extends WriterStatementImpl {
         try {
             long rows = owner.through(() -> client, super::executeLargeUpdate);
             work.wrote();
-            return rows;
+            return work.batches() && rows == 0 ? sentRows : rows; // the node has not counted a batched write yet
         } catch (SQLException e) {
             throw lastQueryId == null ? e : work.writeFailed(lastQueryId, e);
         }

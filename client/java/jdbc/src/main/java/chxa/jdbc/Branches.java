@@ -28,6 +28,7 @@ final class Branches implements XAResource {
     private static final Duration COMMIT_ROUND = Duration.ofSeconds(5);
     private static final Duration COMMIT_DEADLINE = Duration.ofMinutes(2);
 
+    private final Configuration configuration;
     private final ChxaClient client;
     private final String prefix;
     private final HeldBranches held;
@@ -35,6 +36,7 @@ final class Branches implements XAResource {
     private int timeoutSeconds;
 
     Branches(Configuration configuration) {
+        this.configuration = configuration;
         client = configuration.client();
         prefix = configuration.txnPrefix;
         held = new HeldBranches(configuration.nodes);
@@ -117,7 +119,7 @@ final class Branches implements XAResource {
     private Work branch(Xid xid) {
         String id = prefix + BranchId.text(xid);
         Work known = held.find(id);
-        return known != null ? known : new Work(client, id);
+        return known != null ? known : new Work(configuration, client, id);
     }
 
     // ---- start, end ----
@@ -146,8 +148,8 @@ final class Branches implements XAResource {
             earlier.transaction().rollback();
             forgetRecord(earlier);
         }
-        Work work = new Work(client, earlier.id);
-        work.opened(client.begin(work.id, timeoutSeconds > 0 ? "{\"timeout_ms\": " + timeoutSeconds * 1000L + "}" : "{}"));
+        Work work = new Work(configuration, client, earlier.id);
+        work.opened(client.begin(work.id, configuration.beginOptions(timeoutSeconds)));
         held.hold(work);
         return work;
     }

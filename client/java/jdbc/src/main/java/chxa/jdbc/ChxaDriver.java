@@ -21,6 +21,8 @@ public final class ChxaDriver implements Driver {
         {"user", "default", "the ClickHouse user"},
         {"password", "", "that user's password"},
         {"writeMode", "random", "which node takes the next transaction: random, round_robin or first"},
+        {"batch", "false", "the node joins small INSERTs; a bad row then fails a later INSERT or the commit"},
+        {"compact", "false", "the rows of each partition appear in one step"},
         {"copies", "0", "2: prepared rows are on two machines; 0: the node's setting"},
         {"copiesMin", "0", "1: go on with one copy while there is no second node; 0: the node's setting"},
         {"txnPrefix", "", "goes before each transaction's id"},

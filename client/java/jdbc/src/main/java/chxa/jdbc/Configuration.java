@@ -11,6 +11,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
 import java.util.Properties;
+import java.util.StringJoiner;
 
 /** A URL and properties, divided into what is ours and what is for the official driver. Immutable. */
 final class Configuration {
@@ -21,6 +22,8 @@ final class Configuration {
     final List<String> nodes;
     final String txnPrefix;
     final boolean strict;
+    final boolean batch;
+    private final boolean compact;
     private final String database;
     private final WriteMode writeMode;
     private final int copies;
@@ -45,8 +48,9 @@ final class Configuration {
         if (copies > 0 && copiesMin > copies) {
             throw new IllegalArgumentException("copiesMin must not be larger than copies");
         }
-        String isStrict = take("strict", String.valueOf(isJdbcUrl(url)));
-        strict = Boolean.parseBoolean(require("strict", isStrict, "true", "false"));
+        batch = takeFlag("batch", false);
+        compact = takeFlag("compact", false);
+        strict = takeFlag("strict", isJdbcUrl(url));
         official.putIfAbsent("user", "default");
         official.putIfAbsent("password", "");
         if (nodes.size() > 1) { // otherwise a machine that is off costs minutes before the next one is asked
@@ -58,6 +62,8 @@ final class Configuration {
         nodes = other.nodes;
         txnPrefix = other.txnPrefix;
         strict = other.strict;
+        batch = other.batch;
+        compact = other.compact;
         database = other.database;
         writeMode = other.writeMode;
         copies = other.copies;
@@ -111,6 +117,10 @@ final class Configuration {
         return value == null ? usual : value.toString();
     }
 
+    private boolean takeFlag(String name, boolean usual) {
+        return Boolean.parseBoolean(require(name, take(name, String.valueOf(usual)), "true", "false"));
+    }
+
     private static String require(String name, String value, String... choices) {
         if (List.of(choices).stream().noneMatch(value::equalsIgnoreCase)) {
             String message = " must be one of " + String.join(", ", choices) + ", not " + value;
@@ -142,6 +152,21 @@ final class Configuration {
             builder.trustStore(official.getProperty("sslrootcert"), null);
         }
         return builder.build();
+    }
+
+    /** The body of a begin, to which the client adds its copies. A time-out of 0 is the node's. */
+    String beginOptions(int timeoutSeconds) {
+        StringJoiner options = new StringJoiner(", ", "{", "}");
+        if (timeoutSeconds > 0) {
+            options.add("\"timeout_ms\": " + timeoutSeconds * 1000L);
+        }
+        if (batch) {
+            options.add("\"batch\": true");
+        }
+        if (compact) {
+            options.add("\"compact\": true");
+        }
+        return options.toString();
     }
 
     private boolean isFile(String property) {

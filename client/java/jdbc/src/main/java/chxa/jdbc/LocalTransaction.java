@@ -15,18 +15,20 @@ import java.util.UUID;
 final class LocalTransaction {
     private static final Duration ROLLBACK_DEADLINE = Duration.ofSeconds(10);
 
+    private final Configuration configuration;
     private final ChxaClient client;
     private final String prefix;
     private Work work; // null: nothing was done since the last end
 
     LocalTransaction(Configuration configuration) {
+        this.configuration = configuration;
         client = configuration.client();
         prefix = configuration.txnPrefix;
     }
 
     synchronized Work work() {
         if (work == null) {
-            work = new Work(client, prefix + "jdbc-" + UUID.randomUUID());
+            work = new Work(configuration, client, prefix + "jdbc-" + UUID.randomUUID());
         }
         return work;
     }

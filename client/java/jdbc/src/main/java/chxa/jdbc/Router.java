@@ -5,6 +5,7 @@ import com.clickhouse.client.api.Client;
 import com.clickhouse.client.api.query.QuerySettings;
 import java.sql.SQLException;
 import java.sql.SQLNonTransientException;
+import java.util.List;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
@@ -48,13 +49,21 @@ final class Router {
         }
         QuerySettings settings = new QuerySettings(own.getAllSettings());
         if (effect == Effect.STAGED) {
-            return atAnyNode(work, () -> insert(work, sql, settings, official, ofRows));
+            T result = atAnyNode(work, () -> insert(work, sql, settings, official, ofRows));
+            return work.batches() && result instanceof Long && (Long) result <= 0 ? ofRows.apply(rowsIn(sql)) : result;
         }
         settings.setOption(Links.TRANSACTION_REQUIRED, "1"); // in case the node sees an INSERT where we see none
         if (effect == Effect.NONE) {
             return connection.atHome(Repeat.ALWAYS, () -> official.send(settings));
         }
         return irreversible(work, sql, warnings, () -> official.send(settings));
+    }
+
+    /** The node has not counted the rows of a batched write yet. 0: they do not stand in VALUES. */
+    private static long rowsIn(String sql) {
+        ValuesInsert values = ValuesInsert.parse(sql);
+        List<ValuesInsert.Row> rows = values == null ? null : values.rows();
+        return rows == null ? 0 : rows.size();
     }
 
     /** For an INSERT while there is no transaction. */

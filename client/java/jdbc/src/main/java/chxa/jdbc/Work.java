@@ -32,6 +32,7 @@ final class Work {
 
     final String id;
     private final ChxaClient client;
+    private final Configuration configuration;
     private String ownerUrl; // null: not known
     private KeepAlive keepAlive; // null: neither begun nor joined here
     private boolean isPrepared;
@@ -41,7 +42,8 @@ final class Work {
     private long irreversibleCount;
     private String failure; // why it must not commit; null: it may
 
-    Work(ChxaClient client, String id) {
+    Work(Configuration configuration, ChxaClient client, String id) {
+        this.configuration = configuration;
         this.client = client;
         this.id = id;
     }
@@ -52,7 +54,7 @@ final class Work {
     synchronized String begin() throws SQLException {
         if (!hasBegun()) {
             try {
-                opened(client.begin(id));
+                opened(client.begin(id, configuration.beginOptions(0)));
             } catch (ChxaException e) {
                 throw new SQLException("cannot begin a transaction: " + e.getMessage(), "08000", e);
             }
@@ -104,6 +106,10 @@ final class Work {
     }
 
     // ---- statements ----
+
+    boolean batches() {
+        return configuration.batch;
+    }
 
     synchronized void wrote() {
         writes++;
@@ -186,7 +192,11 @@ final class Work {
             inDoubt = Set.copyOf(writesInDoubt);
         }
         transaction().prepare(); // waits for a write that is still running
-        boolean isStaged = transaction().get().objects("writes").stream()
+        Json record = transaction().get();
+        if (record.flag("batch")) { // its record lists batches, and not the writes in them
+            return "an INSERT reported an error, but the node may have batched its rows";
+        }
+        boolean isStaged = record.objects("writes").stream()
             .anyMatch(write -> inDoubt.contains(write.text("write_id")));
         return isStaged ? "an INSERT reported an error, but the node had staged its rows" : null;
     }
