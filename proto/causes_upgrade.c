@@ -56,6 +56,7 @@ static const struct sentence of_commit[] = {
     {"hazard: whether # parts of ", CAUSE_ATTACH_UNKNOWN},
     {"hazard: the store has lost its branch ", CAUSE_ATTACH_UNKNOWN},
     {"hazard: the files of this copy are gone. Start node ", CAUSE_ATTACH_UNKNOWN},
+    {"hazard: this replica of % lacks the part ", CAUSE_ATTACH_UNKNOWN},
     {"hazard: @ is gone. Start node ", CAUSE_ATTACH_UNKNOWN},
     {0}};
 

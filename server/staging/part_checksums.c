@@ -173,6 +173,43 @@ const struct part_checksum *part_checksums_find(const struct part_checksums *che
     return NULL;
 }
 
+bool part_checksum_is_placeholder(const struct part_checksum *file)
+{
+    return file->bytes == 0 && file->hash.low == 0 && file->hash.high == 0 &&
+           memmem(file->name, file->name_len, ".gin_", strlen(".gin_")) != NULL;
+}
+
+const struct part_checksum *part_checksums_voucher(const struct part_checksums *checksums,
+                                                   const char *name)
+{
+    const struct part_checksum *file = part_checksums_find(checksums, name);
+    return file && !part_checksum_is_placeholder(file) && strcmp(name, CHECKSUMS_FILE) != 0 ? file
+                                                                                            : NULL;
+}
+
+/* ---- one file ---- */
+
+void part_file_hash_add(struct part_file_hash *file, const char *data, size_t len)
+{
+    while (len) {
+        size_t room = PART_PIECE_BYTES - file->piece_len, n = len < room ? len : room;
+        if (n < PART_PIECE_BYTES)
+            memcpy(file->piece + file->piece_len, data, n);
+        file->piece_len = (file->piece_len + n) % PART_PIECE_BYTES;
+        if (file->piece_len == 0)
+            file->hash = city_hash_128_seeded(n < PART_PIECE_BYTES ? file->piece : data,
+                                              PART_PIECE_BYTES, file->hash);
+        data += n;
+        len -= n;
+    }
+}
+
+struct city_hash part_file_hash_end(const struct part_file_hash *file)
+{
+    return file->piece_len ? city_hash_128_seeded(file->piece, file->piece_len, file->hash)
+                           : file->hash;
+}
+
 /* ---- writing ---- */
 
 void part_checksums_add(const struct part_checksums *checksums, const char *name, uint64_t bytes,
@@ -261,6 +298,16 @@ void part_checksums_total(const struct part_checksums *checksums, char ret_hex[P
     snprintf(ret_hex, PART_HASH_BYTES + 1, "%016" PRIx64 "%016" PRIx64, total.high, total.low);
     buf_clear(&all);
     free(files);
+}
+
+bool part_checksums_are_of(const struct part_checksums *checksums,
+                           const struct part_checksum *projection)
+{
+    char found[PART_HASH_BYTES + 1], told[PART_HASH_BYTES + 1];
+    part_checksums_total(checksums, found);
+    snprintf(told, sizeof told, "%016" PRIx64 "%016" PRIx64, projection->hash.high,
+             projection->hash.low);
+    return strcmp(found, told) == 0;
 }
 
 uint64_t part_checksums_values(const struct part_checksums *checksums)

@@ -52,6 +52,21 @@ void part_checksums_clear(struct part_checksums *checksums);
 const struct part_checksum *part_checksums_find(const struct part_checksums *checksums,
                                                 const char *name);
 
+/* True for a file of a full-text index: ClickHouse 25.8 lists those with no size and no hash. */
+bool part_checksum_is_placeholder(const struct part_checksum *file);
+/* Returns the entry that vouches for the file's content, or NULL. */
+const struct part_checksum *part_checksums_voucher(const struct part_checksums *checksums,
+                                                   const char *name);
+
+/* Computes a file's hash. It starts as all zeros. */
+struct part_file_hash {
+    struct city_hash hash; /* of the whole pieces so far */
+    char piece[PART_PIECE_BYTES];
+    size_t piece_len;
+};
+void part_file_hash_add(struct part_file_hash *file, const char *data, size_t len);
+struct city_hash part_file_hash_end(const struct part_file_hash *file);
+
 /* Builds a checksums.txt (version 3) with one more file. */
 void part_checksums_add(const struct part_checksums *checksums, const char *name, uint64_t bytes,
                         struct city_hash hash, struct buf *ret_text);
@@ -59,6 +74,9 @@ void part_checksums_add(const struct part_checksums *checksums, const char *name
 /* ClickHouse's hash of a whole part: system.parts.hash_of_all_files. */
 void part_checksums_total(const struct part_checksums *checksums,
                           char ret_hex[PART_HASH_BYTES + 1]);
+/* True if this is the list of the projection that has that entry in its part's list. */
+bool part_checksums_are_of(const struct part_checksums *checksums,
+                           const struct part_checksum *projection);
 
 /* A hash of the columns' values, without indexes, projections and TTL. It is never 0. */
 uint64_t part_checksums_values(const struct part_checksums *checksums);

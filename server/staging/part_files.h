@@ -171,8 +171,6 @@ int detached_rename(const char *table_path, const char *from, const struct chxa_
 int detached_remove(const char *table_path, const char *from, uint64_t inode, struct error *error);
 /* Removes detached/<part name> if that is a copy of a clone. The part must be staged. */
 int detached_remove_copy(const char *table_path, const struct chxa_part *part, struct error *error);
-/* True if each of the record's parts is staged, with all its files at their sizes. False on errors. */
-bool staged_are_whole(const struct chxa_record *record);
 /* True if the record's staged parts are copies, as after a restore from files. False on errors. */
 bool staged_is_copy(const struct chxa_record *record);
 /* Moves detached/<from> back to the staging area and journals that. A clone is then removed. */

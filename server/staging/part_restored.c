@@ -24,7 +24,8 @@ static int check_files(int dir)
         struct stat status;
         if (fstatat(dir, name, &status, AT_SYMLINK_NOFOLLOW) != 0)
             number = -errno;
-        else if (S_ISREG(status.st_mode) && (uint64_t)status.st_size != listed.files[i].bytes)
+        else if (S_ISREG(status.st_mode) && (uint64_t)status.st_size != listed.files[i].bytes &&
+                 !part_checksum_is_placeholder(&listed.files[i]))
             number = -ENOENT;
         free(name);
     }
@@ -56,29 +57,6 @@ int detached_remove_copy(const char *table_path, const struct chxa_part *part, s
         number = dirs_remove_tree(detached, part->name);
     dirs_close(&detached);
     return dirs_failed(error, number, "remove a clone from", table_path, part->name);
-}
-
-static bool is_whole(const char *root, const char *xid, struct chxa_part part)
-{
-    struct error ignored = {0};
-    int staged = -1, failure = 0;
-    part.inode = 0; /* so that its files are compared */
-    bool is = dirs_open_staged(root, xid, false, &staged, &ignored) == 0 && staged >= 0 &&
-              part_restored_inode(staged, staged_part_name(part.number).text, &part, &failure);
-    dirs_close(&staged);
-    error_clear(&ignored);
-    return is;
-}
-
-bool staged_are_whole(const struct chxa_record *record)
-{
-    for (size_t i = 0; i < record->n_writes; i++) {
-        const struct chxa_write *write = &record->writes[i];
-        for (size_t j = 0; j < write->n_parts; j++)
-            if (!is_whole(write->target.roots[write->parts[j].disk], record->xid, write->parts[j]))
-                return false;
-    }
-    return true;
 }
 
 bool staged_is_copy(const struct chxa_record *record)

@@ -6,10 +6,12 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "op/copies/copies.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
 #include "sql/sql.h"
 #include "staging/part_files.h"
+#include "staging/part_verify.h"
 
 #include <stdlib.h>
 
@@ -22,6 +24,7 @@ struct carrier {
     char **paths; /* its folder on each of the target's roots */
     size_t n_paths;
     size_t n_attached;
+    bool verifies; /* the parts, before it links them */
     carrier_cb *done;
     void *arg;
 };
@@ -47,6 +50,8 @@ void carrier_make(const struct op *user, const struct carrier_plan *plan, carrie
     struct carrier *carrier = mem_alloc(sizeof *carrier);
     carrier->plan = *plan;
     carrier->plan.create = carrier->create = mem_strdup(plan->create);
+    const struct txn *txn = txn_find(user->coord, user->xid);
+    carrier->verifies = txn && copies_verify(&txn->record);
     carrier->done = done;
     carrier->arg = arg;
     carrier->op.xid = mem_strdup(user->xid);
@@ -109,8 +114,12 @@ static void fill_work(struct op *op)
     const struct carrier_plan *plan = &carrier->plan;
     for (size_t i = 0; op->work_code == 0 && i < plan->n_parts; i++) {
         const struct chxa_part *part = &plan->parts[i];
-        op->work_code = staged_link_out(plan->target->roots[part->disk], op->xid, part,
-                                        carrier->paths[part->disk], &op->work_error);
+        const char *root = plan->target->roots[part->disk];
+        if (carrier->verifies)
+            op->work_code = staged_verify(root, op->xid, part, VERIFY_CONTENT, &op->work_error);
+        if (op->work_code == 0)
+            op->work_code =
+                staged_link_out(root, op->xid, part, carrier->paths[part->disk], &op->work_error);
     }
 }
 

@@ -544,6 +544,13 @@ void commit_look_work(struct op *op)
         commit_note_seen(commit);
 }
 
+static void look_and_read_work(struct op *op)
+{
+    commit_look_work(op);
+    if (op->work_code == 0)
+        op->work_code = commit_find_damage((struct commit *)op, &op->work_error);
+}
+
 static bool is_settled(const struct commit_part *part)
 {
     return part->place.active || part->todo == PART_DONE;
@@ -596,7 +603,7 @@ void commit_look(struct op *op)
     else if (table->looked && !table->refused && !commit->obey)
         commit_plan(commit);
     else
-        op_blocking(op, commit_look_work, commit_looked);
+        op_blocking(op, look_and_read_work, commit_looked);
 }
 
 /* ---- planning ---- */
@@ -624,12 +631,12 @@ static void plan_undecided(struct commit *commit)
     const struct commit_table *table = commit_table(commit);
     size_t n = 0, first = 0;
     for (size_t i = table->n_parts; i > 0; i--)
-        if (!table->parts[i - 1].place.staged) {
+        if (!table->parts[i - 1].place.staged || table->parts[i - 1].damaged) {
             first = i - 1;
             n++;
         }
     if (n) {
-        commit_tell_vanished(commit, n, first);
+        commit_tell_unusable(commit, n, first);
         commit_trouble(commit, &commit->op.error);
     } else {
         commit_next_table(commit);
@@ -640,6 +647,7 @@ void commit_plan(struct commit *commit)
 {
     struct op *op = &commit->op;
     struct commit_table *table = commit_table(commit);
+    commit_hold_back_damaged(table);
     size_t first, n_vanished = count_todo(table, PART_VANISHED, &first);
     table->looked = true;
     choose_chunk(commit);
@@ -648,7 +656,7 @@ void commit_plan(struct commit *commit)
     } else if (n_vanished) {
         for (size_t i = 0; i < table->n_parts; i++)
             table->parts[i].hopeless = table->parts[i].todo == PART_VANISHED;
-        commit_tell_vanished(commit, n_vanished, first);
+        commit_tell_unusable(commit, n_vanished, first);
         op_goto(op, commit_retreat);
     } else if (commit->n_chunk && commit_must_vet(commit)) {
         op_goto(op, commit_vet);

@@ -31,6 +31,7 @@ struct commit_part {
     struct part_room room;      /* where a plain table may have it by now */
     bool shared;                /* after a reboot: its files have other links */
     bool is_from_backup;        /* it was restored from files; part.inode is the new one */
+    bool damaged;               /* its staged files differ from their checksums */
     bool hopeless;              /* this attempt showed that the part cannot be attached */
 };
 
@@ -50,6 +51,7 @@ struct commit_table {
     struct part_list listed; /* a read-only replica's parts, while ZooKeeper is asked */
     char *hashes;            /* at "confirm", see commit_moved.h */
     struct replica_counts counts; /* ZooKeeper's list lengths before this attempt's ALTERs */
+    uint64_t verify_ms;           /* monotonic: when its parts are read again; 0: they were not */
     bool vetted;                  /* since the last check: see commit_copy.c */
     bool unsure;                  /* one of our ALTERs may still be running: start at "quiet" */
     bool unsent;                  /* no part has left the staging area, whatever the disk says */
@@ -161,6 +163,15 @@ void commit_find_roots(struct commit *commit, bool with_node);
 /* Call it in "check", with the tables just read. Returns false if there is nothing to gain.
  * Otherwise it loads what the first pass needs, and runs the step again. */
 bool commit_loads_ahead(struct commit *commit);
+
+/* ---- commit_damage.c ---- */
+
+/* Sets `damaged` for the current table's parts, once they are located. Worker thread. */
+int commit_find_damage(struct commit *commit, struct error *error);
+/* Those of them that would be attached next become PART_VANISHED. */
+void commit_hold_back_damaged(struct commit_table *table);
+/* Like commit_tell_vanished, for parts that may be damaged instead. */
+void commit_tell_unusable(struct commit *commit, size_t n, size_t first);
 
 /* ---- commit_explain.c ---- */
 

@@ -38,6 +38,7 @@
 #include "base/mem.h"
 #include "record/record_overwrite.h"
 #include "scratch/fillers.h"
+#include "staging/part_verify.h"
 #include "tables/table_room.h"
 #include "tables/table_size.h"
 #include "tables/table_types.h"
@@ -614,6 +615,10 @@ static void sync_work(struct op *op)
                 "the staged part %llu of %s.%s is %s: roll back and write the rows again",
                 (unsigned long long)prepare->parts[i].number, target->database, target->table,
                 places[i].copy ? "a copy from before the prepare" : "missing on disk");
+    bool seals = record->copies || record->copy_of;
+    for (size_t i = 0; op->work_code == 0 && seals && i < prepare->n_parts; i++)
+        op->work_code = staged_seal(target->roots[prepare->parts[i].disk], op->xid,
+                                    &prepare->parts[i], &op->work_error);
     if (op->work_code == 0 && !prepare->noted) {
         op->work_code = saved_write(op->txn, *encoded, &op->work_error);
         prepare->noted = op->work_code == 0;

@@ -101,6 +101,14 @@ bool copy_is_spare(const struct chxa_record *copy, const struct chxa_record *hol
     return is_replaced;
 }
 
+bool copies_verify(const struct chxa_record *record)
+{
+    char *token = chxa_copy_token(record->xid);
+    bool is_of_copy = token != NULL;
+    free(token);
+    return is_of_copy || record->copy;
+}
+
 bool copy_is_spent(const struct txn *txn)
 {
     return txn->copies->spent;

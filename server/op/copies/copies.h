@@ -20,6 +20,7 @@
  *     owner's replica is dropped: nothing else stops an ATTACH that is under way.
  *   - The owner attaches only the copied bytes, and only to the replica that the record notes.
  *     Otherwise it first removes the copy from the record (op/commit/commit_copy.c).
+ *   - Neither attaches or offers a damaged part (staging/part_verify.h).
  *   - A copy is Committed only when its replica has all the rows, durably.
  *
  * Threads: the loop's.
@@ -44,6 +45,9 @@ int copies_check_engine(const struct ch_table *table, struct error *error);
 bool copy_is_spare(const struct chxa_record *copy, const struct chxa_record *holder);
 /* Of two copies of one holder: true if the first was begun later. */
 bool copy_is_newer(const char *xid, const char *other_xid);
+/* True if ClickHouse gets the record's parts only after staged_verify: it has a copy, is one, or was
+ * restored from one. Pure. */
+bool copies_verify(const struct chxa_record *record);
 /* True for a copy whose commit has nothing to attach or to wait for. */
 bool copy_is_spent(const struct txn *txn);
 

@@ -17,6 +17,8 @@ struct coord_copies {
 struct txn_copies {
     /* For copy_audit.c. Times are monotonic. */
     uint64_t audit_ms, renew_ms; /* when the next audit is due, and the next try of a new copy */
+    uint64_t verify_ms;          /* when an audit reads the files again */
+    bool damaged;                /* by the last one that did */
     unsigned renewals;           /* such tries that have failed in a row */
     bool has_two;                /* a holder: its own files and its copy's were there */
     /* Of a copy */

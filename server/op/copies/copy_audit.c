@@ -21,6 +21,7 @@
 #include "op/txn/store_restored.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
+#include "staging/part_verify.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -31,11 +32,15 @@
 
 #define PAUSE_MS     2000u
 #define PAUSE_FACTOR 10u /* a pause is also that much longer than the work before it */
+#define VERIFY_FACTOR                                                                              \
+    100u /* the same between two audits that read the files; others compare sizes */
 #define RENEW_MAX_MS 15000u
 
 struct copy_audit {
     struct op op;              /* op.txn is set while it is the transaction's operation */
     struct chxa_record record; /* with its writes, as it was at the start */
+    enum verify_depth depth;
+    uint64_t worked_us; /* in "files" */
     bool has_files, lacks_copy;
     json_t *tables; /* for copy_make */
     size_t at;      /* the next target to add to them */
@@ -44,7 +49,7 @@ struct copy_audit {
 static op_step_run copy_audit_files, copy_audit_copy, copy_audit_renew, copy_audit_record;
 
 static const struct op_step copy_audit_steps[] = {
-    /* look for each staged file */
+    /* check each staged file */
     {"files", copy_audit_files, STEP_READS, FOR_COPIES},
     /* a holder: read its copy's record */
     {"copy", copy_audit_copy, STEP_READS, FOR_COPIES},
@@ -78,7 +83,7 @@ enum coord_files coord_files(const struct coord *coord, const struct chxa_record
 bool coord_copy_is_stuck(const struct chxa_record *stored)
 {
     return stored->copy_of && stored->state == CHXA_PREPARED && stored->reason &&
-           !says_gone(stored);
+           (!says_gone(stored) || chxa_record_has_cause(stored, CAUSE_ATTACH_UNKNOWN));
 }
 
 /* ---- when ---- */
@@ -116,6 +121,7 @@ void copy_audit_sweep(struct txn *txn, uint64_t now_ms)
     state->audit_ms = UINT64_MAX;
     if (text && saved_parse(text, &audit->record) == 0) {
         audit->record.version = txn->record.version;
+        audit->depth = now_ms >= state->verify_ms ? VERIFY_CONTENT : VERIFY_SIZES;
         audit->op.xid = mem_strdup(txn_xid(txn));
         op_start(&audit->op, &copy_audit_kind, txn->coord, NULL, NULL);
     } else {
@@ -135,9 +141,12 @@ static struct chxa_reason reason_to_store(const struct copy_audit *audit, const 
         return (struct chxa_reason){store_restored_reason(txn), store_restored_cause(txn)};
     if (!audit->has_files && txn->lost_disk)
         return STORE_RESTORED_DISK_LOST;
+    if (!audit->has_files && state->stuck)
+        return (struct chxa_reason){state->stuck, CAUSE_ATTACH_UNKNOWN | CAUSE_FILES_GONE};
     if (!audit->has_files)
-        return says_gone(&txn->record) ? stored
-                                       : (struct chxa_reason){FILES_GONE, CAUSE_FILES_GONE};
+        return chxa_record_has_cause(&txn->record, CAUSE_DISK_LOST | CAUSE_FOLDER_GONE)
+                   ? stored
+                   : (struct chxa_reason){FILES_GONE, CAUSE_FILES_GONE};
     if (txn->record.copy_of == NULL || !state->has_looked)
         return says_gone(&txn->record) ? NO_REASON : stored;
     if (state->stuck)
@@ -178,12 +187,26 @@ static void judge(struct copy_audit *audit, bool has_two)
 static void files_work(struct op *op)
 {
     struct copy_audit *audit = (struct copy_audit *)op;
-    audit->has_files = staged_are_whole(&audit->record);
+    uint64_t started_us = clock_monotonic_us();
+    audit->has_files = staged_are_whole(&audit->record, audit->depth);
+    audit->worked_us = clock_monotonic_us() - started_us;
+}
+
+static void remember_damage(struct copy_audit *audit, struct txn_copies *state)
+{
+    if (audit->depth == VERIFY_CONTENT) {
+        state->damaged = !audit->has_files;
+        state->verify_ms = clock_monotonic_ms() + VERIFY_FACTOR * audit->worked_us / 1000;
+    }
+    audit->has_files = audit->has_files && !state->damaged;
 }
 
 static void files_known(struct op *op)
 {
     struct copy_audit *audit = (struct copy_audit *)op;
+    struct txn *txn = txn_find(op->coord, op->xid);
+    if (txn && op->work_code == 0)
+        remember_damage(audit, txn->copies);
     if (op->work_code || audit->record.copy) {
         op_worked(op);
         return;

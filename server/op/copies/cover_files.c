@@ -7,9 +7,11 @@
  */
 #include "op/copies/cover_private.h"
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "staging/part_dirs.h"
 #include "staging/part_mark.h"
+#include "staging/part_verify.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -120,10 +122,30 @@ static int update_offer(int staged, int detached, const struct cover_table *tabl
     return number;
 }
 
+/* ClickHouse takes an offer by its checksums.txt, and reads no other file. A part that cannot be read
+ * is not offered either. */
+static void find_damage(const struct cover *cover, struct cover_table *table)
+{
+    uint64_t now_ms = clock_monotonic_ms();
+    struct error ignored = {0};
+    if (now_ms < table->verify_ms)
+        return;
+    for (size_t i = 0; i < table->n_parts; i++) {
+        struct cover_part *part = &table->parts[i];
+        part->damaged =
+            cover_lacks(part) && staged_verify(table->target.roots[part->part.disk], cover->xid,
+                                               &part->part, VERIFY_CONTENT, &ignored) != 0;
+    }
+    table->verify_ms = staged_verify_due_ms(now_ms);
+    error_clear(&ignored);
+}
+
 int cover_offer_files(const struct cover *cover, struct cover_table *table, bool offers,
                       int64_t version, struct error *error)
 {
     int code = 0;
+    if (offers)
+        find_damage(cover, table);
     for (size_t disk = 0; code == 0 && disk < table->target.n_roots; disk++) {
         int staged = -1;
         const char *path = table->paths[disk];
@@ -133,8 +155,9 @@ int cover_offer_files(const struct cover *cover, struct cover_table *table, bool
         for (size_t i = 0; code == 0 && number == 0 && detached >= 0 && i < table->n_parts; i++) {
             struct cover_part *part = &table->parts[i];
             if (part->part.disk == disk)
-                number = update_offer(staged, detached, table, part,
-                                      offers && cover_lacks(part) && !part->replaced, version);
+                number = update_offer(
+                    staged, detached, table, part,
+                    offers && cover_lacks(part) && !part->replaced && !part->damaged, version);
         }
         code = code ? code : dirs_failed(error, number, "offer parts in", path, DETACHED);
         dirs_close(&detached);

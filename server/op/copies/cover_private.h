@@ -36,6 +36,7 @@ struct cover_part {
     bool replaced;            /* by an empty part. It is EMPTIED once its fetch has ended */
     bool dropped;             /* an earlier pass has seen that it was dropped on purpose */
     bool offered;             /* by this process */
+    bool damaged;             /* so it is not offered */
     bool anew;                /* the journal has it as emptied */
 };
 
@@ -44,6 +45,7 @@ struct cover_table {
     struct cover_part *parts;
     size_t n_parts;
     bool may_have_offers;
+    uint64_t verify_ms; /* monotonic: when offered parts are read again */
     /* The lists had none of its open parts at these counts. */
     struct replica_counts counts;
     uint64_t counted_ms; /* monotonic; 0: not by this process */
@@ -98,7 +100,7 @@ size_t cover_count(const struct cover_table *table, enum standing standing);
 /* Reads the journal, and the hashes of the parts. */
 int cover_read_files(struct cover *cover, struct error *error);
 /* With `offers`, offers the parts that the replica lacks, as of that metadata version. Withdraws all
- * other offers. */
+ * other offers, and those of damaged parts. */
 int cover_offer_files(const struct cover *cover, struct cover_table *table, bool offers,
                       int64_t version, struct error *error);
 /* Syncs the parts that were found, and journals them and the emptied ones. With `counts`, it also

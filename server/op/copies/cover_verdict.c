@@ -116,7 +116,28 @@ static void give(struct cover *cover, enum cover_verdict verdict, char *reason)
     cover->reason = reason;
 }
 
-/* Returns true if it has given a verdict, as the next two do. */
+/* Returns true if it has given a verdict, as the next three do. */
+static bool awaits_damaged(struct cover *cover, const char *source)
+{
+    for (size_t at = 0; at < cover->n_tables; at++) {
+        const struct cover_table *table = &cover->tables[at];
+        for (size_t i = 0; !table->served && table->fits && i < table->n_parts; i++) {
+            const struct cover_part *part = &table->parts[i];
+            if (!part->damaged || part->standing >= STANDING_UNKNOWN)
+                continue;
+            give(cover, COVER_STUCK,
+                 mem_printf("hazard: this replica of %s.%s lacks the part %s (%llu rows), and its "
+                            "files in this copy are damaged or gone. Start node %s again, with its "
+                            "ClickHouse. If that machine is gone for good, drop its replica, and "
+                            "load those rows again from their source",
+                            table->target.database, table->target.table, part->part.name,
+                            (unsigned long long)part->part.rows, source));
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool awaits_clickhouse(struct cover *cover, const struct chxa_record *holder,
                               const char *source)
 {
@@ -267,7 +288,7 @@ void cover_judge(struct cover *cover, const struct chxa_record *holder, const js
     bool is_whole = true;
     for (size_t i = 0; i < cover->n_tables; i++)
         is_whole = is_whole && count_rest(&cover->tables[i]) == 0;
-    if (awaits_clickhouse(cover, holder, source))
+    if (awaits_damaged(cover, source) || awaits_clickhouse(cover, holder, source))
         return;
     if (has(cover, STANDING_SPOILED))
         give_spoiled(cover);

@@ -33,9 +33,4 @@ enum {
 /* Appends a frame up to its content. */
 void frame_begin(enum frame_kind kind, const char *name, uint64_t content_bytes, struct buf *out);
 
-/* True for a file of a full-text index: ClickHouse 25.8 lists those with no size and no hash. */
-bool frame_is_placeholder(const struct part_checksum *file);
-/* Returns the entry that vouches for the file. NULL: the seal must. */
-const struct part_checksum *frame_voucher(const struct part_checksums *checksums, const char *name);
-
 #endif

@@ -122,7 +122,7 @@ static int begin_file(struct part_pack *pack, struct folder *folder)
     if (pack->file < 0 || fstat(pack->file, &status) != 0)
         return -errno;
     pack->file_left = (uint64_t)status.st_size;
-    pack->file_is_sealed = frame_voucher(&folder->checksums, name) == NULL;
+    pack->file_is_sealed = part_checksums_voucher(&folder->checksums, name) == NULL;
     frame_begin(FRAME_FILE, name, pack->file_left, &pack->frames);
     return 0;
 }

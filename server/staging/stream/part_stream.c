@@ -35,18 +35,6 @@ void frame_begin(enum frame_kind kind, const char *name, uint64_t content_bytes,
     buf_puts(out, name);
 }
 
-bool frame_is_placeholder(const struct part_checksum *file)
-{
-    return file->bytes == 0 && file->hash.low == 0 && file->hash.high == 0 &&
-           memmem(file->name, file->name_len, ".gin_", strlen(".gin_")) != NULL;
-}
-
-const struct part_checksum *frame_voucher(const struct part_checksums *checksums, const char *name)
-{
-    const struct part_checksum *file = part_checksums_find(checksums, name);
-    return file && !frame_is_placeholder(file) && strcmp(name, CHECKSUMS_FILE) != 0 ? file : NULL;
-}
-
 /* ---- the head ---- */
 
 void part_stream_head_clear(struct part_stream_head *head)

@@ -19,8 +19,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -49,9 +47,7 @@ struct file {
     int fd;
     const struct part_checksum *voucher; /* NULL: the seal covers it */
     uint64_t written, started;           /* `started` bytes are on their way to the disk */
-    struct city_hash hash;               /* of the whole pieces so far */
-    char piece[PART_PIECE_BYTES];
-    size_t piece_len;
+    struct part_file_hash hash;
 };
 
 struct part_unpack {
@@ -189,21 +185,17 @@ static int folder_make(struct folder *folder, int parent, const char *name)
 
 static int check_list(struct part_unpack *unpack, struct folder *folder, struct error *error)
 {
-    char found[HASH_HEX_BYTES + 1], told[HASH_HEX_BYTES + 1];
+    char found[HASH_HEX_BYTES + 1];
+    bool is_part = folder == &unpack->part;
     int number = part_checksums_read(folder->dir, &folder->checksums);
     if (number == -EBADMSG)
         return named_differs(unpack, CHECKSUMS_FILE, "cannot be read", error);
-    if (number == 0 && folder == &unpack->part) {
+    if (number == 0 && is_part)
         number = dirs_file_hash(folder->dir, CHECKSUMS_FILE, found);
-        memcpy(told, current_part(unpack)->checksum, sizeof told);
-    } else if (number == 0) {
-        struct city_hash hash = unpack->projection_voucher->hash;
-        part_checksums_total(&folder->checksums, found);
-        snprintf(told, sizeof told, "%016" PRIx64 "%016" PRIx64, hash.high, hash.low);
-    }
     if (number)
         return disk_failed(unpack, number, error);
-    if (strcmp(found, told) != 0)
+    if (is_part ? strcmp(found, current_part(unpack)->checksum) != 0
+                : !part_checksums_are_of(&folder->checksums, unpack->projection_voucher))
         return named_differs(unpack, CHECKSUMS_FILE, "has changed", error);
     folder->came = mem_array(folder->checksums.n_files + 1, sizeof *folder->came);
     return 0;
@@ -216,7 +208,7 @@ static int check_whole(const struct part_unpack *unpack, const struct folder *fo
         return named_differs(unpack, CHECKSUMS_FILE, "is missing", error);
     for (size_t i = 0; i < folder->checksums.n_files; i++) {
         const struct part_checksum *file = &folder->checksums.files[i];
-        if (!folder->came[i] && !frame_is_placeholder(file))
+        if (!folder->came[i] && !part_checksum_is_placeholder(file))
             return differs(unpack, file->name, file->name_len, "is missing", error);
     }
     return folder->has_columns ? 0 : named_differs(unpack, "columns.txt", "is missing", error);
@@ -237,7 +229,7 @@ static int begin_projection(struct part_unpack *unpack, const char *name, struct
     if (end_projection(unpack, error))
         return error->code;
     const char *suffix = strrchr(name, '.');
-    const struct part_checksum *voucher = frame_voucher(&part->checksums, name);
+    const struct part_checksum *voucher = part_checksums_voucher(&part->checksums, name);
     if (voucher == NULL || suffix == NULL || strcmp(suffix, PROJECTION_SUFFIX) != 0)
         return named_differs(unpack, name, "is not one of its projections", error);
     part->came[voucher - part->checksums.files] = true;
@@ -335,7 +327,7 @@ static int begin_file(struct part_unpack *unpack, const char *name, struct error
     struct folder *folder = current_folder(unpack);
     struct file *file = &unpack->file;
     const struct part_checksum *voucher =
-        folder->came ? frame_voucher(&folder->checksums, name) : NULL;
+        folder->came ? part_checksums_voucher(&folder->checksums, name) : NULL;
     const char *suffix = strrchr(name, '.');
     if (folder->came == NULL && strcmp(name, CHECKSUMS_FILE) != 0)
         return malformed("a folder does not begin with " CHECKSUMS_FILE, error);
@@ -357,21 +349,6 @@ static int begin_file(struct part_unpack *unpack, const char *name, struct error
     return disk_failed(unpack, file->fd < 0 ? errno : 0, error);
 }
 
-static void hash_pieces(struct file *file, const char *data, size_t len)
-{
-    while (len) {
-        size_t room = PART_PIECE_BYTES - file->piece_len, n = len < room ? len : room;
-        if (n < PART_PIECE_BYTES)
-            memcpy(file->piece + file->piece_len, data, n);
-        file->piece_len = (file->piece_len + n) % PART_PIECE_BYTES;
-        if (file->piece_len == 0)
-            file->hash = city_hash_128_seeded(n < PART_PIECE_BYTES ? file->piece : data,
-                                              PART_PIECE_BYTES, file->hash);
-        data += n;
-        len -= n;
-    }
-}
-
 /* It does not wait, which would take the file's error away from the sync. */
 static void start_writing(struct part_unpack *unpack, uint64_t until)
 {
@@ -386,7 +363,7 @@ static int put_file(struct part_unpack *unpack, const char *data, size_t len, st
 {
     struct file *file = &unpack->file;
     if (file->voucher)
-        hash_pieces(file, data, len);
+        part_file_hash_add(&file->hash, data, len);
     else
         hash_update(unpack->seal, data, len);
     if (disk_failed(unpack, dirs_write(file->fd, data, len), error))
@@ -406,10 +383,9 @@ static int end_file(struct part_unpack *unpack, const char *name, struct error *
     file->fd = -1;
     if (number)
         return disk_failed(unpack, number, error);
-    if (file->piece_len)
-        file->hash = city_hash_128_seeded(file->piece, file->piece_len, file->hash);
+    struct city_hash hash = part_file_hash_end(&file->hash);
     if (file->voucher &&
-        (file->hash.low != file->voucher->hash.low || file->hash.high != file->voucher->hash.high))
+        (hash.low != file->voucher->hash.low || hash.high != file->voucher->hash.high))
         return named_differs(unpack, name, "has another hash than " CHECKSUMS_FILE " says", error);
     return folder->came ? 0 : check_list(unpack, folder, error);
 }
