@@ -363,7 +363,7 @@ static void copy_send_stream(struct op *op)
         .path = path,
         .params = &(struct ch_param){"write_id", write_id},
         .n_params = 1,
-        .timeout_ms = op->coord->config->clickhouse_timeout_ms,
+        .timeout_ms = op->coord->config->session_timeout_ms, /* without progress */
     };
     if (send->piece == NULL)
         send->piece = mem_realloc(NULL, PIECE_BYTES);

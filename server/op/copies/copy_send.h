@@ -17,7 +17,8 @@ struct copy_send;
 
 /*
  * The error may be moved out. It is one of the other node's, or
- *   MEMBER_UNAVAILABLE  that node does not answer, or its replica lacks an ALTER so far
+ *   MEMBER_UNAVAILABLE  that node has taken no byte, or not answered, for session_timeout_ms; or its
+ *                       replica lacks an ALTER so far
  *   TARGET_UNSUPPORTED  its table is not another replica of ours
  *   PARTS_LOST          a staged part is missing or damaged here
  *   CANCELLED           by copy_send_cancel
