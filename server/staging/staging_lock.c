@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "staging/part_dirs.h"
 #include "staging/staging_survey.h"
 
 #include <errno.h>
@@ -40,14 +41,29 @@ static bool holds_transactions(const char *root)
     return any;
 }
 
-/* The file's one line: "<cluster>/<node> <epoch> <boot id> <store's id> <store's uri>". */
+/* The file's first line: "<cluster>/<node> <epoch> <boot id> <store's id> <store's uri>". The second
+ * is "<created_ms> <committed_ms> <xid>". The rest of a longer one may follow it. */
 struct owner_line {
     char identity[IDENTITY_BYTES_MAX];
     uint64_t epoch;
     char boot_id[CLOCK_BOOT_ID_BYTES + 1];
     char store_id[STORE_ID_BYTES + 1]; /* "": written by an older version */
     char store_uri[STORE_URI_BYTES + 1];
+    size_t bytes; /* of the first line; 0: it has no end */
+    struct staging_commit last;
 };
+
+static struct staging_commit parse_commit(char *text)
+{
+    struct staging_commit commit = {0};
+    commit.created_ms = strtoll(text, &text, 10);
+    commit.committed_ms = strtoll(text, &text, 10);
+    text += *text == ' ';
+    size_t len = strcspn(text, "\n");
+    if (text[len] == '\n' && len < sizeof commit.xid)
+        memcpy(commit.xid, text, len);
+    return chxa_xid_valid(commit.xid) ? commit : (struct staging_commit){0};
+}
 
 static int read_line(int fd, struct owner_line *ret_line)
 {
@@ -60,6 +76,11 @@ static int read_line(int fd, struct owner_line *ret_line)
     if (sscanf(text, "%255s %llu %36s %47s %1023[^\n]", line.identity, &epoch, line.boot_id,
                line.store_id, line.store_uri) >= 1)
         line.epoch = epoch;
+    char *end = strchr(text, '\n');
+    if (end) {
+        line.bytes = (size_t)(end + 1 - text);
+        line.last = parse_commit(end + 1);
+    }
     *ret_line = line;
     return 0;
 }
@@ -75,6 +96,21 @@ int staging_lock_note(int fd, const struct staging_owner *owner, struct error *e
               fsync(fd) == 0;
     free(text);
     return ok ? 0 : failed(error, "chxa/owner");
+}
+
+void staging_lock_note_commit(const char *root, const char *xid, int64_t created_ms,
+                              int64_t committed_ms)
+{
+    char *path = mem_printf("%s/chxa/owner", root);
+    char *text = mem_printf("%lld %lld %s\n", (long long)created_ms, (long long)committed_ms, xid);
+    struct owner_line line;
+    int fd = open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW);
+    if (fd >= 0 && read_line(fd, &line) == 0 && line.bytes &&
+        lseek(fd, (off_t)line.bytes, SEEK_SET) > 0)
+        dirs_write(fd, text, strlen(text));
+    dirs_close(&fd);
+    free(text);
+    free(path);
 }
 
 static int refuse_store(const struct owner_line *before, const char *root, const char *path,
@@ -115,6 +151,8 @@ static int claim(int fd, const char *root, const char *path, const struct stagin
     if (!same_node || !same_store)
         return 0;
     ret_history->ours = true;
+    if (before.last.committed_ms > ret_history->last.committed_ms)
+        ret_history->last = before.last;
     if (before.epoch >= owner->epoch)
         ret_history->records_lost = true;
     const char *boot_id = clock_boot_id(); /* "-": unknown, so no restart is ever noticed */

@@ -4,12 +4,16 @@
  * the node runs. So two nodes never clean up each other's parts (after a wrong `clickhouse`
  * setting), and no node mistakes rows for garbage because it uses the wrong store.
  *
+ * An optional second line names the last transaction that the node has committed in that epoch. It is
+ * not synced. If the store lacks that record at the next start, it may be an old backup.
+ *
  * Threads: blocks; call it on a worker thread.
  */
 #ifndef CHXA_CH_STAGING_LOCK_H
 #define CHXA_CH_STAGING_LOCK_H
 
 #include "base/error.h"
+#include "proto/text.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -22,6 +26,11 @@ struct staging_owner {
     const char *store_uri; /* for messages */
 };
 
+struct staging_commit {
+    int64_t created_ms, committed_ms; /* 0: there is none */
+    char xid[CHXA_XID_BYTES_MAX + 1];
+};
+
 /* What the owner files show about the previous run. */
 struct staging_history {
     bool ours;    /* a root belonged to this node and this store */
@@ -32,6 +41,7 @@ struct staging_history {
     /* The machine has restarted: anything not prepared was not synced, and may be silently
      * damaged. */
     bool rebooted;
+    struct staging_commit last;
 };
 
 /*
@@ -47,5 +57,8 @@ int staging_lock(const char *root, const struct staging_owner *owner, int *ret_f
 /* Records the owner durably in staging_lock's fd. Call it after handling the history, and before
  * staging rows. */
 int staging_lock_note(int fd, const struct staging_owner *owner, struct error *error);
+/* Notes the last commit. Best effort. Use the same root for all commits. */
+void staging_lock_note_commit(const char *root, const char *xid, int64_t created_ms,
+                              int64_t committed_ms);
 
 #endif

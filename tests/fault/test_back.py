@@ -163,3 +163,32 @@ def test_a_running_node_without_open_transactions_notices_a_restore(make_world):
     until(lambda: world.shards.engines[0].staged() == [])
     world.restart_nodes(world.replace_store, restart=False)
     assert world.client.get("x9").fails("TXN_NOT_FOUND")["history_starts_ms"] > committed_ms
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("store_name", ["sqlite", "zookeeper"])
+def test_a_node_without_open_transactions_notices_a_restore_at_its_start(make_world, store_name):
+    world = make_world("25.8", store_name, 1)
+    node = world.shards.nodes[0]
+
+    def commit_and_die(*xids):
+        for xid in xids:
+            world.client.prepared(xid, world.targets[0], b"1\n")
+            committed_ms = world.client.commit(xid).ok()["changed_ms"]
+        until(lambda: world.shards.engines[0].staged() == [])
+        node.kill()
+        return committed_ms
+
+    def history_ms():
+        world.wait_ready()
+        return world.client.get("x").fails("TXN_NOT_FOUND")["history_starts_ms"]
+
+    before = history_ms()
+    commit_and_die("long" * 70, "kept")
+    node.start()
+    assert history_ms() == before
+    world.back_up_store()
+    committed_ms = commit_and_die("lost" * 70, "x")
+    world.replace_store()
+    node.start()
+    assert history_ms() > committed_ms

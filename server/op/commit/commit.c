@@ -1086,6 +1086,9 @@ static void clear_work(struct op *op)
     struct commit *commit = (struct commit *)op;
     const struct chxa_record *record = &op->txn->record;
     bool keeps = commit->obey || commit->n_lost || record->n_discarded || record->heuristic;
+    if (!record->checkpointed) /* that record goes early, and its sink answers for it */
+        staging_lock_note_commit(op->coord->roots[0], op->xid, record->created_ms,
+                                 record->changed_ms);
     if (keeps && !commit->is_spare)
         op->work_code = commit_set_aside(commit, &op->work_error);
     else if (commit->spent)

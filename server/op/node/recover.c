@@ -88,6 +88,7 @@ struct recover {
     struct folder *folders;
     size_t n_folders, next_folder, n_cleaned;
     int64_t touched_ms; /* see store_restored_survey */
+    bool lacks_commit;  /* the store does not have history.last */
     bool went_back;     /* the store did, as more than a folder without a record shows */
     bool relocks;       /* the store has changed under this process */
     bool surveyed;
@@ -401,14 +402,36 @@ static void history_known(void *arg, const struct store_result *result)
         op_next(op);
 }
 
-/* Next, read the store's age, which retention uses. */
+/* A DELETE of that record looks like a restore. Then 404s only prove less than they could. */
+static void last_commit_read(void *arg, const struct store_result *result)
+{
+    struct op *op = arg;
+    struct staging_history *history = &op->coord->history;
+    bool is_missing = result->code == CHXA_E_TXN_NOT_FOUND ||
+                      (result->code == 0 && result->record->created_ms != history->last.created_ms);
+    if (!is_missing && result->code != CHXA_E_INVALID_RECORD && waits_for_store(op, result->code))
+        return;
+    if (is_missing)
+        log_warn("the store lacks this node's last commit: it is an old backup, or somebody has "
+                 "deleted that record",
+                 "xid=%s", history->last.xid);
+    ((struct recover *)op)->lacks_commit = is_missing;
+    history->last = (struct staging_commit){0};
+    store_age_keep(op->coord->store, history_known, op);
+}
+
+/* Next, look for our last commit unless it may have expired, and read the store's age for retention. */
 static void history_kept(void *arg, const struct store_result *result)
 {
     struct op *op = arg;
     if (waits_for_store(op, result->code))
         return;
+    const struct staging_commit *last = &op->coord->history.last;
     op->coord->history_ms = result->version;
-    store_age_keep(op->coord->store, history_known, op);
+    if (last->committed_ms && last->committed_ms >= result->version)
+        store_get(op->coord->store, last->xid, last_commit_read, op);
+    else
+        store_age_keep(op->coord->store, history_known, op);
 }
 
 /* Starts a new store's history before serving: a 404 proves nothing about earlier transactions. */
@@ -740,6 +763,7 @@ static void folders_listed(struct op *op)
     }
     recover->n_folders = kept;
     recover->went_back = op->coord->history.records_lost;
+    op->coord->history.records_lost |= recover->lacks_commit;
     op_next(op);
 }
 
