@@ -62,6 +62,31 @@ def story_sink(cluster, fault):
         cluster.bring_back(cluster.owner)
 
 
+def story_move(cluster, fault):
+    """The owner is away. Its transaction without writes moves, and commits after its return. One with writes must not."""
+    second, name = cluster.second, f"moved:{next(_numbers)}"
+    written, _ = cluster.transaction("unmoved")
+    begun = cluster.call(cluster.owner, lambda c: c.begin(name, copies=2, sink=name, epoch=1, meta=[7])).ok(201)
+    cluster.take_away(cluster.owner)
+
+    def move(xid):
+        return cluster.call(second, lambda c: c.request("POST", f"{c.path(xid)}/move"))
+
+    with cluster.fault(fault):
+        moved = move(name).ok((200, 201))
+        assert (moved["state"], moved["owner"]) == ("Initialized", "n2"), moved
+        assert all(moved[field] == begun[field] for field in ("copies", "sink", "sink_number", "meta")), moved
+        assert move(written).fails("WRONG_STATE")["state"] == "Aborted"
+        key = 10**9 + next(_numbers)
+        for number, table in enumerate(cluster.tables):
+            insert = f"INSERT INTO {table} (k, s) FORMAT CSV"
+            cluster.call(second, lambda c, s=insert, n=number: c.write(name, s, b"%d,x\n" % key, write_id=f"w{n}")).ok()
+        move(name).ok(200)
+        cluster.bring_back(cluster.owner)
+        cluster.commit_at(second, name, [key])
+        move(name).fails("WRONG_STATE")
+
+
 def story_covered(cluster, fault):
     """The owner dies when it has attached all parts."""
     xid, keys = cluster.transaction("covered", "prepare")
@@ -222,6 +247,7 @@ STORIES = {
     "takeover": Story(story_takeover, SECOND, ("stand_in.", "copy_look.", "cover.", "commit.")),
     "return": Story(story_takeover, OWNER, ("commit.", "cover.read", "cover.find", "cover.note")),
     "sink": Story(story_sink, SECOND, ("sink_recover.", "stand_in.")),
+    "move": Story(story_move, SECOND, ("stand_in.", "begin.", "write.announce")),
     "covered": Story(story_covered, SECOND, ("stand_in.", "copy_look.obey", "cover.note", "commit.")),
     "covered-return": Story(story_covered, OWNER, ("commit.",)),
     "dropped": Story(

@@ -8,7 +8,7 @@
  *
  * One change then replaces the Aborted record, by its version. It is a begin in all else: it is fenced,
  * and keeps the options and the place in the sink's order. After a crash the store has either
- * record, and the same request goes on from there.
+ * record, and the same request goes on from there. tests/model/move.pml is the model.
  *
  * Threads: the loop's.
  */
