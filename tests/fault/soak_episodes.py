@@ -24,6 +24,7 @@ class EpisodeLedger(Ledger):
         super().__init__(seed, log)
         self.stuck_seconds = stuck_seconds
         self.episodes = [[]]  # for each, what was done to the cluster
+        self.kinds_left = []  # of fault; the next round goes on with them
 
     def tell(self, text):
         self.note(f"EPISODE {len(self.episodes) - 1} {text}")
@@ -50,7 +51,7 @@ class Chaos:
         self.random = random.Random(seed)
         self.ledger = ledger
         self.operator = Operator(self.machines, ledger)
-        self.kinds, self.kinds_left = kinds, []
+        self.kinds = kinds
         self.feed, self.numbers = feed, numbers
         self.strikes = []
         self.replicated = {}  # by node: how many of its prepares with one copy are on both replicas by now
@@ -87,8 +88,8 @@ class Chaos:
 
     def next_kind(self):
         """All of them, before one comes again."""
-        self.kinds_left = self.kinds_left or self.random.sample(self.kinds, len(self.kinds))
-        return self.kinds_left.pop()
+        self.ledger.kinds_left = self.ledger.kinds_left or self.random.sample(self.kinds, len(self.kinds))
+        return self.ledger.kinds_left.pop()
 
     def episode(self):
         victims = [self.random.choice(self.machines[first : first + 2]) for first in (0, 2)]
