@@ -781,6 +781,11 @@ paths:
       tags: [cluster]
       operationId: listNodes
       summary: Every node that the cluster has seen, except the retired ones
+      parameters:
+        - name: check
+          in: query
+          description: Adds lost_folders and read_only_tables, for all running nodes or only for this one.
+          schema: {type: string, enum: [all, own]}
       responses:
         "200":
           description: The nodes.
@@ -1741,6 +1746,14 @@ components:
                 type: array
                 items: {type: string, example: "ch1.example:9000"}
                 description: How system.clusters names its ClickHouse. Empty with the SQLite store.
+              lost_folders:
+                type: integer
+                nullable: true
+                description: With check. The folders in its lost/. Null if it was not asked, or did not say.
+              read_only_tables:
+                type: integer
+                nullable: true
+                description: Likewise, the replicated tables that are read-only in its ClickHouse.
     Error:
       type: object
       required: [error]

@@ -131,6 +131,11 @@ static void add_node(struct tool *tool, struct table *table, json_t *node, const
     bool down = listed && !live;
     const char *why = down ? why_down(tool, member_text(node, "url"))
                            : why_not_ready(tool, member_text(node, "url"));
+    int64_t read_only = member_number(node, "read_only_tables");
+    if (why == NULL && read_only)
+        why = tool_printf(
+            "%s replicated table%s read-only there: see system.replicas. Other tables take writes",
+            text_count(read_only), read_only == 1 ? " is" : "s are");
     const char *next = down ? tool_keep(advice_node_down(counts)) : NULL;
     if (tool->document) {
         put_node_json(tool, node, counts, why, next);
@@ -190,7 +195,10 @@ int tool_cmd_nodes(struct tool *tool)
     rc = list_pages(tool, has_branches ? "?unfinished=1&branches=1" : "?unfinished=1", tally_page,
                     &tally);
     view_clear(&view);
+    const json_t *read_only = list_node_counts(tool, "read_only_tables");
     json_array_foreach (nodes, i, node) {
+        json_t *count = json_object_get(read_only, member_text(node, "node"));
+        json_object_set(node, "read_only_tables", count ? count : json_null());
         const json_t *counts = json_object_get(tally.by_name, member_text(node, "node"));
         if (counts == NULL && rc != TOOL_OK) /* the list is incomplete */
             counts = tool_keep_json(json_pack("{s:b}", "more_rows", true));

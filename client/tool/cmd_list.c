@@ -274,6 +274,38 @@ static int list_waiting(struct listing *listing, const char *query)
     return rc;
 }
 
+/* ---- rows in lost/ ---- */
+
+/* A request of its own: it waits for a frozen node, and no list may fail for that. */
+json_t *list_node_counts(struct tool *tool, const char *name)
+{
+    struct chxa_error ignored;
+    json_t *counts = tool_keep_json(json_object()), *answer, *node;
+    size_t i;
+    if (ask(tool, NULL, "GET", "/v1/nodes?check=all", NULL, &answer, &ignored) != TOOL_OK)
+        return counts;
+    const json_t *nodes = json_object_get(answer, "nodes");
+    json_array_foreach (nodes, i, node)
+        if (member_true(node, "live") && json_object_get(node, name))
+            json_object_set(counts, member_text(node, "node"), json_object_get(node, name));
+    return counts;
+}
+
+static void put_lost(json_t *lost)
+{
+    const char *node;
+    json_t *count;
+    json_object_foreach (lost, node, count) {
+        json_int_t n = json_integer_value(count);
+        if (json_is_null(count))
+            printf("node %s did not say whether it has rows in lost/: see chxa fsck\n",
+                   text_safe(node));
+        else if (n)
+            printf("node %s has %s folder%s in lost/ for you to restore or clear: see chxa fsck\n",
+                   text_safe(node), text_count(n), n == 1 ? "" : "s");
+    }
+}
+
 /* Scripts pass the ids of --quiet on to commit and rollback, which no branch takes. */
 static bool shows_waiting(const struct tool_options *options)
 {
@@ -300,10 +332,17 @@ int tool_cmd_list(struct tool *tool)
     rc = list_pages(tool, query, page_came, &listing);
     if (rc == TOOL_OK && shows_waiting(tool->options))
         rc = list_waiting(&listing, query);
+    bool is_plain = strcmp(query, "?unfinished=1") == 0;
+    json_t *lost = rc == TOOL_OK && is_plain && shows_waiting(tool->options)
+                       ? list_node_counts(tool, "lost_folders")
+                       : NULL;
     if (tool->document) {
         const json_t *failure = json_object_get(tool->document, "error");
         const char *error = failure ? tool_json_text(failure, JSON_ENSURE_ASCII) : NULL;
-        printf("\n  ],\n  \"in_doubt\": %" PRIu64 ",\n  \"blocked\": %" PRIu64
+        printf("\n  ],\n");
+        if (lost)
+            printf("  \"lost_folders\": %s,\n", tool_json_text(lost, JSON_ENSURE_ASCII));
+        printf("  \"in_doubt\": %" PRIu64 ",\n  \"blocked\": %" PRIu64
                ",\n  \"prepared_rows_one_copy\": %" PRIu64 ",\n%s%s%s  \"exit\": %d\n}\n",
                listing.totals.in_doubt, listing.totals.blocked, listing.totals.single_rows,
                error ? "  \"error\": " : "", error ? error : "", error ? ",\n" : "", rc);
@@ -311,15 +350,15 @@ int tool_cmd_list(struct tool *tool)
         const struct totals *totals = &listing.totals;
         bool is_red = tool->colour && totals->blocked;
         if (totals->n == 0)
-            puts(strcmp(query, "?unfinished=1") == 0
-                     ? "no unfinished transaction; --all shows the finished ones"
-                     : "no transaction");
+            puts(is_plain ? "no unfinished transaction; --all shows the finished ones"
+                          : "no transaction");
         else
             printf("\n%" PRIu64 " transaction%s, %" PRIu64 " in doubt, %s%" PRIu64 " blocked%s\n",
                    totals->n, totals->n == 1 ? "" : "s", totals->in_doubt, is_red ? "\033[31m" : "",
                    totals->blocked, is_red ? "\033[0m" : "");
         if (totals->has_copies && totals->in_doubt)
             printf("prepared rows with only one copy: %s\n", text_count(totals->single_rows));
+        put_lost(lost);
     }
     view_clear(&listing.view);
     return rc;

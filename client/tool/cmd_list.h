@@ -20,4 +20,8 @@ bool list_is_pattern(const char *sink);
 /* Adds the node's filter for a sink name or pattern: the text before the first wildcard. */
 const char *list_query_sink(const char *query, const char *sink);
 
+/* {running node: its count of that name in GET /v1/nodes?check=all, or null}; kept, see tool.h. It is
+ * empty after an error, and with an earlier release. */
+json_t *list_node_counts(struct tool *tool, const char *name);
+
 #endif

@@ -58,13 +58,28 @@ json_t *api_nodes_json(const struct store_result *result)
     return nodes;
 }
 
+static void answer_nodes(void *arg)
+{
+    struct api_call *call = arg;
+    json_t *nodes = call->answer;
+    call->answer = NULL;
+    api_answer_json(call, 200, json_pack("{s:o}", "nodes", nodes));
+}
+
 static void nodes_listed(void *arg, const struct store_result *result)
 {
     struct api_call *call = arg;
-    if (result->code)
+    if (result->code) {
         api_answer_code(call, result->code);
+        return;
+    }
+    const char *check = http_request_param(call->request, "check");
+    call->answer = api_nodes_json(result);
+    if (check)
+        coord_check_up(call->api->coord, call->answer, strcmp(check, "all") == 0, answer_nodes,
+                       call);
     else
-        api_answer_json(call, 200, json_pack("{s:o}", "nodes", api_nodes_json(result)));
+        answer_nodes(call);
 }
 
 void api_nodes(struct api_call *call)

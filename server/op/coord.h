@@ -199,6 +199,11 @@ void coord_has_replicas(struct coord *coord, const json_t *tables, coord_cb *don
 
 /* ---- fsck ---- */
 
+/* Adds "lost_folders" and "read_only_tables" to each entry of GET /v1/nodes; null where a node was not
+ * asked, or cannot say. `nodes` is borrowed until done. */
+void coord_check_up(struct coord *coord, json_t *nodes, bool asks_others, void (*done)(void *arg),
+                    void *arg);
+
 struct coord_fsck_reply {
     int code;
     const struct error *error;
