@@ -32,6 +32,13 @@ def staged_parts(folder):
     return {number: part for number, part in parts.items() if (folder / number).is_dir()}
 
 
+def open_parts_like(folder, first):
+    """The parts of the same table that the journal calls neither done nor anew."""
+    parts = staged_parts(folder)
+    settled = " ".join(re.findall(r"(?m)^(?:done|anew) .*", (folder / "journal").read_text())).split()
+    return [n for n, (table, _) in parts.items() if first in parts and table == parts[first][0] and n not in settled]
+
+
 def has_rows(engine, table, name, part_folder):
     """Whether the table has every row of that part, which a private table reads. No two rows of the soak are equal."""
     [(partition, order)] = engine.rows(
@@ -64,10 +71,17 @@ class Operator:
         try:
             for txn in Client(machine.node.url, timeout=10).list(unfinished=1, branches=1).ok()["transactions"]:
                 if advice := IN_DOUBT.search(txn["reason"] or ""):
-                    self.settle_doubt(txn, *advice.groups())
+                    self.follow(txn, *advice.groups())
         except FAILURES as error:
             self.ledger.note(f"operator: {type(error).__name__}: {error}"[:300])
         self.next_look = time.monotonic() + LOOK_SECONDS
+
+    def follow(self, txn, path, line_if_there, first, task_if_not, line_if_not):
+        """For a copy that waits, the manual allows answers for all open parts of that table at once."""
+        numbers = open_parts_like(pathlib.Path(path), first) if txn.get("cover") == "stuck" else [first]
+        for number in numbers:
+            there, absent = (line.replace(first, number) for line in (line_if_there, line_if_not))
+            self.settle_doubt(txn, path, there, number, task_if_not, absent)
 
     def settle_doubt(self, txn, path, line_if_there, number, task_if_not, line_if_not):
         folder = pathlib.Path(path)
