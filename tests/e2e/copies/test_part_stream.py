@@ -135,6 +135,11 @@ def test_parts_arrive_as_they_are_and_remember_each_structure(nodes):
     assert (record["state"], record["parts"], record["rows"]) == ("Prepared", 4, 60_003)
     send(member, xid, prefix + "b", b"").fails("WRONG_STATE")
     assert record["tables"] == [f"{nodes.database}.t_local"]  # no view has run
+    data = next(folder_of(nodes, 1, xid).glob("*/p.proj/data.bin"))
+    sound = data.read_bytes()
+    data.write_bytes(bytes(len(sound)))
+    assert "damaged" in to_branch(member, xid, "check").fails("PARTS_LOST").error["message"]
+    data.write_bytes(sound)
     alter(nodes, "DROP COLUMN unused")
     to_branch(member, xid, "check").ok()
     alter(nodes, "DROP COLUMN second")
