@@ -156,7 +156,8 @@ paths:
           required: true
           description: >-
             `INSERT INTO [database.]table [(columns)] FORMAT name`, `… VALUES …` or `… SELECT …`. Text after the head of the
-            statement is data, and comes before the body, as in ClickHouse.
+            statement is data, and comes before the body, as in ClickHouse. Its SETTINGS, and the headers X-Chxa-…, may give
+            options such as chxa_overwrite: see "Options" in PROTOCOL.md.
           schema: {type: string, minLength: 1}
         - name: write_id
           in: query
