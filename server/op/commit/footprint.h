@@ -3,8 +3,8 @@
  * A footprint: the partitions that a commit fills, and those that it replaces. Two commits clash in
  * a table if one replaces a partition that the other fills or replaces.
  *
- * Two roots also clash if both reach several nodes, and fill a partition of a table whose engine
- * combines rows. There the order of the parts decides which row wins, and the shards must agree.
+ * Two roots also clash if both reach several nodes, and fill a partition of a table in which the
+ * order of the parts decides which row wins (tables/table_order.h). The shards must agree on that.
  *
  * It is an object with a key "database.table" for each table. Pure. A record must have its writes,
  * and the caller releases the result.

@@ -6,12 +6,12 @@
 
 #include "base/mem.h"
 #include "op/txn/answered_writes.h"
-#include "op/txn/uncombined.h"
 #include "op/txn/write_limits.h"
 #include "record/record_branch.h"
 #include "record/record_overwrite.h"
 #include "scratch/outbox.h"
 #include "scratch/view_keys.h"
+#include "tables/table_order.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -74,12 +74,13 @@ static void add_view(json_t *views, const struct ch_table *source, const struct 
     free(name);
 }
 
+/* Only where the order of the rows decides how they are combined. */
 static json_t *combining_of(const struct view_graph *graph)
 {
     json_t *names = mem_made(json_array());
     for (size_t i = 0; i < graph->n_tables; i++) {
         const struct ch_table *table = &graph->tables[i];
-        if (table->n_disks && uncombined_engine_combines(table->engine))
+        if (table->n_disks && table_order_matters(table->schema))
             json_array_append_new(names, json_sprintf("%s.%s", table->database, table->table));
     }
     return names;

@@ -17,7 +17,7 @@ bool uncombined_engine_cancels(const char *engine)
            strstr(engine, "Coalescing");
 }
 
-bool uncombined_engine_combines(const char *engine)
+static bool engine_combines(const char *engine)
 {
     return strcmp(engine, "MergeTree") != 0;
 }
@@ -76,7 +76,7 @@ bool uncombined_in(const struct chxa_record *record, const struct chxa_target *t
         if (entry->overwrite && entry == find_written(record, &entry->target) &&
             has_engine(record, &entry->target, uncombined_engine_cancels) &&
             fills_both(record, table, &entry->target))
-            return has_engine(record, table, uncombined_engine_combines);
+            return has_engine(record, table, engine_combines);
     }
     return false;
 }

@@ -11,7 +11,6 @@
 
 #include "record/record.h"
 
-bool uncombined_engine_combines(const char *engine);
 bool uncombined_engine_cancels(const char *engine);
 
 /* True if the table's own rows say which partitions it loses. */

@@ -187,11 +187,11 @@ def test_appends_have_one_order_if_the_engine_combines_rows(shards, engine_name)
     """An overwrite of another table delays the first commit's branch, which the later ones would overtake."""
     client, far = shards.client, deleter(shards.nodes[1].url)
     table = make(shards, "t", engine="ReplacingMergeTree")
+    sums = make(shards, "sums", engine="SummingMergeTree")
     source, plain, gate = (make(shards, name) for name in ("source", "plain", "gate"))
     shards.query_all("CREATE MATERIALIZED VIEW {db}.v TO {db}.t_local AS SELECT * FROM {db}.source_local")
-    shards.engines[1].query(insert(shards.table("gate_local")), rows(0, 1, n=500))  # the reader sleeps for each row
     first = begin(client)
-    for each in table, plain, gate:
+    for each in table, plain, sums, gate:
         client.write(first, insert(each), rows(1, 1)).ok()
     later = [appended(client, each, rows(run, 1)) for run, each in enumerate((table, source, table, source), 2)]
     with slow_reader(shards.engines[1], shards.table("gate_local")):
@@ -200,7 +200,7 @@ def test_appends_have_one_order_if_the_engine_combines_rows(shards, engine_name)
         waits(client, first, delay)
         for xid in later:
             waits(client, xid, "which also writes into")
-        for each, body in (table, rows(6, 2)), (plain, rows(6, 1)), (table, rows(6, 1, n=1)):
+        for each, body in (table, rows(6, 2)), (plain, rows(6, 1)), (sums, rows(6, 1)), (table, rows(6, 1, n=1)):
             client.commit(appended(client, each, body)).ok()
     for xid in (first, *later):
         client.commit(xid).ok()
