@@ -58,6 +58,10 @@ def test_rights_and_limits(guarded, start_node):
     own = Client(node.url, headers={"X-ClickHouse-User": "node"})
     for into, value, views in (("shared.t", "1", None), ("db.void", "1", "apply"), ("db.void", "written", "overwrite")):
         own.write(begin(own), insert(into), overwrite=value, views=views).fails("TARGET_UNSUPPORTED")
+    xid = staged(own, "db.void", "1,3", rows(3, 1), views="overwrite")
+    own.commit(xid).fails("OUTSIDE_OVERWRITE")  # the rows from db.t would go
+    own.rollback(xid).ok()
+    guarded.query("DROP TABLE db.v")
     own.commit(staged(own, "db.void", "1,3", rows(3, 1), views="overwrite")).ok()
     assert held(guarded, copy) == {(1, 3): 3, (2, 9): 2000, **old(2)}
     node.stop()
