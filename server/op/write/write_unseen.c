@@ -1,34 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Refuses a write whose views or SELECT would miss rows that they see in a direct INSERT. They read
- * the real tables, which lack all that is staged.
+ * Refuses a write whose views would miss rows that they see in a direct INSERT. Besides its source,
+ * a view reads the real tables, which lack all that is staged.
  *
  * Only the root knows what its transaction has written, and where. So a member checks a share against
  * itself alone, and lists its *reads* in the answer. Each is an object:
- *   view            who reads; without it, the client's statement
+ *   view            who reads
  *   node            whose staged rows it would miss; without it, those of every node
  *   database        without it, any
  *   table, pattern  one of them
  */
 #include "op/write/write_private.h"
 
+#include "base/log.h"
 #include "base/mem.h"
-#include "op/txn/txn_writes.h"
+#include "op/write/write_state.h"
+#include "proto/advice.h"
 #include "proto/member.h"
 #include "proto/text.h"
 #include "record/record_branch.h"
-#include "scratch/select_reads.h"
-#include "sql/select_tables.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 /* ---- reads ---- */
 
-/* Returns those of stored rows. view may be NULL. */
-static json_t *list_reads(const struct coord_write *write, const struct view *view,
-                          const struct view_reads *reads)
+/* Returns those of stored rows. */
+static json_t *list_reads(const struct coord_write *write, const struct view *view)
 {
+    const struct view_reads *reads = &view->reads;
     json_t *list = mem_made(json_array());
     for (size_t i = 0; i < reads->n; i++) {
         const struct view_read *read = &reads->items[i];
@@ -37,7 +37,7 @@ static json_t *list_reads(const struct coord_write *write, const struct view *vi
         bool is_local = read->cluster == NULL && !read->is_on_all_shards;
         json_array_append_new(
             list, json_pack("{s:o*, s:s*, s:s*, s:s*, s:s*}", "view",
-                            view ? json_sprintf("%s.%s", view->database, view->name) : NULL, "node",
+                            json_sprintf("%s.%s", view->database, view->name), "node",
                             is_local ? write->op.coord->config->node : NULL, "database",
                             read->database, "table", read->table, "pattern", read->pattern));
     }
@@ -103,16 +103,31 @@ static int check_own_rows(struct coord_write *write, const struct view *view, co
 
 /* ---- earlier writes ---- */
 
+/* A stream keeps no order among its tables, and cuts its writes anywhere. So direct INSERTs could give
+ * the same rows, and a refusal would stop it for good. */
+static bool is_stream(const struct chxa_record *record)
+{
+    return record->sink && !chxa_has_prefix(record->sink, ADVICE_LOAD_PREFIX);
+}
+
 static int check_table(struct coord_write *write, const json_t *read, const char *database,
                        const char *table)
 {
+    struct txn *txn = write->op.txn;
     const char *view = member_text(read, "view");
     if (!names(read, database, table))
         return 0;
-    return error_set(&write->op.error, *view ? CHXA_E_TARGET_HAS_VIEWS : CHXA_E_INVALID_QUERY,
-                     "%s%s reads %s.%s, and would miss what this transaction has written there: "
-                     "commit that first, and send this write in another transaction",
-                     *view ? "the materialized view " : "the statement", view, database, table);
+    if (!is_stream(&txn->record))
+        return error_set(&write->op.error, CHXA_E_TARGET_HAS_VIEWS,
+                         "the materialized view %s reads %s.%s, and would miss what this "
+                         "transaction has written there: commit that first, and send this "
+                         "write in another transaction",
+                         view, database, table);
+    if (!txn->write->has_missed_rows)
+        log_warn("a view misses what its transaction has written to a table that it reads",
+                 "xid=%s view=\"%s\" table=\"%s.%s\"", write->op.xid, view, database, table);
+    txn->write->has_missed_rows = true;
+    return 0;
 }
 
 /* The same for "database.table", where both names may have dots. */
@@ -151,12 +166,9 @@ static int check_shares(struct coord_write *write, const json_t *read, const cha
     return code;
 }
 
-/* A statement may read the rows that an overwrite is going to replace. */
 static int check_entry(struct coord_write *write, const json_t *read,
                        const struct chxa_write *entry)
 {
-    if (entry->rows == 0 && entry->overwrite && json_object_get(read, "view") == NULL)
-        return 0;
     if ((entry->rows || changes_table(entry)) &&
         allows(read, "node", write->op.coord->config->node) &&
         check_table(write, read, entry->target.database, entry->target.table))
@@ -197,99 +209,23 @@ int write_check_unseen_on_shards(struct coord_write *write)
     return write_check_unseen(write);
 }
 
-/* ---- finding the reads ---- */
-
-static void reads_found(struct coord_write *write)
-{
-    int code = write_check_unseen(write);
-    for (size_t i = 0; code == 0 && follows_batches(write) && i < json_array_size(write->reads);
-         i++)
-        code = check_batches(write, json_array_get(write->reads, i));
-    if (code)
-        op_end(&write->op, code);
-    else
-        op_next(&write->op);
-}
-
-/* An overwrite may make a table's new rows from its old ones, in several statements. */
-static bool is_of_old_rows(const struct coord_write *write, const json_t *read)
-{
-    const struct chxa_record *record = &write->op.txn->record;
-    const struct ch_table *table = &write->graph->tables[0];
-    bool overwrites = write->overwrite.value != NULL;
-    for (size_t i = 0; i < record->n_writes; i++)
-        overwrites |= record->writes[i].overwrite &&
-                      target_equal(&record->writes[i].target, &write->write.target);
-    return overwrites &&
-           (names(read, table->database, table->table) ||
-            (table->route && names(read, table->route->database, table->route->table)));
-}
-
-static void select_read(void *arg, int code, struct error *error, const struct view_reads *reads)
-{
-    struct coord_write *write = arg;
-    if (write_gave_up(write))
-        return;
-    if (code) {
-        op_next_or_end(&write->op, code, error);
-        return;
-    }
-    json_t *list = list_reads(write, NULL, reads);
-    for (size_t i = 0; i < json_array_size(list); i++)
-        if (!is_of_old_rows(write, json_array_get(list, i)))
-            json_array_append(write->reads, json_array_get(list, i));
-    json_decref(list);
-    reads_found(write);
-}
-
-static const char *value_in(const struct ch_param *params, size_t n, const char *name)
-{
-    while (n-- > 0)
-        if (chxa_has_prefix(params[n].name, "param_") &&
-            strcmp(params[n].name + strlen("param_"), name) == 0)
-            return params[n].value;
-    return NULL;
-}
-
-static const char *find_parameter(void *arg, const char *name)
-{
-    const struct coord_write *write = arg;
-    const char *value = value_in(write->own.params, write->own.n_params, name);
-    return value ? value : value_in(write->settings, write->n_settings, name);
-}
-
-/* VALUES may have subqueries. */
-static void read_select(struct coord_write *write)
-{
-    const struct coord *coord = write->op.coord;
-    const char *database =
-        write->client_database ? write->client_database : write->write.target.database;
-    char *text = mem_printf("%s %s", write->query + write->head.source_begin,
-                            insert_head_has_values(&write->head) ? buf_str(&write->kept) : "");
-    char *select = select_tables_qualify(strcasestr(text, "SELECT") ? text : "", database,
-                                         find_parameter, write);
-    select_reads_load(coord->client, select, select_read, write);
-    free(select);
-    free(text);
-}
-
 void write_find_reads(struct coord_write *write)
 {
-    const struct txn *txn = write->op.txn;
     int code = 0;
     write->reads = mem_made(json_array());
     for (size_t i = 0; code == 0 && i < write->graph->n_views; i++) {
         const struct view *view = &write->graph->views[i];
-        json_t *list = list_reads(write, view, &view->reads);
-        for (size_t j = 0; code == 0 && j < json_array_size(list); j++)
+        json_t *list = list_reads(write, view);
+        for (size_t j = 0; code == 0 && j < json_array_size(list); j++) {
             code = check_own_rows(write, view, json_array_get(list, j));
+            if (code == 0 && follows_batches(write))
+                code = check_batches(write, json_array_get(list, j));
+        }
         json_array_extend(write->reads, list);
         json_decref(list);
     }
-    if (code)
-        op_end(&write->op, code);
-    else if ((write->head.reads || write->inbox) && (txn->record.n_writes || batch_count(txn)))
-        read_select(write);
+    if (code || write_check_unseen(write))
+        op_end(&write->op, write->op.error.code);
     else
-        reads_found(write);
+        op_next(&write->op);
 }

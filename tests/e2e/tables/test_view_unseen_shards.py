@@ -37,7 +37,7 @@ def write(shards, txn, name, key):
 )
 def test_the_rows_of_an_earlier_write(shards, xid, known, filled, first, second):
     make_view(shards, known)
-    shards.client.begin(xid, sink="stream", epoch=1).ok(201)
+    shards.client.begin(xid).ok(201)
     write(shards, xid, filled, first).ok()
     assert MISSES in write(shards, xid, "ev", second).fails("TARGET_HAS_VIEWS").error["message"]
     shards.client.commit(xid).ok()
@@ -78,16 +78,11 @@ def test_batches(start_shards, xid, known, names, key):
     assert shards.counts("ev_local") == [0, 0]
 
 
-@pytest.mark.own_account
-def test_a_select(shards, xid):
-    def copy(source):
-        return shards.client.write(xid, f"INSERT INTO {shards.table('seen')} SELECT k FROM {source}", b"")
-
+def test_a_stream_goes_on(shards, xid):
     make_view(shards, "cust")
-    local = shards.table("cust_local")
-    shards.client.begin(xid).ok(201)
-    write(shards, xid, "cust_local", 0).ok()
-    for source in shards.table("cust"), f"cluster('all', {local})":
-        assert MISSES in copy(source).fails("INVALID_QUERY").error["message"]
-    for source in f"cluster('last', {local})", f"remote('{shards.servers[1].address}', {local})":
-        copy(source).ok()
+    shards.client.begin(xid, sink="stream", epoch=1).ok(201)
+    for key, name in enumerate(("cust", "ev")):
+        write(shards, xid, name, key).ok()
+    shards.client.commit(xid).ok()
+    assert shards.counts("ev_local") == [0, 1]
+    assert "a view misses what its transaction has written" in shards.nodes[0].log_tail(200)
