@@ -146,6 +146,11 @@ static const char *find_or_want(void *arg, const char *database, const char *nam
     return definition ? member_at(definition, CREATE) : "";
 }
 
+static const char *find_uuid(void *arg, const char *database, const char *name)
+{
+    return member_at(find_definition(arg, database, name), UUID);
+}
+
 static size_t ensure_table(struct view_graph *graph, const char *database, const char *table)
 {
     for (size_t i = 0; i < graph->n_tables; i++)
@@ -220,10 +225,8 @@ static int add_view(struct graph_load *load, const json_t *definition, const cha
     if (!view_text_read(member_at(definition, CREATE), &to_database, &to_table, &select))
         return refuse(load, database, name, "whose definition chxad does not understand", "");
     if (to_table == NULL) {
-        const char *uuid = member_at(definition, UUID);
-        bool none = uuid[strspn(uuid, "0-")] == '\0';
         to_database = mem_strdup(database);
-        to_table = none ? mem_printf(".inner.%s", name) : mem_printf(".inner_id.%s", uuid);
+        to_table = view_reads_inner(name, member_at(definition, UUID));
     }
     graph->views = mem_grow(graph->views, graph->n_views, sizeof *graph->views);
     struct view *view = &graph->views[graph->n_views++];
@@ -238,8 +241,8 @@ static int add_view(struct graph_load *load, const json_t *definition, const cha
     free(to_database);
     free(to_table);
     view->reached = view_text_reached(view->definition + select, find_or_want, load);
-    view->reads =
-        view_reads_find(view->definition + select, from_database, from_table, find_or_want, load);
+    view->reads = view_reads_find(view->definition + select, from_database, from_table,
+                                  &(struct view_catalog){find_or_want, find_uuid, load});
     view->definer = view_reads_definer(view->definition);
     return check_select(load, view);
 }

@@ -85,6 +85,12 @@ char *view_reads_definer(const char *create)
     }
 }
 
+char *view_reads_inner(const char *name, const char *uuid)
+{
+    bool has_uuid = uuid[strspn(uuid, "0-")] != '\0';
+    return has_uuid ? mem_printf(".inner_id.%s", uuid) : mem_printf(".inner.%s", name);
+}
+
 static bool is_same(const char *left, const char *right)
 {
     return left && right ? strcmp(left, right) == 0 : left == right;
@@ -218,7 +224,8 @@ static void look_into_dictionary(struct view_reads *reads, const char *create, s
 }
 
 /* Adds the tables that give this one its rows. */
-static void look_into(struct view_reads *reads, size_t at, const char *create)
+static void look_into(struct view_reads *reads, size_t at, const char *create,
+                      const struct view_catalog *catalog)
 {
     struct view_read *read = &reads->items[at];
     const char *select = view_text_select(create); /* or the function of CREATE TABLE … AS */
@@ -227,8 +234,10 @@ static void look_into(struct view_reads *reads, size_t at, const char *create)
     if (chxa_has_prefix(create, "CREATE DICTIONARY ")) {
         look_into_dictionary(reads, create, way);
     } else if (view_text_read(create, &database, &table, &(size_t){0})) {
-        if (table)
-            add(reads, database, table, NULL, way);
+        if (table == NULL)
+            table = view_reads_inner(read->table,
+                                     catalog->uuid(catalog->arg, read->database, read->table));
+        add(reads, database ? database : read->database, table, NULL, way);
     } else if (select) {
         add_named(reads, select, way);
     } else if ((engine = table_engine_of(create)) != NULL) {
@@ -242,7 +251,7 @@ static void look_into(struct view_reads *reads, size_t at, const char *create)
 }
 
 struct view_reads view_reads_find(const char *select, const char *from_database,
-                                  const char *from_table, view_text_find_cb *find, void *arg)
+                                  const char *from_table, const struct view_catalog *catalog)
 {
     struct view_reads reads = {0};
     add_named(&reads, select, (struct way){.is_direct = true});
@@ -250,13 +259,13 @@ struct view_reads view_reads_find(const char *select, const char *from_database,
         struct view_read *read = &reads.items[i];
         if (read->database == NULL || read->table == NULL)
             continue;
-        const char *create = find(arg, read->database, read->table);
+        const char *create = catalog->create(catalog->arg, read->database, read->table);
         read->knows_user = strstr(create, " ALIAS ") && user_functions_are_in(create);
         read->is_missing = *create == '\0' && read->cluster == NULL;
         read->is_source = read->is_direct && is_same(read->database, from_database) &&
                           is_same(read->table, from_table);
         if (!read->is_source)
-            look_into(&reads, i, create);
+            look_into(&reads, i, create, catalog);
     }
     return reads;
 }

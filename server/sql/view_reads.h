@@ -31,10 +31,19 @@ struct view_reads {
 /* Returns a view's definer (malloc'd), or NULL if it reads as whoever has invoked it. */
 char *view_reads_definer(const char *create);
 
+/* Returns the name (malloc'd) of the table of a materialized view without TO. */
+char *view_reads_inner(const char *name, const char *uuid);
+
+struct view_catalog {
+    view_text_find_cb *create;
+    view_text_find_cb *uuid; /* of a table that `create` has found; "": it has none */
+    void *arg;
+};
+
 /* Follows plain views, and the engines and table functions that stand for other tables. It does not
- * follow the view's source, which stands for the new rows. Both of its names may be NULL. */
+ * follow the view's source, which stands for the new rows. */
 struct view_reads view_reads_find(const char *select, const char *from_database,
-                                  const char *from_table, view_text_find_cb *find, void *arg);
+                                  const char *from_table, const struct view_catalog *catalog);
 void view_reads_clear(struct view_reads *reads);
 
 /* True if a Merge table with this pattern may cover the name. */

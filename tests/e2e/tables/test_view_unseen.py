@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A write is refused if its views or its SELECT would miss staged rows that they see in a direct INSERT."""
+"""A write is refused if its views would miss staged rows that they see in a direct INSERT."""
 
 import pytest
 
@@ -16,6 +16,7 @@ def make_view(engine, source, known):
     for statement in (
         f"CREATE DICTIONARY live (k UInt8) PRIMARY KEY k SOURCE(CLICKHOUSE(TABLE 'cust' DB '{engine.database}'))"
         " LAYOUT(DIRECT())",
+        f"CREATE MATERIALIZED VIEW kept {PLAIN} AS SELECT k FROM cust",
         "CREATE VIEW again AS SELECT k FROM ev",
         "CREATE MATERIALIZED VIEW first TO mid AS SELECT k FROM ev",
         f"CREATE MATERIALIZED VIEW v TO seen AS SELECT s.k IN (SELECT o.k FROM {known} AS o) AS k FROM {source} AS s",
@@ -37,7 +38,7 @@ def test_the_rows_of_the_write_itself(engine, client, xid, source, known):
     assert "this write changes" in write(engine, client, xid, "ev").fails("TARGET_HAS_VIEWS").error["message"]
 
 
-@pytest.mark.parametrize("known", ["cust", "live", "merge('{}', '^cu')", "merge(REGEXP('^{}$'), '^cu')"])
+@pytest.mark.parametrize("known", ["cust", "live", "kept", "merge('{}', '^cu')", "merge(REGEXP('^{}$'), '^cu')"])
 @pytest.mark.parametrize("batch", [False, True])
 @pytest.mark.sample(1)
 def test_the_rows_of_an_earlier_write(engine, client, xid, known, batch):
@@ -62,53 +63,23 @@ def test_a_view_that_reads_its_own_target(engine, client, xid):
 
 
 @pytest.mark.slow
-def test_a_stream_is_no_exception(engine, client, xid):
+@pytest.mark.parametrize("sink, status", [("stream", 200), ("once:load", 422)])
+def test_only_a_stream_has_no_order_among_its_tables(engine, node, client, xid, sink, status):
     make_view(engine, "ev", "cust")
-    client.begin(xid, sink=xid, epoch=1).ok(201)
+    client.begin(xid, sink=sink, epoch=1).ok(201)
     write(engine, client, xid, "cust").ok()
-    write(engine, client, xid, "ev").fails("TARGET_HAS_VIEWS")
+    assert write(engine, client, xid, "ev").status == status
+    assert (f'that it reads" xid={xid} ' in node.log_tail(200)) == (status == 200)
 
 
-@pytest.mark.both_pairs
-def test_a_select(engine, client, xid):
-    def copy(txn, source, body=b""):
-        return client.write(txn, f"INSERT INTO sums {source}", body, database=engine.database, param_t="ev")
-
-    make_view(engine, "ev", "cust")
-    sums = engine.make("sums", "k UInt8", PLAIN)
-    missing = [
-        ("SELECT k FROM ev",),
-        (f"SELECT k FROM {engine.table('mid')}",),
-        ("select k from `again`",),
-        ("SELECT k FROM (SELECT 1) AS one, ev",),
-        ("SELECT k FROM {t:Identifier}",),
-        ("SELECT 7 AS k WHERE k IN (ev)",),
-        ("SELECT k FROM merge('^ev$')",),
-        ("VALUES", b"((SELECT max(k) FROM ev))"),
-    ]
-    client.begin(xid).ok(201)
-    write(engine, client, xid, "ev").ok()
-    for each in missing:
-        assert "commit that first" in copy(xid, *each).fails("INVALID_QUERY").error["message"]
-    copy(xid, "SELECT k AS ev FROM cust WHERE 'FROM ev' != '' ORDER BY k, ev").ok()
-    client.commit(xid).ok()
-    client.begin(f"{xid}:next").ok(201)
-    for each in missing:
-        copy(f"{xid}:next", *each).ok()
-    client.commit(f"{xid}:next").ok()
-    assert taken(engine, sums) == [b"7"] * len(missing)
-
-
-@pytest.mark.slow
-@pytest.mark.own_account
-def test_an_overwrite_reads_the_old_rows(engine, client, xid):
+def test_the_clients_own_select_reads_committed_rows(engine, client, xid):
     table = engine.make("t", "k UInt8", PLAIN)
     engine.query(f"INSERT INTO {table} VALUES (1)")
     client.begin(xid).ok(201)
-    client.write(xid, f"INSERT INTO {table} SELECT k + 1 FROM {table}", b"", overwrite="all").ok()
-    client.write(xid, f"INSERT INTO {table} SELECT k + 2 FROM {table}", b"").ok()
+    for step in 1, 2:
+        client.write(xid, f"INSERT INTO {table} SELECT max(k) + {step} FROM {table}").ok()
     client.commit(xid).ok()
-    assert taken(engine, table) == [b"2", b"3"]
+    assert taken(engine, table) == [b"1", b"2", b"3"]
 
 
 @pytest.mark.slow
