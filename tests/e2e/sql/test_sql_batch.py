@@ -5,6 +5,7 @@ import types
 
 import pytest
 
+from fixtures import sqlite as store_name  # noqa: F401
 from rest import Client, until
 from sql_session import Session, insert, keys
 
@@ -46,6 +47,7 @@ def test_a_script_stores_what_it_stores_directly(engine, node, table, request):
     assert taken() == direct
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("last", ["COMMIT", "PREPARE TRANSACTION '{xid}'", "INSERT INTO {table} (k) SELECT 3"])
 def test_a_bad_row_fails_a_later_statement(engine, node, table, xid, last):
     session = Session(node, chxa_batch=1).begin(xid)

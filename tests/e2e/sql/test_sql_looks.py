@@ -57,6 +57,21 @@ def test_a_bound_session(engine, start_node, table):
     assert keys(engine, table) == [1] * 22 + [2] * 11 + [3, 4, 4, 4]
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("batch", [0, 1])
+def test_a_restart_of_clickhouse(engine, start_node, table, batch):
+    node = start_node(engine, "sqlite", kind=Skipping, access_cache_ms=600_000)
+    session = Session(node, chxa_batch=batch)
+    session.run(f"USE {engine.database}", "BEGIN", insert("t", 1), insert("t", 2))
+    engine.server.kill()
+    engine.server.spawn()  # on the same ports
+    engine.server.wait_up()
+    node.skip(1)
+    session.fails(insert("t", 3), "has lost", number=SETTING_REFUSED)
+    session.fails("COMMIT")
+    assert keys(engine, table) == []
+
+
 class Counting(Relay):
     looks = 0
 
