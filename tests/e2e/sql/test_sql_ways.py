@@ -251,8 +251,8 @@ def test_clickhouse_connect(engine, node, table):
 @pytest.mark.own_account
 def test_the_scripts_of_the_manual(engine, node):
     """As after the quickstart."""
-    page = (servers.ROOT / "deploy" / "docs" / "sql.md").read_text()
-    shell, python = (re.search(rf"```{kind}\n(.*?)```", page, re.S).group(1) for kind in ("sh", "python"))
+    shell = re.search(r"```sh\n(sql\(\).*?)```", (servers.ROOT / "README.md").read_text(), re.S)[1]
+    python = re.search(r"```python\n(.*?)```", (servers.ROOT / "deploy/docs/sql.md").read_text(), re.S)[1]
     commands = (["sh", "-ec", shell], [python_client() / "venv" / "bin" / "python", "-c", python])
     try:
         printed = [subprocess.check_output(command, env={**os.environ, "CHXA": node.url}) for command in commands]
