@@ -22,6 +22,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -52,9 +53,12 @@ static int part_move(int from_dir, const char *from, int to_dir, const char *to,
                      const struct chxa_part *part, const char *shown, struct error *error)
 {
     int number = 0;
-    if (dirs_inode(from_dir, from, &number) == part->inode)
-        return dirs_failed(error, dirs_rename(from_dir, from, to_dir, to),
-                           "move a part to its place in", shown, to);
+    if (dirs_inode(from_dir, from, &number) == part->inode) {
+        number = dirs_rename(from_dir, from, to_dir, to);
+        char what[NAME_MAX + 64];
+        snprintf(what, sizeof what, "move the part %s into or out of", part->name);
+        return dirs_failed(error, number, what, shown, DETACHED);
+    }
     if (dirs_inode(to_dir, to, &number) == part->inode)
         return 0;
     if (number)
