@@ -9,6 +9,7 @@
 #include "proto/advice_copies.h"
 #include "proto/text.h"
 #include "text.h"
+#include "view.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -110,6 +111,15 @@ static int foretell(struct tool *tool, const json_t *record, const char **ret_bu
     return TOOL_OK;
 }
 
+static bool is_sink(struct tool *tool, const char *name)
+{
+    struct view view;
+    view_init(&view, tool);
+    bool exists = view_sink(&view, name) != NULL;
+    view_clear(&view);
+    return exists;
+}
+
 /* Returns the record if the command may proceed. Otherwise reports why not (with --dry-run, what
  * would happen) and returns NULL. A dry run of --convert proceeds, because only the owner can test
  * whether the rows convert. */
@@ -119,7 +129,12 @@ static const json_t *look(struct tool *tool, const char *xid, const char *action
     json_t *record;
     *ret_rc = ask(tool, NULL, "GET", ask_txn_path(xid, ""), NULL, &record, &error);
     if (*ret_rc != TOOL_OK) {
-        ask_report(tool, xid, action, *ret_rc, "nothing was done", NULL, &error);
+        const char *sentence = "nothing was done";
+        if (*ret_rc == TOOL_NOT_FOUND && tool->command == TOOL_CMD_forget && is_sink(tool, xid))
+            sentence =
+                tool_printf("this is a sink, and not a transaction; chxa retire %s%s forgets it",
+                            chxa_dashes(xid), xid);
+        ask_report(tool, xid, action, *ret_rc, sentence, NULL, &error);
         return NULL;
     }
     bool allowed = is_allowed(tool, record);
