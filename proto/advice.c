@@ -4,8 +4,10 @@
  * transaction; a decided one finishes by itself or is blocked; only an operator can end one whose
  * node is gone, unless its rows have a copy.
  *
- * A command that loses rows is never printed ready to paste. The text says what would be lost, and
- * where to read more.
+ * A command that loses rows is printed only where the transaction cannot end otherwise, after the words
+ * on what is lost, and never with --force: the tool then asks once more.
+ *
+ * tests/e2e/repair/test_advice*.py and tests/fault/test_back_advice.py follow each piece.
  */
 #include "proto/advice.h"
 
@@ -107,20 +109,6 @@ static bool is_xa_branch(const char *xid)
 
 /* ---- text ---- */
 
-/* Shown before rows are lost. These summarize the steps of "A stuck checkpoint", because readers of
- * the web page may not have the manual. */
-#define DECIDE                                                                                     \
-    "find out where its client will resume reading. If it resumes before these rows, it writes "   \
-    "them again: roll back. If it resumes after these rows, commit (chxa(1), step 4)"
-#define GIVE_UP                                                                                    \
-    "give up the rows that cannot be committed, and load them again from their source (chxa(1), "  \
-    "step 5)"
-#define GIVE_UP_UNSURE                                                                             \
-    "give up the rows that cannot be committed (chxa(1), step 5). Some may be in their tables: "   \
-    "look there, and load only the others from their source"
-#define GIVE_UP_NODE                                                                               \
-    "give up what waits for it, and load those rows again from their source (chxa(1), step 6)"
-
 /* A growable string. It never fails, because both programs terminate when out of memory. */
 struct saying {
     FILE *file;
@@ -175,6 +163,20 @@ static void put_stake(FILE *out, const json_t *record)
             human_duration(HUMAN_ROOM, member_number(record, "in_state_ms")));
 }
 
+/* Prints how to make up for rows that are given up. Each table has its own parts, so a view's table
+ * may have got its rows although the view's source has not. */
+static void put_reload(FILE *out, const json_t *record, bool is_unsure)
+{
+    fputs(is_unsure ? "look in its tables, where some of the rows may be, and load only the others "
+                      "from their source"
+                    : "load the rows that were given up from their source, but no others",
+          out);
+    if (json_array_size(json_object_get(record, "tables")) > 1)
+        fputs(". If the table of a materialized view has its rows already, load with --views-skip, "
+              "or it gets them twice",
+              out);
+}
+
 /* ---- one transaction ---- */
 
 /* True if the same client instance has committed a later transaction. The next instance may then
@@ -211,16 +213,18 @@ static void advise_copy(FILE *why, FILE *next, const json_t *record)
         int bytes = (int)(tail - xid);
         fprintf(why, "no client knows it: it has the converted rows of %.*s", bytes, xid);
         fprintf(next,
-                "do not commit it: its rows could double. %.*s commits it, or makes it anew:\n"
+                "do not commit it, because its rows could double. Transaction %.*s commits it, or "
+                "converts the rows again. See what that one waits for:\n"
                 "chxa show %s%.*s\n"
                 "Only if that one has ended, roll this one back (",
                 bytes, xid, chxa_dashes(xid), bytes, xid);
     } else {
         fputs("no client knows it: it was restored from rows that had been given up", why);
         fprintf(next,
-                "find out whether its rows were loaded again since. If not, publish them:\n"
+                "look for its rows in its tables: they may have been attached before, or loaded "
+                "again since. If they are missing, publish them:\n"
                 "chxa commit %s%s\n"
-                "If they were, roll it back (",
+                "If they are there, roll it back (",
                 chxa_dashes(xid), xid);
     }
     put_stake(next, record);
@@ -235,7 +239,7 @@ static void put_choice(FILE *next, const json_t *record, const char *commit_if,
     put_command(next, "commit", member_text(record, "xid"), "");
     fputs("\nA rollback drops the rows (", next);
     put_stake(next, record);
-    fprintf(next, "). That is right only if %s (chxa(1), step 4)", roll_back_if);
+    fprintf(next, "). That is right only if %s", roll_back_if);
 }
 
 /* For writers without checkpoints. Returns false for the transaction of a job's sink. */
@@ -252,10 +256,11 @@ static bool advise_other_writer(FILE *next, const json_t *record)
                    "it is a load: the next run of its script commits it. To publish its rows now",
                    "they are not wanted; the script can then load again");
     else if (*sink == '\0')
-        put_choice(next, record,
-                   "it waits for its client. If it is a load (chxa load), or its client never "
-                   "comes back and will not write the rows again, publish them",
-                   "they are not wanted, or will be written again");
+        put_choice(
+            next, record,
+            "it waits for its client to commit it. If it is a load (chxa load), or if its client "
+            "never comes back and nobody will write the rows again, publish them yourself",
+            "they are not wanted, or will be written again");
     else
         return false;
     return true;
@@ -263,7 +268,7 @@ static bool advise_other_writer(FILE *next, const json_t *record)
 
 static void advise_prepared(FILE *why, FILE *next, const json_t *record, const json_t *sink)
 {
-    const char *name = member_text(record, "sink"), *xid = member_text(record, "xid");
+    const char *name = member_text(record, "sink");
     if (advice_copy_of(record, CHXA_TAIL_RESTORED) || advice_copy_of(record, CHXA_TAIL_CONVERTED)) {
         advise_copy(why, next, record);
         return;
@@ -271,34 +276,32 @@ static void advise_prepared(FILE *why, FILE *next, const json_t *record, const j
     if (advice_was_branch(record)) {
         fputs("no client knows it: it has one node's rows of a transaction that ended without them",
               why);
-        fputs("look in its tables: the client may have written all rows again. Roll it back (",
+        fputs("look for its rows in its tables, because the client may have written all rows "
+              "again. Commit it only if the other shards have their rows, and just these are "
+              "missing. Otherwise roll it back (",
               next);
         put_stake(next, record);
-        fputs("), unless just these rows are missing. Only then commit it", next);
+        fputc(')', next);
         return;
     }
     if (advise_other_writer(next, record))
         return;
     put_sink(why, record, sink);
     if (member_true(record, "passed")) {
-        fprintf(
-            next,
-            "commit it before you start its client (sink %s), which may roll it back and resume "
-            "after the later one:\nchxa commit %s%s\n"
-            "Only if its rows were written again, roll it back (",
-            name, chxa_dashes(xid), xid);
-        put_stake(next, record);
-        fputs("): " DECIDE, next);
+        fprintf(next, "commit it before you start its client (sink %s). ", name);
+        put_choice(next, record,
+                   "That client may resume after the later transaction and roll this one back, and "
+                   "then nobody writes these rows",
+                   "they were written again, and are in their tables");
         return;
     }
     fprintf(next,
-            "start its client (sink %s): it commits or rolls back. Decide for it only if it never "
-            "comes back. If its checkpoint has completed:\n"
-            "chxa commit %s%s\n"
-            "If not, a rollback drops the rows (",
-            name, chxa_dashes(xid), xid);
-    put_stake(next, record);
-    fputs("): " DECIDE, next);
+            "start its client (sink %s): it commits or rolls back, as its last checkpoint says. ",
+            name);
+    put_choice(next, record,
+               "Only if that client never comes back, find out where the next reader of its source "
+               "will resume. If it resumes after these rows, commit them",
+               "the next reader resumes before these rows, and so writes them again");
 }
 
 /* The start of a sentence, or "". A hazard may mean that the store has forgotten a commit. */
@@ -325,13 +328,20 @@ static void advise_folder_gone(FILE *why, FILE *next, const json_t *record)
                 ? "a branch is in lost/, or its disk is missing"
                 : "its disk is missing");
     if (advice_is(record, "Prepared")) {
-        fputs("If they are there, record the commit:\n", next);
-        if (!member_true(record, "blocked"))
-            fprintf(next, "chxa commit %s%s\n", chxa_dashes(xid), xid);
+        fputs("If any of them are there, record that it was committed", next);
+        if (member_true(record, "blocked"))
+            fputs(":\n", next);
+        else
+            fprintf(next,
+                    ". The first command reports a blocked commit, and the second ends it:\nchxa "
+                    "commit %s%s\n",
+                    chxa_dashes(xid), xid);
         put_command(next, "resolve", xid, "--discard --reason TEXT");
-        fputs("\nIf not:\n", next);
+        fputs("\nIf none are there, roll it back, and have them written again:\n", next);
     } else {
-        fputs("If they are there, keep its client from writing them again. Then:\n", next);
+        fputs(
+            "If they are there, keep its client from writing them again. In either case, end it:\n",
+            next);
     }
     put_command(next, "rollback", xid, "--reason TEXT");
 }
@@ -346,36 +356,56 @@ static void advise_blocked(FILE *why, FILE *next, const json_t *record)
             "chxa commit %s%s\n",
             nothing_visible(record), chxa_dashes(xid), xid);
     if (advice_converts(record)) {
-        fputs("If the table stays as it is now:\n", next);
+        fputs("If the table is to stay as it is now, convert the rows to its new structure:\n",
+              next);
         put_command(next, "resolve", xid, "--convert");
         fputc('\n', next);
     }
     fputs("At stake: ", next);
     put_stake(next, record);
-    fprintf(next, ". If it cannot be fixed: %s",
-            chxa_has_cause(record, CAUSES_HAZARD) ? GIVE_UP_UNSURE : GIVE_UP);
+    bool is_unsure = chxa_has_cause(record, CAUSES_HAZARD);
+    fputs(". Only if it cannot be fixed, ", next);
+    if (advice_is(record, "Prepared") && !is_unsure && *member_text(record, "parent") == '\0') {
+        fputs("either drop all its rows. Its client's commit then fails, and that client or you "
+              "must write them again:\n",
+              next);
+        put_command(next, "rollback", xid, "");
+        fputs("\nOr ", next);
+    }
+    fputs("commit the rows that can be attached, and give up the rest:\n", next);
+    put_command(next, "resolve", xid, "--discard --reason TEXT");
+    fputs("\nAfter that, ", next);
+    put_reload(next, record, is_unsure);
 }
 
 /* Decided, or about to be (Prepared, with a reason). The owner is working on it, or the reason says
  * what it is waiting for. */
 static void advise_decided(FILE *why, FILE *next, const json_t *record)
 {
-    const char *xid = member_text(record, "xid"), *reason = member_text(record, "reason");
-    fputs(reason, why);
-    if (member_true(record, "discarding"))
-        fputs("an operator gave up the rows that cannot be attached; to wait for the end", next);
-    else
-        fprintf(next, "%s%s",
-                *reason ? "it continues by itself when the reason is gone"
-                        : "it finishes by itself",
-                advice_is(record, "Aborting") ? "" : "; to wait for it");
-    if (!advice_is(record, "Aborting"))
-        fprintf(next, ":\nchxa commit %s%s", chxa_dashes(xid), xid);
-    if (chxa_has_cause(record, CAUSE_QUORUM_AWAITED)) {
-        fputs("\nsystem.replication_queue on the other replicas says why they are behind. If one "
-              "never returns, accept fewer copies:\n",
+    const char *xid = member_text(record, "xid"), *obstacle = advice_obstacle(record);
+    fputs(member_text(record, "reason"), why);
+    if (advice_is(record, "Aborting")) {
+        fputs("the rollback finishes by itself, as soon as its node can remove the staged rows",
               next);
-        put_command(next, "resolve", xid, "--waive-quorum");
+        return;
+    }
+    if (member_true(record, "discarding"))
+        fputs("an operator gave up the rows that cannot be attached, and it finishes by itself. "
+              "But an error of the disk gives up no rows: if the reason names one, fix that",
+              next);
+    else
+        fputs(*obstacle ? "it continues by itself when the reason is gone"
+                        : "it finishes by itself",
+              next);
+    /* What waits may be a rollback or a new copy, and then a commit would be the first request. */
+    bool is_decided = advice_is(record, "Committing");
+    fputs(is_decided ? ". To wait for that:\n" : ". Then look again:\n", next);
+    put_command(next, is_decided ? "commit" : "show", xid, "");
+    if (is_decided && chxa_has_cause(record, CAUSE_QUORUM_AWAITED)) {
+        fputs("\nsystem.replication_queue on the other replicas says why they lack the rows. If "
+              "one never returns, end the commit with the rows on fewer replicas:\n",
+              next);
+        put_command(next, "resolve", xid, "--waive-quorum --reason TEXT");
     }
 }
 
@@ -384,7 +414,13 @@ static void advise_lost_owner(FILE *why, FILE *next, const json_t *record)
 {
     const char *owner = member_text(record, "owner"), *reason = member_text(record, "reason");
     fprintf(why, "node %s is down%s%s", owner, *reason ? "; before that: " : "", reason);
-    if (!advice_in_doubt(record)) {
+    if (advice_is(record, "Aborting")) {
+        fputs("nothing needs to be done: it is rolled back, and the node removes the staged rows "
+              "when it starts again",
+              next);
+        return;
+    }
+    if (!advice_in_doubt(record) && !advice_may_be_committed(record)) {
         fputs("nothing needs to be done: its client goes on when the node is back, or writes the "
               "rows again",
               next);
@@ -401,11 +437,22 @@ static void advise_lost_owner(FILE *why, FILE *next, const json_t *record)
         return;
     }
     fprintf(next,
-            "start node %s again, with its ClickHouse: it then continues by itself. The rows are "
-            "on its disk (",
-            owner);
+            "start node %s again, with its ClickHouse: %s. The rows were staged on its disk (",
+            owner,
+            advice_is(record, "Committing") ? "the commit then continues by itself"
+                                            : "only that node can commit the transaction");
     put_stake(next, record);
-    fputs("). Only if that disk is lost for good: " GIVE_UP_NODE, next);
+    fputs("). Only if that disk is lost for good, abandon the transaction, which gives those rows "
+          "up (chxa help abandon). After that, ",
+          next);
+    if (*member_text(record, "parent")) {
+        fputs("see what the whole transaction needs:\n", next);
+        put_command(next, "show", member_text(record, "parent"), "");
+    } else if (advice_is(record, "Committing") || chxa_has_cause(record, CAUSES_HAZARD)) {
+        put_reload(next, record, true);
+    } else {
+        fputs("its client or you must write all its rows again", next);
+    }
 }
 
 static void advise_finished(FILE *why, FILE *next, const json_t *record)
@@ -425,15 +472,18 @@ static void advise_finished(FILE *why, FILE *next, const json_t *record)
     }
     if (advice_is(record, "Aborted")) {
         fputs(reason, why);
-        fputs("look in its tables before anybody writes its rows again", next);
+        fputs("its rows may be in their tables: look there before anybody writes them again", next);
         return;
     }
     bool is_unknown = strcmp(heuristic, "hazard") == 0;
     fprintf(why, "heuristic end (%s): %s. %s", heuristic,
             is_unknown ? "rows may be missing" : "an operator gave rows up", reason);
-    fprintf(next, "%s:\n",
-            is_unknown ? "look in its tables which rows are there, and load the others"
-                       : "load again the rows that were given up, but no others");
+    fputs("unless they were restored or loaded since, ", next);
+    put_reload(next, record, is_unknown);
+    fprintf(next, ". This marks the parts that were given up%s:\n",
+            json_array_size(json_object_get(record, "branches"))
+                ? "; run it also for each branch that the reason names"
+                : "");
     put_command(next, "show", member_text(record, "xid"), "--parts");
 }
 
@@ -442,8 +492,8 @@ static void advise_open(FILE *why, FILE *next, const json_t *record)
 {
     fputs(member_text(record, "reason"), why);
     if (*advice_obstacle(record))
-        fputs("its client rolls it back and writes the rows again; otherwise a time-out ends it, "
-              "unless the store may have lost its prepare",
+        fputs("its client rolls it back and writes the rows again. If the client is gone, a "
+              "time-out rolls it back, unless a restored store has forgotten that it was prepared",
               next);
 }
 
@@ -452,10 +502,13 @@ static void advise_branch(FILE *why, FILE *next, const json_t *record)
 {
     fputs(advice_obstacle(record), why);
     if (advice_is(record, "Prepared") && chxa_has_cause(record, CAUSE_BEFORE_ROOT))
-        fputs("restore its root, if chxa fsck still lists it. If no node has the root, see "
-              "cluster.md, \"After a restore of the store\". Otherwise ",
+        fputs("restore its root too, which is the transaction below: chxa fsck lists its folder. "
+              "If no node has that folder, see cluster.md, \"After a restore of the store\". With "
+              "its root, ",
               next);
-    fputs("it is one node's part of a larger transaction, and ends as that does:\n", next);
+    fputs("it is one node's part of a larger transaction, and is committed or rolled back with "
+          "that one:\n",
+          next);
     put_command(next, "show", member_text(record, "parent"), "");
 }
 
@@ -495,7 +548,12 @@ static void advise_files_gone(FILE *why, FILE *next, const json_t *record)
         fputs("no other node has a copy", why);
         fputs("if a disk is only missing, bring it back. Otherwise the rows are lost (", next);
         put_stake(next, record);
-        fputs("): roll the transaction back, and load them again from their source", next);
+        bool is_branch = *member_text(record, "parent");
+        fprintf(next,
+                "): roll the %stransaction back. Its client or you must then write all its rows "
+                "again:\n",
+                is_branch ? "whole " : "");
+        put_command(next, "rollback", is_branch ? member_text(record, "parent") : xid, "");
         return;
     }
     fprintf(why, "only node %s has them now", node);
@@ -518,12 +576,12 @@ static void advise_copied(FILE *why, FILE *next, const json_t *record, const jso
     FILE *more_why = say(&more);
     if (!advice_copies_spare_owner(record)) {
         fputs(advice_obstacle(record), more_why);
-        fprintf(
-            next,
-            "no row is lost, but node %s may have attached some. Start it again. If its machine "
-            "is gone for good, switch that off, and drop its replica with SYSTEM DROP REPLICA. "
-            "This finishes the commit, or names the statement:\n",
-            owner);
+        fprintf(next,
+                "no row is lost, but node %s may have attached some, so the copy must wait. Start "
+                "that node again. If its machine is gone for good, switch it off, and drop its "
+                "replica with SYSTEM DROP REPLICA. This command names that statement while it is "
+                "needed, and finishes the commit afterwards:\n",
+                owner);
         put_command(next, "commit", xid, "");
     } else if (*member_text(record, "parent")) {
         advise_branch(more_why, next, record);
@@ -635,7 +693,8 @@ static char *likeness(const json_t *record)
     struct saying key = {0};
     char *job = job_of(record);
     if (*job)
-        fprintf(say(&key), "%s %s %d %s %s %s %d %d %d %s %s", job, advice_state(record),
+        fprintf(say(&key), "%s %s %s %d %s %s %s %d %d %d %s %s", job,
+                member_text(advice_line_missing(record), "node"), advice_state(record),
                 advice_copies_at_hand(record), member_text(record, "owner"),
                 advice_copies_node(record), member_text(record, "picked"),
                 member_true(record, "passed"), member_true(record, "blocked"),
@@ -718,6 +777,19 @@ json_t *advice_group(const json_t *records)
     return rows;
 }
 
+void advice_say_once(json_t *record, json_t *told)
+{
+    if (*member_text(record, "next") == '\0' || json_object_get(record, "members"))
+        return;
+    char *key = likeness(record);
+    const char *first = member_text(told, key);
+    if (*first)
+        json_object_set_new(record, "next", json_sprintf("as for %s above", first));
+    else
+        json_object_set(told, key, json_object_get(record, "xid"));
+    free(key);
+}
+
 /* ---- a node ---- */
 
 bool advice_node_idle(const json_t *waiting)
@@ -739,8 +811,8 @@ char *advice_node_down(const json_t *waiting)
                 n == 1 ? "" : "s", n == 1 ? "s" : "",
                 human_duration(HUMAN_ROOM, member_number(waiting, "longest_ms")));
         put_rows(out, waiting);
-        fputs(" on its disk. Those with a copy need not be given up: see chxa show. For the "
-              "others, only if that disk is lost for good: " GIVE_UP_NODE,
+        fputs(" on its disk. If that disk is lost for good, chxa list says for each of them what "
+              "to do",
               out);
     }
     return said(&next);
@@ -784,9 +856,9 @@ char *advice_given_up(const json_t *records)
             before = ", ";
         }
         fprintf(out,
-                ". If they are not loaded again, they can be published later%s: chxa fsck names "
-                "their folders, chxa restore makes them transactions again, and chxa commit "
-                "publishes those",
+                ". Unless you load them again from their source, they can be published later%s: "
+                "chxa fsck names their folders, chxa restore makes them transactions again, and "
+                "chxa commit publishes those",
                 away ? ", when that node is back" : "");
     }
     json_decref(nodes);

@@ -56,6 +56,10 @@ void advice_add(json_t *record, const json_t *live, const json_t *sink);
  */
 json_t *advice_group(const json_t *records);
 
+/* For records that are listed one by one. If a similar one came before, `next` only names that one.
+ * told: an object that remembers them, empty at first. */
+void advice_say_once(json_t *record, json_t *told);
+
 /* Advice for a node that is down; the caller frees it. `waiting` has its transactions "in_doubt",
  * their "rows", "more_rows" (some rows or transactions are not counted), and "longest_ms", the
  * longest time that any has been in its state. "spared" of them can end without the node

@@ -25,7 +25,7 @@ __attribute__((format(printf, 1, 2))) static char *text_of(const char *format, .
     return text;
 }
 
-void advice_copies_add_lines(json_t *root, const json_t *branches)
+void advice_copies_add_lines(json_t *root, const json_t *branches, bool is_whole)
 {
     const json_t *lines = json_object_get(root, "branches");
     for (size_t i = 0; i < json_array_size(lines); i++) {
@@ -33,8 +33,8 @@ void advice_copies_add_lines(json_t *root, const json_t *branches)
         const json_t *branch = advice_line_is_root(root, line)
                                    ? root
                                    : json_object_get(branches, member_text(line, "xid"));
-        if (branch && !json_object_get(line, "state"))
-            json_object_set(line, "state", json_object_get(branch, "state"));
+        if (branch || is_whole)
+            json_object_set_new(line, "in_doubt", json_boolean(advice_in_doubt(branch)));
         if (json_object_get(branch, "copy"))
             json_object_set(line, "copy", json_object_get(branch, "copy"));
         if (json_object_get(branch, "files"))

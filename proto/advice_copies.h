@@ -13,8 +13,8 @@
 #include <stdint.h>
 
 /* Only a branch's own record has its state and its copy. Call this before advice_add, to give the
- * root's lines theirs. branches: records by xid. */
-void advice_copies_add_lines(json_t *root, const json_t *branches);
+ * root's lines theirs. branches: records by xid. is_whole: it has all that are in doubt. */
+void advice_copies_add_lines(json_t *root, const json_t *branches, bool is_whole);
 /* For advice.c. Adds node_live to each `copy`: true, false, or null if `live` is. */
 void advice_copies_add_live(json_t *record, const json_t *live);
 

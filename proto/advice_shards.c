@@ -87,15 +87,17 @@ void advice_lines_add_live(json_t *root, const json_t *live)
     }
 }
 
-/* After the decision, a branch may have finished before its node stopped. */
+/* After the decision, a branch may have finished before its node stopped. Before it, an operator may
+ * have abandoned the branch. */
 const json_t *advice_line_missing(const json_t *root)
 {
     const json_t *lines = json_object_get(root, "branches");
     for (size_t i = 0; i < json_array_size(lines); i++) {
         const json_t *line = json_array_get(lines, i);
-        if (is_down(line) && !advice_line_is_root(root, line) &&
+        const json_t *in_doubt = json_object_get(line, "in_doubt");
+        if (is_down(line) && !advice_line_is_root(root, line) && !json_is_false(in_doubt) &&
             ((advice_is(root, "Prepared") && !advice_copies_at_hand(line)) ||
-             (advice_is(root, "Committing") && advice_in_doubt(line))))
+             (advice_is(root, "Committing") && (in_doubt || advice_in_doubt(line)))))
             return line;
     }
     return NULL;

@@ -186,6 +186,7 @@ static void add_rows(struct listing *listing, const json_t *records)
     json_array_foreach (rows, i, record) {
         if (json_object_get(record, "members"))
             point_to_members(record);
+        advice_say_once(record, listing->view.told);
         view_add_row(&listing->table, record);
     }
 }

@@ -27,7 +27,8 @@ static const struct table_column columns[] = {
 
 void view_init(struct view *view, struct tool *tool)
 {
-    *view = (struct view){.tool = tool, .sinks = json_object(), .silent = json_object()};
+    *view = (struct view){
+        .tool = tool, .sinks = json_object(), .silent = json_object(), .told = json_object()};
 }
 
 void view_clear(struct view *view)
@@ -35,6 +36,7 @@ void view_clear(struct view *view)
     json_decref(view->live);
     json_decref(view->sinks);
     json_decref(view->silent);
+    json_decref(view->told);
     json_decref(view->branches);
 }
 
@@ -114,12 +116,12 @@ static bool keep_branches(void *context, json_t *records)
 static void add_branches(struct view *view, json_t *record)
 {
     if (view->branches == NULL && advice_in_doubt(record) &&
-        (member_number(record, "copies") > 1 || advice_is(record, "Committing")) &&
         json_array_size(json_object_get(record, "branches")) > 0) {
         view->branches = json_object();
-        list_pages(view->tool, "?in_doubt=1&branches=1", keep_branches, view->branches);
+        view->has_branches = list_pages(view->tool, "?in_doubt=1&branches=1", keep_branches,
+                                        view->branches) == TOOL_OK;
     }
-    advice_copies_add_lines(record, view->branches);
+    advice_copies_add_lines(record, view->branches, view->has_branches);
 }
 
 void view_complete(struct view *view, json_t *record)

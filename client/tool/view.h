@@ -11,10 +11,12 @@
 /* Caches answers that many transactions share. */
 struct view {
     struct tool *tool;
-    json_t *live;     /* live nodes by name; NULL: not fetched yet, or unreadable */
-    json_t *sinks;    /* sink states by name; null marks a job whose sinks were fetched */
-    json_t *silent;   /* owners that did not answer, by URL: not asked again */
-    json_t *branches; /* those in doubt, by xid; NULL: not fetched yet */
+    json_t *live;      /* live nodes by name; NULL: not fetched yet, or unreadable */
+    json_t *sinks;     /* sink states by name; null marks a job whose sinks were fetched */
+    json_t *told;      /* for advice_say_once */
+    json_t *silent;    /* owners that did not answer, by URL: not asked again */
+    json_t *branches;  /* those in doubt, by xid; NULL: not fetched yet */
+    bool has_branches; /* all of them */
     bool asked_nodes;
     size_t looked; /* number of transactions fetched individually */
     size_t jobs;   /* number of jobs whose sinks were fetched */

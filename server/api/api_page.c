@@ -95,7 +95,7 @@ static void give_advice(struct visit *visit)
     json_array_foreach (page->records, i, record)
         json_object_set(by_xid, member_text(record, "xid"), record);
     json_array_foreach (page->records, i, record) {
-        advice_copies_add_lines(record, by_xid);
+        advice_copies_add_lines(record, by_xid, page->is_whole);
         advice_add(record, page->live, json_object_get(page->sinks, member_text(record, "sink")));
     }
     json_decref(by_xid);

@@ -178,7 +178,7 @@ static const struct {
          "fit, nothing is changed."},
     [PAGE_DISCARD] = {"discard", "Give up rows", "Give up rows of", true,
                       "What can be committed is committed. All other rows are given up, at most "
-                      "these. Load them again from their source."},
+                      "these. Afterwards, the transaction's page says which rows to load again."},
     [PAGE_ABANDON] =
         {"abandon", "Give up for lost node", "Give up", true,
          "Do this only if the disk of that node is lost for good. Its rows are given up: "
@@ -484,7 +484,9 @@ static const struct {
     {"open", "Being written", "No transaction is being written.", put_list},
     {"commits", "Recent commits", "Nothing was committed lately.", page_put_commits},
     {"sinks", "Sinks", "No sink is in use.", page_put_sinks},
-    {"loads", "Loads", "No load has a name.", page_put_loads},
+    {"loads", "Loads",
+     "No load of Python or Spark has a name. Those of chxa load are under Recent commits.",
+     page_put_loads},
 };
 
 static void put_summary(struct buf *out, const struct page *page)

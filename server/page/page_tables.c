@@ -161,7 +161,8 @@ static void put_load(struct buf *out, const struct page *page, const json_t *sin
 
 void page_put_loads(struct buf *out, const struct page *page)
 {
-    html_put(out, "<p>Python scripts load once under each of these names.</p>\n" TABLE_BEGIN
+    html_put(out, "<p>Python scripts and Spark jobs load once under each of these names. The loads "
+                  "of chxa load are under Recent commits.</p>\n" TABLE_BEGIN
                   "<tr><th>Load</th><th>Committed</th></tr>\n");
     for (void *at = json_object_iter(page->sinks); at; at = json_object_iter_next(page->sinks, at))
         put_load(out, page, json_object_iter_value(at));

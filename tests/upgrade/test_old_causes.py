@@ -47,7 +47,7 @@ def test_records_of_a_release(revision, engine, lab, node_of):
     client.request("POST", client.path("unwanted", "rollback"), json.dumps({"reason": "idle time-out"}).encode()).ok()
 
     told = Tool(old.url)("show", "hazard_reports").out
-    assert "--convert" in told and "may be in their tables" not in told
+    assert "--convert" in told and "look in its tables" not in told
     reader = node_of(Engine(lab.clickhouse("18.16"), engine.database), "n2").run()
     wanted = {"hazard_reports": ["table_altered"], "bereft": ["parts_gone"], "late": ["timed_out"], "unwanted": []}
     assert causes(reader) == wanted

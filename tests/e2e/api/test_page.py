@@ -88,7 +88,7 @@ def test_what_is_in_doubt(engine, client, page, browser, node):
     # The same words as the API's and the tool's; and what needs somebody comes first.
     assert client.get("orders-2024-01-02")["reason"] in text
     # Who has a browser has no manual: it says what the manual says.
-    assert "man chxa" not in text and "If it resumes after these rows, commit" in text and "load them again from their source" in text
+    assert "man chxa" not in text and "If it resumes after these rows, commit" in text and "that were given up from their source" in text
     # What loses rows is not beside the cure.
     assert "Try again now…" in text and "Commit…" in text and "Roll back…" not in text and "Give up" not in text
     assert text.index("orders-2024-01-02") < text.index("orders-2024-01-01") < text.index("Nodes")

@@ -46,7 +46,7 @@ def test_recent_commits_and_sinks(table, client, page, browser):  # noqa: F811
 )
 @pytest.mark.slow
 def test_named_loads_stand_apart(table, client, page, browser):  # noqa: F811
-    assert "No load has a name." in page("/ui/?show=loads")
+    assert "No load of Python or Spark has a name." in page("/ui/?show=loads")
     name = "scheduled__2026-06-11T04:40:00+00:00 <b>"
     client.begin("mapped", sink="once:a_.0123", epoch=812345, meta={"sha256": "00", "name": name}).ok(201)
     client.commit("mapped").ok()

@@ -7,6 +7,7 @@ import re
 import pytest
 
 import stored
+from advised import Operator
 from pair import COLUMNS, ROWS, Replicas, pair, rows  # noqa: F401
 from rest import until
 from tool import Tool
@@ -125,7 +126,8 @@ def test_an_empty_queue_proves_nothing(pair, fate):  # noqa: F811
         other.engine.query(f"INSERT INTO {pair.table} FORMAT TSV\n{rows(ROWS).decode()}")  # under the old names
         tell(pair, 1, "OPTIMIZE TABLE {} FINAL")
     until(lambda: "waits for an operator" in (other.client.get("x")["reason"] or ""), lambda: other.client.get(copy))
-    assert copy in Tool(other.node.url)("show", "x").out
+    shown = Operator(other.node.url).follows("x", "see what is left of them").out
+    assert copy in shown and "Do what the reason says" in shown
     assert copy in other.client.request("GET", "/ui/").ok().body.decode()
     assert len(other.engine.staged_parts()) == PARTS
     if fate.startswith("restored"):

@@ -6,7 +6,7 @@ import re
 import pytest
 
 import stored
-from pair import ROWS, Replicas, pair, rows  # noqa: F401
+from pair import ROWS, Replicas, half_attached, pair, rows  # noqa: F401
 from rest import until
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
@@ -20,18 +20,6 @@ def ended(client, xid, send):
         return found.status == 200 and found
 
     return until(answer, lambda: client.get(xid), seconds=150, pause=0.2)
-
-
-def half_attached(replicas, xid, **fields):
-    """The first partition is attached at the owner, and the second one is blocked."""
-    owner = replicas[0]
-    replicas.prepared(xid, **fields)
-    part = owner.client.get(xid)["writes"][0]["parts"][1]["name"]
-    obstacle = owner.engine.paths("t_local")[0] / "detached" / part
-    obstacle.mkdir()
-    owner.client.commit(xid).fails("BLOCKED")
-    assert owner.engine.count(replicas.table) == ROWS // 2
-    return obstacle
 
 
 def advice_of(client, xid):

@@ -38,7 +38,7 @@ def test_words_of_users(engine, node, client, phrase):
         (record,) = tool.json("list")["transactions"]
         assert record["causes"] == causes and phrase in record["reason"]
         for text in (record["next"], client.request("GET", "/ui/").ok().body.decode()):
-            assert "nothing of it is visible yet" in text and "may be in their tables" not in text
+            assert "nothing of it is visible yet" in text and "look in its tables" not in text
             assert ("--convert" in text) == bool(causes)
         assert "Nothing of it is visible" in client.request("GET", "/v1/fsck").ok().body.decode()
 

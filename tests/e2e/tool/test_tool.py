@@ -68,7 +68,7 @@ def test_list_says_what_is_in_doubt(tool, make, client, engine):
     assert " 2 " in row and "n1" in row and "job.1" in row
     assert f"chxa commit {prepared}" in lines and f"{engine.database}.t" in row
     # What loses rows is told, with the rows, and is nothing to paste.
-    assert "a rollback drops the rows (2 rows, Prepared for" in " ".join(lines.split()) and "chxa rollback" not in lines
+    assert "A rollback drops the rows (2 rows, Prepared for" in " ".join(lines.split()) and "chxa rollback" not in lines
     assert "2 transactions, 1 in doubt, 0 blocked" in lines
     assert "\x1b" not in lines
 
@@ -493,7 +493,7 @@ def test_blocked(tool, make, client, engine, table):
     assert "does not exist" in tool("commit", xid, "-n", exit=3).err
     record = tool.json("list", "--blocked")["transactions"][0]
     assert record["xid"] == xid and record["blocked"] and record["why"]
-    assert f"chxa commit {xid}" in record["next"] and "--discard" not in record["next"]
+    assert f"chxa commit {xid}" in record["next"] and "--force" not in record["next"]
     assert "nothing of it is visible yet" in record["next"] and "2 rows, Prepared for" in record["next"]
     assert "--convert" not in record["next"]  # there is no table to convert them for
     assert "Prepared, blocked" in tool("list").out
