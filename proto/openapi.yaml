@@ -1780,7 +1780,7 @@ components:
     Causes:
       type: array
       description: >-
-        What the reason or the message means, for programs. PROTOCOL.md lists the names; ignore those that you do not
+        What the reason or the message means, for programs. causes.def lists the names; ignore those that you do not
         know. Nodes before 0.4.0 do not send this field.
       items: {type: string, pattern: "^[a-z_]+$"}
     ErrorDetail:
