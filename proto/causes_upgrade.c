@@ -93,12 +93,6 @@ static const struct sentence of_restore[] = {
     {"restored from lost/ before its root$", CAUSE_RESTORED | CAUSE_BEFORE_ROOT},
     {0}};
 
-/* Messages of NOT_READY. Only the first two have names that a user chose. */
-static const struct sentence of_not_ready[] = {{"the table ", 0},
-                                               {"the journal of transaction ", 0},
-                                               {"*ClickHouse", CAUSE_CLICKHOUSE_AWAY},
-                                               {0}};
-
 #define ID_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._:-"
 
 /* The length of the longest name in `tables` that the text begins with, or 0. */
@@ -197,8 +191,6 @@ static unsigned read_record(const json_t *record, const json_t *tables)
 unsigned chxa_causes_upgrade(const json_t *object)
 {
     const char *code = member_text(object, "code"), *message = member_text(object, "message");
-    if (strcmp(code, "NOT_READY") == 0)
-        return look_up(message, of_not_ready, NULL);
     if (*code)
         return strcmp(code, "CLICKHOUSE_REJECTED") ? read_clauses(message, false, NULL) : 0;
     /* The store has the array as a text. */

@@ -9,7 +9,7 @@ class Error(Exception):
     retryable = False  # the same call may succeed later; the package has retried it already
     outcome_known = False  # False: the request may have been carried out
     state: str | None = None  # of the transaction, if the node has named it
-    causes: tuple[str, ...] = ()  # what the message means, for programs; PROTOCOL.md lists them
+    causes: tuple[str, ...] = ()  # what the message means, for programs; proto/causes.def lists them
     retry_after_seconds = 0  # from the answer's Retry-After
 
     def __str__(self) -> str:

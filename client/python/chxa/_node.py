@@ -19,7 +19,6 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from . import _http, _rows, _watch, errors
-from ._causes import CLICKHOUSE_AWAY, causes_of
 from ._error import Error
 from ._login import Login, is_async
 
@@ -44,8 +43,7 @@ def _error_of(answer: _http.Answer, url: str) -> Error:
     text = answer.data.decode(errors="replace").strip()
     if code := answer.headers.get("x-chxa-error"):  # in ClickHouse's form
         error = (_CLASSES.get(code) or _unknown(code, "retry-after" in answer.headers, False))(text)
-        named = answer.headers.get("x-chxa-causes")
-        error.causes = causes_of(json.loads(named) if named else None, code, text)
+        error.causes = tuple(json.loads(answer.headers.get("x-chxa-causes", "[]")))
         return error
     try:
         whole = json.loads(text)
@@ -53,7 +51,7 @@ def _error_of(answer: _http.Answer, url: str) -> Error:
         kind = _CLASSES.get(found["code"]) or _unknown(found["code"], found["retryable"], found["outcome"] == "known")
         error = kind(found["message"])
         error.state = whole.get("state")
-        error.causes = causes_of(found.get("causes"), found["code"], found["message"])
+        error.causes = tuple(found.get("causes", ()))
         return error
     except (ValueError, LookupError, TypeError):
         if answer.status >= 500 or answer.status in (408, 429):  # from a proxy
@@ -320,7 +318,7 @@ class Node:
                 return attempt(url)
             except errors.NotReady as error:
                 # An owner that only restarts, or looks for its store, is soon back with the writes.
-                gives_up |= CLICKHOUSE_AWAY in error.causes
+                gives_up |= "clickhouse_away" in error.causes
                 failure: Error = error
             except (errors.NotOwner, errors.OwnerUnavailable, errors.WrongState) as error:
                 failure = error

@@ -76,17 +76,21 @@ void proxy_answer_error(struct api_call *call, const struct error *error)
     free(exception.text);
     char number_text[16];
     snprintf(number_text, sizeof number_text, "%d", exception.number);
+    json_t *names = chxa_causes_to_json(error->causes);
+    char *causes = mem_made(json_dumps(names, JSON_COMPACT));
+    json_decref(names);
     const struct http_field headers[] = {{"X-ClickHouse-Query-Id", proxy->query_id},
                                          {"X-ClickHouse-Exception-Code", number_text},
                                          {"X-Chxa-Error", chxa_error_name(error->code)},
+                                         {"X-Chxa-Causes", causes},
                                          {"Retry-After", "1"}};
     proxy_answer(proxy, status_of(proxy, error->code, exception.number), headers,
-                 chxa_error_retryable(error->code) ? 4 : 3, text);
+                 chxa_error_retryable(error->code) ? 5 : 4, text);
+    free(causes);
     free(text);
 }
 
 void proxy_answer_failure(struct proxy *proxy, struct error *error)
 {
-    api_answer_error(proxy->call, error->code, "%s", error_message(error));
-    error_clear(error);
+    api_answer_failure(proxy->call, error);
 }

@@ -274,7 +274,8 @@ static int check_insert(struct proxy *proxy, const char *statement, struct error
             error, CHXA_E_INVALID_REQUEST,
             "this INSERT requires a transaction, but names none (chxa_txn); nothing was inserted");
     if (why)
-        return error_set(error, CHXA_E_NOT_READY, "%s", why);
+        return error_set_caused(error, CHXA_E_NOT_READY, coord_not_ready_causes(proxy->api->coord),
+                                "%s", why);
     proxy->in.is_implicit = proxy->implicit;
     int code = write_request_name(&proxy->in, proxy->xid, statement, NULL, error);
     proxy->in.params.write_id = *proxy->write_id ? proxy->write_id : NULL;

@@ -179,10 +179,6 @@ static json_t *old_error(const char *code, const char *message)
 
 START_TEST(an_old_error)
 {
-    has(old_error("NOT_READY", "node n1 has stepped aside until its ClickHouse answers again"),
-        CAUSE_CLICKHOUSE_AWAY);
-    has(old_error("NOT_READY", "the journal of transaction ClickHouse-1 is being read"), 0);
-    has(old_error("NOT_READY", "the table ClickHouse.t is missing at node n1"), 0);
     has(old_error("SCHEMA_CHANGED", ALTERED), CAUSE_TABLE_ALTERED);
     has(old_error("PARTS_LOST", PARTS_GONE), CAUSE_PARTS_GONE);
     has(old_error("CLICKHOUSE_REJECTED", "Code: 27. Cannot parse; " PARTS_GONE), 0);

@@ -3,7 +3,7 @@ package chxa.client;
 
 import java.util.List;
 
-/** What a transaction's reason or an error's message means, for programs. PROTOCOL.md lists the causes. */
+/** What a transaction's reason or an error's message means, for programs. proto/causes.def lists the causes. */
 public final class Causes {
     private static final String TIMED_OUT = "timed_out";
     private static final String CLICKHOUSE_AWAY = "clickhouse_away";
@@ -27,12 +27,7 @@ public final class Causes {
     /** Nodes before 0.4.0 name no causes. No other Java code reads chxa's own sentences. */
     private static List<String> upgrade(Json object) {
         String reason = String.valueOf(object.text("reason"));
-        if (reason.matches("(?s)(idle|transaction) time-out.*") && !reason.equals(object.text("given_reason"))) {
-            return List.of(TIMED_OUT);
-        }
-        // Only those two messages have names that a user chose.
-        boolean isAway = "NOT_READY".equals(object.text("code"))
-            && String.valueOf(object.text("message")).matches("(?s)(?!the table |the journal of ).*ClickHouse.*");
-        return isAway ? List.of(CLICKHOUSE_AWAY) : List.of();
+        boolean isGiven = reason.equals(object.text("given_reason"));
+        return !isGiven && reason.matches("(?s)(idle|transaction) time-out.*") ? List.of(TIMED_OUT) : List.of();
     }
 }
