@@ -443,8 +443,10 @@ int tool_cmd_retire(struct tool *tool)
     struct tool_list names;
     int rc = name_sinks(tool, &names);
     if (rc == TOOL_OK && !tool->options->dry_run) {
-        const char *what = "what it committed last is forgotten, source offsets too",
-                   *id = names.n == 1 ? names.items[0] : tool_printf("%zu sinks", names.n);
+        const char
+            *what =
+                "the store forgets its last commit, and the source offsets that were kept with it",
+            *id = names.n == 1 ? names.items[0] : tool_printf("%zu sinks", names.n);
         rc = ask_to_lose(tool, id, "name", "retire", what,
                          tool_printf("%s: %s. Type \"%s\" to go on:", id, what, id));
     }

@@ -191,7 +191,7 @@ static int clear_one(struct tool *tool, const json_t *node, const json_t *found,
                           tool_printf("would be removed for good (%s)", size), NULL, NULL);
     int rc = ask_to_lose(
         tool, name, "name", "clear", tool_printf("%s: its rows would be gone for good", size),
-        tool_printf("%s on %s (%s): its rows are gone for good then. Type the name to clear:", name,
+        tool_printf("%s on %s (%s): this deletes its rows for good. Type the name to clear:", name,
                     member_text(node, "node"), size));
     if (rc != TOOL_OK)
         return rc;
@@ -211,7 +211,8 @@ static const char *describe_restored(const json_t *record)
     if (!advice_is(record, "Prepared"))
         return tool_printf("is transaction %s, %s", xid, advice_state(record));
     if (*member_text(record, "parent"))
-        return tool_printf("is a branch of transaction %s, Prepared, and ends as that does%s",
+        return tool_printf("is a branch of transaction %s, Prepared, and is committed or rolled "
+                           "back with that one%s",
                            member_text(record, "parent"),
                            chxa_has_cause(record, CAUSE_BEFORE_ROOT)
                                ? ". Restore that one too: chxa fsck lists it"
@@ -222,9 +223,8 @@ static const char *describe_restored(const json_t *record)
                            xid, xid);
     return tool_printf("is transaction %s, Prepared. %s: chxa commit %s%s", xid,
                        advice_copy_of(record, CHXA_TAIL_RESTORED)
-                           ? "No client knows this id. To publish the rows, if they were not "
-                             "loaded again"
-                           : "Its client ends it when it starts. If there is none",
+                           ? "No client knows this id. To publish the rows, if its tables lack them"
+                           : "Its client ends it when it starts. If it has no client any more",
                        chxa_dashes(xid), xid);
 }
 

@@ -132,9 +132,11 @@ static void put_sums(const struct tool *tool, const json_t *record)
 {
     const json_t *writes = json_object_get(record, "writes");
     if (writes == NULL) {
-        put_field(tool, "rows",
-                  tool_printf("until the prepare only its owner knows them, and %s does not answer",
-                              member_text(record, "owner_url")));
+        put_field(
+            tool, "rows",
+            tool_printf(
+                "until the prepare only its owner knows them, and that node (%s) does not answer",
+                member_text(record, "owner_url")));
         return;
     }
     size_t i, n_writes = 0;

@@ -307,9 +307,10 @@ void api_handle(struct http_request *request, void *arg)
     }
     const char *addressee = http_request_header(request, PEERS_ADDRESSEE);
     if (addressee && strcmp(addressee, call->api->config->node) != 0) {
-        api_answer_error(call, CHXA_E_MEMBER_UNAVAILABLE,
-                         "its URL leads to node %s: set advertise to a URL of node %.64s alone",
-                         call->api->config->node, addressee);
+        api_answer_error(
+            call, CHXA_E_MEMBER_UNAVAILABLE,
+            "its URL leads to node %s: set advertise to a URL that reaches only node %.64s",
+            call->api->config->node, addressee);
     } else if (found) {
         /* An overlong id is left empty, so it stays invalid. */
         memcpy(call->xid, xid, strlen(xid) <= CHXA_XID_BYTES_MAX ? strlen(xid) + 1 : 0);

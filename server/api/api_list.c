@@ -141,7 +141,7 @@ static bool check_name(struct api_call *call, const char *param, bool star)
         return true;
     api_answer_error(call, CHXA_E_INVALID_REQUEST,
                      "%s must be %s, which has up to %u characters of A-Z a-z 0-9 . _ : -", param,
-                     star ? "a sink's name, or the beginning of one with a * behind it"
+                     star ? "a sink's name, or the beginning of one followed by *"
                           : "the beginning of a name",
                      CHXA_XID_BYTES_MAX);
     return false;

@@ -90,8 +90,8 @@ static int check_origin(const struct http_request *request, const struct config 
     if (same && (has_password || (host && is_own_host(host, config))))
         return 0;
     return error_set(error, CHXA_E_ACCESS_DENIED,
-                     "a web page of %s asks for this: only pages of this node itself may change "
-                     "anything",
+                     "this request comes from a web page of %s, and only pages of this node itself "
+                     "may change anything",
                      origin ? origin : "another origin");
 }
 

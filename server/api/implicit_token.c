@@ -144,9 +144,10 @@ static void judged(void *arg, int code, struct error *cause, enum dedup_verdict 
         break;
     case DEDUP_UNKNOWN:
         error_set(&error, CHXA_E_WRITE_ID_REUSED,
-                  "an INSERT with this " INSERT_TOKEN " was committed before (transaction %s), and "
-                  "chxad cannot tell whether ClickHouse would drop all of this one; nothing of it "
-                  "was inserted. If it is no repeat, give it another token",
+                  "an INSERT with this " INSERT_TOKEN
+                  " was committed before (transaction %s), and chxad cannot tell whether "
+                  "ClickHouse would drop all of this one; nothing of it was inserted. If these are "
+                  "new rows, give it another token",
                   record->xid);
         break;
     }

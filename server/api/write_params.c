@@ -311,7 +311,7 @@ static int check_query(const struct write_params *params, const struct api_call 
              (value && session_has_table(&call->session, value))))
             error_set(error, CHXA_E_INVALID_QUERY,
                       "the statement names %.200s, a temporary table of the session, which a "
-                      "transaction cannot read: copy its rows into a lasting table first",
+                      "transaction cannot read: copy its rows into an ordinary table first",
                       session_has_table(&call->session, name) ? name : value);
         is_qualified = token_is_char(&lexer, &token, '.');
         free(name);

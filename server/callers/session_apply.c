@@ -26,8 +26,8 @@ int session_check_target(const struct session *session, const struct insert_head
     if (head->database == NULL && session_has_table(session, head->table))
         return error_set(
             error, CHXA_E_TARGET_UNSUPPORTED,
-            "%.200s is a temporary table of the session, and a temporary table takes no "
-            "transaction: send this INSERT without one, or name a database",
+            "%.200s is a temporary table of the session, and a transaction cannot write into a "
+            "temporary table: send this INSERT without one, or name a database",
             head->table);
     return 0;
 }

@@ -325,9 +325,9 @@ static int read_paths(const json_t *row, const struct ch_table *table, bool is_r
     }
     return good ? 0
                 : error_set(error, CHXA_E_TARGET_UNSUPPORTED,
-                            "rows for %s.%s cannot be staged: its copy is on other disks. If a "
-                            "disk was just added, try again in %u s. Otherwise name a "
-                            "storage_policy in the table's SETTINGS",
+                            "rows for %s.%s cannot be staged: ClickHouse has put its scratch table "
+                            "on other disks. If a disk was just added, try again in %u s. "
+                            "Otherwise name a storage_policy in the table's SETTINGS",
                             table->database, table->table, TABLE_CACHE_MS / 1000);
 }
 
@@ -350,7 +350,7 @@ static int read_copies(struct making *making, const json_t *rows, struct error *
         const json_t *row = row_of(rows, &making->copies[i]);
         if (row == NULL)
             return error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
-                             "the copy of %s.%s was dropped by somebody: try again",
+                             "the scratch table for %s.%s was dropped by somebody: try again",
                              table->database, table->table);
         if (read_paths(row, table, table->route || making->params.listed, &making->copies[i],
                        error))
@@ -469,7 +469,7 @@ static void tell_refusal(struct making *making, struct error *error)
     int number = making->refusal_number;
     if (view)
         view_refuse(error, root, view->database, view->name,
-                    "and ClickHouse refuses a copy of that view: ", why);
+                    "and ClickHouse refuses to create that view over scratch tables: ", why);
     else if (number == CH_UNKNOWN_TABLE || number == CH_UNKNOWN_DATABASE)
         error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                   "a table that rows for %s.%s go to did not exist for a moment; try again",
@@ -483,7 +483,8 @@ static void tell_refusal(struct making *making, struct error *error)
         error_move(error, &making->refusal);
     else
         error_set(error, CHXA_E_TARGET_UNSUPPORTED,
-                  "rows for %s.%s cannot be staged, ClickHouse refuses an empty copy of it: %s",
+                  "rows for %s.%s cannot be staged, because ClickHouse refuses to create a scratch "
+                  "table like it: %s",
                   root->database, root->table, why);
 }
 

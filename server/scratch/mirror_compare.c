@@ -239,8 +239,8 @@ static char *compare_table(const struct mirror_copies *copies, const json_t *row
         what = mem_strdup("an index, a projection, a constraint or a column's TTL");
     if (what == NULL && is_full && table->n_disks && !is_same_engine(rows, &pair, copies->caps))
         what = mem_strdup("its engine, a key, its TTL or a setting");
-    char *why = what ? mem_printf("the copy of %s.%s differs from it in %s", table->database,
-                                  table->table, what)
+    char *why = what ? mem_printf("the scratch table for %s.%s differs from it in %s",
+                                  table->database, table->table, what)
                      : NULL;
     free(what);
     return why;

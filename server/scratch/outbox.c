@@ -316,9 +316,9 @@ int outbox_check_columns(const struct ch_table *table, const struct ch_caps *cap
         strstr(table->schema, ",true,\"MATERIALIZED ") == NULL)
         return 0;
     return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
-                     "rows for the Distributed table %s.%s cannot be staged, it has MATERIALIZED "
-                     "columns, which this version of ClickHouse sends to the shards: make them "
-                     "DEFAULT, or leave them to the shards' table",
+                     "rows for the Distributed table %s.%s cannot be staged, because it has "
+                     "MATERIALIZED columns, which this version of ClickHouse sends to the shards: "
+                     "make them DEFAULT, or leave them to the shards' table",
                      table->database, table->table);
 }
 
@@ -345,7 +345,7 @@ int outbox_check_replicas(const struct view_graph *graph, size_t copies, struct 
                              "its views' targets Replicated",
                              copies, table->database, table->table,
                              to_one ? "not replicated, while other tables that get them are"
-                                    : "Distributed, and would pass them on as often");
+                                    : "Distributed, so each replica would pass the same rows on");
     }
     return 0;
 }

@@ -274,7 +274,7 @@ int staged_sync(const char *xid, char *const *roots, size_t n_roots, const struc
     if (!syncing.refused)
         return result;
     return error_set(error, CHXA_E_PARTS_LOST,
-                     "%s: the staged rows may not be on disk; roll back and replay",
+                     "%s: the staged rows may not be on disk; roll back and write the rows again",
                      error_message(error));
 }
 

@@ -329,7 +329,7 @@ static int refuse_engine(const struct loading *loading, const char *engine, stru
         if (strcmp(engine, engine_advices[i].engine) == 0)
             advice = engine_advices[i].advice;
     return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
-                     "rows for %s.%s cannot be staged, its engine is %s: %s",
+                     "rows for %s.%s cannot be staged, because its engine is %s: %s",
                      loading->table.database, loading->table.table, engine, advice);
 }
 
@@ -377,8 +377,8 @@ static int read_engine(struct loading *loading, const json_t *texts)
         return refuse_engine(loading, engine, &loading->error);
     if (*member_at(texts, TABLE_UNIQUE_KEY))
         return error_set(&loading->error, CHXA_E_TARGET_UNSUPPORTED,
-                         "rows for %s.%s cannot be staged, it has a UNIQUE KEY, which ATTACH would "
-                         "not enforce: use a table without one",
+                         "rows for %s.%s cannot be staged, because it has a UNIQUE KEY, which "
+                         "ATTACH would not enforce: use a table without one",
                          table->database, table->table);
     if (*full == '\0')
         return error_set_caused(&loading->error, CHXA_E_TARGET_UNSUPPORTED, CAUSE_TABLE_UNSHOWN,
@@ -499,7 +499,7 @@ static int refuse_missing(struct loading *loading)
     return error_set(&loading->error, CHXA_E_TARGET_NOT_FOUND, "the table %s.%s does not exist%s",
                      loading->table.database, loading->table.table,
                      is_lost ? ". If it was renamed, rename it back; if it was dropped, create it "
-                               "again as it was; if neither, restart ClickHouse"
+                               "again as it was; if neither happened, restart ClickHouse"
                              : "");
 }
 
@@ -517,9 +517,10 @@ static int read_rows(struct loading *loading, const json_t *rows)
     struct ch_table *table = &loading->table;
     const json_t *texts = row_of(rows, "table");
     if (!chxa_utf8_valid(table->database) || !chxa_utf8_valid(table->table))
-        return error_set(&loading->error, CHXA_E_TARGET_UNSUPPORTED,
-                         "rows for %s.%s cannot be staged, that name is not UTF-8: rename it",
-                         table->database, table->table);
+        return error_set(
+            &loading->error, CHXA_E_TARGET_UNSUPPORTED,
+            "rows for %s.%s cannot be staged, because that name is not UTF-8: rename it",
+            table->database, table->table);
     if (texts == NULL)
         return refuse_missing(loading);
     table->n_views = strtoul(member_at(row_of(rows, "views"), 0), NULL, 10);
@@ -576,8 +577,8 @@ static int read_secrets(struct loading *loading)
     free(plain);
     if (is_distributed(table) && table_file_is_needed(table->engine_full))
         return error_set(&loading->error, CHXA_E_TARGET_UNSUPPORTED,
-                         "rows for %s.%s cannot be staged, its sharding key contains a secret: "
-                         "compute the key in a MATERIALIZED column",
+                         "rows for %s.%s cannot be staged, because its sharding key contains a "
+                         "secret: compute the key in a MATERIALIZED column",
                          table->database, table->table);
     return is_missing ? error_set(&loading->error, CHXA_E_TARGET_UNSUPPORTED,
                                   "rows for %s.%s cannot be staged: " TABLE_FILE_NEEDED,

@@ -132,7 +132,7 @@ static int judge(const struct table_size *size, const json_t *rows, struct error
                              measures[i].setting, limit);
         if (limit && has + before_last(size, i, true) > limit)
             error_set(error, CHXA_E_BUSY,
-                      "other transactions were promised the room that %s leaves in %s.%s: try "
+                      "other prepared transactions need the room that %s leaves in %s.%s: try "
                       "again when they have ended",
                       measures[i].setting, table->database, table->table);
     }

@@ -94,7 +94,8 @@ void commit_restart(struct commit *commit)
         op_goto(op, commit_quiet);
     else if (record->state == CHXA_INITIALIZED && (!commit->one_phase || op->txn->doubt))
         op_fail(op, CHXA_E_STORE_UNKNOWN, /* the writes are in the journal, which recovery reads */
-                "the store has gone back to before the prepare: send the request again");
+                "the store has gone back to an earlier state, and has forgotten the prepare: send "
+                "the request again");
     else if (record->state == CHXA_PREPARED || record->state == CHXA_INITIALIZED)
         op_goto(op, commit_check);
     else

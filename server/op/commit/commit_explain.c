@@ -50,11 +50,10 @@ static void explained(struct op *op)
         error_set_caused(&commit->trouble, CHXA_E_PARTS_LOST, CAUSE_PARTS_UNEXPLAINED,
                          "%s. Roll back and write the rows again", commit->unexplained);
     else if (commit->unexplained && !record->discarding)
-        error_set_caused(
-            &commit->trouble, CHXA_E_BLOCKED, CAUSE_PARTS_UNEXPLAINED,
-            "%s. Their rows may have been promised: see operations.md, \"Staged parts that "
-            "nothing explains\"",
-            commit->unexplained);
+        error_set_caused(&commit->trouble, CHXA_E_BLOCKED, CAUSE_PARTS_UNEXPLAINED,
+                         "%s. A client may count on their rows: see operations.md, \"Staged parts "
+                         "that nothing explains\"",
+                         commit->unexplained);
     commit_take_turn(commit);
 }
 

@@ -75,17 +75,16 @@ static void strays_known(void *arg, int code, struct error *error,
     else if (put_strays(table, known->registered, &renames))
         error_set(&op->error, CHXA_E_BLOCKED,
                   "%s.%s is read-only. If ClickHouse was killed: it does not load the table, "
-                  "because most of its rows are in parts that its ZooKeeper does not know. 40 s "
-                  "after ClickHouse has started, %s and run SYSTEM RESTART REPLICA %s.%s. The "
-                  "commit then continues",
+                  "because most of its rows are in parts that its ZooKeeper does not know. Wait "
+                  "until ClickHouse has run for 40 s, then %s and run SYSTEM RESTART REPLICA "
+                  "%s.%s. The commit then continues",
                   database, name, buf_str(&renames), database, name);
     else
-        error_set(
-            &op->error, CHXA_E_BLOCKED,
-            "%s.%s is read-only, although its ZooKeeper answers and knows all its parts. If "
-            "it still is 40 s after ClickHouse has started, run SYSTEM RESTART REPLICA %s.%s. "
-            "If that does not help, ClickHouse's log says why",
-            database, name, database, name);
+        error_set(&op->error, CHXA_E_BLOCKED,
+                  "%s.%s is read-only, although its ZooKeeper answers and knows all its parts. If "
+                  "it is still read-only 40 s after ClickHouse has started, run SYSTEM RESTART "
+                  "REPLICA %s.%s. If that does not help, ClickHouse's log says why",
+                  database, name, database, name);
     buf_clear(&renames);
     part_list_clear(&table->listed);
     commit_trouble(commit, &op->error);

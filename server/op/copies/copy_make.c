@@ -160,8 +160,8 @@ static void tell_no_node(struct copy_make *make, const struct error *why)
     if (why)
         buf_printf(&names, " (%s)", error_message(why));
     error_set(&make->op.error, CHXA_E_MEMBER_UNAVAILABLE,
-              "cannot make a copy: no running node stands beside another replica of %s. Start "
-              "one, or begin the transaction with copies_min = 1. If one runs, each of these "
+              "cannot make a copy: no running node is on the machine of another replica of %s. "
+              "Start one, or begin the transaction with copies_min = 1. If one runs, each of these "
               "tables needs the same name there, and a view without TO the same UUID",
               buf_str(&names));
     buf_clear(&names);

@@ -17,7 +17,7 @@
 
 #define STATEMENTS_MAX 10u /* in one reason; the next one has the rest */
 #define AFTER_MUTATION                                                                             \
-    "If you have its rows attached again, repeat each DELETE and UPDATE since the commit for "     \
+    "If you let chxad attach its rows again, repeat each DELETE and UPDATE since the commit for "  \
     "them. "
 
 size_t cover_count(const struct cover_table *table, enum standing standing)
@@ -169,7 +169,7 @@ static bool awaits_clickhouse(struct cover *cover, const struct chxa_record *hol
     else
         give(cover, COVER_WAITS,
              mem_printf("waiting until ClickHouse takes %zu parts of %s.%s from this copy. That "
-                        "needs up to a minute: do not drop the replica of node %s before",
+                        "needs up to a minute: do not drop the replica of node %s until then",
                         count_awaited(table), database, name, source));
     return true;
 }
@@ -205,8 +205,8 @@ static const char *why_unknown(const struct cover_table *table, const struct cov
 {
     if (part->dropped)
         return "It was dropped before this replica had it. If that was meant to delete its rows, "
-               "count them as there. If they were moved to another table, look there, and move "
-               "them again if you have them attached. ";
+               "count them as there. If they were moved to another table, look there; if you let "
+               "chxad attach them again, repeat that move afterwards. ";
     return table->restored ? "The table was restored or created again in ZooKeeper. "
            : table->losses ? "ClickHouse has lost parts of the table. "
                            : "";

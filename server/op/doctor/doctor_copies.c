@@ -54,8 +54,8 @@ static void counted(void *arg, const struct ch_answer *answer)
                   member_text(lonely, "database"), member_text(lonely, "table"));
     else
         error_set(&why, CHXA_E_MEMBER_UNAVAILABLE,
-                  "it cannot have copies now: no running node stands beside another replica of %s, "
-                  "under the same name",
+                  "it cannot have copies now: no running node is on the machine of another replica "
+                  "of %s, under the same name",
                   json_array_size(inquiry->replicas) > 1 ? "each of its tables" : "it");
     conclude(inquiry, NULL, &why, true);
     error_clear(&why);

@@ -317,7 +317,7 @@ static void answer_resolve(struct waiter *waiter)
                             "transaction %s overwrites partitions, so its rows cannot be %s: %s, "
                             "and run the job again",
                             txn_xid(txn), converts ? "converted" : "discarded",
-                            waits ? "roll it back" : "mend the table or discard the overwrite");
+                            waits ? "roll it back" : "fix the table or discard the overwrite");
     } else if (converts && record->discarding) {
         waiter_answer_error(
             waiter, CHXA_E_WRONG_STATE,

@@ -174,7 +174,9 @@ static void convert_hold(struct op *op)
     else if (txn->record.converted_to)
         op_end(op, 0); /* already converted */
     else if (txn->record.overwrites)
-        convert_failed(convert, "the converted rows would be appended, and these overwrite");
+        convert_failed(
+            convert,
+            "a conversion would append the rows, but this transaction must overwrite partitions");
     else if (strlen(convert->other) > CHXA_XID_BYTES_MAX)
         convert_failed(convert, "the transaction id is too long: the converted rows need one that "
                                 "is longer by \"" CHXA_TAIL_CONVERTED "\"");

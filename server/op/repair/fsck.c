@@ -123,9 +123,10 @@ void coord_fsck(struct coord *coord, size_t findings_max, coord_fsck_cb *done, v
 /* ---- findings ---- */
 
 /* Commands that lose rows are not printed ready to paste. Point to a step in chxa.1 instead. */
-#define READ_ON   "man chxa, \"A stuck checkpoint\", step "
-#define RESTART   "restart chxad on this node: its recovery removes the folder"
-#define SET_ASIDE "restart chxad on this node: promised rows move to lost/, and the rest is removed"
+#define READ_ON "man chxa, \"A stuck checkpoint\", step "
+#define RESTART "restart chxad on this node: its recovery removes the folder"
+#define SET_ASIDE                                                                                  \
+    "restart chxad on this node: prepared rows then move to lost/, and the rest is removed"
 
 /* Adds the text, unless it is NULL, and frees it. Repairs invalid UTF-8, as in paths. */
 static void put_text(json_t *shown, const char *key, char *text)
@@ -276,8 +277,8 @@ static int folder_compare(const void *left, const void *right)
 static const char *mend_missing(const struct chxa_record *record)
 {
     if (record->copy_of && record->state != CHXA_COMMITTING)
-        return "this is a copy, and its holder has the same rows: put the part back, or keep the "
-               "holder's machine running until the transaction has ended";
+        return "this is a second copy, and the node that staged the rows has them too: put the "
+               "part back, or keep that node's machine running until the transaction has ended";
     if (record->copy && record->state == CHXA_PREPARED)
         return "put it back. If it is lost for good, a commit takes the rows from the copy";
     if (record->state == CHXA_COMMITTING)
@@ -286,8 +287,8 @@ static const char *mend_missing(const struct chxa_record *record)
         return "it may be in its table already: see operations.md, \"A transaction may have been "
                "committed\"";
     if (chxa_record_has_cause(record, CAUSE_FOLDER_GONE))
-        return "put it back. If you cannot, see operations.md: \"A disk was restored\", or \"A "
-               "transaction may have been committed\" if the store was";
+        return "put it back. If you cannot, see operations.md: \"A disk was restored\", or, after "
+               "a restore of the store, \"A transaction may have been committed\"";
     if (record->state == CHXA_PREPARED) /* its client may count on the commit */
         return "put it back. If it is lost for good, the client may still roll back and write the "
                "rows again. If it commits: " READ_ON "5";
@@ -414,7 +415,7 @@ static void compare_root(struct fsck *fsck, const struct chxa_record *record)
         if (record->copies)
             tell_about(fsck, record, "missing_node",
                        "a node that holds rows of this transaction is not running. If they have a "
-                       "copy, the commit does without that node",
+                       "copy, the commit does not need that node",
                        NULL, NULL, mem_printf("node %s has its branch %s", node, xid),
                        mem_printf("start or replace node %s. If the commit waits, chxa show %s%s "
                                   "says what to do",
@@ -484,9 +485,9 @@ static void compare_detached(struct fsck *fsck, const struct fsck_detached *part
     }
     struct fsck_finding *finding =
         tell(fsck, "detached_part",
-             "a part that chxad moved here for a commit, but that no open transaction "
-             "of this node lists: the commit was given up, its record was removed, or "
-             "the part is a copy. Its rows are probably not in the table",
+             "a part that chxad moved here for a commit, but that no open transaction of this node "
+             "lists: the commit was given up, its record was removed, or the part is a duplicate. "
+             "Its rows are probably not in the table",
              NULL, path, message,
              mem_strdup("find out whether the table has its rows, and load them if not; then "
                         "move the folder away"));
@@ -520,7 +521,7 @@ static void compare_folder(struct fsck *fsck, const struct staging_folder *folde
                        mem_strdup("nothing needs to be done"));
         else
             tell_about(fsck, record, "unexplained_part",
-                       "hazard: the record may have lost a write whose rows were promised. A "
+                       "hazard: the record may have lost a write whose rows a client counts on. A "
                        "commit will be blocked",
                        NULL, path,
                        mem_strdup("a staged part that neither record nor journal explains"),

@@ -223,10 +223,10 @@ static void read_work(struct op *op)
         op->work_code = error_set(&op->work_error, CHXA_E_IO_FAILED,
                                   "cannot read which transaction %s belongs to", restore->name);
     } else if (text == NULL) {
-        op->work_code = error_set(&op->work_error, CHXA_E_WRONG_STATE,
-                                  "%s was never prepared: its rows were not promised, and its "
-                                  "client writes them again",
-                                  restore->name);
+        op->work_code =
+            error_set(&op->work_error, CHXA_E_WRONG_STATE,
+                      "%s was never prepared: it may lack rows, and its client writes them again",
+                      restore->name);
     } else if (saved_parse(text, &restore->record) != 0) {
         op->work_code = error_set(&op->work_error, CHXA_E_WRONG_STATE,
                                   "the record in %s cannot be read: it is of another version or "

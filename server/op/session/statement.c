@@ -482,9 +482,10 @@ static const struct {
     [SQL_NO_SESSION] = {CHXA_E_INVALID_REQUEST,
                         "BEGIN needs a session: put the same session_id into the URL of each "
                         "statement of the transaction"},
-    [SQL_MAY_STRAY] = {CHXA_E_INVALID_REQUEST,
-                       "BEGIN needs chxa_txn_required=1 in the URL of each statement, because "
-                       "another node would not know the session (forward = true)"},
+    [SQL_MAY_STRAY] =
+        {CHXA_E_INVALID_REQUEST,
+         "BEGIN needs chxa_txn_required=1 in the URL of each statement, because a statement that "
+         "reaches another node would otherwise run outside the transaction (forward = true)"},
     [SQL_NAMES_OTHER] = {CHXA_E_WRONG_STATE,
                          "chxa_txn or X-Chxa-Transaction names a transaction that is not the "
                          "session's: leave it out, or begin and end that one at /v1/transactions"},
@@ -494,13 +495,13 @@ static const struct {
          "lost, that one may have succeeded: a transaction that is begun with "
          "BEGIN TRANSACTION 'id' can be looked up"},
     [SQL_NESTED] = {CHXA_E_WRONG_STATE, "the session has a transaction already"},
-    [SQL_IRREVERSIBLE] = {CHXA_E_WRONG_STATE,
-                          "this statement could not be rolled back. A transaction allows only "
-                          "INSERT, SELECT, WITH, SHOW, DESCRIBE, EXISTS, EXPLAIN, SET and USE"},
+    [SQL_IRREVERSIBLE] =
+        {CHXA_E_WRONG_STATE,
+         "a rollback could not undo this statement, so it was not run. A transaction allows only "
+         "INSERT, SELECT, WITH, SHOW, DESCRIBE, EXISTS, EXPLAIN, SET and USE"},
     [SQL_NOT_OPEN] = {CHXA_E_WRONG_STATE, "the session's transaction cannot take this statement"},
-    [SQL_OTHER_ID] = {CHXA_E_WRONG_STATE,
-                      "the id is not that of the session's transaction, and an id is fixed at the "
-                      "begin: use BEGIN TRANSACTION 'id'"},
+    [SQL_OTHER_ID] = {CHXA_E_WRONG_STATE, "the session's transaction has another id, and an id is "
+                                          "fixed at the begin: use BEGIN TRANSACTION 'id'"},
     [SQL_NOT_PREPARED] = {CHXA_E_WRONG_STATE, "no prepared transaction has this id"},
 };
 

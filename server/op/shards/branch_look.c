@@ -247,8 +247,8 @@ int branch_refuses(const struct waiter *waiter, struct error *error)
         return error_set(error, CHXA_E_WRONG_STATE, "transaction %s is not a branch", record->xid);
     if (!for_branch && record->parent && undecided && !branch_lacks_root(waiter->txn))
         return error_set(error, CHXA_E_WRONG_STATE,
-                         "%s is not possible: transaction %s is a branch, and ends as its root "
-                         "does. Send the request to transaction %s",
+                         "%s is not possible: transaction %s is a branch, and is committed or "
+                         "rolled back only with its root. Send the request to transaction %s",
                          txn_event_name(waiter->event), record->xid, record->parent);
     if ((waiter->role == WAITER_CHECKS || waiter->role == WAITER_TRIES) &&
         record->state == CHXA_INITIALIZED)

@@ -129,8 +129,8 @@ static int check_merged(const struct chxa_record *record, const json_t *keep, st
     for (size_t i = 0; i < record->n_writes; i++)
         if (record->writes[i].merged && is_to_drop(record, keep, &record->writes[i]))
             return error_set(error, CHXA_E_PARTS_LOST,
-                             "an earlier prepare of transaction %s has merged a share that no "
-                             "longer counts with others: roll back and write the rows again",
+                             "an earlier prepare of transaction %s has merged the rows of a failed "
+                             "write with other rows: roll back and write the rows again",
                              record->xid);
     return 0;
 }

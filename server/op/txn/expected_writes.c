@@ -38,8 +38,8 @@ static int check_count(const struct txn *txn, uint64_t count, struct error *erro
     if (n >= count)
         return 0;
     return error_set(error, CHXA_E_PARTS_LOST,
-                     "transaction %s has %zu writes, but its client had %llu answered. The node's "
-                     "disk may have gone back to an earlier state: " WRITE_AGAIN,
+                     "transaction %s has %zu writes, but its client got answers to %llu. The "
+                     "node's disk may have gone back to an earlier state: " WRITE_AGAIN,
                      txn_xid(txn), n, (unsigned long long)count);
 }
 
@@ -75,11 +75,10 @@ static int check_names(const struct txn *txn, const json_t *names, struct error 
                          "%s: " WRITE_AGAIN,
                          record->xid, other);
     else if (merged)
-        code =
-            error_set(error, CHXA_E_PARTS_LOST,
-                      "an earlier prepare of transaction %s has merged write %s with others, and "
-                      "it is not listed: " WRITE_AGAIN,
-                      record->xid, merged);
+        code = error_set(error, CHXA_E_PARTS_LOST,
+                         "an earlier prepare of transaction %s has merged write %s with others, "
+                         "but this prepare does not list that write: " WRITE_AGAIN,
+                         record->xid, merged);
     json_decref(missing);
     return code ? code : overwrite_check_kept(record, names, error);
 }

@@ -108,11 +108,10 @@ void txn_refuse_sink(struct op *op, struct access_caller *caller, const char *si
 {
     if (caller)
         caller->wants_operator = true;
-    op_fail(
-        op, CHXA_E_ACCESS_DENIED,
-        "sink %s belongs to another user. An operator can release it, by a recover with a newer "
-        "epoch",
-        sink);
+    op_fail(op, CHXA_E_ACCESS_DENIED,
+            "sink %s belongs to another user. An operator can release it with chxa recover, which "
+            "starts a newer epoch",
+            sink);
 }
 
 bool txn_is_open(const struct txn *txn)

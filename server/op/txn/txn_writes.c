@@ -104,9 +104,10 @@ int txn_check_schema(const struct txn *txn, const struct chxa_target *target,
 {
     const struct chxa_record *record = &txn->record;
     if (now->moved_to)
-        return error_set(error, CHXA_E_SCHEMA_CHANGED,
-                         "the table %s.%s was renamed: it is now %s, and another has its name",
-                         target->database, target->table, now->moved_to);
+        return error_set(
+            error, CHXA_E_SCHEMA_CHANGED,
+            "the table %s.%s was renamed: it is now %s, and another table has its old name",
+            target->database, target->table, now->moved_to);
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *entry = &record->writes[i];
         if (target_equal(&entry->target, target) &&

@@ -207,8 +207,8 @@ static void waiter_timed_out(uv_timer_t *timer)
         return;
     if (waiter->unpromised)
         waiter_answer_error(waiter, CHXA_E_STORE_UNKNOWN,
-                            "the request is not done yet, and cannot be noted on the disk: send it "
-                            "again");
+                            "the request is not done yet, and chxad cannot save it on the disk to "
+                            "continue it after a restart: send it again");
     else if (txn->record.state != CHXA_UNKNOWN)
         waiter_answer_record(waiter, false, true);
     else

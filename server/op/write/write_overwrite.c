@@ -48,16 +48,17 @@ static int check_source(const struct coord_write *write, struct error *error)
                          "apply they only get the new rows, and with skip they stay as they are",
                          table->database, table->table);
     if (table->route && write->share.hop)
-        why = "it is a Distributed table behind another one. Overwrite it directly";
+        why =
+            "it is a Distributed table that gets its rows from another one. Overwrite it directly";
     else if (table->route && table->n_views && overwrites_views)
         why = "its own views fill other tables on each server that takes its rows. Use views=skip, "
               "and overwrite those with writes of their own";
     else if (table->route)
         return 0;
     else if (strcmp(table->engine, TABLE_ALIAS) == 0)
-        why = "it is an Alias with views. Overwrite the table behind it";
+        why = "it is an Alias with views. Overwrite the table that it points to";
     else if (table->n_disks == 0 && !overwrites_views)
-        why = "it keeps no rows. Use views=overwrite for the tables behind its views";
+        why = "it keeps no rows. Use views=overwrite for the tables that its views fill";
     else if (table->n_disks == 0 && strcmp(write->overwrite.value, OVERWRITE_WRITTEN) == 0)
         why = "it has no partitions that could be written. Name those of its views' tables";
     for (size_t i = 1; why == NULL && i < n_filled(write); i++)

@@ -68,7 +68,7 @@ int write_settings_check_order(const struct write_insert *insert, bool in_url,
         if (its && strcmp(its, setting_normal(all[i].value)) != 0 &&
             !setting_is_about_resources(name) && !last_value(all + i + 1, n - i - 1, name))
             error_set(error, CHXA_E_SETTING_REFUSED,
-                      "%s stands before the profile %.100s, with which it is '%.100s': name the "
+                      "%s comes before the profile %.100s, which changes it to '%.100s': name the "
                       "profile first, or leave the setting out",
                       name, named, its);
     }
@@ -275,14 +275,15 @@ int write_settings_check_request(const struct write_insert *insert,
             strstr(graph->views[i].reached, HEADER_FUNCTION))
             return error_set(error, CHXA_E_TARGET_HAS_VIEWS,
                              "the materialized view %s.%s reads a header of the request, and would "
-                             "see chxad's: let it read a column instead, or write with views=skip",
+                             "see that of chxad's request instead of yours: let it read a column "
+                             "instead, or write with views=skip",
                              graph->views[i].database, graph->views[i].name);
     for (size_t i = 0; error->code == 0 && i < graph->n_tables; i++) {
         char *column = find_header_column(insert, profile, i);
         if (column)
             error_set(error, i ? CHXA_E_TARGET_HAS_VIEWS : CHXA_E_TARGET_UNSUPPORTED,
-                      "column %s of %s.%s reads a header of the request, and would see chxad's: "
-                      "send the column's values, and write with "
+                      "column %s of %s.%s reads a header of the request, and would see that of "
+                      "chxad's request instead of yours: send the column's values, and write with "
                       "input_format_defaults_for_omitted_fields=0",
                       column, graph->tables[i].database, graph->tables[i].table);
         free(column);

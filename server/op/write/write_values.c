@@ -86,14 +86,15 @@ static int refuse(const struct write_values *values, struct error *error)
         buf_puts(&text, ". A transaction cannot see the temporary tables of this session, so its "
                         "VALUES may have no subquery. Send the value itself");
     else if (values->caller->has_temporary_tables)
-        buf_puts(&text, ". That is a typo, or more than a constant. Such a statement must run in "
-                        "its session: leave out close_session, and send it to the node that owns "
-                        "the transaction");
+        buf_puts(&text, ". That is a typo, or an expression where a constant is expected. Such a "
+                        "statement must run in its session: leave out close_session, and send it "
+                        "to the node that owns the transaction");
     else
         buf_printf(&text,
-                   ". That is a typo, or more than a constant, and chxad looks for those only at "
-                   "the start of a long body. Set input_format_values_interpret_expressions=1, so "
-                   "that the statement runs as user %s. That needs the user's grant on its inbox",
+                   ". That is a typo, or an expression where a constant is expected, and chxad "
+                   "looks for expressions only at the start of a long body. Set "
+                   "input_format_values_interpret_expressions=1, so that the statement runs as "
+                   "user %s. That needs the user's grant on its inbox",
                    values->caller->user);
     error_set(error, CHXA_E_CLICKHOUSE_REJECTED,
               "Code: 344. DB::Exception: %s. (SUPPORT_IS_DISABLED)", buf_str(&text));

@@ -40,6 +40,6 @@ def test_a_write_that_a_branch_has_merged_cannot_be_left_out(shards):
     client.prepare(xid).fails("SCHEMA_CHANGED")
     shards.query_all("RENAME TABLE {db}.away TO {db}.other_local")
     refusal = client.prepare(xid, writes=["w1", "other"]).fails("PARTS_LOST")
-    assert "has merged a share" in refusal.error["message"]
+    assert "has merged the rows of a failed write" in refusal.error["message"]
     client.rollback(xid).ok()
     until(lambda: not shards.staged(), shards.staged)

@@ -129,7 +129,7 @@ def test_a_failed_statement_rolls_back_at_once(engine, node, client, table):
         f"SET max_threads = 1 PARALLEL WITH {insert(table, 5)}",
         f"/* /* */ */ {insert(table, 5)}",
     ]
-    failures += [lambda s, text=text: s.fails(text, "could not be rolled back") for text in irreversible]
+    failures += [lambda s, text=text: s.fails(text, "a rollback could not undo") for text in irreversible]
     session = Session(node)
     for number, fail in enumerate(failures):
         session.begin().run(insert(table, 1))

@@ -82,7 +82,7 @@ def test_temporary_tables(engine, node):
     for way in ("clickhouse", "writes", "batch"):
         for name in ("t", "alone"):
             reply = insert(way, engine, node, f"INSERT INTO {name} VALUES", b"(1)", **parameters)
-            refused(reply, "a temporary table takes no transaction")
+            refused(reply, "cannot write into a temporary table")
     refused(insert("writes", engine, node, f"INSERT INTO {table} SELECT * FROM t", **parameters), "temporary table")
     reply = insert("writes", engine, node, f"INSERT INTO {table} VALUES", b"((SELECT count() FROM t))", **parameters)
     refused(reply, "temporary tables")

@@ -413,7 +413,7 @@ static int sync_refused_each(int *until, size_t files_max, const struct chxa_par
             return at;
         }
         ck_assert_int_eq(code, CHXA_E_PARTS_LOST);
-        ck_assert_ptr_nonnull(strstr(error_message(&err), "roll back and replay"));
+        ck_assert_ptr_nonnull(strstr(error_message(&err), "roll back and write the rows again"));
         /* The note that it is not known to be durable stays, and no second "yes" is believed then. */
         const char *note = path_of(root, "chxa/t-" XID "/syncing");
         ck_assert(exists(note));
