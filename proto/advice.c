@@ -475,6 +475,14 @@ static void advise_finished(FILE *why, FILE *next, const json_t *record)
         fputs("its rows may be in their tables: look there before anybody writes them again", next);
         return;
     }
+    if (chxa_has_cause(record, CAUSE_COLUMN_RENAMED)) {
+        fputs(reason, why);
+        fputs("some of its rows are in the table with the default in the renamed column. Unless "
+              "that was mended since, delete those rows, give the column its old name again, and "
+              "restore the rows that this lists:\nchxa fsck",
+              next);
+        return;
+    }
     bool is_unknown = strcmp(heuristic, "hazard") == 0;
     fprintf(why, "heuristic end (%s): %s. %s", heuristic,
             is_unknown ? "rows may be missing" : "an operator gave rows up", reason);
@@ -579,8 +587,8 @@ static void advise_copied(FILE *why, FILE *next, const json_t *record, const jso
         fprintf(next,
                 "no row is lost, but node %s may have attached some, so the copy must wait. Start "
                 "that node again. If its machine is gone for good, switch it off, and drop its "
-                "replica with SYSTEM DROP REPLICA. This command names that statement while it is "
-                "needed, and finishes the commit afterwards:\n",
+                "replica with SYSTEM DROP REPLICA: the commit then finishes by itself. This "
+                "command names that statement:\n",
                 owner);
         put_command(next, "commit", xid, "");
     } else if (*member_text(record, "parent")) {

@@ -3,11 +3,11 @@
 
 import pytest
 
+from advised import Operator
 from clickhouse_http import ask
 from native_clients import driver, port_of, refusal, start_native  # noqa: F401
 from rest import Client
 from meddling_proxy import Proxy
-from tool import Tool
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("only_26")]
 REPLICATED = "ReplicatedMergeTree('/renamed/{database}/{table}', 'r')"
@@ -38,12 +38,14 @@ def test_the_outcome_tells_whether_values_are_missing(engine, start_node, xid, k
     outcome = client.commit(xid).ok()["heuristic"]
     engine.query(f"OPTIMIZE TABLE {table} FINAL")
     assert (outcome, engine.value(f"SELECT x FROM {table} WHERE a = {key}")) in ((None, "7"), ("hazard", "0"))
-    if outcome:  # as the manual says
+    if outcome:  # as the manual and the advice say
+        operator = Operator(node.url)
+        operator.reads(xid, "delete those rows, give the column its old name again")
         engine.query(f"ALTER TABLE {table} DELETE WHERE a = {key} SETTINGS mutations_sync = 2")
         rename(engine, table, "x TO b")
-        Tool(node.url)("restore", f"t-{xid}")
-        client.commit(f"{xid}:restored").fails("BLOCKED")
-        Tool(node.url)("resolve", f"{xid}:restored", "--convert", "--yes")
+        restored = operator.restores(client, xid)
+        operator.follows(restored, "If they are missing", status=3)
+        operator.follows(restored, "convert the rows")
         assert [engine.value(f"SELECT groupArray(b) FROM {each} WHERE a > 0") for each in (table, later)] == ["[7]"] * 2
     proxy.close()
 

@@ -193,7 +193,7 @@ def test_a_replica_is_dropped(pair):
     command = operator.reads("x", "This command names that statement").splitlines()[1]
     for statement in re.findall(r"SYSTEM DROP REPLICA [^;\n]*", operator.types(command, 3).err):
         pair[1].engine.query(statement)
-    operator.types(command)
+    operator.sees("x", "Committed")
     pair.has(ROWS, 1)
 
 
