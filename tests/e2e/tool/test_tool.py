@@ -450,6 +450,7 @@ def test_list_has_the_reason_that_show_has(start_pair):
     Client(first.url).prepared("a", one.table("t"), ROWS)
     assert first.stop() == 0
     first.options["clickhouse_timeout_ms"] = 2000
+    first.options["session_timeout_ms"] = 120_000  # after that time it would step aside
     first.start()
     one.server.process.send_signal(signal.SIGSTOP)
     try:
