@@ -63,7 +63,7 @@ def story_sink(cluster, fault):
 
 
 def story_move(cluster, fault):
-    """The owner is away. Its transaction without writes moves, and commits after its return. One with writes must not."""
+    """The owner is away. A transaction without writes moves, and commits. One with writes must not move."""
     second, name = cluster.second, f"moved:{next(_numbers)}"
     written, _ = cluster.transaction("unmoved")
     begun = cluster.call(cluster.owner, lambda c: c.begin(name, copies=2, sink=name, epoch=1, meta=[7])).ok(201)

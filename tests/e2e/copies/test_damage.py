@@ -93,9 +93,13 @@ def test_a_damaged_part_is_not_offered(pair, fate):  # noqa: F811
     if fate == "is dropped":
         until(lambda: "damaged on the disk" in (other.client.get("x")["reason"] or ""), seconds=200, pause=0.5)
         assert pair.seen(1)[:2] == (ROWS // 2, ROWS // 2)
-        flip(part / "data.bin")
-    pair.has(ROWS, 1)
-    pair.is_clean(1)
+        Tool(other.node.url)("resolve", copy, "--discard", "--force", "--reason", "damaged")
+        until(lambda: f"lost/t-{copy}/{part.name}/data.bin" in other.engine.staged())
+        assert other.client.get("x")["copy"]["unproven"]
+        assert pair.seen(1)[:2] == (ROWS // 2, ROWS // 2)
+    else:
+        pair.has(ROWS, 1)
+        pair.is_clean(1)
 
 
 def test_the_sound_side_makes_up_for_the_other(pair):  # noqa: F811
