@@ -19,12 +19,13 @@
 
 struct reader {
     const unsigned char *at, *end;
+    bool is_short; /* a read has failed for lack of bytes */
 };
 
 static struct reader reader_of(const struct batch_body *body)
 {
     const unsigned char *data = (const unsigned char *)body->data;
-    return (struct reader){data, data + body->len};
+    return (struct reader){data, data + body->len, false};
 }
 
 static size_t left(const struct reader *reader)
@@ -32,10 +33,16 @@ static size_t left(const struct reader *reader)
     return (size_t)(reader->end - reader->at);
 }
 
+static bool has(struct reader *reader, uint64_t bytes)
+{
+    reader->is_short = bytes > left(reader);
+    return !reader->is_short;
+}
+
 /* Skips n items of that many bytes each. */
 static bool skip(struct reader *reader, uint64_t n, size_t bytes)
 {
-    if (n > left(reader) || n * bytes > left(reader))
+    if (!has(reader, n) || !has(reader, n * bytes))
         return false;
     reader->at += n * bytes;
     return true;
@@ -45,7 +52,7 @@ static bool skip(struct reader *reader, uint64_t n, size_t bytes)
 static bool take_count(struct reader *reader, uint64_t *ret_count)
 {
     *ret_count = 0;
-    for (unsigned shift = 0; shift < 56 && left(reader); shift += 7) {
+    for (unsigned shift = 0; shift < 56 && has(reader, 1); shift += 7) {
         unsigned char byte = *reader->at++;
         *ret_count |= (uint64_t)(byte & 0x7f) << shift;
         if (byte < 0x80)
@@ -57,7 +64,7 @@ static bool take_count(struct reader *reader, uint64_t *ret_count)
 static bool take_uint64(struct reader *reader, uint64_t *ret_number)
 {
     *ret_number = 0;
-    if (left(reader) < sizeof *ret_number)
+    if (!has(reader, sizeof *ret_number))
         return false;
     for (unsigned shift = 0; shift < 64; shift += 8)
         *ret_number |= (uint64_t)*reader->at++ << shift;
@@ -67,7 +74,7 @@ static bool take_uint64(struct reader *reader, uint64_t *ret_number)
 /* A byte that is 0 or 1. */
 static bool take_flag(struct reader *reader, bool *ret_flag)
 {
-    if (left(reader) == 0 || *reader->at > 1)
+    if (!has(reader, 1) || *reader->at > 1)
         return false;
     *ret_flag = *reader->at++;
     return true;
@@ -249,6 +256,24 @@ static bool skip_versions(struct reader *reader, const struct binary_types *type
     return true;
 }
 
+static bool skip_column_of(struct reader *reader, const char *type, size_t len, uint64_t n_rows)
+{
+    struct binary_types types = {0};
+    bool good = len <= TYPE_BYTES_MAX && binary_types_add(&types, type, len) &&
+                skip_versions(reader, &types) && skip_column(reader, types.all, n_rows);
+    free(types.all);
+    return good;
+}
+
+size_t native_column_bytes(const char *type, size_t type_len, uint64_t n_rows, const char *data,
+                           size_t len)
+{
+    struct reader reader = reader_of(&(struct batch_body){.data = data, .len = len});
+    if (skip_column_of(&reader, type, type_len, n_rows))
+        return len - left(&reader);
+    return reader.is_short ? len + 1 : 0;
+}
+
 /* Appends the block's names and types to `columns`. */
 static bool skip_block(struct reader *reader, struct buf *columns)
 {
@@ -257,14 +282,11 @@ static bool skip_block(struct reader *reader, struct buf *columns)
                 n_rows > 0;
     for (; good && n_columns > 0; n_columns--) {
         const unsigned char *begin = reader->at;
-        struct binary_types types = {0};
         const char *type;
         size_t len;
-        good = skip_string(reader) && take_string(reader, &type, &len) && len <= TYPE_BYTES_MAX &&
+        good = skip_string(reader) && take_string(reader, &type, &len) &&
                buf_append(columns, begin, (size_t)(reader->at - begin)) &&
-               binary_types_add(&types, type, len) && skip_versions(reader, &types) &&
-               skip_column(reader, types.all, n_rows);
-        free(types.all);
+               skip_column_of(reader, type, len, n_rows);
     }
     return good;
 }

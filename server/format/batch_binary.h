@@ -2,12 +2,14 @@
  *
  * batch_body_joins for RowBinary and Native. Nothing in these formats marks the end of a row, so the
  * next body would complete a truncated one. We therefore walk over every value, and join only a
- * body that ends where a row or a block ends. Pure; any thread. Internal to batch_body.c.
+ * body that ends where a row or a block ends. Pure; any thread.
  */
 #ifndef CHXA_FORMAT_BATCH_BINARY_H
 #define CHXA_FORMAT_BATCH_BINARY_H
 
 #include "format/batch_body.h"
+
+#include <stdint.h>
 
 /* What RowBinary has besides the values. */
 enum row_binary {
@@ -24,5 +26,10 @@ bool row_binary_joins(const struct batch_body *body, enum row_binary kind,
 /* True if the body has one or more whole blocks, all with the same columns and with rows. (An
  * empty block ends the input.) ret_key: a hash of the columns' names and types. */
 bool native_joins(const struct batch_body *body, char ret_key[HASH_HEX_BYTES + 1]);
+
+/* Returns the length of a column of Native that has n_rows (> 0) values and begins at `data`. It
+ * returns len + 1 if the column goes on beyond len, and 0 if it cannot be measured. */
+size_t native_column_bytes(const char *type, size_t type_len, uint64_t n_rows, const char *data,
+                           size_t len);
 
 #endif

@@ -9,8 +9,10 @@
  */
 #include "native/statement.h"
 
+#include "base/budget.h"
 #include "base/clock.h"
 #include "base/mem.h"
+#include "native/client_rows.h"
 #include "sql/insert_head.h"
 
 #include <stdlib.h>
@@ -125,6 +127,60 @@ void exchange_fill(struct native_statement *statement, const struct coord_fill *
 
 /* ---- the client's bytes ---- */
 
+/* Reserves memory for so many bytes in all. Like a body that waits for a batch, they leave half. */
+static bool reserve(struct native_statement *statement, size_t bytes)
+{
+    struct budget *budget = statement->connection->port->node.budget;
+    struct exchange *exchange = &statement->exchange;
+    size_t more = bytes > exchange->held ? bytes - exchange->held : 0;
+    if (!budget_take_leaving(budget, more, budget ? budget->bytes_max / 2 : 0))
+        return false;
+    exchange->held += more;
+    return true;
+}
+
+static void drop_kept(struct native_statement *statement)
+{
+    buf_clear(&statement->exchange.kept);
+    budget_hold(statement->connection->port->node.budget, &statement->exchange.held, 0);
+}
+
+/* ClickHouse does not tell an old client how many rows it has got. */
+static void keep_for_count(struct native_statement *statement, const char *data, size_t len)
+{
+    const struct connection *connection = statement->connection;
+    struct exchange *exchange = &statement->exchange;
+    if (connection->revision < WIRE_INSERT_EVENTS &&
+        exchange->kept.len + len == exchange->client_bytes &&
+        exchange->client_bytes <= connection->port->node.config->batch_body_bytes_max &&
+        reserve(statement, exchange->client_bytes))
+        buf_append(&exchange->kept, data, len);
+    else
+        drop_kept(statement);
+}
+
+uint64_t exchange_count(const struct native_statement *statement)
+{
+    const struct connection *connection = statement->connection;
+    const struct exchange *exchange = &statement->exchange;
+    if (exchange->written_rows || statement->head.reads)
+        return exchange->written_rows;
+    if (exchange->inserted_rows)
+        return exchange->inserted_rows;
+    const struct rows_form form = {connection->revision, statement->query.is_compressed, NULL, 0};
+    size_t bytes_max = connection->port->node.config->batch_body_bytes_max;
+    return client_rows_count(wire_over(exchange->kept.data, exchange->kept.len, bytes_max), &form);
+}
+
+void exchange_clear(struct native_statement *statement)
+{
+    struct exchange *exchange = &statement->exchange;
+    drop_kept(statement);
+    buf_clear(&exchange->answer);
+    hash_free(exchange->sent);
+    error_clear(&exchange->error);
+}
+
 bool statement_takes_rows(struct native_statement *statement, const char *data, size_t len)
 {
     struct exchange *exchange = &statement->exchange;
@@ -144,6 +200,7 @@ bool statement_takes_rows(struct native_statement *statement, const char *data, 
     if (exchange->sent)
         hash_update(exchange->sent, data, len);
     coord_write_data(statement->write, data, len);
+    keep_for_count(statement, data, len);
     link_send(&statement->connection->server, data, len);
     return true;
 }
@@ -211,6 +268,7 @@ static void take_of_insert(struct native_statement *statement, const struct serv
     exchange->has_header |= packet->kind == SERVER_DATA;
     if (packet->kind == SERVER_PROGRESS)
         exchange->written_rows += packet->rows;
+    exchange->inserted_rows += packet->inserted;
     link_send(&statement->connection->client, bytes.data, bytes.len);
 }
 

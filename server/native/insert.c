@@ -123,7 +123,7 @@ static void filled(struct native_statement *statement)
     statement->is_filled = answer.code == 0;
     if (statement->is_filled)
         statement_keep_alive(statement);
-    coord_write_filled(statement->write, &answer, exchange->written_rows); /* may free it */
+    coord_write_filled(statement->write, &answer, exchange_count(statement)); /* may free it */
 }
 
 static void fill(void *arg, const struct coord_fill *what)

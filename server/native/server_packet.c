@@ -40,18 +40,48 @@ static void skip_values(struct wire *wire, struct wire_text type, uint64_t rows)
     }
 }
 
+/* Three columns of a block of profile events. */
+struct events {
+    struct wire threads, names, values;
+};
+
+static void note_column(struct events *events, struct wire_text name, struct wire_text values)
+{
+    const struct wire column = wire_over(values.data, values.len, values.len);
+    if (wire_is(name, "thread_id"))
+        events->threads = column;
+    else if (wire_is(name, "name"))
+        events->names = column;
+    else if (wire_is(name, "value"))
+        events->values = column;
+}
+
+static uint64_t read_u64(struct wire *wire)
+{
+    uint64_t low = wire_u32(wire);
+    return low | (uint64_t)wire_u32(wire) << 32U;
+}
+
+/* Thread 0 stands for the whole query. */
+static uint64_t inserted_rows(struct events *events)
+{
+    uint64_t rows = 0;
+    while (events->names.status == WIRE_OK) {
+        uint64_t thread = read_u64(&events->threads), value = read_u64(&events->values);
+        if (wire_is(wire_string(&events->names), "InsertedRows") && thread == 0)
+            rows += value;
+    }
+    return rows;
+}
+
 static void read_block(struct wire *wire, uint64_t revision, struct server_packet *packet)
 {
-    for (uint64_t field = wire_number(wire); field; field = wire_number(wire)) {
-        if (field > 2)
-            wire_refuse(wire, "a block has an unknown field");
-        wire_bytes(wire, field == 1 ? 1 : sizeof(int32_t));
-    }
+    struct events events = {0};
+    wire_skip_block_fields(wire);
     uint64_t columns = wire_number(wire);
     packet->rows = wire_number(wire);
     for (uint64_t i = 0; i < columns && wire->status == WIRE_OK; i++) {
-        wire_string(wire);
-        struct wire_text type = wire_string(wire);
+        struct wire_text name = wire_string(wire), type = wire_string(wire);
         if (revision >= WIRE_CUSTOM_COLUMNS && wire_byte(wire))
             wire_refuse(wire, "a block has a column in a special form");
         if (wire_is(type, "Nullable(String)")) { /* it starts with a byte for each row */
@@ -61,7 +91,10 @@ static void read_block(struct wire *wire, uint64_t revision, struct server_packe
         size_t at = wire->at;
         skip_values(wire, type, packet->rows);
         packet->text = wire_since(wire, wire_is(type, "String") ? at : wire->at);
+        note_column(&events, name, wire_since(wire, at));
     }
+    if (packet->kind == SERVER_EVENTS)
+        packet->inserted = inserted_rows(&events);
 }
 
 static void read_exception(struct wire *wire, struct server_packet *packet)

@@ -32,6 +32,7 @@ struct server_packet {
     int code;                /* SERVER_EXCEPTION */
     struct wire_text text; /* its message. SERVER_DATA with rows: the strings of its last column */
     uint64_t rows;         /* SERVER_DATA: in the block. SERVER_PROGRESS: written since the last */
+    uint64_t inserted;     /* SERVER_EVENTS: the rows that were inserted since the last */
 };
 
 /* is_compressed: as in the query. Such a Data packet must then be a header, without rows. */

@@ -27,9 +27,7 @@ static void statement_free(struct native_statement *statement)
     insert_head_clear(&statement->head);
     session_clear(&statement->session);
     buf_clear(&statement->packet);
-    buf_clear(&statement->exchange.answer);
-    hash_free(statement->exchange.sent);
-    error_clear(&statement->exchange.error);
+    exchange_clear(statement);
     error_clear(&statement->abort);
     error_clear(&statement->failure);
     free(statement);

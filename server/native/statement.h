@@ -35,8 +35,11 @@ struct exchange {
     /* of the INSERT */
     struct rows_tail tail;
     struct hash *sent; /* gets the client's bytes too; or NULL */
-    uint64_t client_bytes, written_rows;
-    bool has_header; /* the client was asked for rows */
+    struct buf kept;   /* the client's bytes, while they are few and chxad must read them */
+    size_t held;       /* of the memory budget */
+    uint64_t client_bytes;
+    uint64_t written_rows, inserted_rows; /* by ClickHouse's progress, and by its profile events */
+    bool has_header;                      /* the client was asked for rows */
 };
 
 struct native_statement {
@@ -100,9 +103,12 @@ void exchange_ask(struct native_statement *statement, const char *sql,
 /* Runs the INSERT. Without an error, its rows are whole. */
 void exchange_fill(struct native_statement *statement, const struct coord_fill *fill,
                    void (*done)(struct native_statement *statement));
+/* The number of those rows; 0 if it is not known. */
+uint64_t exchange_count(const struct native_statement *statement);
 /* Ends a running exchange with this error. The connection is lost then. */
 void exchange_break(struct native_statement *statement, int code, const char *why);
 void exchange_sweep(struct native_statement *statement, uint64_t now_ms);
+void exchange_clear(struct native_statement *statement);
 
 /* True while ClickHouse must be read. */
 bool statement_listens(const struct native_statement *statement);

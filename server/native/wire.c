@@ -86,6 +86,15 @@ void wire_skip_strings(struct wire *wire, size_t n)
         wire_string(wire);
 }
 
+void wire_skip_block_fields(struct wire *wire)
+{
+    for (uint64_t field = wire_number(wire); field; field = wire_number(wire)) {
+        if (field > 2)
+            wire_refuse(wire, "a block has an unknown field");
+        wire_bytes(wire, field == 1 ? 1 : sizeof(int32_t));
+    }
+}
+
 uint32_t wire_skip_frame(struct wire *wire)
 {
     wire_bytes(wire, CHECKSUM_BYTES + 1);

@@ -24,6 +24,7 @@ enum wire_revision {
     WIRE_START_TIME = 54449,
     WIRE_REPLICAS = 54453,
     WIRE_CUSTOM_COLUMNS = 54454,
+    WIRE_INSERT_EVENTS = 54456,
     WIRE_ADDENDUM = 54458,
     WIRE_PARAMETERS = 54459,
     WIRE_ELAPSED = 54460,
@@ -67,6 +68,8 @@ uint64_t wire_number(struct wire *wire);
 struct wire_text wire_string(struct wire *wire);
 void wire_skip_numbers(struct wire *wire, size_t n);
 void wire_skip_strings(struct wire *wire, size_t n);
+/* Skips what a block has before its number of columns. */
+void wire_skip_block_fields(struct wire *wire);
 /* Skips one frame of compressed bytes, and returns how many it stands for. */
 uint32_t wire_skip_frame(struct wire *wire);
 /* What was read since that offset. */
