@@ -576,6 +576,36 @@ static bool ask(struct access_caller *caller, struct question *question, access_
     return false;
 }
 
+/* Returns the place of a check that is made elsewhere. */
+static struct yes *place_for(const struct access_caller *caller, const char *what,
+                             char ret_key[HASH_HEX_BYTES + 1])
+{
+    char *text = mem_strdup(what);
+    struct question question = {
+        .sql = text, .table = text, .settings = caller->roles, .n_settings = caller->n_roles};
+    make_key(caller, &question);
+    memcpy(ret_key, question.key, sizeof question.key);
+    struct yes *place = place_of(caller->access, &question);
+    free(text);
+    return place;
+}
+
+void access_remember(const struct access_caller *caller, const char *what)
+{
+    uint64_t now_ms = clock_monotonic_ms();
+    struct yes yes = {.told_ms = now_ms,
+                      .until_ms = now_ms + caller->access->config->access_cache_ms};
+    struct yes *place = place_for(caller, what, yes.key);
+    *place = yes;
+}
+
+bool access_remembers(const struct access_caller *caller, const char *what)
+{
+    char key[HASH_HEX_BYTES + 1];
+    const struct yes *yes = place_for(caller, what, key);
+    return strcmp(yes->key, key) == 0 && clock_monotonic_ms() < yes->until_ms;
+}
+
 /* True if the caller needs no check: see access.h. */
 static bool is_known(const struct access_caller *caller)
 {

@@ -119,6 +119,10 @@ bool access_insert(struct access_caller *caller, const struct access_insert *ins
 bool access_delete(struct access_caller *caller, const char *database, const char *table,
                    access_cb *done, void *arg);
 
+/* The same cache, for a check that is made elsewhere. `what` names it, and is no statement. */
+void access_remember(const struct access_caller *caller, const char *what);
+bool access_remembers(const struct access_caller *caller, const char *what);
+
 /* True if both have given the same name and password. */
 bool access_is_same(const struct access_caller *caller, const struct access_caller *other);
 /* True if the caller owns a transaction or sink with this signature. Always true for operators, for

@@ -103,6 +103,21 @@ static void columns_add(struct inbox_columns *columns, const char *name)
     columns->names[columns->n++] = mem_strdup(name);
 }
 
+void inbox_columns_copy(const struct inbox_columns *columns, struct inbox_columns *ret_copy)
+{
+    *ret_copy = (struct inbox_columns){0};
+    for (size_t i = 0; i < columns->n; i++)
+        columns_add(ret_copy, columns->names[i]);
+}
+
+bool inbox_columns_equal(const struct inbox_columns *a, const struct inbox_columns *b)
+{
+    bool is_equal = a->n == b->n;
+    for (size_t i = 0; is_equal && i < a->n; i++)
+        is_equal = strcmp(a->names[i], b->names[i]) == 0;
+    return is_equal;
+}
+
 /* True if one name is the other, or a part of it, as in n.a. */
 static bool is_related(const char *a, const char *b)
 {
@@ -208,10 +223,9 @@ static void put_columns(const struct ch_table *table, const struct inbox_columns
 {
     json_t *schema = json_loads(table->schema, 0, NULL);
     json_t *all = json_object_get(schema, "columns"), *other;
-    struct inbox_columns needed = {0};
+    struct inbox_columns needed;
     const char *name;
-    for (size_t i = 0; i < listed->n; i++)
-        columns_add(&needed, listed->names[i]);
+    inbox_columns_copy(listed, &needed);
     for (size_t i = 0; i < needed.n; i++) {
         const json_t *column = json_object_get(all, needed.names[i]);
         char *rule = default_of(table, needed.names[i], column);

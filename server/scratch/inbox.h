@@ -2,7 +2,7 @@
  *
  * An inbox: a scratch table that a user fills with their own login. So the SELECT reads with their
  * rights, row policies and quotas, and never with the node's. Each user has a database for their
- * inboxes, and needs INSERT on it. An inbox serves one statement, and is then dropped.
+ * inboxes, and needs INSERT on it. An inbox serves one statement at a time (scratch.h).
  *
  * There are two kinds:
  *
@@ -40,6 +40,8 @@ int inbox_columns_of(const struct ch_table *table, const char *insert,
                      const struct insert_head *head, struct inbox_columns *ret_columns,
                      struct error *error);
 void inbox_columns_clear(struct inbox_columns *columns);
+void inbox_columns_copy(const struct inbox_columns *columns, struct inbox_columns *ret_copy);
+bool inbox_columns_equal(const struct inbox_columns *a, const struct inbox_columns *b);
 bool inbox_columns_have(const struct inbox_columns *columns, const char *name);
 
 /* ---- a plain inbox ---- */

@@ -6,8 +6,8 @@
  *      │           │         │
  *      └───────────┴─────────┴────> RETIRED <──> DROPPING ──> gone
  *
- * CREATING: mirror.c. RETIRED: until its query is gone from system.processes. An inbox is never
- * IDLE: it is made for one borrower.
+ * CREATING: mirror.c. RETIRED: until its query is gone from system.processes. A new inbox
+ * skips IDLE: it is made for the borrower that found none.
  *
  * Each step starts the next step, or calls entry_retire or entry_free; then it calls step_ended. An
  * unknown outcome always leads to entry_retire, so a statement that still runs can only affect a
@@ -43,11 +43,12 @@ enum entry_state { ENTRY_CREATING, ENTRY_IDLE, ENTRY_LENT, ENTRY_RETIRED, ENTRY_
 struct entry {
     TAILQ_ENTRY(entry) link;
     struct scratch_pool *pool;
-    struct view_graph *graph; /* the originals */
-    struct scratch *tables;   /* the copies, lent to the borrower */
-    char *name;               /* unique among tables, databases and queries */
-    char *home;               /* an inbox's database; else NULL */
-    struct borrower *owner;   /* who waits for this inbox */
+    struct view_graph *graph;    /* the originals */
+    struct scratch *tables;      /* the copies, lent to the borrower */
+    char *name;                  /* unique among tables, databases and queries */
+    char *home;                  /* an inbox's database; else NULL */
+    struct inbox_columns listed; /* of a plain inbox */
+    struct borrower *owner;      /* who waits for this inbox */
     enum entry_state state;
     uint64_t since_ms;  /* when it entered the state */
     bool has_successor; /* its replacement has been started */
@@ -223,6 +224,7 @@ static void entry_free(struct entry *entry)
     view_graph_release(entry->graph);
     free(entry->name);
     free(entry->home);
+    inbox_columns_clear(&entry->listed);
     free(entry->query_id);
     free(entry);
 }
@@ -368,7 +370,7 @@ static void entry_make(struct entry *entry, mirror_cb *done)
         .caps = pool->caps,
         .graph = entry->graph,
         .database = entry->home ? entry->home : pool->database,
-        .listed = entry->owner ? entry->owner->listed : NULL,
+        .listed = entry->listed.n ? &entry->listed : NULL,
         .name = entry->name,
         .fsync = pool->config.fsync,
         .running = &entry->request,
@@ -386,14 +388,23 @@ static struct entry *entry_create(struct scratch_pool *pool, struct view_graph *
     return entry;
 }
 
+static void entry_lend(struct entry *entry, struct borrower *borrower)
+{
+    entry_set_state(entry, ENTRY_LENT);
+    view_graph_replace(&entry->graph, borrower->graph); /* it may name a newer table's folder */
+    for (size_t i = 0; i < entry->graph->n_tables; i++)
+        entry->tables[i].schema = entry->graph->tables[i].schema;
+    borrower->scratch = entry->tables;
+}
+
 /* ---- inboxes ---- */
 
 static mirror_cb inbox_made;
 
-static void inbox_create(struct scratch_pool *pool, struct view_graph *graph, const char *home,
-                         struct borrower *owner)
+static void inbox_create(struct scratch_pool *pool, const char *home, struct borrower *owner)
 {
-    struct entry *entry = entry_new(pool, graph);
+    struct entry *entry = entry_new(pool, owner->graph);
+    inbox_columns_copy(owner->listed, &entry->listed);
     entry->home = mem_strdup(home);
     entry->owner = owner;
     entry_make(entry, inbox_made);
@@ -412,16 +423,41 @@ static void inbox_made(void *arg, int code, struct error *error, struct view_gra
         schedule(pool, owner);
         entry_discard(entry, code);
     } else if (now) {
-        inbox_create(pool, now, entry->home, owner);
+        view_graph_replace(&owner->graph, now);
+        inbox_create(pool, entry->home, owner);
         entry_discard(entry, 0);
     } else {
         pool->created++;
-        entry_set_state(entry, ENTRY_LENT);
-        entry->tables[0].schema = entry->graph->tables[0].schema;
-        owner->scratch = entry->tables;
+        entry_lend(entry, owner);
         schedule(pool, owner);
     }
     step_ended(pool);
+}
+
+static void inbox_lend(struct scratch_pool *pool, const char *home, struct borrower *borrower)
+{
+    struct entry *entry;
+    TAILQ_FOREACH (entry, &pool->entries, link)
+        if (entry->state == ENTRY_IDLE && entry->home && strcmp(entry->home, home) == 0 &&
+            same_graph(entry->graph, borrower->graph) &&
+            inbox_columns_equal(&entry->listed, borrower->listed))
+            break;
+    if (entry) {
+        entry_lend(entry, borrower);
+        schedule(pool, borrower);
+    } else {
+        inbox_create(pool, home, borrower);
+    }
+}
+
+/* Keeps the most recently used ones. */
+static void drop_surplus_inboxes(struct scratch_pool *pool)
+{
+    struct entry *entry;
+    size_t n = 0;
+    TAILQ_FOREACH (entry, &pool->entries, link)
+        if (entry->state == ENTRY_IDLE && entry->home && ++n > pool->config.tables_max)
+            entry_drop(entry);
 }
 
 /* ---- lending ---- */
@@ -450,17 +486,12 @@ static void lend(struct scratch_pool *pool)
     struct entry *entry;
     TAILQ_FOREACH (entry, &pool->entries, link) {
         struct borrower *borrower =
-            entry->state == ENTRY_IDLE ? find_borrower(pool, entry->graph) : NULL;
+            entry->state == ENTRY_IDLE && !entry->home ? find_borrower(pool, entry->graph) : NULL;
         if (borrower == NULL)
             continue;
-        entry_set_state(entry, ENTRY_LENT);
-        view_graph_release(entry->graph);
-        entry->graph = view_graph_hold(borrower->graph); /* it may name a newer table's folder */
-        for (size_t i = 0; i < entry->graph->n_tables; i++)
-            entry->tables[i].schema = entry->graph->tables[i].schema;
+        entry_lend(entry, borrower);
         if (has_more_parts(entry, pool->config.parts_max * 3 / 4))
             make_successor(pool, entry);
-        borrower->scratch = entry->tables;
         answer(pool, borrower);
     }
 }
@@ -544,7 +575,7 @@ void scratch_acquire_inbox(struct scratch_pool *pool, struct view_graph *graph,
     if (borrower->error.code)
         schedule(pool, borrower);
     else
-        inbox_create(pool, graph, database, borrower);
+        inbox_lend(pool, database, borrower);
 }
 
 void scratch_acquire(struct scratch_pool *pool, struct view_graph *graph, scratch_cb *done,
@@ -619,12 +650,14 @@ static struct entry *entry_lent(const struct scratch_pool *pool, const struct sc
 void scratch_release(struct scratch_pool *pool, struct scratch *scratch)
 {
     struct entry *entry = entry_lent(pool, scratch);
-    if (pool->closing || entry->home || has_more_parts(entry, pool->config.parts_max)) {
+    if (pool->closing || has_more_parts(entry, pool->config.parts_max)) {
         entry_retire(entry, NULL);
     } else {
         entry_set_state(entry, ENTRY_IDLE);
         TAILQ_REMOVE(&pool->entries, entry, link);
         TAILQ_INSERT_HEAD(&pool->entries, entry, link);
+        if (entry->home)
+            drop_surplus_inboxes(pool);
     }
     step_ended(pool);
 }
@@ -689,9 +722,10 @@ static bool has_expired(const struct entry *entry, uint64_t now)
 static void tend_idle(struct entry *entry, uint64_t now)
 {
     uint64_t rows_ms = entry->pool->config.rows_idle_ms;
-    if (has_expired(entry, now)) {
+    bool is_stale = rows_ms && now - entry->since_ms >= rows_ms;
+    if (has_expired(entry, now) || (is_stale && entry->home)) {
         entry_drop(entry);
-    } else if (rows_ms && has_more_parts(entry, 0) && now - entry->since_ms >= rows_ms) {
+    } else if (is_stale && has_more_parts(entry, 0)) {
         make_successor(entry->pool, entry);
         entry_drop(entry);
     }

@@ -79,9 +79,10 @@ void scratch_pool_start(struct scratch_pool *pool, const struct ch_caps *caps,
 typedef void scratch_cb(void *arg, int code, struct error *error, struct scratch *scratch);
 void scratch_acquire(struct scratch_pool *pool, struct view_graph *graph, scratch_cb *done,
                      void *arg);
-/* Creates an inbox (inbox.h) in that database, for a graph without views. listed: NULL for a full
- * inbox; it must live until the callback. An inbox does not count against tables_max, because its
- * write may wait for another table. Return it with scratch_retire. Errors as above. */
+/* Lends an inbox (inbox.h) in that database, for a graph without views. listed: no columns for a
+ * full inbox; it must live until the callback. The rules above hold for it, but a lent inbox does not
+ * count against tables_max, because its write may wait for another table. Up to tables_max inboxes
+ * stay idle, for rows_idle_ms, and none is replaced in advance. Errors as above. */
 void scratch_acquire_inbox(struct scratch_pool *pool, struct view_graph *graph,
                            const char *database, const struct inbox_columns *listed,
                            scratch_cb *done, void *arg);

@@ -15,16 +15,17 @@ _numbers = itertools.count(1)
 
 
 def story_inbox(world, fault):
-    """Each table gets its statement twice. A view reads from one, so its rows are copied out of the inbox."""
+    """Each table gets two statements, each twice. A view reads from one, so its rows are copied out of the inbox."""
     run, engine = next(_numbers), world.engine
     view, xid, first = engine.table(f"inbox_view{run}"), f"inbox:{run}", run * 20
     engine.query(f"CREATE MATERIALIZED VIEW {view} ENGINE = MergeTree ORDER BY a AS SELECT a FROM {min(world.tables)}")
     try:
         world.life.arm(fault)
         world.begin(xid)
-        for table in sorted(world.tables) * 2:
-            statement = f"INSERT INTO {table} SELECT toDate('2024-01-01'), number + {first}, 'x' FROM numbers(20)"
-            world.life.call(operator.methodcaller("write", xid, statement, write_id=table.replace("`", ""))).ok()
+        for table, half in itertools.product(sorted(world.tables) * 2, (first, first + 10)):
+            statement = f"INSERT INTO {table} SELECT toDate('2024-01-01'), number + {half}, 'x' FROM numbers(10)"
+            write_id = f"{table}{half}".replace("`", "")
+            world.life.call(operator.methodcaller("write", xid, statement, write_id=write_id)).ok()
         world.end(xid, first, "commit")
         assert engine.value(f"SELECT count(), min(a) FROM {view}").split() == ["20", str(first)], world.log()
         left = "SELECT name FROM system.tables WHERE database = 'chxa_s_by_default'"
@@ -40,6 +41,8 @@ def second():
 
 @pytest.fixture
 def visits(world, engine_name, store_name):
+    world.life.server.options["scratch_rows_idle_ms"] = 300
+    world.life.restart()
     world.stories, world.only = (
         {"inbox": story_inbox},
         {"inbox": (*steps_in_code("FOR_INBOX"), "write.source", "write.insert", "write.link")},

@@ -88,7 +88,7 @@ static const struct op_step write_steps[] = {
     {"announce", write_announce, STEP_SENDS, FOR_SOME},
     /* outbox: store the token that names shares and branches */
     {"root", root_announce, STEP_READS, FOR_SHARDS},
-    /* create the inbox */
+    /* borrow the inbox */
     {"inbox", write_inbox, STEP_CHANGES, FOR_INBOX},
     /* run the caller's statement into it; if it is full, link next */
     {"fill", write_fill, STEP_SENDS, FOR_INBOX},
@@ -246,11 +246,11 @@ bool write_finds_unfit(struct coord_write *write, const char *database, const ch
 
 /* ---- the end ---- */
 
-static void give_scratch_back(struct coord_write *write)
+static void give_scratch_back(struct coord_write *write, int code)
 {
     turn_leave(&write->turn);
     write_watch_end(write->watch);
-    write_inbox_drop(write->op.coord, write->inbox);
+    write_inbox_return(write, code);
     if (write->scratch == NULL)
         return;
     if (write->retire || write->is_trial)
@@ -322,7 +322,7 @@ static void write_finished(struct op *op, int code)
     struct txn *txn = op->txn;
     struct coord_reply reply = {.code = code, .error = &op->error, .replay = write->replaying};
     struct chxa_write shown;
-    give_scratch_back(write);
+    give_scratch_back(write, code);
     if (txn) {
         TAILQ_REMOVE(&txn->write->writes, write, link);
         txn->writes_in_flight--;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Creates a write's inbox, and lets the caller fill it. See write_inbox.h.
+ * Borrows a write's inbox, and lets the caller fill it. See write_inbox.h.
  */
 #include "op/write/write_private.h"
 
@@ -14,14 +14,26 @@
 #include <stdlib.h>
 #include <string.h>
 
-void write_inbox_drop(struct coord *coord, struct write_inbox *inbox)
+/* Beside more rows, a new inbox costs little, and the old one would hold their disk space. */
+#define POOLED_ROWS_MAX 100000U
+
+void write_inbox_return(struct coord_write *write, int code)
 {
-    if (inbox)
-        session_turn_leave(&inbox->turn);
-    if (inbox && inbox->reader)
+    struct write_inbox *inbox = write->inbox;
+    if (inbox == NULL)
+        return;
+    session_turn_leave(&inbox->turn);
+    if (inbox->reader)
         inbox_read_end(inbox->reader);
-    if (inbox && inbox->table)
-        scratch_retire(coord->pool, inbox->table, inbox->running);
+    uint64_t rows = inbox->is_full ? write->write.rows : write->rows_sent;
+    bool serves_again =
+        code == 0 && !write->replaying && !write->is_trial && rows <= POOLED_ROWS_MAX;
+    if (inbox->table && serves_again)
+        scratch_release(write->op.coord->pool, inbox->table);
+    else if (inbox->table)
+        scratch_retire(write->op.coord->pool, inbox->table, inbox->running);
+    else if (inbox->is_full && !serves_again)
+        write->retire = true;
 }
 
 void write_inbox_free(struct write_inbox *inbox)
@@ -53,6 +65,19 @@ static void check_work(struct op *op)
         op->work_code = scratch_tampered(table, "changed", &op->work_error);
 }
 
+/* Its user may have inserted into it while it was idle. Nothing was sent yet, so another will do. */
+static void checked(struct op *op)
+{
+    struct write_inbox *inbox = ((struct coord_write *)op)->inbox;
+    if (op->work_code == 0 || op->tries > op->coord->config->scratch_tables_max) {
+        op_worked(op);
+        return;
+    }
+    scratch_retire(op->coord->pool, inbox->table, NULL);
+    inbox->table = NULL;
+    op_retry(op, NULL, 0);
+}
+
 static void inbox_lent(void *arg, int code, struct error *error, struct scratch *table)
 {
     struct coord_write *write = arg;
@@ -60,11 +85,12 @@ static void inbox_lent(void *arg, int code, struct error *error, struct scratch 
     if (code)
         op_next_or_end(&write->op, code, error);
     else
-        op_blocking(&write->op, check_work, op_worked);
+        op_blocking(&write->op, check_work, checked);
 }
 
 void write_inbox(struct op *op)
 {
+    static const struct inbox_columns none = {0};
     struct coord_write *write = (struct coord_write *)op;
     struct write_inbox *inbox = write->inbox;
     if (inbox == NULL) {
@@ -77,7 +103,7 @@ void write_inbox(struct op *op)
     ch_table_copy(&write->graph->tables[0], &table);
     struct view_graph *alone = view_graph_alone(&table);
     scratch_acquire_inbox(op->coord->pool, alone, inbox->database,
-                          inbox->is_full ? NULL : &inbox->listed, inbox_lent, write);
+                          inbox->is_full ? &none : &inbox->listed, inbox_lent, write);
     view_graph_release(alone);
 }
 
@@ -117,6 +143,10 @@ static int read_refusal(const struct coord_write *write, const struct ch_answer 
                          user, text);
     if (is_about_inbox(write->inbox, answer))
         return write_inbox_refuse(write, error);
+    if (scratch_is_missing(write->inbox->table, answer))
+        return error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                         "somebody has dropped the scratch table %s.%s: try again",
+                         write->inbox->table->database, write->inbox->table->name);
     if (forbidden)
         return error_set(error, CHXA_E_SETTING_REFUSED,
                          "this statement must run with %s = %s, or rows could be lost. The profile "

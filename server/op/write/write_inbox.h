@@ -33,8 +33,9 @@ struct write_inbox {
     struct session_turn turn; /* of that statement, if it runs in the caller's session */
 };
 
-/* Drops the inbox, and stops its copy. NULL is fine, here and below. */
-void write_inbox_drop(struct coord *coord, struct write_inbox *inbox);
+/* Gives the inbox back to the pool, and stops reading it. Only a small write that has succeeded
+ * leaves it for the next one. A write without an inbox is fine, here and below. */
+void write_inbox_return(struct coord_write *write, int code);
 void write_inbox_free(struct write_inbox *inbox);
 
 /* Sets ACCESS_DENIED, with the GRANT that the caller lacks. */

@@ -119,6 +119,7 @@ static void grant_told(void *arg, bool is_granted)
     if (write_gave_up(write))
         return;
     if (is_granted) {
+        access_remember(write->caller, write->inbox->database);
         op_next(op);
     } else if (write->inbox->is_wish) {
         write_inbox_free(write->inbox);
@@ -132,7 +133,12 @@ static void grant_told(void *arg, bool is_granted)
 void write_grant(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
-    inbox_grant_check(op->coord->client, write->caller, write->inbox->database, grant_told, write);
+    /* After a REVOKE, ClickHouse refuses the statement. That is too late for a mere wish. */
+    if (!write->inbox->is_wish && access_remembers(write->caller, write->inbox->database))
+        op_next(op);
+    else
+        inbox_grant_check(op->coord->client, write->caller, write->inbox->database, grant_told,
+                          write);
 }
 
 /* ---- kind ---- */
