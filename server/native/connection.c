@@ -93,6 +93,7 @@ static void release(struct connection *connection)
     buf_clear(&connection->from_client.bytes);
     buf_clear(&connection->from_server.bytes);
     buf_clear(&connection->hello);
+    buf_clear(&connection->prompts.entries);
     access_release(connection->caller);
     session_kept_clear(&connection->kept);
     free(connection->session_id);

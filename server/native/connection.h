@@ -16,6 +16,7 @@
 #include "native/client_packet.h"
 #include "native/link.h"
 #include "native/native.h"
+#include "native/prompts.h"
 #include "native/server_packet.h"
 #include "op/session/session.h"
 
@@ -64,6 +65,7 @@ struct connection {
     unsigned n_holds; /* links that are not closed, and callbacks that will come */
     struct buf hello; /* for ClickHouse, until it is connected */
     uint64_t revision;
+    struct prompts prompts;
     char address[ADDRESS_BYTES];
     struct access_caller *caller;       /* as in the Hello */
     char *session_id;                   /* for op/session/; NULL before the first BEGIN */

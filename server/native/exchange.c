@@ -2,7 +2,7 @@
  *
  * What an INSERT says to ClickHouse, on its client's connection. See statement.h.
  *
- * ClickHouse answers a Cancel like a success, and keeps the blocks so far. We do not parse the rows,
+ * ClickHouse answers a Cancel like a success, and keeps the blocks so far. We cannot parse all rows,
  * so we believe a success only if the client's last bytes look like the end of its rows, and a Ping
  * then gets its Pong. Rows could end in such bytes, but then ClickHouse would take the Ping for more
  * of them. The same test says after an error whether the client's next byte begins a packet.
@@ -12,7 +12,6 @@
 #include "base/budget.h"
 #include "base/clock.h"
 #include "base/mem.h"
-#include "native/client_rows.h"
 #include "sql/insert_head.h"
 
 #include <stdlib.h>
@@ -73,19 +72,15 @@ void exchange_break(struct native_statement *statement, int code, const char *wh
 
 /* ---- the start ---- */
 
-static void start(struct native_statement *statement, enum exchange_state state,
-                  const struct client_query *query, void (*done)(struct native_statement *))
+void exchange_begin(struct native_statement *statement, enum exchange_state state,
+                    void (*done)(struct native_statement *statement))
 {
-    struct connection *connection = statement->connection;
     struct exchange *exchange = &statement->exchange;
-    struct buf packet = {0};
     error_clear(&exchange->error);
     buf_clear(&exchange->answer);
     exchange->ch_code = 0;
     exchange->done = done;
     set_state(exchange, state);
-    client_query_put(&packet, connection->revision, query);
-    connection_send(&connection->server, &packet);
     if (statement->abort.code)
         exchange_break(statement, statement->abort.code, error_message(&statement->abort));
 }
@@ -95,6 +90,16 @@ void exchange_skip(struct native_statement *statement,
 {
     statement->exchange.done = done;
     end(statement);
+}
+
+static void start(struct native_statement *statement, enum exchange_state state,
+                  const struct client_query *query, void (*done)(struct native_statement *))
+{
+    struct connection *connection = statement->connection;
+    struct buf packet = {0};
+    client_query_put(&packet, connection->revision, query);
+    connection_send(&connection->server, &packet);
+    exchange_begin(statement, state, done);
 }
 
 void exchange_ask(struct native_statement *statement, const char *sql,
@@ -127,8 +132,7 @@ void exchange_fill(struct native_statement *statement, const struct coord_fill *
 
 /* ---- the client's bytes ---- */
 
-/* Reserves memory for so many bytes in all. Like a body that waits for a batch, they leave half. */
-static bool reserve(struct native_statement *statement, size_t bytes)
+bool exchange_reserve(struct native_statement *statement, size_t bytes)
 {
     struct budget *budget = statement->connection->port->node.budget;
     struct exchange *exchange = &statement->exchange;
@@ -153,7 +157,7 @@ static void keep_for_count(struct native_statement *statement, const char *data,
     if (connection->revision < WIRE_INSERT_EVENTS &&
         exchange->kept.len + len == exchange->client_bytes &&
         exchange->client_bytes <= connection->port->node.config->batch_body_bytes_max &&
-        reserve(statement, exchange->client_bytes))
+        exchange_reserve(statement, exchange->client_bytes))
         buf_append(&exchange->kept, data, len);
     else
         drop_kept(statement);
@@ -177,8 +181,20 @@ void exchange_clear(struct native_statement *statement)
     struct exchange *exchange = &statement->exchange;
     drop_kept(statement);
     buf_clear(&exchange->answer);
+    buf_clear(&exchange->collect.theirs);
+    buf_clear(&exchange->collect.rows);
     hash_free(exchange->sent);
     error_clear(&exchange->error);
+}
+
+void exchange_note_rows(struct native_statement *statement, const char *data, size_t len)
+{
+    struct exchange *exchange = &statement->exchange;
+    exchange->client_bytes += len;
+    rows_tail_add(&exchange->tail, data, len);
+    if (exchange->sent)
+        hash_update(exchange->sent, data, len);
+    coord_write_data(statement->write, data, len);
 }
 
 bool statement_takes_rows(struct native_statement *statement, const char *data, size_t len)
@@ -187,19 +203,15 @@ bool statement_takes_rows(struct native_statement *statement, const char *data, 
     uint64_t bytes_max = statement->connection->port->node.config->body_bytes_max;
     if (statement->is_lost)
         return true;
-    if (exchange->state != EXCHANGE_FILLING)
+    if (exchange->state != EXCHANGE_FILLING || collect_holds_rows(exchange))
         return false;
-    exchange->client_bytes += len;
-    if (bytes_max && exchange->client_bytes > bytes_max) {
+    if (bytes_max && exchange->client_bytes + len > bytes_max) {
         exchange_break(statement, CHXA_E_BODY_TOO_LARGE,
                        "the rows, as they are sent, are larger than body_bytes_max: split them "
                        "into several INSERTs");
         return true;
     }
-    rows_tail_add(&exchange->tail, data, len);
-    if (exchange->sent)
-        hash_update(exchange->sent, data, len);
-    coord_write_data(statement->write, data, len);
+    exchange_note_rows(statement, data, len);
     keep_for_count(statement, data, len);
     link_send(&statement->connection->server, data, len);
     return true;
@@ -209,7 +221,7 @@ static bool has_all_rows(const struct native_statement *statement)
 {
     const struct exchange *exchange = &statement->exchange;
     if (!exchange->has_header)
-        return exchange->client_bytes == 0;
+        return exchange->client_bytes == 0 && !exchange->collect.has_prompted;
     return rows_tail_ends(&exchange->tail, statement->query.is_compressed);
 }
 
@@ -265,11 +277,12 @@ static void take_of_insert(struct native_statement *statement, const struct serv
         confirm(statement);
         return;
     }
+    if (collect_passes(statement, packet->kind, bytes))
+        link_send(&statement->connection->client, bytes.data, bytes.len);
     exchange->has_header |= packet->kind == SERVER_DATA;
     if (packet->kind == SERVER_PROGRESS)
         exchange->written_rows += packet->rows;
     exchange->inserted_rows += packet->inserted;
-    link_send(&statement->connection->client, bytes.data, bytes.len);
 }
 
 /* Returns false if no whole packet waits. */
@@ -291,7 +304,7 @@ static bool take_packet(struct native_statement *statement)
         take_answer(statement, &packet);
     else if (state == EXCHANGE_FILLING)
         take_of_insert(statement, &packet, wire_since(&wire, 0));
-    else if (packet.kind == SERVER_PONG)
+    else if (state == EXCHANGE_CONFIRMING && packet.kind == SERVER_PONG)
         end(statement);
     else
         exchange_break(
@@ -301,23 +314,39 @@ static bool take_packet(struct native_statement *statement)
     return true;
 }
 
+static void pass_early_rows(struct native_statement *statement)
+{
+    struct input *early = &statement->connection->from_client;
+    if (early->bytes.len && statement_takes_rows(statement, early->bytes.data, early->bytes.len))
+        input_consume(early, early->bytes.len);
+}
+
 void statement_advance(struct native_statement *statement)
 {
     struct connection *connection = statement->connection;
     struct input *early = &connection->from_client;
-    if (early->bytes.len && statement_takes_rows(statement, early->bytes.data, early->bytes.len))
-        input_consume(early, early->bytes.len);
+    if (statement->exchange.state == EXCHANGE_COLLECTING && collect_advance(statement))
+        end(statement);
+    pass_early_rows(statement);
     if (statement->is_filled && statement->write && early->bytes.len &&
         *early->bytes.data == CLIENT_CANCEL) {
         input_consume(early, 1);
         statement_abort(statement, CHXA_E_CANCELLED, cancelled);
     }
     while (is_running(&statement->exchange) && take_packet(statement))
-        continue;
+        pass_early_rows(statement);
     if (connection->server.is_over)
         exchange_break(statement, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                        "ClickHouse has closed the connection, and none of the INSERT's rows were "
                        "kept");
+}
+
+static bool waits_for_rows(const struct native_statement *statement)
+{
+    const struct exchange *exchange = &statement->exchange;
+    return exchange->state == EXCHANGE_COLLECTING ||
+           (exchange->state == EXCHANGE_FILLING && exchange->has_header &&
+            !has_all_rows(statement));
 }
 
 void exchange_sweep(struct native_statement *statement, uint64_t now_ms)
@@ -331,8 +360,8 @@ void exchange_sweep(struct native_statement *statement, uint64_t now_ms)
         (exchange->state == EXCHANGE_CONFIRMING && now_ms >= exchange->since_ms + PONG_MS))
         exchange_break(statement, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                        "ClickHouse does not answer, and none of the INSERT's rows were kept");
-    else if (exchange->state == EXCHANGE_FILLING && exchange->has_header && client->is_reading &&
-             now_ms >= sent_ms + config->http_body_idle_timeout_ms && !has_all_rows(statement))
+    else if (waits_for_rows(statement) && client->is_reading &&
+             now_ms >= sent_ms + config->http_body_idle_timeout_ms)
         exchange_break(statement, CHXA_E_REQUEST_TIMEOUT,
                        "the rows paused for longer than http_body_idle_timeout_ms, so none were "
                        "kept");

@@ -5,8 +5,8 @@
  *   look at the session ──> (begin) ──> write ──> (commit) ──> answered
  *                                         └──failed──> rollback, unless chxa_txn named it
  *
- * The write has an inbox, which the client fills on its own connection (exchange.c). A crash leaves
- * what it leaves of any write. An implicit transaction then times out.
+ * The write has an inbox, which the client fills on its own connection (exchange.c), unless it joins a
+ * batch (collect.c). A crash leaves what it leaves of any write. An implicit transaction then times out.
  */
 #include "native/statement.h"
 
@@ -86,6 +86,8 @@ static void written(void *arg, const struct coord_reply *reply)
     const struct native_node *node = node_of(statement);
     const struct error *error = reply->code ? reply->error : NULL;
     statement->write = NULL;
+    statement->is_lost |=
+        collect_holds_rows(&statement->exchange) && !statement->exchange.collect.is_whole;
     /* Its last steps cannot be stopped, but its transaction can, if that is ours to end. */
     if (error == NULL && statement->abort.code && statement->txn != TXN_NAMED)
         error = &statement->abort;
@@ -121,16 +123,40 @@ static void filled(struct native_statement *statement)
                                      .reason = "",
                                      .error = &exchange->error};
     statement->is_filled = answer.code == 0;
-    if (statement->is_filled)
+    if (statement->is_filled) {
         statement_keep_alive(statement);
+        collect_learn(statement);
+    }
     coord_write_filled(statement->write, &answer, exchange_count(statement)); /* may free it */
 }
 
 static void fill(void *arg, const struct coord_fill *what)
 {
     struct native_statement *statement = arg;
+    statement->is_filled = false;
     exchange_fill(statement, what, filled);
     connection_advance(statement->connection);
+}
+
+static void collected(struct native_statement *statement)
+{
+    struct exchange *exchange = &statement->exchange;
+    struct buf *rows = &exchange->collect.rows;
+    statement->is_filled = exchange->collect.is_whole;
+    if (statement->is_filled)
+        statement_keep_alive(statement);
+    coord_write_collected(statement->write, &exchange->error, rows->data,
+                          statement->is_filled ? rows->len : 0);
+    buf_clear(rows);
+}
+
+static bool collect(void *arg, const struct coord_collect *what)
+{
+    struct native_statement *statement = arg;
+    if (!collect_start(statement, what, collected))
+        return false;
+    connection_advance(statement->connection);
+    return true;
 }
 
 static void stop_fill(void *arg, const struct error *why)
@@ -167,7 +193,7 @@ static struct ch_param *parameters_of(const struct native_statement *statement, 
 
 static void start_write(struct native_statement *statement)
 {
-    static const struct coord_filler filler = {fill, stop_fill};
+    static const struct coord_filler filler = {fill, collect, stop_fill};
     struct coord_write_params params = {
         .xid = statement->xid,
         .query = statement->options.insert,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The native port: ClickHouse's TCP protocol, with transactions. It is one more way in. Its rules are
- * those of op/session/, and its rows go through an inbox (op/write/write_inbox.h).
+ * those of op/session/, and its rows go through an inbox (op/write/write_inbox.h) or a batch.
  *
  * Each client gets a connection to ClickHouse with its own login. We parse the handshake and the
  * client's Query packets. Rows and results pass unparsed, so every type and compression works.

@@ -188,6 +188,14 @@ void server_put_progress(struct buf *out, uint64_t revision)
         wire_put_number(out, 0);
 }
 
+void server_put_events(struct buf *out)
+{
+    static const char empty_block[] = {1, 0, 2, '\xff', '\xff', '\xff', '\xff', 0, 0, 0};
+    wire_put_number(out, SERVER_EVENTS);
+    wire_put_text(out, "");
+    wire_put_bytes(out, (struct wire_text){empty_block, sizeof empty_block});
+}
+
 void server_put_end(struct buf *out)
 {
     wire_put_number(out, SERVER_END);

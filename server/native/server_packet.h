@@ -42,6 +42,8 @@ void server_packet_read(struct wire *wire, uint64_t revision, bool is_compressed
 void server_put_exception(struct buf *out, int code, const char *message);
 /* It reports nothing, and keeps a waiting client from its time-out. */
 void server_put_progress(struct buf *out, uint64_t revision);
+/* Profile events without any. */
+void server_put_events(struct buf *out);
 void server_put_end(struct buf *out);
 
 #endif

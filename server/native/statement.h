@@ -3,7 +3,8 @@
  * One statement of a native connection. Private to native/.
  *
  * statement.c applies the rules of transactions in SQL, insert.c makes a write of an INSERT, and
- * exchange.c has what that INSERT says to ClickHouse on the client's connection.
+ * exchange.c has what that INSERT says to ClickHouse on the client's connection. collect.c takes its
+ * rows in ClickHouse's place, for a batch.
  *
  * A statement ends only in a callback from a later turn, never inside a call of its connection.
  */
@@ -11,6 +12,7 @@
 #define CHXA_NATIVE_STATEMENT_H
 
 #include "callers/named_query.h"
+#include "native/client_rows.h"
 #include "native/connection.h"
 #include "native/options.h"
 #include "op/session/session.h"
@@ -19,9 +21,22 @@
 enum exchange_state {
     EXCHANGE_NONE,
     EXCHANGE_ASKING,     /* a query of ours */
+    EXCHANGE_COLLECTING, /* the INSERT's rows, without ClickHouse */
     EXCHANGE_FILLING,    /* the INSERT; both sides' bytes pass */
     EXCHANGE_CONFIRMING, /* it has ended, and a Ping is under way */
     EXCHANGE_OVER,       /* `done` comes on the next turn */
+};
+
+struct collect {
+    char key[HASH_HEX_BYTES + 1]; /* of the prompt; "": the INSERT cannot join a batch */
+    bool has_prompted;            /* the client has got `ours` */
+    struct prompt ours;
+    struct buf theirs; /* ClickHouse's prompt for this INSERT */
+    struct rows_form form;
+    struct buf rows; /* in the format Native */
+    bool is_whole;   /* the client has ended them */
+    size_t n_reads;
+    size_t n_answered, n_events; /* packets of profile events: ours, and ClickHouse's */
 };
 
 struct exchange {
@@ -39,7 +54,8 @@ struct exchange {
     size_t held;       /* of the memory budget */
     uint64_t client_bytes;
     uint64_t written_rows, inserted_rows; /* by ClickHouse's progress, and by its profile events */
-    bool has_header;                      /* the client was asked for rows */
+    bool has_header;                      /* ClickHouse has asked for rows */
+    struct collect collect;
 };
 
 struct native_statement {
@@ -64,7 +80,7 @@ struct native_statement {
     struct insert_head head;  /* as it was sent */
     struct named_query named; /* its id is owned */
     struct coord_write *write;
-    bool is_filled; /* the inbox has all rows; staging them may take as long again */
+    bool is_filled; /* we have all rows; staging them may take as long again */
 };
 
 /* ---- statement.c ---- */
@@ -92,8 +108,25 @@ void insert_start(struct native_statement *statement);
 void look_start(struct native_statement *statement,
                 void (*done)(struct native_statement *statement));
 
+/* ---- collect.c ---- */
+
+/* Asks the client for its rows, as an exchange. False: the connection has no prompt for them. */
+bool collect_start(struct native_statement *statement, const struct coord_collect *what,
+                   void (*done)(struct native_statement *statement));
+/* Takes the packets that wait. True: the rows are whole, or the rest is for ClickHouse. */
+bool collect_advance(struct native_statement *statement);
+/* True if the client was asked for rows, and ClickHouse does not take them yet. */
+bool collect_holds_rows(const struct exchange *exchange);
+/* Sees each packet of ClickHouse during the INSERT. False: the client has got it from us already. */
+bool collect_passes(struct native_statement *statement, enum server_packet_kind kind,
+                    struct wire_text bytes);
+/* Remembers the prompt of an INSERT that has succeeded. */
+void collect_learn(struct native_statement *statement);
+
 /* ---- exchange.c ---- */
 
+void exchange_begin(struct native_statement *statement, enum exchange_state state,
+                    void (*done)(struct native_statement *statement));
 /* Says nothing to ClickHouse, and calls done on the next turn. */
 void exchange_skip(struct native_statement *statement,
                    void (*done)(struct native_statement *statement));
@@ -105,6 +138,10 @@ void exchange_fill(struct native_statement *statement, const struct coord_fill *
                    void (*done)(struct native_statement *statement));
 /* The number of those rows; 0 if it is not known. */
 uint64_t exchange_count(const struct native_statement *statement);
+/* Counts and fingerprints bytes of the client's rows. */
+void exchange_note_rows(struct native_statement *statement, const char *data, size_t len);
+/* Reserves memory for so many bytes in all. Like a body that waits for a batch, they leave half. */
+bool exchange_reserve(struct native_statement *statement, size_t bytes);
 /* Ends a running exchange with this error. The connection is lost then. */
 void exchange_break(struct native_statement *statement, int code, const char *why);
 void exchange_sweep(struct native_statement *statement, uint64_t now_ms);

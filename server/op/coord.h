@@ -19,6 +19,7 @@
 #include "callers/access.h"
 #include "callers/caller_profile.h"
 #include "core/txn_state.h"
+#include "format/batch_body.h"
 #include "scratch/scratch.h"
 #include "sql/options.h"
 #include "store/store.h"
@@ -295,17 +296,25 @@ struct coord_share {
     bool batched;      /* the client has its answer already */
 };
 
-/* A caller that fills the inbox on a connection of its own. Each of its writes has an inbox. */
+/* A caller that fills the inbox on a connection of its own. Only a batched write has none. */
 struct coord_fill {
     const char *sql, *query_id;
     const struct ch_param *settings; /* they must override the caller's */
     size_t n_settings;
 };
+struct coord_collect {
+    const char *key; /* ClickHouse would ask in the same way for the rows of writes with one key */
+    const struct batch_column *columns; /* that each block must have; valid until the write ends */
+    size_t n_columns;
+};
 struct coord_filler {
     /* Send this statement. Pass the rows to coord_write_data too, for their fingerprint. Call
      * coord_write_filled on a later turn. The argument is valid during the call. */
     void (*run)(void *arg, const struct coord_fill *fill);
-    /* End it soon. */
+    /* Take the rows without a statement, for a batch. Pass them to coord_write_data, and call
+     * coord_write_collected on a later turn. `run` may still follow. False: not this time. */
+    bool (*collect)(void *arg, const struct coord_collect *collect);
+    /* End either soon. */
     void (*stop)(void *arg, const struct error *why);
 };
 
@@ -375,6 +384,10 @@ void coord_write_end(struct coord_write *write);
 void coord_write_fail(struct coord_write *write, int code, const char *message);
 /* The filler's statement has ended. rows: as ClickHouse has reported them; 0: it has not. */
 void coord_write_filled(struct coord_write *write, const struct ch_answer *answer, uint64_t rows);
+/* Ends coord_filler.collect. rows: all of them, in the format Native; len is 0 if they must go into
+ * an inbox. An error fails the write, and may be moved out. */
+void coord_write_collected(struct coord_write *write, struct error *error, const void *rows,
+                           size_t len);
 
 struct coord_stats {
     size_t by_state[CHXA_STATE_COUNT]; /* counts our transactions in memory */

@@ -4,6 +4,7 @@
  * until its last byte, and a packet that we write reads the same.
  */
 #include "fuzz/target.h"
+#include "native/client_rows.h"
 #include "native/options.h"
 #include "native/server_packet.h"
 
@@ -106,6 +107,24 @@ static void read_answer(const char *text, size_t len, uint64_t revision, bool is
     assert(wire.status == WIRE_SHORT);
 }
 
+static void read_rows(const char *text, size_t len, uint64_t revision, bool is_compressed)
+{
+    const struct rows_form form = {revision, is_compressed, NULL, 0};
+    struct buf native = {0};
+    struct batch_header header;
+    struct wire wire = wire_over(text, len, BYTES_MAX);
+    uint64_t rows = client_rows_read(&wire, &form, &native);
+    const struct batch_body body = {.format = "Native", .data = native.data, .len = native.len};
+    assert(rows ? batch_body_joins(&body, &header) : native.len == 0);
+    for (size_t cut = 0; wire.status == WIRE_OK && cut < wire.at; cut++) {
+        struct wire part = wire_over(text, cut, BYTES_MAX);
+        client_rows_read(&part, &form, &native);
+        assert(part.status == WIRE_SHORT && part.wanted > cut && part.wanted <= wire.at);
+    }
+    client_rows_count(wire_over(text, len, BYTES_MAX), &form);
+    buf_clear(&native);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size == 0)
@@ -121,6 +140,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     read_query(text, len, revision);
     read_answer(text, len, revision, false);
     read_answer(text, len, revision, true);
+    read_rows(text, len, revision, false);
+    read_rows(text, len, revision, true);
     rows_tail_add(&tail, text, len / 2);
     rows_tail_add(&tail, text + len / 2, len - len / 2);
     assert(memcmp(tail.data, text + len - tail.len, tail.len) == 0);

@@ -50,8 +50,7 @@ void write_drop_kept(struct coord_write *write)
     budget_hold(write->op.coord->memory, &write->kept_held, 0);
 }
 
-/* Appends to `kept`. Returns false if the body is now too large to batch, or memory is short. */
-static bool keep(struct coord_write *write, const void *data, size_t len)
+bool write_keep(struct coord_write *write, const void *data, size_t len)
 {
     const struct coord *coord = write->op.coord;
     /* Buffered bodies must leave enough memory for their INSERT to start. */
@@ -107,7 +106,7 @@ void coord_write_data(struct coord_write *write, const void *data, size_t len)
     hash_update(write->hash, data, len);
     write->write.body_bytes += len;
     if (write->collects || (write->kept.len && write->upload == NULL)) {
-        if (!keep(write, data, len) && write->collects) {
+        if (!write_keep(write, data, len) && write->collects) {
             write->collects = false;
             write->kept_is_full = true;
             hold_back(write, true);
@@ -198,6 +197,8 @@ static void batch_taken(struct batch_item *item, int code, const struct error *e
 static void batch_not(struct coord_write *write)
 {
     struct op *op = &write->op;
+    if (write->own.filler)
+        write_blocks_drop(write);
     if (follows_batches(write) && batch_end_before(op->txn, write->graph, &write->behind))
         op_retry(op, NULL, BATCH_POLL_MS);
     else
@@ -210,15 +211,15 @@ void write_batch(struct op *op)
     if (write_gave_up(write))
         return;
     bool may_join = write->may_batch && !write->unready;
-    if (may_join && !write_collect(write))
+    if (may_join && !(write->inbox ? write_blocks_collect : write_collect)(write))
         return;
     bool whole = may_join && write->body_ended && !write->kept_is_full;
     write->may_batch = false; /* it has this one chance */
-    const struct write_insert insert = insert_of(write);
+    const struct write_insert insert = insert_for_batch(write);
     if (whole && !write_limits_are_near(op->txn, write->target, batch_count(op->txn)) &&
         batch_rules_join(&insert, &op->coord->caps, &write->kept, &write->item.header)) {
         struct coord_write_params params = {
-            .query = write->query,
+            .query = insert.query,
             .database = write->client_database,
             .skip_views = write->skip_views,
             .settings = write->settings,

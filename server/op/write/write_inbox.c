@@ -43,6 +43,7 @@ void write_inbox_free(struct write_inbox *inbox)
     inbox_columns_clear(&inbox->listed);
     insert_head_clear(&inbox->head);
     part_list_clear(&inbox->parts);
+    free(inbox->columns);
     free(inbox->database);
     free(inbox->occasion);
     free(inbox->query);

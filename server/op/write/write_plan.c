@@ -351,13 +351,14 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
         return;
     }
     const struct write_insert insert = insert_of(write);
-    write->may_batch = profile && follows_batches(write) && !write->inbox &&
-                       !write->overwrite.value &&
-                       write->body_bytes_told <= config->batch_body_bytes_max &&
-                       batch_rules_allow(&insert, profile, config, &write->item.partitions_max);
     if (user && strcmp(user, config->clickhouse_user) == 0 &&
         !(write->caller && write->caller->n_roles))
         user = NULL;
+    const struct write_insert joined = insert_for_batch(write);
+    write->may_batch = profile && follows_batches(write) && !write->overwrite.value &&
+                       (!write->inbox || write_blocks_may_join(write, profile, user)) &&
+                       write->body_bytes_told <= config->batch_body_bytes_max &&
+                       batch_rules_allow(&joined, profile, config, &write->item.partitions_max);
     if (write->inbox && write->inbox->is_full) /* the caller's statement computes all rows */
         user = NULL;
     if (write_settings_check(&insert, profile, user, &op->error) ||

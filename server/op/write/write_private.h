@@ -114,13 +114,24 @@ static inline bool repeats_into_inbox(const struct coord_write *write)
 static inline struct write_insert insert_of(const struct coord_write *write)
 {
     const struct write_inbox *inbox = write->inbox;
-    bool copies = inbox && inbox->query;
+    bool copies = inbox && inbox->query && !inbox->is_full;
     return (struct write_insert){copies ? inbox->query : write->query,
                                  copies ? &inbox->head : &write->head,
                                  write->graph,
                                  write->settings,
                                  write->n_settings,
                                  write->share.hop || inbox};
+}
+
+/* The INSERT of a batch that the write joins. */
+static inline struct write_insert insert_for_batch(const struct coord_write *write)
+{
+    struct write_insert insert = insert_of(write);
+    if (write->inbox && write->inbox->has_blocks) {
+        insert.query = write->inbox->query;
+        insert.head = &write->inbox->head;
+    }
+    return insert;
 }
 
 /* True for a client's write in a transaction with `batch`. */
@@ -172,6 +183,18 @@ bool write_reloads_rules(struct coord_write *write);
 op_step_run write_source, write_grant, write_inbox_kind;
 op_step_run write_inbox, write_fill, write_count_inbox;
 
+/* ---- write_blocks.c ---- */
+
+/* True if the client sends blocks that are the rows of named columns, and nothing else. */
+bool write_blocks_are_plain(const struct coord_write *write);
+/* For a write with an inbox, besides batch_rules_allow. user: NULL for the node's account. */
+bool write_blocks_may_join(const struct coord_write *write, const struct caller_profile *profile,
+                           const char *user);
+/* As write_collect. Afterwards body_ended says whether `kept` has the rows. */
+bool write_blocks_collect(struct coord_write *write);
+/* The rows go into the inbox after all. The filler still has them. */
+void write_blocks_drop(struct coord_write *write);
+
 /* ---- write_overwrite.c ---- */
 
 op_step_run write_overwrite, write_database, write_account, write_key;
@@ -211,6 +234,8 @@ void write_upload(struct coord_write *write, struct ch_statement *statement, ch_
 void write_upload_ended(struct coord_write *write, const struct ch_answer *answer);
 /* Passes on bytes that are not the client's. */
 void write_send(struct coord_write *write, const void *data, size_t len);
+/* Appends to `kept`. Returns false if the body is now too large to batch, or memory is short. */
+bool write_keep(struct coord_write *write, const void *data, size_t len);
 /* Frees the buffered bytes of the body. */
 void write_drop_kept(struct coord_write *write);
 /* Call before the body of a batch's INSERT ends: see forward_note_batch. */

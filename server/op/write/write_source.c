@@ -201,7 +201,9 @@ static void settle_settings(struct coord_write *write)
     for (size_t i = 0; i < head->n_settings; i++) {
         const struct insert_setting *setting = &head->settings[i];
         const char *name = setting->name;
-        if (setting_for_all(head, name) != setting || strcasecmp(setting->value, "DEFAULT") == 0)
+        bool is_reset = strcasecmp(setting->value, "DEFAULT") == 0;
+        write->inbox->lacks_setting |= is_reset || is_parameter(name);
+        if (setting_for_all(head, name) != setting || is_reset)
             continue;
         write->caller->has_filters |= is_filter(name, setting->value);
         if (is_for_copy(caps, name) && !is_parameter(name) &&
@@ -227,10 +229,12 @@ static void use_kind(struct coord_write *write, bool is_full)
     const struct ch_table *table = &write->graph->tables[0];
     inbox->is_full = is_full;
     settle_settings(write);
-    int code =
-        is_full ? 0
-                : inbox_columns_of(table, write->query, &write->head, &inbox->listed, &op->error);
-    if (code == 0 && !is_full) {
+    inbox->has_blocks = follows_batches(write) && write_blocks_are_plain(write);
+    bool needs_query = !is_full || inbox->has_blocks;
+    int code = 0;
+    if (needs_query)
+        code = inbox_columns_of(table, write->query, &write->head, &inbox->listed, &op->error);
+    if (code == 0 && needs_query) {
         struct buf sql = {0};
         inbox->format = inbox_format(table, &op->coord->caps, &inbox->listed);
         inbox_put_insert(table, &inbox->listed, inbox->format, &sql);
