@@ -41,7 +41,9 @@ bool coord_write_needs_body(const struct coord_write *write)
 {
     const struct insert_head *head = &write->head;
     const char *rest = write->query + head->data_begin;
-    return head->source != INSERT_SELECT && rest[strspn(rest, " \t\r\n")] == '\0';
+    /* After FROM INFILE, clickhouse-client sends the statement with its semicolon. */
+    const char *no_rows = write->own.filler ? " \t\r\n;" : " \t\r\n";
+    return head->source != INSERT_SELECT && rest[strspn(rest, no_rows)] == '\0';
 }
 
 void write_drop_kept(struct coord_write *write)

@@ -112,3 +112,12 @@ def test_every_type(engine, node, home, has_view):
         )
         found[name] = cells(engine, table, columns, settings)
     assert found["ours"] == found["direct"]
+
+
+@pytest.mark.slow
+def test_a_file_is_repeated_under_its_write_id(engine, node, home):
+    table = engine.make("t", "k UInt32", PLAIN)
+    home.joinpath("rows").write_text("1\n")
+    insert = "INSERT INTO t FROM INFILE 'rows' SETTINGS chxa_write_id = 'w' FORMAT TSV;\n"
+    succeeds(run_script(port_of(node), engine, home, f"BEGIN TRANSACTION;\n{insert * 2}COMMIT"))
+    assert keys(engine, table) == [1]
