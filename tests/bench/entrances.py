@@ -28,7 +28,9 @@ class Entrances:
     def __init__(self, lab, store, inserts):
         self.lab, self.inserts = lab, inserts
         name = f"entrances{next(lab.names)}"
-        self.clickhouse = lab.program(f"clickhouse {name}", lambda: servers.clickhouse("25.8", lab.folder / f"ch-{name}"))
+        self.clickhouse = lab.program(
+            f"clickhouse {name}", lambda: servers.clickhouse("25.8", lab.folder / f"ch-{name}")
+        )
         self.clickhouse.query("CREATE DATABASE dbbench")
         options = {
             "log_level": "warn",

@@ -5,7 +5,19 @@ import pytest
 
 from all_types import cells, source_of_all_types
 from clickhouse_driver.block import RowOrientedBlock
-from native_clients import PLAIN, driver, keys, last_words, node, open_insert, port_of, refusal, run_script, send_keys, start_native  # noqa: F401
+from native_clients import (  # noqa: F401
+    PLAIN,
+    driver,
+    keys,
+    last_words,
+    node,
+    open_insert,
+    port_of,
+    refusal,
+    run_script,
+    send_keys,
+    start_native,
+)
 from rest import Client, until
 from skipping import Skipping
 
@@ -146,11 +158,15 @@ def test_as_direct_inserts(engine, node):
     seen = engine.make("seen", "k UInt64", PLAIN)
     direct, ours = (driver(port, engine) for port in (engine.server.tcp_port, port_of(node)))
     for session in (direct, ours):
-        session.execute("SET session_timezone = 'Asia/Tokyo', asterisk_include_materialized_columns = 1, async_insert = 0")
+        session.execute(
+            "SET session_timezone = 'Asia/Tokyo', asterisk_include_materialized_columns = 1, async_insert = 0"
+        )
     for number, (columns, select, rest, joins) in enumerate(CASES):
         table, stored, before = engine.make(f"t{number}", f"k UInt32, {columns}", PLAIN), [], batched(node)
         if select:
-            engine.query(f"CREATE MATERIALIZED VIEW {engine.table(f'v{number}')} TO {seen} AS SELECT {select} AS k FROM {table}")
+            engine.query(
+                f"CREATE MATERIALIZED VIEW {engine.table(f'v{number}')} TO {seen} AS SELECT {select} AS k FROM {table}"
+            )
         ours.execute("BEGIN TRANSACTION SETTINGS chxa_batch = 1")
         for session in (direct, ours):
             for k in range(3):
@@ -180,7 +196,9 @@ def test_clickhouse_client(engine, node, home, method):
     flags = ["--compression=1", f"--network_compression_method={method}"] if method else ["--compression=0"]
     run_batched(engine, node, home, [*statements, "INSERT INTO t VALUES (1 - 1)"], *flags)
     assert batched(node) == 4
-    assert engine.value(f"SELECT count(), sum(k) FROM {table}") == f"{sum(sizes) + 1}\t{sum(sum(range(n)) for n in sizes)}"
+    assert (
+        engine.value(f"SELECT count(), sum(k) FROM {table}") == f"{sum(sizes) + 1}\t{sum(sum(range(n)) for n in sizes)}"
+    )
 
 
 @pytest.mark.slow
@@ -204,5 +222,7 @@ def test_every_type(engine, node, home):
     run_batched(engine, node, home, [f"INSERT INTO t{rest}" for _, rest in statements], *flags)
     assert batched(node) > len(samples) / 2
     for place, sample in enumerate(samples):
-        ours, direct = (cells(engine, engine.table(f"{name}{place}"), {"c": sample}, settings) for name in ("t", "direct"))
+        ours, direct = (
+            cells(engine, engine.table(f"{name}{place}"), {"c": sample}, settings) for name in ("t", "direct")
+        )
         assert ours == direct

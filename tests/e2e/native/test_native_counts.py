@@ -6,7 +6,18 @@ import contextlib
 import pytest
 
 from inbox_users import inboxes
-from native_clients import PLAIN, driver, keys, last_words, node, open_insert, port_of, run_script, send_keys, start_native  # noqa: F401
+from native_clients import (  # noqa: F401
+    PLAIN,
+    driver,
+    keys,
+    last_words,
+    node,
+    open_insert,
+    port_of,
+    run_script,
+    send_keys,
+    start_native,
+)
 from proxies import Relay
 
 

@@ -95,7 +95,9 @@ def test_a_dropped_inbox_and_a_restart(engine, table, write):
     write("(k) SELECT 1").ok()
     engine.query(f"DROP TABLE {the_inbox(engine)} SYNC")
     write("(k) SELECT 2").ok()
-    engine.query(f"DROP TABLE {the_inbox(engine)}", settings={"database_atomic_wait_for_drop_and_detach_synchronously": 0})
+    engine.query(
+        f"DROP TABLE {the_inbox(engine)}", settings={"database_atomic_wait_for_drop_and_detach_synchronously": 0}
+    )
     refused(write("(k) SELECT 90"), "CLICKHOUSE_UNAVAILABLE", "try again")
     write("(k) SELECT 3").ok()
     engine.server.kill()
