@@ -178,9 +178,8 @@ int view_refuse(struct error *error, const struct ch_table *table, const char *d
 {
     return error_set(
         error, CHXA_E_TARGET_HAS_VIEWS,
-        "rows for %s.%s cannot be staged, they feed the materialized view %s.%s, %s%s; "
-        "write with views=skip to leave the views out, and insert into their targets "
-        "yourself",
+        "rows for %s.%s cannot be staged, because they feed the materialized view %s.%s, %s%s; "
+        "write with views=skip to leave the views out, and insert into their targets yourself",
         table->database, table->table, database, name, why, more);
 }
 
@@ -399,13 +398,13 @@ static int table_refused(struct graph_load *load, size_t table, int code, struct
         while (view->target != table)
             view++;
         if (code == CHXA_E_TARGET_NOT_FOUND)
-            return load->code = error_set(
-                       &load->error, CHXA_E_TARGET_HAS_VIEWS,
-                       "rows for %s.%s cannot be staged, they feed the materialized view "
-                       "%s.%s, whose target cannot take them: %s. Create that table, drop "
-                       "the view, or write with views=skip",
-                       load->root.database, load->root.table, view->database, view->name,
-                       error_message(error));
+            return load->code =
+                       error_set(&load->error, CHXA_E_TARGET_HAS_VIEWS,
+                                 "rows for %s.%s cannot be staged, because they feed the "
+                                 "materialized view %s.%s, whose target cannot take them: %s. "
+                                 "Create that table, drop the view, or write with views=skip",
+                                 load->root.database, load->root.table, view->database, view->name,
+                                 error_message(error));
         return refuse(load, view->database, view->name,
                       "whose target cannot take them: ", error_message(error));
     }

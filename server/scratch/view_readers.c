@@ -117,14 +117,15 @@ static const char *check_policies(const struct view_writer *writer, const struct
             policy = view_policies_differ(&(struct view_sight){
                 writer->rules, &(struct view_read){0}, reader, &writer->user, true});
         if (policy && error)
-            error_set(error, CHXA_E_TARGET_HAS_VIEWS,
-                      "the materialized view %s.%s could get other rows than in a direct INSERT, "
-                      "because of the row policy %s. There it reads %s%s, and in a transaction it "
-                      "reads a copy of its source, as chxad's account %s. Exempt both from the "
-                      "policy, give the view a DEFINER who is exempt, or write with views=skip",
-                      view->database, view->name, policy,
-                      *reader->name ? "as user " : "with SQL SECURITY NONE", reader->name,
-                      writer->account);
+            error_set(
+                error, CHXA_E_TARGET_HAS_VIEWS,
+                "the materialized view %s.%s could get other rows than in a direct INSERT, because "
+                "of the row policy %s. There it reads %s%s, and in a transaction it reads a "
+                "scratch table in place of its source, as chxad's account %s. Exempt both from the "
+                "policy, give the view a DEFINER who is exempt, or write with views=skip",
+                view->database, view->name, policy,
+                *reader->name ? "as user " : "with SQL SECURITY NONE", reader->name,
+                writer->account);
     }
     free(chain.views);
     return policy;

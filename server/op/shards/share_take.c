@@ -22,7 +22,8 @@ int share_admit(const struct txn *txn, struct access_caller *caller, const char 
     const struct chxa_record *record = &txn->record;
     if (share->hop && caller && !caller->is_node && !caller->is_operator) {
         caller->wants_operator = true;
-        return error_set(error, CHXA_E_ACCESS_DENIED, "only nodes send shares, and user %s is none",
+        return error_set(error, CHXA_E_ACCESS_DENIED,
+                         "only nodes send shares, and user %s is not chxad's account",
                          caller->user);
     }
     if (share->hop == 0 && record->parent)
