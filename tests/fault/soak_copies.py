@@ -26,6 +26,7 @@ import random
 import signal
 import sys
 import threading
+import time
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / "lib"), str(TESTS / "e2e" / "fixtures"), str(TESTS / "fault")]
@@ -162,8 +163,9 @@ def run_round(world, jvm, number, seconds, kinds, ledger):
 
 def run(world, jvm, seconds, kinds, ledger):
     rounds = max(1, round(seconds / ROUND_SECONDS))
+    ends = time.monotonic() + seconds
     for number in range(rounds):
-        run_round(world, jvm, number, seconds / rounds, kinds, ledger)
+        run_round(world, jvm, number, max(1, ends - time.monotonic()) / (rounds - number), kinds, ledger)
         print(f"  round {number + 1}/{rounds}: {soak.summary(ledger)}", flush=True)
         if ledger.faults:
             return
