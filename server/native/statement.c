@@ -175,9 +175,11 @@ static void ruled(void *arg, const struct sql_reply *reply)
         pass_on(statement);
         leave(statement);
     } else {
-        if (statement->disowns)
-            statement->connection->n_disowned =
-                sql_orphans_count(statement->connection->port->node.coord);
+        struct coord *coord = statement->connection->port->node.coord;
+        if (statement->verb == VERB_BEGIN || statement->verb == VERB_ROLLBACK)
+            statement->connection->n_disowned = sql_orphans_count(coord);
+        if (statement->verb == VERB_BEGIN)
+            sql_orphans_free_refused(coord, statement->caller);
         statement_end(statement);
     }
 }
@@ -232,9 +234,8 @@ static void control(struct native_statement *statement, bool is_stranger)
     struct sql_request request = request_of(statement);
     request.cause = statement->failure.code ? &statement->failure : NULL;
     request.is_stranger = is_stranger;
-    enum txn_verb verb = request.statement.verb;
-    statement->disowns = verb == VERB_BEGIN || verb == VERB_ROLLBACK;
-    if (verb == VERB_ROLLBACK_PREPARED && !statement->turn.is_bound && !is_stranger &&
+    statement->verb = request.statement.verb;
+    if (statement->verb == VERB_ROLLBACK_PREPARED && !statement->turn.is_bound && !is_stranger &&
         sql_orphan_free(statement->connection->port->node.coord, statement->caller,
                         request.statement.xid))
         request.statement = (struct txn_statement){.verb = VERB_ROLLBACK};

@@ -98,6 +98,14 @@ uint64_t sql_orphans_count(const struct coord *coord)
     return coord->sessions->n_orphans_ever;
 }
 
+static void release(struct coord *coord, struct binding *binding)
+{
+    orphan_set(coord->sessions, binding, false);
+    /* Otherwise its connection is still closing, or recovery has yet to roll it back. */
+    if (binding->n_turns == 0 && binding->state != SQL_OPEN && !coord->not_ready)
+        binding_expire(coord, binding, NULL, NULL);
+}
+
 bool sql_orphan_free(struct coord *coord, const struct access_caller *caller, const char *id)
 {
     struct binding *binding;
@@ -111,9 +119,16 @@ bool sql_orphan_free(struct coord *coord, const struct access_caller *caller, co
     if (binding == NULL)
         return false;
     bool was_refused = binding->xid == NULL;
-    orphan_set(coord->sessions, binding, false);
-    /* Otherwise its connection is still closing, or recovery has yet to roll it back. */
-    if (binding->n_turns == 0 && binding->state != SQL_OPEN && !coord->not_ready)
-        binding_expire(coord, binding, NULL, NULL);
+    release(coord, binding);
     return was_refused;
+}
+
+void sql_orphans_free_refused(struct coord *coord, const struct access_caller *caller)
+{
+    struct binding *binding, *next;
+    for (binding = LIST_FIRST(&coord->sessions->orphans); binding; binding = next) {
+        next = LIST_NEXT(binding, orphan_link);
+        if (binding->state == SQL_REFUSED && is_of(binding, caller))
+            release(coord, binding);
+    }
 }

@@ -95,6 +95,8 @@ int sql_orphans_check(const struct coord *coord, const struct access_caller *cal
 /* Frees the caller's orphan with the id in that error, if there is one. True if it had no transaction, so that
  * nothing is left to roll back. */
 bool sql_orphan_free(struct coord *coord, const struct access_caller *caller, const char *id);
+/* A BEGIN has succeeded. It counts as the retry of the caller's refused ones, whose clients got an error. */
+void sql_orphans_free_refused(struct coord *coord, const struct access_caller *caller);
 
 /* ---- for operators ---- */
 
