@@ -572,6 +572,24 @@ paths:
           content: {application/json: {schema: {type: object}}}
         default: {$ref: "#/components/responses/Failed"}
 
+  /v1/policies:
+    get:
+      tags: [branches]
+      operationId: listPolicies
+      summary: A node asks for the row policies of this one's ClickHouse; operators only
+      responses:
+        "200":
+          description: Rows of system.row_policies and system.role_grants, as in server/scratch/view_rules.h.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [policies, roles]
+                properties:
+                  policies: {type: array, items: {type: array}}
+                  roles: {type: array, items: {type: array}}
+        default: {$ref: "#/components/responses/Failed"}
+
   /v1/sinks:
     get:
       tags: [sinks]
@@ -1349,6 +1367,10 @@ components:
       properties:
         bytes: {$ref: "#/components/schemas/Count"}
         parts: {$ref: "#/components/schemas/Count"}
+        reads:
+          type: array
+          items: {type: object}
+          description: The tables that its views read, as in server/op/write/write_unseen.c.
         rows_least:
           allOf: [{$ref: "#/components/schemas/Count"}]
           description: Its INSERT has read at least so many rows.

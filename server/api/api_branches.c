@@ -4,6 +4,7 @@
  * and a holder's node of the one that has its copy (op/copies/copies.h).
  */
 #include "api/api_private.h"
+#include "op/shards/cluster_rules.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
 
@@ -124,4 +125,17 @@ void api_replicas(struct api_call *call)
         api_answer_error(call, CHXA_E_INVALID_REQUEST, "tables must list at least one table");
     else
         coord_has_replicas(call->api->coord, tables, replicas_known, call);
+}
+
+static void policies_known(void *arg, int code, struct error *error, json_t *policies)
+{
+    if (code)
+        api_answer_error(arg, code, "%s", error_message(error));
+    else
+        api_answer_json(arg, 200, policies);
+}
+
+void api_policies(struct api_call *call)
+{
+    cluster_rules_tell(call->api->coord, policies_known, call);
 }

@@ -60,21 +60,24 @@ static bool is_user(const struct view_user *user, const char *name)
 
 /* Another server reads as the cluster's user or, if the cluster has a secret, as ours does. In both
  * cases, currentUser() is the user here. */
-static const char *policy_elsewhere(struct view_sight sight)
+static const char *policy_at(const json_t *server, struct view_sight sight)
 {
     const json_t *users = json_array_get(sight.rules, RULES_CLUSTER_USERS);
-    json_t *servers = view_rules_by_server(sight.rules, sight.read->cluster), *rules;
-    const char *server, *policy = NULL;
-    json_object_foreach (servers, server, rules) {
-        sight.rules = rules;
-        policy = policy ? policy : view_policies_differ(&sight);
-        for (size_t i = 0; policy == NULL && i < json_array_size(users); i++) {
-            const struct view_user user = {.name = member_at(json_array_get(users, i), 0)};
-            policy = view_policies_differ(
-                &(struct view_sight){rules, sight.read, &user, &user, sight.is_one_user});
-        }
+    if (strcmp(member_text(server, "cluster"), sight.read->cluster) != 0)
+        return NULL;
+    json_t *rules = mem_made(json_array());
+    for (size_t part = 0; part < RULES_PARTS; part++)
+        json_array_append(rules, json_array_get(sight.rules, part));
+    json_array_set(rules, RULES_POLICIES, json_object_get(server, "policies"));
+    json_array_set(rules, RULES_ROLES, json_object_get(server, "roles"));
+    sight.rules = rules;
+    const char *policy = view_policies_differ(&sight);
+    for (size_t i = 0; policy == NULL && i < json_array_size(users); i++) {
+        const struct view_user user = {.name = member_at(json_array_get(users, i), 0)};
+        policy = view_policies_differ(
+            &(struct view_sight){rules, sight.read, &user, &user, sight.is_one_user});
     }
-    json_decref(servers); /* the name is in a row that the writer's rules have, too */
+    json_decref(rules);
     return policy;
 }
 
@@ -82,6 +85,7 @@ static const char *policy_of_view(const struct view_writer *writer, const struct
                                   const struct view_user *reader)
 {
     const struct view_user account = {.name = writer->account}, nobody = {.name = VIEW_NOBODY};
+    const json_t *far = json_array_get(writer->rules, RULES_FAR);
     const char *policy = NULL;
     for (size_t i = 0; policy == NULL && i < view->reads.n; i++) {
         const struct view_read *read = &view->reads.items[i];
@@ -94,8 +98,8 @@ static const char *policy_of_view(const struct view_writer *writer, const struct
         sight.is_one_user =
             is_user(&writer->user, account.name) && is_user(sight.direct, sight.staged->name);
         policy = view_policies_differ(&sight);
-        if (policy == NULL && read->cluster)
-            policy = policy_elsewhere(sight);
+        for (size_t j = 0; policy == NULL && read->cluster && j < json_array_size(far); j++)
+            policy = policy_at(json_array_get(far, j), sight);
     }
     return policy;
 }
@@ -105,7 +109,7 @@ static const char *check_policies(const struct view_writer *writer, const struct
                                   const struct view_user *reader, struct error *error)
 {
     if (json_array_size(json_array_get(writer->rules, RULES_POLICIES)) == 0 &&
-        json_array_size(json_array_get(writer->rules, RULES_FAR_POLICIES)) == 0)
+        json_array_size(json_array_get(writer->rules, RULES_FAR)) == 0)
         return NULL;
     struct chain chain = chain_of(writer->graph, first, false);
     const char *policy = NULL;

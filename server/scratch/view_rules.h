@@ -20,8 +20,6 @@
 
 enum view_rules_part {
     RULES_POLICIES,      /* rows */
-    RULES_FAR_POLICIES,  /* those in the clusters that the views read; a row ends with its server */
-    RULES_FAR_ROLES,     /* likewise */
     RULES_ROLES,         /* rows */
     RULES_FUNCTIONS,     /* [name, definition] of those made in SQL, which a policy may call */
     RULES_PLAIN_VIEWS,   /* [name, SELECT], which a policy may read */
@@ -31,6 +29,7 @@ enum view_rules_part {
     RULES_ARE_STRICT,    /* true: see struct policy_files */
     RULES_ARE_HIDDEN,    /* true: the account lacks VIEW_RULES_GRANT, and the rows are missing */
     RULES_FILES,         /* if hidden: the text of struct policy_files, or null */
+    RULES_FAR, /* [{cluster, policies, roles}] of other servers that the views read; or null */
     RULES_PARTS,
 };
 
@@ -54,16 +53,16 @@ enum {
 /* False if there is nothing to load: no views, or a server without such rules. */
 bool view_rules_exist(const struct ch_caps *caps, const struct view_graph *graph);
 
-/* The callback owns the rules. Errors as in ch_ask.h. */
+/* far: for RULES_FAR, or NULL. The callback owns the rules. Errors as in ch_ask.h. */
 typedef void view_rules_cb(void *arg, int code, struct error *error, json_t *rules);
-void view_rules_load(struct ch_client *client, struct view_graph *graph, view_rules_cb *done,
-                     void *arg);
+void view_rules_load(struct ch_client *client, struct view_graph *graph, json_t *far,
+                     view_rules_cb *done, void *arg);
+
+/* Asks for the rows of one part. */
+void view_rules_ask(struct ch_client *client, enum view_rules_part part, ch_answer_cb *done,
+                    void *arg);
 
 /* ---- pure ---- */
-
-/* Returns {server: the rules with its policies and roles}, for the caller to own. It has the servers
- * of the cluster that have policies. */
-json_t *view_rules_by_server(const json_t *rules, const char *cluster);
 
 /* A user with the roles in force. */
 struct view_user {

@@ -12,6 +12,7 @@
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "op/copies/copy_place.h"
+#include "op/shards/cluster_rules.h"
 #include "scratch/view_readers.h"
 #include "sql/table_engine.h"
 #include "tables/replica.h"
@@ -327,7 +328,7 @@ static void check_readers(struct exam *exam)
 {
     struct coord *coord = exam->coord;
     if (view_rules_exist(&coord->caps, exam->graph))
-        view_rules_load(coord->client, exam->graph, rules_loaded, exam);
+        cluster_rules_load(coord, exam->graph, rules_loaded, exam);
     else
         exam_next(exam, NULL);
 }

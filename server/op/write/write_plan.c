@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "op/copies/copies.h"
+#include "op/shards/cluster_rules.h"
 #include "op/txn/txn_writes.h"
 #include "scratch/mirror.h"
 #include "scratch/outbox.h"
@@ -224,7 +225,7 @@ static void load_rules(struct coord_write *write)
         write->rules = json_incref(target->rules);
         tables_known(write);
     } else {
-        view_rules_load(coord->client, write->graph, rules_loaded, write);
+        cluster_rules_load(coord, write->graph, rules_loaded, write);
     }
 }
 
@@ -325,9 +326,9 @@ static void rules_reloaded(void *arg, int code, struct error *error, json_t *rul
 
 bool write_reloads_rules(struct coord_write *write)
 {
-    const struct coord *coord = write->op.coord;
+    struct coord *coord = write->op.coord;
     if (write->has_old_rules)
-        view_rules_load(coord->client, write->graph, rules_reloaded, write);
+        cluster_rules_load(coord, write->graph, rules_reloaded, write);
     return write->has_old_rules;
 }
 

@@ -7,7 +7,6 @@ import servers
 import versions
 from callers import PLAIN, WAYS, insert, refused, taken, user
 from rest import Client
-from shards import cluster_xml
 from tables import Engine
 from tool import Tool
 
@@ -275,19 +274,16 @@ def test_a_policy_that_is_made_between_two_writes(tenants, xid, batch, limited):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("may_look", [pytest.param(True, marks=pytest.mark.own_account), False])
-def test_a_policy_on_another_server(start_shards, may_look):
-    """The servers log in to each other as boss, or as a user who sees no policies."""
+@pytest.mark.parametrize("cluster", ["all", "{cluster}"])
+def test_a_policy_on_another_server(start_shards, cluster):
     shards = start_shards(users=BOSS + user("ann"))
-    cluster = cluster_xml("far", shards.clickhouses.shards)
-    shards.clickhouses.define(cluster.replace("</port>", "</port><user>boss</user>") if may_look else cluster)
-    shards.make("cust", "k UInt8, tenant String", cluster="far")
+    shards.make("cust", "k UInt8, tenant String", cluster=cluster)
     here, there = shards.engines
     there.query(f"INSERT INTO {shards.table('cust_local')} VALUES (1, 'ann'), (2, 'bob')")
     table, seen = (here.make(name, "k UInt8", PLAIN) for name in ("ev", "seen"))
     select = f"SELECT k FROM {table} WHERE k IN (SELECT k FROM {shards.table('cust')})"
     here.query(f"CREATE MATERIALIZED VIEW {here.table('v')} TO {seen} AS {select}")
-    for condition in ("k = 1", "tenant = currentUser()")[: 1 + may_look]:
+    for condition in "k = 1", "tenant = currentUser()":
         policy = f"CREATE ROW POLICY OR REPLACE p ON {shards.table('cust_local')} USING {condition} TO ALL"
         there.query(policy, settings={"user": "boss"})
         for way in "direct", "writes":
@@ -295,4 +291,9 @@ def test_a_policy_on_another_server(start_shards, may_look):
             differs = way == "writes" and "currentUser" in condition
             assert refused(reply, POLICY) if differs else reply.ok()
             assert taken(here, seen) == ([] if differs else [b"1"])
-    assert ("whose row policies chxad may not see" in shards.nodes[0].log_tail(200)) != may_look
+    warning = "whose row policies chxad cannot see"
+    assert warning not in shards.nodes[0].log_tail(200)
+    there.query(f"DROP ROW POLICY p ON {shards.table('cust_local')}", settings={"user": "boss"})
+    shards.nodes[1].stop()
+    insert("writes", here, shards.nodes[0], f"INSERT INTO {table} FORMAT TSV", ROWS, user="ann").ok()
+    assert taken(here, seen) == [b"1", b"2"] and warning in shards.nodes[0].log_tail(200)

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Loads the access rules for a graph's views (scratch/view_rules.h). If a view joins a Distributed
+ * table, the policies of that cluster's servers count too. Our account may not read those, so we ask
+ * the node beside each server. Where none tells, the log has a warning.
+ *
+ * Threads: the loop's. The callback comes on a later turn, exactly once.
+ */
+#ifndef CHXA_OP_SHARDS_CLUSTER_RULES_H
+#define CHXA_OP_SHARDS_CLUSTER_RULES_H
+
+#include "op/coord.h"
+#include "scratch/view_rules.h"
+
+void cluster_rules_load(struct coord *coord, struct view_graph *graph, view_rules_cb *done,
+                        void *arg);
+/* The other side. In the place of the rules, done gets {policies, roles} of the node's own server. */
+void cluster_rules_tell(struct coord *coord, view_rules_cb *done, void *arg);
+
+#endif
