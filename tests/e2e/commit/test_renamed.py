@@ -5,9 +5,9 @@ import pytest
 
 from advised import Operator
 from clickhouse_http import ask
+from meddling_proxy import Proxy
 from native_clients import driver, port_of, refusal, start_native  # noqa: F401
 from rest import Client
-from meddling_proxy import Proxy
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("only_26")]
 REPLICATED = "ReplicatedMergeTree('/renamed/{database}/{table}', 'r')"
