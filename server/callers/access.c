@@ -309,7 +309,8 @@ static int refuse_delete(const struct question *question, const struct access_ca
     buf_printf(&text, "user %s may not overwrite %s.%s. ", caller->user, question->database,
                question->table);
     if (answer->ch_code == CH_SYNTAX_ERROR)
-        buf_puts(&text, "This ClickHouse has no CHECK GRANT, so only chxad's own account may");
+        buf_puts(&text,
+                 "This ClickHouse has no CHECK GRANT, so only chxad's own account may overwrite");
     else
         sql_put(&text, "To allow it: GRANT ALTER DELETE ON %t TO %i", question->database,
                 question->table, caller->user);

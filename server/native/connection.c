@@ -179,7 +179,8 @@ static bool is_read(struct connection *connection, const struct wire *wire)
     if (wire->problem == wire_too_large && connection->state == NATIVE_IDLE)
         refuse(connection, CHXA_E_BODY_TOO_LARGE,
                "a statement may have 1 MiB with its settings. If it contains its rows, send them "
-               "apart: with async_insert, clickhouse-client puts them into the statement");
+               "as data after the statement instead: with async_insert, clickhouse-client puts "
+               "them into the statement");
     else if (wire->status == WIRE_BAD)
         refuse(connection, CHXA_E_INVALID_REQUEST, "chxad cannot take this packet: %s",
                wire->problem);

@@ -339,7 +339,7 @@ static int check_ready(const struct native_statement *statement, struct error *e
     const char *not_ready = coord_not_ready(node_of(statement)->coord);
     if (statement->options.insert == NULL)
         return error_set(error, CHXA_E_INVALID_QUERY,
-                         "the statement has a NUL: send the rows apart from it");
+                         "the statement has a NUL: send the rows as data after the statement");
     return not_ready ? error_set(error, CHXA_E_NOT_READY, "%s", not_ready) : 0;
 }
 

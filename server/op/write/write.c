@@ -220,7 +220,8 @@ void write_fence_all(struct txn *txn)
     /* A batch is acknowledged already: the prepare reports the fence. Shares end with their write. */
     TAILQ_FOREACH (write, &txn->write->writes, link)
         if (!write->batches && write->share.hop == 0)
-            write_cancel(write, CHXA_E_FENCED, "its sink has a newer epoch now");
+            write_cancel(write, CHXA_E_FENCED,
+                         "its sink has a newer epoch now, because another writer has taken over");
 }
 
 bool write_gave_up(struct coord_write *write)

@@ -91,7 +91,9 @@ int write_inbox_refuse(const struct coord_write *write, struct error *error)
     const char *occasion = write->inbox->occasion;
     struct buf text = {0};
     if (occasion) /* the JDBC driver knows this number, and computes the values itself */
-        buf_printf(&text, "Code: 344. DB::Exception: %s. That is a typo, or more than a constant. ",
+        buf_printf(&text,
+                   "Code: 344. DB::Exception: %s. That is a typo, or an expression where a "
+                   "constant is expected. ",
                    occasion);
     buf_printf(&text,
                "%s statement %s runs with your own login, into a table of "
