@@ -9,8 +9,8 @@ import old_data
 import servers
 import snapshot
 import stored
-from rest import Client
 from old_samples import FIXTURES, engine  # noqa: F401
+from rest import Client
 
 
 @pytest.mark.parametrize("store_name", ["sqlite", "zookeeper"])
