@@ -16,6 +16,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_codes.h"
 #include "ch/ch_denial.h"
 #include "record/record.h"
 #include "sql/sql.h"
@@ -40,16 +41,6 @@
 #define WIDENS_COLUMNS "insert_allow_materialized_columns"
 
 /* ClickHouse error codes. */
-enum {
-    CH_UNKNOWN_TABLE = 60,
-    CH_SYNTAX_ERROR = 62,
-    CH_UNKNOWN_DATABASE = 81,
-    CH_READONLY = 164,
-    CH_QUOTA_EXCEEDED = 201,
-    CH_TOO_MANY_PARTS = 252,
-    CH_DATABASE_ACCESS_DENIED = 291,
-    CH_ACCESS_DENIED = 497,
-};
 
 struct yes {
     char key[HASH_HEX_BYTES + 1];

@@ -11,6 +11,7 @@
 #include "callers/session_answer.h"
 #include "callers/session_kept.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_codes.h"
 #include "proto/text.h"
 
 #include <stdlib.h>
@@ -33,14 +34,6 @@
 #define TOUCH_TIMEOUT_MS 5000U
 /* ClickHouse's default_session_timeout. */
 #define USUAL_TIMEOUT_S 60U
-
-enum {
-    CH_BAD_ARGUMENTS = 36,
-    CH_SESSION_NOT_FOUND = 372,
-    CH_SESSION_IS_LOCKED = 373,
-    CH_INVALID_SESSION_TIMEOUT = 374,
-    CH_INVALID_TRANSACTION = 649,
-};
 
 struct ask {
     TAILQ_ENTRY(ask) link;

@@ -5,13 +5,12 @@
 #include "api/clickhouse/proxy.h"
 
 #include "base/mem.h"
+#include "ch/ch_codes.h"
 #include "ch/ch_exception.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-
-#define CH_SESSION_IS_LOCKED 373
 
 void proxy_answer(struct proxy *proxy, int status, const struct http_field *headers,
                   size_t n_headers, const char *text)
