@@ -420,7 +420,7 @@ static bool is_yes(const struct question *question, const struct ch_answer *answ
 {
     if (question->guesses)
         return ch_refuses_login(answer->ch_code);
-    return answer->code == 0 && (!question->deletes || strcmp(answer->body, "1\n") == 0);
+    return answer->code == 0 && (!question->deletes || ch_grants(answer));
 }
 
 /* Returns 0 if access is allowed. */

@@ -168,7 +168,6 @@ static void reading_send(struct reading *reading)
         .n_params = of_caller ? entry->n_params : is_node_lifted,
         .account = reading->account,
         .n_account = reading->n_account,
-        .timeout_ms = profiles->config->clickhouse_timeout_ms,
     };
     ch_query(profiles->client, &statement, reading_answered, reading);
     free(sql);

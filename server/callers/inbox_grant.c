@@ -6,11 +6,11 @@
 #include "callers/inbox_grant.h"
 
 #include "base/mem.h"
+#include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #define TIMEOUT_MS 10000U
 
@@ -35,7 +35,7 @@ static void answered(void *arg, const struct ch_answer *answer)
     }
     bool is_denied = check->is_old ? answer->ch_code == CH_DATABASE_ACCESS_DENIED ||
                                          answer->ch_code == CH_ACCESS_DENIED
-                                   : answer->code == 0 && strcmp(answer->body, "0\n") == 0;
+                                   : ch_denies(answer);
     check->done(check->arg, !is_denied);
     free(check->database);
     free(check);

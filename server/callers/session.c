@@ -286,8 +286,7 @@ static void look_send(struct session_entry *entry)
     const struct ask *ask = TAILQ_FIRST(&entry->asks);
     const char *guard = ask->name.guard ? buf_str(&ask->name.guard->sql) : "";
     char *sql = session_answer_sql(guard, !sessions->caps->has_parallel_quorum, entry->lifts);
-    const struct ch_statement statement = {.sql = entry->state == ENTRY_CLOSES ? "SELECT 1" : sql,
-                                           .timeout_ms = sessions->config->clickhouse_timeout_ms};
+    const struct ch_statement statement = {.sql = entry->state == ENTRY_CLOSES ? "SELECT 1" : sql};
     entry_query(entry, ask->caller, &ask->name, statement, answered);
     free(sql);
 }
@@ -452,7 +451,7 @@ static bool read_failure(const struct session_entry *entry, const struct ch_answ
     else if (ch_code == CH_SESSION_NOT_FOUND || ch_code == CH_INVALID_SESSION_TIMEOUT ||
              ch_code == CH_BAD_ARGUMENTS || entry->state == ENTRY_CLOSES)
         error_set(error, CHXA_E_CLICKHOUSE_REJECTED, "%s", text);
-    else if (ch_code == SESSION_GUARD_FAILED)
+    else if (ch_code == CH_FUNCTION_THROW_IF_VALUE_IS_NON_ZERO) /* see session_guard.h */
         error_set(error, CHXA_E_SETTING_REFUSED,
                   "a query parameter has one value in the URL, and another from SET param_NAME in "
                   "the session: rename it, or write in another session");

@@ -12,9 +12,6 @@
 #include "base/buf.h"
 #include "ch/ch_http.h"
 
-/* ClickHouse's code for such a look. */
-#define SESSION_GUARD_FAILED 395
-
 /* Start with it zeroed. */
 struct session_guard {
     struct ch_param *params; /* for the look's URL; the texts are borrowed */

@@ -113,11 +113,6 @@ void ch_query_tables(struct ch_client *client, const struct ch_statement *statem
     ask_send(ask);
 }
 
-void ch_ask_tables(struct ch_client *client, const char *sql, ch_answer_cb *done, void *arg)
-{
-    ch_query_tables(client, &(struct ch_statement){.sql = sql}, done, arg);
-}
-
 struct ch_request *ch_select(struct ch_client *client, struct ch_shape shape, ch_answer_cb *done,
                              void *arg, const char *format, ...)
 {

@@ -46,9 +46,6 @@ bool ch_lacks_keeper(int ch_code);
  * and its client must not start that statement again by itself. */
 bool ch_may_repeat(int ch_code, const char *message, bool reads);
 
-/* ch_query_tables without a shape. */
-void ch_ask_tables(struct ch_client *client, const char *sql, ch_answer_cb *done, void *arg);
-
 /* Reads a counter, such as written_rows, from the answer's summary. False: the server sends none. */
 bool ch_answer_count(const struct ch_answer *answer, const char *name, uint64_t *ret_count);
 

@@ -31,6 +31,8 @@ struct ch_shape {
 #define CH_JSON_ROW(letters)                                                                       \
     ((struct ch_shape){.columns = (letters), .is_one_row = true, .is_json = true})
 #define CH_JSON_ROWS(letters) ((struct ch_shape){.columns = (letters), .is_json = true})
+/* No FORMAT clause, and no rows. */
+#define CH_UNREAD ((struct ch_shape){0})
 
 /* Returns the FORMAT clause that ends such a query, with a space before it; or "". */
 const char *ch_shape_format(struct ch_shape shape);

@@ -39,15 +39,16 @@ int table_replace_check(const struct ch_caps *caps, const struct ch_table *table
 }
 
 /* A Replicated database may run the ALTER on servers that have no carrier. */
-void table_replace_put_check(const struct ch_caps *caps, const struct ch_table *table,
-                             struct buf *sql)
+void table_replace_ask(struct ch_client *client, const struct ch_caps *caps,
+                       const struct ch_table *table, ch_answer_cb *done, void *arg)
 {
-    sql_put(sql,
-            "SELECT if(engine IN ('Atomic', 'Ordinary'), 'its database has lazy_load_tables = 1', "
-            "concat('its database has the engine ', engine)) FROM system.databases WHERE name = %q "
-            "AND (engine NOT IN ('Atomic', 'Ordinary')%s) FORMAT TabSeparatedRaw",
-            table->database,
-            caps->has_lazy_tables ? " OR match(engine_full, 'lazy_load_tables = (1|true)')" : "");
+    ch_select_tables(
+        client, CH_ROWS("t"), done, arg,
+        "SELECT if(engine IN ('Atomic', 'Ordinary'), 'its database has lazy_load_tables = 1', "
+        "concat('its database has the engine ', engine)) FROM system.databases WHERE name = %q "
+        "AND (engine NOT IN ('Atomic', 'Ordinary')%s)",
+        table->database,
+        caps->has_lazy_tables ? " OR match(engine_full, 'lazy_load_tables = (1|true)')" : "");
 }
 
 /* ---- the caller's limit ---- */

@@ -13,9 +13,9 @@
 /* TARGET_UNSUPPORTED if the server or the table rules out an overwrite. */
 int table_replace_check(const struct ch_caps *caps, const struct ch_table *table,
                         struct error *error);
-/* Appends a query whose answer is empty, or says why the table's database rules it out. */
-void table_replace_put_check(const struct ch_caps *caps, const struct ch_table *table,
-                             struct buf *sql);
+/* The answer has no row, or one that says why the table's database rules it out. */
+void table_replace_ask(struct ch_client *client, const struct ch_caps *caps,
+                       const struct ch_table *table, ch_answer_cb *done, void *arg);
 
 /* ---- the caller's limit ---- */
 

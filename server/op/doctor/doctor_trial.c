@@ -50,7 +50,7 @@ void doctor_select(struct coord *coord, const struct access_caller *caller, stru
 void doctor_ask(struct coord *coord, const struct access_caller *caller, struct buf *sql,
                 ch_answer_cb *done, void *arg)
 {
-    doctor_select(coord, caller, (struct ch_shape){0}, sql, done, arg);
+    doctor_select(coord, caller, CH_UNREAD, sql, done, arg);
 }
 
 /* One answer of ClickHouse is limited in size, so a list comes in pages. */

@@ -71,7 +71,7 @@ struct peer_request {
     /* Logs in as this caller. NULL: as the node, with its clickhouse_user. */
     const struct access_caller *caller;
     bool anonymous;      /* logs in as nobody */
-    uint64_t timeout_ms; /* as in ch_statement; 0: none */
+    uint64_t timeout_ms; /* as in ch_call */
 };
 
 /* Valid during the callback. */

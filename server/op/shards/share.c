@@ -413,10 +413,8 @@ static void read_on(struct share *share)
                       share->origin->has_settings, &sql);
     /* The SELECT names types, as the outbox's CREATE does. */
     size_t n = outbox_wraps(rows->table) ? coord->caps.create_params.n : 0;
-    const struct ch_statement statement = {.sql = buf_str(&sql),
-                                           .params = coord->caps.create_params.items,
-                                           .n_params = n,
-                                           .timeout_ms = coord->config->clickhouse_timeout_ms};
+    const struct ch_statement statement = {
+        .sql = buf_str(&sql), .params = coord->caps.create_params.items, .n_params = n};
     attempt->part_bytes = 0;
     attempt->download = ch_download(coord->client, &statement, rows_came, part_read, share);
     buf_clear(&sql);

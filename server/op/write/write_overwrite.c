@@ -136,12 +136,6 @@ void write_overwrite(struct op *op)
 
 /* ---- database, account ---- */
 
-static void ask(struct op *op, struct buf *sql, ch_answer_cb *done)
-{
-    ch_ask_tables(op->coord->client, buf_str(sql), done, op);
-    buf_clear(sql);
-}
-
 static const struct ch_table *checked_table(const struct coord_write *write)
 {
     return &write->graph->tables[write->n_overwrites_checked];
@@ -153,18 +147,17 @@ static void database_known(void *arg, const struct ch_answer *answer)
     const struct ch_table *table = checked_table(write);
     if (write_gave_up(write))
         return;
-    if (answer->code == 0 && *answer->body)
-        op_fail(&write->op, CHXA_E_TARGET_UNSUPPORTED, "%s.%s cannot be overwritten: %.*s",
-                table->database, table->table, (int)strcspn(answer->body, "\n"), answer->body);
+    if (ch_row_count(answer->rows))
+        op_fail(&write->op, CHXA_E_TARGET_UNSUPPORTED, "%s.%s cannot be overwritten: %s",
+                table->database, table->table, ch_text(answer->rows, 0, 0));
     else
         op_next_or_end(&write->op, answer->code, answer->error);
 }
 
 void write_database(struct op *op)
 {
-    struct buf sql = {0};
-    table_replace_put_check(&op->coord->caps, checked_table((struct coord_write *)op), &sql);
-    ask(op, &sql, database_known);
+    table_replace_ask(op->coord->client, &op->coord->caps, checked_table((struct coord_write *)op),
+                      database_known, op);
 }
 
 /* A server without CHECK GRANT rejects it. There, a missing grant blocks the commit. */
@@ -177,7 +170,7 @@ static void account_known(void *arg, const struct ch_answer *answer)
         return;
     if (answer->code && answer->code != CHXA_E_CLICKHOUSE_REJECTED) {
         op_next_or_end(op, answer->code, answer->error);
-    } else if (answer->code == 0 && strcmp(answer->body, "1\n") != 0) {
+    } else if (answer->code == 0 && !ch_grants(answer)) {
         struct buf text = {0};
         sql_put(&text,
                 "chxad's account may not overwrite %s.%s. To allow it: GRANT ALTER DELETE ON %t "
@@ -194,9 +187,8 @@ static void account_known(void *arg, const struct ch_answer *answer)
 void write_account(struct op *op)
 {
     const struct ch_table *table = checked_table((struct coord_write *)op);
-    struct buf sql = {0};
-    sql_put(&sql, "CHECK GRANT ALTER DELETE ON %t", table->database, table->table);
-    ask(op, &sql, account_known);
+    ch_select_tables(op->coord->client, CH_UNREAD, account_known, op,
+                     "CHECK GRANT ALTER DELETE ON %t", table->database, table->table);
 }
 
 /* ---- key ---- */
@@ -241,14 +233,15 @@ static void partitions_known(void *arg, const struct ch_answer *answer)
     const struct ch_table *table = checked_table(write);
     if (has_failed(write, answer))
         return;
-    char *odd = find_odd_id(write, answer->body);
-    int len = (int)strcspn(answer->body, ",");
+    const char *ids = ch_text(answer->rows, 0, 0);
+    char *odd = find_odd_id(write, ids);
+    int len = (int)strcspn(ids, ",");
     if (odd)
         op_fail(&write->op, CHXA_E_OUTSIDE_OVERWRITE,
                 "%s.%s has PARTITION BY %.200s, which never gives the id %s. Name the partitions "
                 "as in system.parts.partition_id%s%.*s",
                 table->database, table->table, write->keys[write->n_overwrites_checked].text, odd,
-                len ? ", such as " : "", len, answer->body);
+                len ? ", such as " : "", len, ids);
     else
         next_table(write);
     free(odd);
@@ -266,24 +259,20 @@ static void key_known(void *arg, const struct ch_answer *answer)
     const struct ch_table *table = checked_table(write);
     if (has_failed(write, answer))
         return;
-    if (!partition_key_finish(&write->keys[write->n_overwrites_checked], answer->body)) {
+    if (!partition_key_finish(&write->keys[write->n_overwrites_checked], answer->rows)) {
         op_fail(&write->op, CHXA_E_CLICKHOUSE_REJECTED,
                 "cannot read the types of the partition key of %s.%s", table->database,
                 table->table);
         return;
     }
     char *odd = is_first_key(write) ? find_odd_id(write, "") : NULL;
-    struct buf sql = {0};
-    if (odd) {
-        sql_put(&sql,
-                "SELECT concat(arrayStringConcat(arraySort(groupUniqArray(partition_id)), ','), "
-                "',') FROM system.parts WHERE active AND database = %q AND table = %q FORMAT "
-                "TabSeparated",
-                table->database, table->table);
-        ask(&write->op, &sql, partitions_known);
-    } else {
+    if (odd)
+        ch_select_tables(write->op.coord->client, CH_ROW("t"), partitions_known, write,
+                         "SELECT arrayStringConcat(arraySort(groupUniqArray(partition_id)), ',')"
+                         " FROM system.parts WHERE active AND database = %q AND table = %q",
+                         table->database, table->table);
+    else
         next_table(write);
-    }
     free(odd);
 }
 
@@ -308,7 +297,7 @@ void write_key(struct op *op)
     const struct ch_table *table = checked_table(write);
     partition_key_begin(&write->keys[write->n_overwrites_checked], table->database, table->table,
                         table->schema, &sql);
-    ask(op, &sql, key_known);
+    ch_select_tables(op->coord->client, CH_JSON_ROWS("tt"), key_known, op, "%b", &sql);
 }
 
 void write_overwrite_clear(struct coord_write *write)

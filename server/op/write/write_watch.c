@@ -88,10 +88,9 @@ static void polled(void *arg, const struct ch_answer *answer)
 {
     struct write_watch *watch = arg;
     watch->poll = NULL;
-    if (watch->write && !watch->copies && answer->code == 0 && answer->body_bytes) {
-        char *at;
-        uint64_t read = strtoull(answer->body, &at, 10), total = strtoull(at, &at, 10);
-        uint64_t written = strtoull(at, NULL, 10);
+    if (watch->write && !watch->copies && ch_row_count(answer->rows)) {
+        uint64_t read = ch_number(answer->rows, 0, 0), total = ch_number(answer->rows, 0, 1);
+        uint64_t written = ch_number(answer->rows, 0, 2);
         struct buf text = {0};
         buf_puts(&text, human_count(HUMAN_ROOM, read));
         if (total >= read && total)
@@ -107,9 +106,10 @@ static void poll_progress(struct write_watch *watch)
     struct buf sql = {0};
     sql_put(&sql,
             "SELECT read_rows, total_rows_approx, written_rows FROM system.processes "
-            "WHERE query_id = %q FORMAT TSV",
+            "WHERE query_id = %q",
             watch->write->query_id);
-    const struct ch_statement statement = {.sql = buf_str(&sql), .timeout_ms = QUERY_MS};
+    const struct ch_statement statement = {
+        .sql = buf_str(&sql), .shape = CH_ROWS("nnn"), .timeout_ms = QUERY_MS};
     watch->poll = ch_query(watch->coord->client, &statement, polled, watch);
     buf_clear(&sql);
 }

@@ -62,15 +62,13 @@ void partition_key_begin(struct partition_key *key, const char *database, const 
     for (size_t i = 0; i < key->n; i++)
         buf_printf(sql, "%s AS chxa_key_%zu, ", key->expressions[i], i);
     ask_times(key, json_object_get(root, "columns"), sql);
-    sql_put(sql, "toDateTime(0, timezone()) FROM %t) FORMAT JSONCompact", database, table);
+    sql_put(sql, "toDateTime(0, timezone()) FROM %t)", database, table);
     free(list);
     json_decref(root);
 }
 
-bool partition_key_finish(struct partition_key *key, const char *answer)
+bool partition_key_finish(struct partition_key *key, const json_t *rows)
 {
-    json_t *root = json_loads(answer, 0, NULL);
-    const json_t *rows = json_object_get(root, "data");
     for (size_t i = 0; i < key->n; i++)
         key->types[i] = mem_strdup(member_at(json_array_get(rows, i), 1));
     size_t row = key->n;
@@ -78,7 +76,6 @@ bool partition_key_finish(struct partition_key *key, const char *answer)
         json_object_iter_set_new(key->times, at,
                                  json_string(member_at(json_array_get(rows, row++), 1)));
     key->zone = arguments_of(member_at(json_array_get(rows, row), 1), "DateTime");
-    json_decref(root);
     return key->zone != NULL;
 }
 

@@ -27,8 +27,8 @@ struct partition_key {
  * tables/table_schema.h. */
 void partition_key_begin(struct partition_key *key, const char *database, const char *table,
                          const char *schema, struct buf *sql);
-/* False if the answer is not understood. */
-bool partition_key_finish(struct partition_key *key, const char *answer);
+/* Takes that query's rows. False if they are not understood. */
+bool partition_key_finish(struct partition_key *key, const json_t *rows);
 void partition_key_clear(struct partition_key *key);
 
 /* False if no ordinary value has this id. A date outside its type's range may still give it. */
