@@ -84,8 +84,8 @@ static void profile_told(void *arg, int code, struct error *error,
         return;
     }
     json_t *settings = json_object_get(inquiry->answer, "settings");
-    for (size_t i = 0; profile && i < profile->n_differences; i++) {
-        const struct ch_param *setting = &profile->differences[i];
+    for (size_t i = 0; profile && i < profile->differences.n; i++) {
+        const struct ch_param *setting = &profile->differences.items[i];
         if (json_object_get(settings, setting->name))
             json_object_set_new(settings, setting->name, json_string(setting->value));
     }

@@ -275,8 +275,9 @@ bool implicit_token_find(struct api_call *call, const struct write_params *param
                               .query_xid = query_xid,
                               .done = done,
                               .arg = arg};
-    const struct dedup_insert insert = {call->caller,     &params->head,      setting_of, search,
-                                        params->settings, params->n_settings, NULL};
+    const struct dedup_insert insert = {call->caller, &params->head,          setting_of,
+                                        search,       params->settings.items, params->settings.n,
+                                        NULL};
     dedup_find_scope(call->api->coord, &insert, scope_found, search);
     return false;
 }

@@ -58,24 +58,23 @@ int relay_start(const struct api_call *call, const char *node, int64_t body_byte
     int code = peers_client(coord_peers(call->api->coord), node, &client, error);
     if (code)
         return code;
-    struct ch_param *headers = mem_array(head->n_headers + 3, sizeof *headers);
-    size_t n = 0;
-    headers[n++] = (struct ch_param){RELAY_MARK, call->api->config->node};
-    headers[n++] = (struct ch_param){PEERS_ADDRESSEE, node};
+    struct ch_params headers = {0};
+    ch_params_add(&headers, RELAY_MARK, call->api->config->node);
+    ch_params_add(&headers, PEERS_ADDRESSEE, node);
     if (*call->session.digest)
-        headers[n++] = (struct ch_param){WRITE_RELAYED_SESSION, call->session.digest};
+        ch_params_add(&headers, WRITE_RELAYED_SESSION, call->session.digest);
     /* Connection may name headers to drop, and ours must arrive. */
     for (size_t i = 0; i < head->n_headers; i++)
         if (strcasecmp(head->headers[i].name, "Connection") != 0)
-            headers[n++] = (struct ch_param){head->headers[i].name, head->headers[i].value};
+            ch_params_add(&headers, head->headers[i].name, head->headers[i].value);
     const struct ch_proxy_request request = {.method = head->method,
                                              .target = head->target,
-                                             .headers = headers,
-                                             .n_headers = n,
+                                             .headers = headers.items,
+                                             .n_headers = headers.n,
                                              .body_bytes = body_bytes,
                                              .timeout_ms = timeout_ms};
     *ret_request = ch_proxy(client, &request, handler, done, arg);
-    free(headers);
+    ch_params_clear(&headers);
     return 0;
 }
 

@@ -26,8 +26,8 @@ void write_params_clear(struct write_params *params)
 {
     free(params->statement);
     insert_head_clear(&params->head);
-    free(params->settings);
-    free(params->own);
+    ch_params_clear(&params->settings);
+    ch_params_clear(&params->own);
     *params = (struct write_params){0};
 }
 
@@ -97,15 +97,6 @@ static int judge_setting(struct write_params *params, struct access_caller *call
     return 0;
 }
 
-/* For the caller's own statement. NULL is no value. */
-static void add_own(struct write_params *params, const char *name, const char *value)
-{
-    if (value == NULL)
-        return;
-    params->own = mem_grow(params->own, params->n_own, sizeof *params->own);
-    params->own[params->n_own++] = (struct ch_param){name, value};
-}
-
 /* Setting names are identifiers; anything else is a typo or an attack. */
 static bool is_word(const char *name)
 {
@@ -140,7 +131,6 @@ static int read_settings(struct write_params *params, const struct api_call *cal
 {
     const struct http_head *head = http_request_head(call->request);
     bool uses_parameters = may_use_parameters(params, call);
-    params->settings = mem_array(head->n_params + 1, sizeof *params->settings);
     for (size_t i = 0; i < head->n_params; i++) {
         const struct ch_param setting = {head->params[i].name, head->params[i].value};
         const char *name = setting.name;
@@ -155,16 +145,16 @@ static int read_settings(struct write_params *params, const struct api_call *cal
             no_effect(NO_EFFECT_PARAMETER, name) ||
             (chxa_has_prefix(name, "param_") && !uses_parameters))
             continue;
-        if (!is_word(name) || params->n_settings == SETTINGS_MAX || is_misspelled(name))
+        if (!is_word(name) || params->settings.n == SETTINGS_MAX || is_misspelled(name))
             return error_set(error, CHXA_E_INVALID_REQUEST, "%.100s is not a setting for an INSERT",
                              name);
         if (applies || selects)
-            params->settings[params->n_settings++] = setting;
-        add_own(params, name, setting.value);
+            ch_params_add_item(&params->settings, setting);
+        ch_params_add(&params->own, name, setting.value);
     }
     const char *quota_key = http_request_header(call->request, "X-ClickHouse-Quota");
-    add_own(params, "quota_key",
-            quota_key ? quota_key : http_request_param(call->request, "quota_key"));
+    ch_params_add(&params->own, "quota_key",
+                  quota_key ? quota_key : http_request_param(call->request, "quota_key"));
     return 0;
 }
 
@@ -176,9 +166,8 @@ const char *write_params_setting(const struct write_params *params, const struct
     for (size_t i = head->n_params; value == NULL && i-- > 0;)
         if (strcmp(head->params[i].name, name) == 0)
             value = head->params[i].value;
-    for (size_t i = 0; value == NULL && i < call->session.n_settings; i++)
-        if (strcmp(call->session.settings[i].name, name) == 0)
-            value = call->session.settings[i].value;
+    if (value == NULL)
+        value = ch_params_find(call->session.settings.items, call->session.settings.n, name);
     return value;
 }
 
@@ -280,7 +269,7 @@ bool write_params_read_session(const struct insert_head *head, const char *datab
                                struct api_call *call, session_cb *done, void *arg)
 {
     struct session_name name = api_session_name(call);
-    name.guard = call->guard.n_params ? &call->guard : NULL;
+    name.guard = call->guard.params.n ? &call->guard : NULL;
     bool needs_database = !call->caller->is_node && database == NULL && head->database == NULL;
     if (call->session.database || head->table == NULL || !(name.id || needs_database))
         return true;
@@ -324,9 +313,9 @@ static int check_query(const struct write_params *params, const struct api_call 
 static bool changes_compatibility(const struct write_params *params, const struct api_call *call)
 {
     const struct session *session = &call->session;
-    for (size_t i = 0; i < session->n_settings; i++)
-        if (strcmp(session->settings[i].name, "compatibility") == 0)
-            return strcmp(session->settings[i].value,
+    for (size_t i = 0; i < session->settings.n; i++)
+        if (strcmp(session->settings.items[i].name, "compatibility") == 0)
+            return strcmp(session->settings.items[i].value,
                           write_params_setting(params, call, "compatibility")) != 0;
     return false;
 }
@@ -335,15 +324,16 @@ static void give_own_session(struct write_params *params, const struct api_call 
 {
     const struct session *session = &call->session;
     if (keeps_session(call)) {
-        add_own(params, "session_id", http_request_param(call->request, "session_id"));
-        add_own(params, "session_timeout", http_request_param(call->request, "session_timeout"));
+        ch_params_add(&params->own, "session_id", http_request_param(call->request, "session_id"));
+        ch_params_add(&params->own, "session_timeout",
+                      http_request_param(call->request, "session_timeout"));
         return;
     }
-    for (size_t i = 0; i < session->n_settings; i++) {
-        const char *name = session->settings[i].name;
+    for (size_t i = 0; i < session->settings.n; i++) {
+        const char *name = session->settings.items[i].name;
         if (!insert_setting_refused(name) && !chxa_has_word(parameters_applied, name, strncmp) &&
             http_request_param(call->request, name) == NULL)
-            add_own(params, name, session->settings[i].value);
+            ch_params_add(&params->own, name, session->settings.items[i].value);
     }
 }
 
@@ -374,19 +364,19 @@ int write_params_take_session(struct write_params *params, struct api_call *call
         return 0;
     if (check_session(params, call, error))
         return error->code;
-    if (session->sets_roles && caller->user && caller->n_roles == 0) {
+    if (session->sets_roles && caller->user && caller->roles.n == 0) {
         if (session_give_roles(session, caller, error))
             return error->code;
         /* The node's own account is an ordinary user now, whose URL is judged more strictly. */
-        size_t n = 0;
-        for (size_t i = 0; i < params->n_settings; i++) {
+        for (size_t i = 0; i < params->settings.n;) {
             bool applies;
-            if (judge_setting(params, caller, &params->settings[i], &applies, error))
+            if (judge_setting(params, caller, &params->settings.items[i], &applies, error))
                 return error->code;
-            if (applies || insert_setting_selects(params->settings[i].name))
-                params->settings[n++] = params->settings[i];
+            if (applies || insert_setting_selects(params->settings.items[i].name))
+                i++;
+            else
+                ch_params_remove(&params->settings, i);
         }
-        params->n_settings = n;
     }
     if (params->database == NULL && session->database &&
         strcmp(session->database, coord_caps(call->api->coord)->default_database) != 0)
@@ -395,17 +385,14 @@ int write_params_take_session(struct write_params *params, struct api_call *call
     if (caller->has_temporary_tables && params->head.reads && check_query(params, call, error))
         return error->code;
     give_own_session(params, call);
-    struct ch_param *settings = mem_array(session->n_settings + 1, sizeof *settings);
-    size_t n = 0;
-    for (size_t i = 0; error->code == 0 && i < session->n_settings; i++) {
-        const char *name = session->settings[i].name;
+    ch_params_clear(&caller->settings);
+    for (size_t i = 0; error->code == 0 && i < session->settings.n; i++) {
+        const char *name = session->settings.items[i].name;
         bool applies;
-        if (judge_setting(params, caller, &session->settings[i], &applies, error) == 0 && applies &&
-            !no_effect(NO_EFFECT_PROFILE, name) &&
+        if (judge_setting(params, caller, &session->settings.items[i], &applies, error) == 0 &&
+            applies && !no_effect(NO_EFFECT_PROFILE, name) &&
             !chxa_has_word(parameters_applied, name, strncmp))
-            settings[n++] = session->settings[i];
+            ch_params_add_item(&caller->settings, session->settings.items[i]);
     }
-    access_take_settings(caller, settings, n);
-    free(settings);
     return error->code;
 }

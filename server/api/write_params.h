@@ -21,10 +21,8 @@ struct write_params {
     struct insert_head head; /* of the statement as it was sent */
     bool is_parsed;          /* else the coordinator will refuse the statement */
     const char *database;    /* the current one; NULL: that of the node's account */
-    struct ch_param *settings;
-    size_t n_settings;
-    struct ch_param *own; /* these three as in struct coord_own */
-    size_t n_own;
+    struct ch_params settings;
+    struct ch_params own; /* these two as in struct coord_own */
     bool reads;
 };
 

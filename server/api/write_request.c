@@ -277,9 +277,10 @@ int write_request_take_session(struct write_request *in, struct error *error)
     int code = write_params_take_session(&in->taken, in->call, error);
     in->params.query = in->taken.statement;
     in->params.database = in->taken.database;
-    in->params.settings = in->taken.settings;
-    in->params.n_settings = in->taken.n_settings;
-    in->params.own = (struct coord_own){in->taken.own, in->taken.n_own, in->taken.reads, NULL};
+    in->params.settings = in->taken.settings.items;
+    in->params.n_settings = in->taken.settings.n;
+    in->params.own =
+        (struct coord_own){in->taken.own.items, in->taken.own.n, in->taken.reads, NULL};
     return code;
 }
 

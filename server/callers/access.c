@@ -61,8 +61,7 @@ struct question {
     char key[HASH_HEX_BYTES + 1];
     char *sql;
     char *database, *table; /* the INSERT's target; NULL: a login check */
-    struct ch_param *settings;
-    size_t n_settings;
+    struct ch_params settings;
     bool operates; /* the table is ACCESS_OPERATORS */
     bool deletes;  /* it is a CHECK GRANT, and not an INSERT */
     bool made;     /* this check has tried to create that table */
@@ -172,8 +171,8 @@ void access_release(struct access_caller *caller)
     free(caller->user);
     free(caller->login);
     free(caller->address);
-    ch_params_free(caller->roles, caller->n_roles);
-    ch_params_free(caller->settings, caller->n_settings);
+    ch_params_clear(&caller->roles);
+    ch_params_clear(&caller->settings);
     free(caller);
 }
 
@@ -181,19 +180,10 @@ void access_take_roles(struct access_caller *caller, const char *const *roles, s
 {
     if (n_roles == 0 || caller->access->everybody)
         return;
-    ch_params_free(caller->roles, caller->n_roles);
-    caller->roles = mem_array(n_roles, sizeof *caller->roles);
-    caller->n_roles = n_roles;
+    ch_params_clear(&caller->roles);
     for (size_t i = 0; i < n_roles; i++)
-        caller->roles[i] = (struct ch_param){mem_strdup("role"), mem_strdup(roles[i])};
+        ch_params_add(&caller->roles, "role", roles[i]);
     caller->is_node = false;
-}
-
-void access_take_settings(struct access_caller *caller, const struct ch_param *settings, size_t n)
-{
-    ch_params_free(caller->settings, caller->n_settings);
-    caller->settings = ch_params_copy(settings, n);
-    caller->n_settings = n;
 }
 
 size_t access_account(const struct access_caller *caller,
@@ -230,9 +220,9 @@ static void make_key(const struct access_caller *caller, struct question *questi
     hash_text(hash, caller->password);
     hash_text(hash, caller->address);
     hash_text(hash, question->sql);
-    for (size_t i = 0; i < question->n_settings; i++) {
-        hash_text(hash, question->settings[i].name);
-        hash_text(hash, question->settings[i].value);
+    for (size_t i = 0; i < question->settings.n; i++) {
+        hash_text(hash, question->settings.items[i].name);
+        hash_text(hash, question->settings.items[i].value);
     }
     hash_final(hash, question->key);
 }
@@ -269,10 +259,10 @@ static int refuse_insert(const struct question *question, const struct access_ca
     struct buf grant = {0};
     buf_printf(&text, "user %s may not insert into %s.%s. ", user, question->database,
                question->table);
-    for (size_t i = 0; i < caller->n_roles; i++)
+    for (size_t i = 0; i < caller->roles.n; i++)
         buf_printf(&text, "%s%s%s", i ? ", " : "The request or its session chooses the roles ",
-                   caller->roles[i].value,
-                   i + 1 == caller->n_roles ? "; others do not count. " : "");
+                   caller->roles.items[i].value,
+                   i + 1 == caller->roles.n ? "; others do not count. " : "");
     if (ch_code == CH_READONLY)
         buf_puts(&text, "ClickHouse lets this user only read (readonly in the user's profile)");
     else if (ch_code == CH_DATABASE_ACCESS_DENIED)
@@ -352,7 +342,7 @@ static bool counts_unanswered(const struct access_caller *caller, struct yes *ye
 
 static void question_free(struct question *question)
 {
-    ch_params_free(question->settings, question->n_settings);
+    ch_params_clear(&question->settings);
     free(question->sql);
     free(question->database);
     free(question->table);
@@ -370,8 +360,8 @@ static void question_send(struct question *question)
         account[1].value = caller->access->guess;
     const struct ch_statement statement = {
         .sql = question->sql,
-        .params = question->settings,
-        .n_params = question->n_settings,
+        .params = question->settings.items,
+        .n_params = question->settings.n,
         .account = account,
         .n_account = n_account,
         .timeout_ms = TIMEOUT_MS,
@@ -456,7 +446,7 @@ static void accepted(struct access_caller *caller)
 {
     const struct config *config = caller->access->config;
     if (*config->clickhouse_password && strcmp(caller->user, config->clickhouse_user) == 0 &&
-        caller->n_roles == 0)
+        caller->roles.n == 0)
         caller->is_node = true;
 }
 
@@ -527,20 +517,11 @@ static struct question *find_question(struct question_list *list, const char *ke
     return NULL;
 }
 
-static void question_add(struct question *question, const char *name, const char *value)
-{
-    question->settings =
-        mem_realloc(question->settings, (question->n_settings + 1) * sizeof(struct ch_param));
-    question->settings[question->n_settings++] =
-        (struct ch_param){mem_strdup(name), mem_strdup(value)};
-}
-
 /* Takes ownership of `question`. Returns true on a cache hit, without calling done. */
 static bool ask(struct access_caller *caller, struct question *question, access_cb *done, void *arg)
 {
     struct access *access = caller->access;
-    for (size_t i = 0; i < caller->n_roles; i++)
-        question_add(question, caller->roles[i].name, caller->roles[i].value);
+    ch_params_append(&question->settings, &caller->roles);
     make_key(caller, question);
     const struct yes *yes = find_yes(access, question);
     if (yes && clock_monotonic_ms() < yes->until_ms) {
@@ -573,8 +554,7 @@ static struct yes *place_for(const struct access_caller *caller, const char *wha
                              char ret_key[HASH_HEX_BYTES + 1])
 {
     char *text = mem_strdup(what);
-    struct question question = {
-        .sql = text, .table = text, .settings = caller->roles, .n_settings = caller->n_roles};
+    struct question question = {.sql = text, .table = text, .settings = caller->roles};
     make_key(caller, &question);
     memcpy(ret_key, question.key, sizeof question.key);
     struct yes *place = place_of(caller->access, &question);
@@ -627,10 +607,8 @@ static struct question *question_insert(const struct access_insert *insert)
     question->sql = buf_take(&sql);
     question->database = mem_strdup(insert->database);
     question->table = mem_strdup(insert->table);
-    question->settings = ch_params_copy(insert->settings, insert->n_settings);
-    question->n_settings = insert->n_settings;
-    if (insert->current_database)
-        question_add(question, "database", insert->current_database);
+    ch_params_add_all(&question->settings, insert->settings, insert->n_settings);
+    ch_params_add(&question->settings, "database", insert->current_database);
     return question;
 }
 
@@ -640,9 +618,8 @@ bool access_insert(struct access_caller *caller, const struct access_insert *ins
     if (is_known(caller))
         return true;
     struct question *question = question_insert(insert);
-    for (size_t i = 0; i < caller->n_settings; i++)
-        if (strcmp(caller->settings[i].name, WIDENS_COLUMNS) == 0)
-            question_add(question, WIDENS_COLUMNS, caller->settings[i].value);
+    ch_params_add(&question->settings, WIDENS_COLUMNS,
+                  ch_params_find(caller->settings.items, caller->settings.n, WIDENS_COLUMNS));
     return ask(caller, question, done, arg);
 }
 

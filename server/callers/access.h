@@ -54,10 +54,8 @@ struct access_caller {
     char *login; /* as `user`, but also with access = none; NULL: no header can carry it */
     char *password;
     char *address;
-    struct ch_param *roles; /* as URL parameters; none: the user's default roles */
-    size_t n_roles;
-    struct ch_param *settings; /* those that the session has set, as far as a write may have them */
-    size_t n_settings;
+    struct ch_params roles;    /* as URL parameters; none: the user's default roles */
+    struct ch_params settings; /* those that the session has set, as far as a write may have them */
     struct session_hold *hold; /* on its session, while its request runs (session.h); or NULL */
     struct named_query *query; /* likewise, its INSERT with a query id (named_query.h); or NULL */
     bool has_temporary_tables; /* in a session that its statement cannot run in */
@@ -79,8 +77,6 @@ void access_release(struct access_caller *caller);
 /* Limits the caller to these roles, unless there are none, or access is none. Copied. The node's own
  * account then counts as an ordinary user, because the roles may forbid what it does. */
 void access_take_roles(struct access_caller *caller, const char *const *roles, size_t n_roles);
-/* Sets caller->settings. Copied. */
-void access_take_settings(struct access_caller *caller, const struct ch_param *settings, size_t n);
 
 /* Fills in the headers that log in to ClickHouse as the caller, and returns their number. */
 #define ACCESS_ACCOUNT_HEADERS 3u

@@ -29,8 +29,7 @@ struct waiter {
 /* The query for one account's settings. */
 struct reading {
     struct entry *entry;
-    struct ch_param *account;
-    size_t n_account;
+    struct ch_params account;
     enum profile_lifts lifts;
     struct buf answer;
 };
@@ -40,8 +39,7 @@ struct entry {
     struct caller_profiles *profiles;
     /* The key: the user, and the URL parameters of the caller's query. */
     char *user;
-    struct ch_param *params;
-    size_t n_params;
+    struct ch_params params;
     struct caller_profile profile;
     uint64_t until_ms; /* monotonic; 0: there is no profile */
     /* while it is being read */
@@ -72,10 +70,10 @@ struct caller_profiles *caller_profiles_new(struct ch_client *client, const stru
 
 static void reading_clear(struct reading *reading)
 {
-    for (size_t i = 0; i < reading->n_account; i++) /* one of them is the password */
-        explicit_bzero((char *)(uintptr_t)reading->account[i].value,
-                       strlen(reading->account[i].value));
-    ch_params_free(reading->account, reading->n_account);
+    for (size_t i = 0; i < reading->account.n; i++) /* one of them is the password */
+        explicit_bzero((char *)(uintptr_t)reading->account.items[i].value,
+                       strlen(reading->account.items[i].value));
+    ch_params_clear(&reading->account);
     buf_clear(&reading->answer);
     *reading = (struct reading){0};
 }
@@ -115,7 +113,7 @@ static bool reading_failed(struct reading *reading, const struct ch_answer *answ
 {
     struct entry *entry = reading->entry;
     const char *text = answer->code ? error_message(answer->error) : "The answer is empty";
-    const char *user = reading->account[0].value;
+    const char *user = reading->account.items[0].value;
     int ch_code = answer->ch_code;
     if (answer->code && (answer->code != CHXA_E_CLICKHOUSE_REJECTED || ch_refusal_passes(ch_code) ||
                          ch_is_overloaded(ch_code, text)))
@@ -164,10 +162,10 @@ static void reading_send(struct reading *reading)
     bool is_node_lifted = !of_caller && !is_old && reading->lifts != PROFILE_LIFTS_NONE;
     const struct ch_statement statement = {
         .sql = sql,
-        .params = of_caller ? entry->params : &dialect,
-        .n_params = of_caller ? entry->n_params : is_node_lifted,
-        .account = reading->account,
-        .n_account = reading->n_account,
+        .params = of_caller ? entry->params.items : &dialect,
+        .n_params = of_caller ? entry->params.n : is_node_lifted,
+        .account = reading->account.items,
+        .n_account = reading->account.n,
     };
     ch_query(profiles->client, &statement, reading_answered, reading);
     free(sql);
@@ -182,8 +180,7 @@ static void reading_start(struct reading *reading, struct entry *entry,
         {"X-ClickHouse-User", config->clickhouse_user},
         {"X-ClickHouse-Key", config->clickhouse_password}};
     reading->entry = entry;
-    reading->n_account = guest ? access_account(guest, account) : 2;
-    reading->account = ch_params_copy(account, reading->n_account);
+    ch_params_add_all(&reading->account, account, guest ? access_account(guest, account) : 2);
     entry->n_running++;
     reading_send(reading);
 }
@@ -201,35 +198,23 @@ static void drop_oldest(struct caller_profiles *profiles)
     profiles->n_entries--;
     profile_clear(&entry->profile);
     free(entry->user);
-    ch_params_free(entry->params, entry->n_params);
+    ch_params_clear(&entry->params);
     free(entry);
 }
 
-static bool has_params(const struct entry *entry, const struct ch_param *params, size_t n_params)
-{
-    for (size_t i = 0; entry->n_params == n_params && i < n_params; i++)
-        if (strcmp(entry->params[i].name, params[i].name) != 0 ||
-            strcmp(entry->params[i].value, params[i].value) != 0)
-            return false;
-    return entry->n_params == n_params;
-}
-
-/* Returns an array for the caller to free. Its texts are borrowed. */
-static struct ch_param *params_of(const struct caller_profile_key *key, size_t *ret_n)
+/* The caller clears the result. */
+static struct ch_params params_of(const struct caller_profile_key *key)
 {
     const struct access_caller *caller = key->caller;
-    size_t n_roles = caller ? caller->n_roles : 0, n_settings = caller ? caller->n_settings : 0;
-    struct ch_param *params = mem_array(n_roles + n_settings + 2, sizeof *params);
-    size_t n = 0;
-    for (size_t i = 0; i < n_roles; i++)
-        params[n++] = caller->roles[i];
-    for (size_t i = 0; i < n_settings; i++)
-        params[n++] = caller->settings[i];
+    struct ch_params params = {0};
+    if (caller) {
+        ch_params_append(&params, &caller->roles);
+        ch_params_append(&params, &caller->settings);
+    }
     if (key->profile && *key->profile)
-        params[n++] = (struct ch_param){"profile", key->profile};
+        ch_params_add(&params, "profile", key->profile);
     if (key->compatibility && *key->compatibility)
-        params[n++] = (struct ch_param){"compatibility", key->compatibility};
-    *ret_n = n;
+        ch_params_add(&params, "compatibility", key->compatibility);
     return params;
 }
 
@@ -237,11 +222,11 @@ static struct ch_param *params_of(const struct caller_profile_key *key, size_t *
 static struct entry *entry_of(struct caller_profiles *profiles, const char *user,
                               const struct caller_profile_key *key)
 {
-    size_t n_params;
-    struct ch_param *params = params_of(key, &n_params);
+    struct ch_params params = params_of(key);
     struct entry *entry;
     TAILQ_FOREACH (entry, &profiles->entries, link)
-        if (strcmp(entry->user, user) == 0 && has_params(entry, params, n_params))
+        if (strcmp(entry->user, user) == 0 &&
+            ch_params_equal(&entry->params, params.items, params.n))
             break;
     if (entry) {
         TAILQ_REMOVE(&profiles->entries, entry, link);
@@ -251,13 +236,12 @@ static struct entry *entry_of(struct caller_profiles *profiles, const char *user
         entry = mem_alloc(sizeof *entry);
         entry->profiles = profiles;
         entry->user = mem_strdup(user);
-        entry->params = ch_params_copy(params, n_params);
-        entry->n_params = n_params;
+        ch_params_append(&entry->params, &params);
         STAILQ_INIT(&entry->waiters);
         profiles->n_entries++;
     }
     TAILQ_INSERT_TAIL(&profiles->entries, entry, link);
-    free(params);
+    ch_params_clear(&params);
     return entry;
 }
 
@@ -276,7 +260,7 @@ const struct caller_profile *caller_profile_get(struct caller_profiles *profiles
     if (entry->n_running == 0) {
         /* The caller's first, to reuse the connection of its last query. On another one, ClickHouse may still
          * count that query against the caller's max_concurrent_queries_for_user. */
-        if (guest || entry->n_params)
+        if (guest || entry->params.n)
             reading_start(&entry->of_caller, entry, guest);
         reading_start(&entry->of_node, entry, NULL);
     }

@@ -24,14 +24,11 @@
 
 struct caller_profile {
     /* What to add to an INSERT of the node's account. */
-    struct ch_param *differences;
-    size_t n_differences;
+    struct ch_params differences;
     /* What that INSERT then has, as far as a profile has set it. Includes the differences. */
-    struct ch_param *settings;
-    size_t n_settings;
+    struct ch_params settings;
     /* The caller's settings about deduplication, which a staged INSERT does not get. */
-    struct ch_param *deduplication;
-    size_t n_deduplication;
+    struct ch_params deduplication;
     uint64_t drop_bytes_max;  /* TABLE_DROP_LIMIT, if the caller's is set; else 0 */
     uint64_t partitions_max;  /* max_partitions_per_insert_block; 0: no limit */
     bool may_lift_partitions; /* the node's account may set that limit to 0 */

@@ -49,8 +49,8 @@ static void ask(struct check *check)
             check->database);
     const struct ch_statement statement = {
         .sql = buf_str(&sql),
-        .params = check->caller->roles,
-        .n_params = check->caller->n_roles,
+        .params = check->caller->roles.items,
+        .n_params = check->caller->roles.n,
         .account = account,
         .n_account = access_account(check->caller, account),
         .timeout_ms = TIMEOUT_MS,

@@ -135,10 +135,11 @@ static bool allows(const struct row *row, const char *value)
 
 /* ---- comparing ---- */
 
-static void add(struct ch_param **params, size_t *n, const struct row *row)
+static void add(struct ch_params *params, const struct row *row)
 {
-    *params = mem_grow(*params, *n, sizeof **params);
-    (*params)[(*n)++] = (struct ch_param){mem_strdup(row->name), url_value(row)};
+    char *value = url_value(row);
+    ch_params_add(params, row->name, value);
+    free(value);
 }
 
 /* node: NULL if the node's account lacks the setting. */
@@ -150,7 +151,7 @@ static int compare_rows(const struct row *caller, const struct row *node, const 
         return error_set(error, CHXA_E_ACCESS_DENIED,
                          "user %s may not insert with this profile: it sets readonly", user);
     if (strstr(caller->name, "deduplicate") || strcmp(caller->name, "async_insert") == 0)
-        add(&profile->deduplication, &profile->n_deduplication, caller);
+        add(&profile->deduplication, caller);
     if (strcmp(caller->name, TABLE_DROP_LIMIT) ==
         0) { /* unset, it shows a value that does not apply */
         profile->drop_bytes_max = *caller->changed == '1' ? strtoull(caller->value, NULL, 10) : 0;
@@ -169,13 +170,13 @@ static int compare_rows(const struct row *caller, const struct row *node, const 
                              "chxad's account that value: remove the constraint from the "
                              "profile of chxad's account",
                              user, caller->name, caller->value);
-        add(&profile->settings, &profile->n_settings, node);
+        add(&profile->settings, node);
         return 0;
     }
     if (differs)
-        add(&profile->differences, &profile->n_differences, caller);
+        add(&profile->differences, caller);
     if (differs || *caller->changed == '1')
-        add(&profile->settings, &profile->n_settings, caller);
+        add(&profile->settings, caller);
     return 0;
 }
 
@@ -193,20 +194,19 @@ int profile_compare(const struct buf *of_caller, const struct buf *of_node, cons
     return code;
 }
 
-void profile_changes(const struct buf *answer, const struct buf *before, struct ch_param **params,
-                     size_t *n_params)
+void profile_changes(const struct buf *answer, const struct buf *before, struct ch_params *params)
 {
     size_t at = 0, at_before = 0;
     struct row row, old;
     while (next_row(answer, &at, &row))
         if (!find_row(before, &at_before, row.name, &old) || strcmp(row.value, old.value) != 0)
-            add(params, n_params, &row);
+            add(params, &row);
 }
 
 void profile_clear(struct caller_profile *profile)
 {
-    ch_params_free(profile->differences, profile->n_differences);
-    ch_params_free(profile->settings, profile->n_settings);
-    ch_params_free(profile->deduplication, profile->n_deduplication);
+    ch_params_clear(&profile->differences);
+    ch_params_clear(&profile->settings);
+    ch_params_clear(&profile->deduplication);
     *profile = (struct caller_profile){0};
 }

@@ -32,7 +32,6 @@ int profile_compare(const struct buf *of_caller, const struct buf *of_node, cons
 void profile_clear(struct caller_profile *profile);
 
 /* Appends each setting whose value differs from that in `before`. Takes two whole answers. */
-void profile_changes(const struct buf *answer, const struct buf *before, struct ch_param **params,
-                     size_t *n_params);
+void profile_changes(const struct buf *answer, const struct buf *before, struct ch_params *params);
 
 #endif

@@ -257,27 +257,25 @@ static void entry_query(struct session_entry *entry, const struct access_caller 
                         ch_answer_cb *done)
 {
     struct ch_param account[ACCESS_ACCOUNT_HEADERS];
-    size_t n = name->guard ? name->guard->n_params : 0;
-    struct ch_param *params = mem_array(n + 4, sizeof *params);
-    for (size_t i = 0; i < n; i++)
-        params[i] = name->guard->params[i];
+    struct ch_params params = {0};
+    if (name->guard)
+        ch_params_append(&params, &name->guard->params);
     /* A touch must not make a lost session anew: a write may be about to run in it. */
     bool is_expected = entry->state == ENTRY_TOUCHES ? entry->memory.state != MEMORY_EMPTY
                                                      : session_memory_expects(&entry->memory);
-    if (entry->id)
-        params[n++] = (struct ch_param){"session_id", entry->id};
+    ch_params_add(&params, "session_id", entry->id);
     if (entry->id && name->timeout)
-        params[n++] = (struct ch_param){"session_timeout", name->timeout};
+        ch_params_add(&params, "session_timeout", name->timeout);
     if (entry->id && (name->checks || is_expected))
-        params[n++] = (struct ch_param){"session_check", "1"};
+        ch_params_add(&params, "session_check", "1");
     if (entry->state == ENTRY_CLOSES)
-        params[n++] = (struct ch_param){"close_session", "1"};
-    statement.params = params;
-    statement.n_params = n;
+        ch_params_add(&params, "close_session", "1");
+    statement.params = params.items;
+    statement.n_params = params.n;
     statement.account = account;
     statement.n_account = access_account(caller, account);
     ch_query(entry->sessions->client, &statement, done, entry);
-    free(params);
+    ch_params_clear(&params);
 }
 
 static void look_send(struct session_entry *entry)

@@ -42,8 +42,7 @@ struct session_name {
 /* How a session differs from a new one. Start with it zeroed. */
 struct session {
     char *database; /* the current one; NULL: the caller cannot log in, and access is none */
-    struct ch_param *settings;
-    size_t n_settings;
+    struct ch_params settings;
     bool sets_roles;
     char **roles, **tables; /* the current roles; the temporary tables */
     size_t n_roles, n_tables;

@@ -91,14 +91,14 @@ void session_answer_compare(const struct buf *answer, const struct buf *usual,
     };
     read_list(now.roles, &session.roles, &session.n_roles);
     read_list(now.tables, &session.tables, &session.n_tables);
-    profile_changes(&now.settings, &before.settings, &session.settings, &session.n_settings);
-    if (session.sets_roles || session.is_foreign || session.n_tables || session.n_settings ||
+    profile_changes(&now.settings, &before.settings, &session.settings);
+    if (session.sets_roles || session.is_foreign || session.n_tables || session.settings.n ||
         strcmp(now.database, before.database) != 0) {
         struct hash *hash = hash_new();
         hash_update(hash, answer->data, answer->len - now.settings.len);
-        for (size_t i = 0; i < session.n_settings; i++) {
-            hash_text(hash, session.settings[i].name);
-            hash_text(hash, session.settings[i].value);
+        for (size_t i = 0; i < session.settings.n; i++) {
+            hash_text(hash, session.settings.items[i].name);
+            hash_text(hash, session.settings.items[i].value);
         }
         hash_final(hash, session.digest);
     }
@@ -108,7 +108,7 @@ void session_answer_compare(const struct buf *answer, const struct buf *usual,
 void session_clear(struct session *session)
 {
     free(session->database);
-    ch_params_free(session->settings, session->n_settings);
+    ch_params_clear(&session->settings);
     mem_free_texts(session->roles, session->n_roles);
     mem_free_texts(session->tables, session->n_tables);
     *session = (struct session){0};

@@ -20,15 +20,14 @@ void session_guard_add(struct session_guard *guard, const struct ch_param *param
     const char *name = param->name + strlen("param_");
     if (!isalpha((unsigned char)*name) && *name != '_') /* no statement can name it */
         return;
-    guard->params = mem_grow(guard->params, guard->n_params, sizeof *guard->params);
-    guard->params[guard->n_params++] = (struct ch_param){param->name, PLACEHOLDER};
+    ch_params_add(&guard->params, param->name, PLACEHOLDER);
     sql_put(&guard->sql, "repeat('', throwIf(NOT has([%q, %q], {%s:String}))), ", PLACEHOLDER,
             strlen(param->value) <= VALUE_BYTES_MAX ? param->value : PLACEHOLDER, name);
 }
 
 void session_guard_clear(struct session_guard *guard)
 {
-    free(guard->params);
+    ch_params_clear(&guard->params);
     buf_clear(&guard->sql);
     *guard = (struct session_guard){0};
 }

@@ -14,9 +14,8 @@
 
 /* Start with it zeroed. */
 struct session_guard {
-    struct ch_param *params; /* for the look's URL; the texts are borrowed */
-    size_t n_params;
-    struct buf sql; /* expressions that give empty texts, with a comma after each */
+    struct ch_params params; /* for the look's URL */
+    struct buf sql;          /* expressions that give empty texts, with a comma after each */
 };
 
 /* param: param_NAME of the write's URL. The name must be a word. */

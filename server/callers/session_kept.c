@@ -15,9 +15,9 @@
 
 static size_t bytes_of(const struct session *session)
 {
-    size_t bytes = TEXT_BYTES * (2 * session->n_settings + session->n_roles + session->n_tables);
-    for (size_t i = 0; i < session->n_settings; i++)
-        bytes += strlen(session->settings[i].name) + strlen(session->settings[i].value);
+    size_t bytes = TEXT_BYTES * (2 * session->settings.n + session->n_roles + session->n_tables);
+    for (size_t i = 0; i < session->settings.n; i++)
+        bytes += strlen(session->settings.items[i].name) + strlen(session->settings.items[i].value);
     for (size_t i = 0; i < session->n_roles; i++)
         bytes += strlen(session->roles[i]);
     for (size_t i = 0; i < session->n_tables; i++)
@@ -37,7 +37,8 @@ static struct session copy_of(const struct session *session)
 {
     struct session copy = *session;
     copy.database = mem_strdup(session->database);
-    copy.settings = ch_params_copy(session->settings, session->n_settings);
+    copy.settings = (struct ch_params){0};
+    ch_params_append(&copy.settings, &session->settings);
     copy.roles = copy_texts(session->roles, session->n_roles);
     copy.tables = copy_texts(session->tables, session->n_tables);
     return copy;

@@ -1522,23 +1522,6 @@ uint64_t ch_client_answers(const struct ch_client *client)
     return client->n_answers;
 }
 
-struct ch_param *ch_params_copy(const struct ch_param *params, size_t n_params)
-{
-    struct ch_param *copy = mem_array(n_params, sizeof *copy);
-    for (size_t i = 0; i < n_params; i++)
-        copy[i] = (struct ch_param){mem_strdup(params[i].name), mem_strdup(params[i].value)};
-    return copy;
-}
-
-void ch_params_free(struct ch_param *params, size_t n_params)
-{
-    for (size_t i = 0; i < n_params; i++) {
-        mem_free_text(params[i].name);
-        mem_free_text(params[i].value);
-    }
-    free(params);
-}
-
 void ch_client_override(struct ch_client *client, const struct ch_param *settings, size_t n,
                         size_t n_shared)
 {

@@ -83,10 +83,6 @@ void ch_client_give_up(struct ch_client *client, const char *why);
 /* Cancels all requests, runs their callbacks, frees the client, then calls on_closed. */
 void ch_client_close(struct ch_client *client, void (*on_closed)(void *arg), void *arg);
 
-/* A deep copy; free it with ch_params_free. */
-struct ch_param *ch_params_copy(const struct ch_param *params, size_t n_params);
-void ch_params_free(struct ch_param *params, size_t n_params);
-
 /* Sends these settings with every later query of the node's account. An upload of a client's rows
  * gets only the first n_shared. A statement's own params come after them, and win. */
 void ch_client_override(struct ch_client *client, const struct ch_param *settings, size_t n,

@@ -18,6 +18,11 @@ void ch_params_add(struct ch_params *params, const char *name, const char *value
     params->items[params->n++] = (struct ch_param){mem_strdup(name), mem_strdup(value)};
 }
 
+void ch_params_add_item(struct ch_params *params, struct ch_param item)
+{
+    ch_params_add(params, item.name, item.value);
+}
+
 void ch_params_add_all(struct ch_params *params, const struct ch_param *items, size_t n)
 {
     for (size_t i = 0; i < n; i++)
@@ -36,6 +41,15 @@ const char *ch_params_find(const struct ch_param *items, size_t n, const char *n
         if (strcmp(items[n].name, name) == 0)
             return items[n].value;
     return NULL;
+}
+
+bool ch_params_equal(const struct ch_params *params, const struct ch_param *items, size_t n)
+{
+    for (size_t i = 0; params->n == n && i < n; i++)
+        if (strcmp(params->items[i].name, items[i].name) != 0 ||
+            strcmp(params->items[i].value, items[i].value) != 0)
+            return false;
+    return params->n == n;
 }
 
 void ch_params_remove(struct ch_params *params, size_t i)

@@ -29,9 +29,9 @@ static const char *setting_of(const void *arg, const char *name)
 {
     const struct native_statement *statement = arg;
     const char *value = insert_head_setting(&statement->head, name);
-    for (size_t i = 0; value == NULL && i < statement->session.n_settings; i++)
-        if (strcmp(statement->session.settings[i].name, name) == 0)
-            value = statement->session.settings[i].value;
+    if (value == NULL)
+        value =
+            ch_params_find(statement->session.settings.items, statement->session.settings.n, name);
     return value;
 }
 
@@ -173,17 +173,17 @@ static void flow(void *arg, bool want)
 }
 
 /* A repeated write_id must have the same parameters. */
-static struct ch_param *parameters_of(const struct native_statement *statement, size_t *ret_n)
+static struct ch_params parameters_of(const struct native_statement *statement)
 {
-    struct ch_param *params = NULL;
+    struct ch_params params = {0};
     struct client_setting setting;
     struct wire_text list = statement->query.parameters;
-    *ret_n = 0;
     while (strchr(statement->options.insert, '{') && client_setting_next(&list, &setting)) {
         char *name = wire_copy(setting.name), *value = client_setting_value(&setting);
         if (name && value && !chxa_has_prefix(name, "chxa_")) {
-            params = mem_grow(params, *ret_n, sizeof *params);
-            params[(*ret_n)++] = (struct ch_param){mem_printf("param_%s", name), mem_strdup(value)};
+            char *in_url = mem_printf("param_%s", name);
+            ch_params_add(&params, in_url, value);
+            free(in_url);
         }
         free(name);
         free(value);
@@ -198,17 +198,18 @@ static void start_write(struct native_statement *statement)
         .xid = statement->xid,
         .query = statement->options.insert,
         .database = statement->session.database,
-        .own = {.params = statement->session.settings,
-                .n_params = statement->session.n_settings,
+        .own = {.params = statement->session.settings.items,
+                .n_params = statement->session.settings.n,
                 .filler = &filler},
         .caller = statement->caller,
         .flow = flow,
     };
-    struct ch_param *parameters = parameters_of(statement, &params.n_settings);
-    params.settings = parameters;
+    struct ch_params parameters = parameters_of(statement);
+    params.settings = parameters.items;
+    params.n_settings = parameters.n;
     coord_write_take_options(&params, &statement->options.own);
     statement->write = coord_write_start(node_of(statement)->coord, &params, written, statement);
-    ch_params_free(parameters, params.n_settings);
+    ch_params_clear(&parameters);
     if (statement->abort.code)
         coord_write_fail(statement->write, statement->abort.code, error_message(&statement->abort));
 }
@@ -239,8 +240,8 @@ static int check_implicit(const struct native_statement *statement, struct error
 {
     const struct session *session = &statement->session;
     bool has_token = false;
-    for (size_t i = 0; i < session->n_settings; i++)
-        has_token |= strcmp(session->settings[i].name, INSERT_TOKEN) == 0;
+    for (size_t i = 0; i < session->settings.n; i++)
+        has_token |= strcmp(session->settings.items[i].name, INSERT_TOKEN) == 0;
     if (statement->txn != TXN_IMPLICIT)
         return 0;
     if (!has_token && statement->options.own.write_id == NULL)
@@ -255,9 +256,10 @@ static int check_implicit(const struct native_statement *statement, struct error
 
 static const char *find_parameter(void *arg, const char *name)
 {
-    for (const struct ch_param *param = arg; param->name; param++)
-        if (strcmp(param->name + strlen("param_"), name) == 0)
-            return param->value;
+    const struct ch_params *params = arg;
+    for (size_t i = 0; i < params->n; i++)
+        if (strcmp(params->items[i].name + strlen("param_"), name) == 0)
+            return params->items[i].value;
     return NULL;
 }
 
@@ -278,11 +280,9 @@ static int name_target(struct native_statement *statement, struct error *error)
 {
     struct insert_head head = {0};
     struct buf text = {0};
-    size_t n, len = strlen(statement->options.insert);
-    struct ch_param *parameters = parameters_of(statement, &n);
-    parameters = mem_grow(parameters, n, sizeof *parameters);
-    parameters[n] = (struct ch_param){0};
-    if (!insert_head_parse_with(statement->options.insert, len, find_parameter, parameters, &head,
+    size_t len = strlen(statement->options.insert);
+    struct ch_params parameters = parameters_of(statement);
+    if (!insert_head_parse_with(statement->options.insert, len, find_parameter, &parameters, &head,
                                 error) &&
         !check_target(&statement->session, &head, error) &&
         memchr(statement->options.insert + head.target_begin, '{',
@@ -294,7 +294,7 @@ static int name_target(struct native_statement *statement, struct error *error)
         statement->options.insert = buf_take(&text);
     }
     statement->head = head;
-    ch_params_free(parameters, n);
+    ch_params_clear(&parameters);
     return error->code;
 }
 
@@ -302,13 +302,10 @@ static int name_target(struct native_statement *statement, struct error *error)
 static int take_session(const struct session *session, struct access_caller *caller,
                         struct error *error)
 {
-    struct ch_param *settings = mem_array(session->n_settings + 1, sizeof *settings);
-    size_t n = 0;
-    for (size_t i = 0; i < session->n_settings; i++)
-        if (session_setting_applies(session->settings[i].name))
-            settings[n++] = session->settings[i];
-    access_take_settings(caller, settings, n);
-    free(settings);
+    ch_params_clear(&caller->settings);
+    for (size_t i = 0; i < session->settings.n; i++)
+        if (session_setting_applies(session->settings.items[i].name))
+            ch_params_add_item(&caller->settings, session->settings.items[i]);
     return session->sets_roles ? session_give_roles(session, caller, error) : 0;
 }
 

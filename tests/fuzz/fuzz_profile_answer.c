@@ -19,9 +19,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     buf_append(&node, data + size / 2, size - size / 2);
     if (profile_is_whole(&caller) && profile_is_whole(&node))
         profile_compare(&caller, &node, "ann", &profile, &error);
-    assert(profile.n_differences <= profile.n_settings);
-    for (size_t i = 0; i < profile.n_differences; i++)
-        assert(!insert_setting_refused(profile.differences[i].name));
+    assert(profile.differences.n <= profile.settings.n);
+    for (size_t i = 0; i < profile.differences.n; i++)
+        assert(!insert_setting_refused(profile.differences.items[i].name));
     assert(!view_rows_sees_block(buf_str(&caller)) ||
            view_rows_of(buf_str(&caller)) == VIEW_ROWS_DEPENDS);
     view_groups_merge(buf_str(&caller), "{\"engine\":\"SummingMergeTree\",\"sorting_key\":\"k\"}");

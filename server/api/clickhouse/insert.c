@@ -145,8 +145,8 @@ static void commit_implicit(struct proxy *proxy, const struct chxa_record *recor
 {
     const struct write_params *params = &proxy->in.taken;
     const struct dedup_insert insert = {
-        proxy->call->caller, &params->head,      setting_of,       proxy,
-        params->settings,    params->n_settings, params->statement};
+        proxy->call->caller,    &params->head,      setting_of,       proxy,
+        params->settings.items, params->settings.n, params->statement};
     struct hash *sent = proxy->in.sent;
     proxy->in.sent = NULL;
     once_commit(proxy->api->coord, &insert, sent, record, committed, proxy);

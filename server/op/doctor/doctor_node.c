@@ -244,8 +244,9 @@ static void caller_known(void *arg, int code, struct error *error,
 {
     struct visit *visit = arg;
     struct buf names = {0};
-    for (size_t i = 0; code == 0 && i < profile->n_differences; i++)
-        buf_printf(&names, "%s%s", i ? ", " : ", which differs in ", profile->differences[i].name);
+    for (size_t i = 0; code == 0 && i < profile->differences.n; i++)
+        buf_printf(&names, "%s%s", i ? ", " : ", which differs in ",
+                   profile->differences.items[i].name);
     if (code)
         finding_fail(visit->finding, visit->coord, error);
     else

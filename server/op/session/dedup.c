@@ -32,9 +32,8 @@ static bool has_value(const struct dedup_insert *insert, const struct caller_pro
                       const char *name, const char *values)
 {
     const char *value = insert->setting(insert->arg, name);
-    for (size_t i = 0; value == NULL && i < profile->n_deduplication; i++)
-        if (strcmp(profile->deduplication[i].name, name) == 0)
-            value = profile->deduplication[i].value;
+    if (value == NULL)
+        value = ch_params_find(profile->deduplication.items, profile->deduplication.n, name);
     return value && chxa_has_word(values, value, strncasecmp);
 }
 

@@ -522,14 +522,9 @@ static void write_there(struct share *share, const struct coord_write_params *wr
         {"share_view", write->share.view},
         {"share_batched", write->share.batched ? "1" : NULL},
     };
-    const size_t n_own = sizeof own / sizeof own[0];
-    struct ch_param *params = mem_array(n_own + write->n_settings, sizeof *params);
-    size_t n = 0;
-    for (size_t i = 0; i < n_own; i++)
-        if (own[i].value)
-            params[n++] = own[i];
-    for (size_t i = 0; i < write->n_settings; i++)
-        params[n++] = write->settings[i];
+    struct ch_params params = {0};
+    ch_params_add_all(&params, own, sizeof own / sizeof own[0]);
+    ch_params_add_all(&params, write->settings, write->n_settings);
     struct coord *coord = share->op.coord;
     char *xid = branch_xid(share->op.txn, share->attempt.node);
     char *path = mem_printf("/v1/transactions/%s/writes", xid);
@@ -537,15 +532,15 @@ static void write_there(struct share *share, const struct coord_write_params *wr
         .node = share->attempt.node,
         .method = "POST",
         .path = path,
-        .params = params,
-        .n_params = n,
+        .params = params.items,
+        .n_params = params.n,
         .timeout_ms = coord->config->clickhouse_timeout_ms,
     };
     share->attempt.upload =
         peers_upload(coord->peers, &request, upload_drained, written_there, share);
     free(path);
     free(xid);
-    free(params);
+    ch_params_clear(&params);
     member_wants(share, ch_upload_takes(share->attempt.upload));
 }
 

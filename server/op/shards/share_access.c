@@ -59,8 +59,8 @@ static void make_key(struct coord *coord, const struct access_caller *caller, co
     hash_text(hash, node);
     hash_text(hash, right);
     hash_text(hash, insert);
-    for (size_t i = 0; i < caller->n_roles; i++)
-        hash_text(hash, caller->roles[i].value);
+    for (size_t i = 0; i < caller->roles.n; i++)
+        hash_text(hash, caller->roles.items[i].value);
     hash_final(hash, ret_key);
 }
 
@@ -98,23 +98,23 @@ static bool ask_member(struct coord *coord, struct access_caller *caller, const 
     const struct grant *grant = place_of(coord, inquiry.key);
     if (strcmp(grant->key, inquiry.key) == 0 && clock_monotonic_ms() < grant->until_ms)
         return true;
-    struct ch_param *params = mem_array(caller->n_roles + 2, sizeof *params);
-    params[0] = (struct ch_param){"query", insert};
-    for (size_t i = 0; i < caller->n_roles; i++)
-        params[i + 1] = caller->roles[i];
-    params[caller->n_roles + 1] = (struct ch_param){"right", right};
+    struct ch_params params = {0};
+    ch_params_add(&params, "query", insert);
+    ch_params_append(&params, &caller->roles);
+    if (*right)
+        ch_params_add(&params, "right", right);
     const struct peer_request request = {
         .node = node,
         .method = "GET",
         .path = "/v1/target",
-        .params = params,
-        .n_params = caller->n_roles + (*right ? 2 : 1),
+        .params = params.items,
+        .n_params = params.n,
         .caller = caller,
         .timeout_ms = TIMEOUT_MS,
     };
     peers_ask(coord->peers, &request, member_answered,
               memcpy(mem_alloc(sizeof inquiry), &inquiry, sizeof inquiry));
-    free(params);
+    ch_params_clear(&params);
     return false;
 }
 

@@ -26,7 +26,7 @@
 
 struct forward {
     struct share_origin origin; /* its settings are ours */
-    struct ch_param *settings;
+    struct ch_params settings;
     const struct view_graph *graph;
     struct txn_target *target;
     void *arg;
@@ -67,18 +67,20 @@ static bool is_for_members(const char *name)
 /* A later value replaces an earlier one. */
 static void add_setting(struct forward *forward, const char *name, const char *value)
 {
-    size_t at = 0, *n = &forward->origin.n_settings;
+    struct ch_params *settings = &forward->settings;
+    size_t at = 0;
     if (!is_for_members(name))
         return;
-    while (at < *n && strcmp(forward->settings[at].name, name) != 0)
+    while (at < settings->n && strcmp(settings->items[at].name, name) != 0)
         at++;
-    if (at == *n) {
-        forward->settings = mem_grow(forward->settings, (*n)++, sizeof *forward->settings);
-        forward->settings[at].name = mem_strdup(name);
+    if (at == settings->n) {
+        ch_params_add(settings, name, value);
     } else {
-        mem_free_text(forward->settings[at].value);
+        mem_free_text(settings->items[at].value);
+        settings->items[at].value = mem_strdup(value);
     }
-    forward->settings[at].value = mem_strdup(value);
+    forward->origin.settings = settings->items;
+    forward->origin.n_settings = settings->n;
 }
 
 struct forward *forward_new(const struct share_origin *origin, const struct insert_head *head,
@@ -86,6 +88,7 @@ struct forward *forward_new(const struct share_origin *origin, const struct inse
 {
     struct forward *forward = mem_alloc(sizeof *forward);
     forward->origin = *origin;
+    forward->origin.settings = NULL;
     forward->origin.n_settings = 0;
     forward->origin.has_settings = origin->n_settings > 0 || head->n_settings > 0;
     forward->graph = graph;
@@ -96,7 +99,6 @@ struct forward *forward_new(const struct share_origin *origin, const struct inse
         const char *name = head->settings[i].name;
         add_setting(forward, name, insert_head_setting(head, name));
     }
-    forward->origin.settings = forward->settings;
     return forward;
 }
 
@@ -110,7 +112,7 @@ void forward_free(struct forward *forward)
     }
     free(forward->rows);
     free(forward->running);
-    ch_params_free(forward->settings, forward->origin.n_settings);
+    ch_params_clear(&forward->settings);
     json_decref(forward->staged);
     json_decref(forward->reads);
     json_decref(forward->key);
@@ -224,7 +226,6 @@ void forward_note_batch(struct forward *forward, size_t n_writes, uint64_t parti
         return;
     char *most = mem_printf("%llu", (unsigned long long)partitions_max * n_writes);
     add_setting(forward, BATCH_PARTITIONS_SETTING, most);
-    forward->origin.settings = forward->settings;
     free(most);
 }
 

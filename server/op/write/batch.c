@@ -24,8 +24,7 @@ struct batch {
     uint64_t number; /* in the transaction, from 1 */
     char *query, *client_database;
     bool skip_views;
-    struct ch_param *settings;
-    size_t n_settings;
+    struct ch_params settings;
     struct view_graph *graph; /* a counted reference */
     struct batch_header header;
     uint64_t partitions_max;
@@ -54,7 +53,7 @@ static void batch_free(struct batch *batch)
 {
     close_to_more(batch);
     TAILQ_REMOVE(&batch->txn->write->batches, batch, link);
-    ch_params_free(batch->settings, batch->n_settings);
+    ch_params_clear(&batch->settings);
     free(batch->query);
     free(batch->client_database);
     view_graph_release(batch->graph);
@@ -94,26 +93,25 @@ static void insert_done(void *arg, const struct coord_reply *reply);
 /* If the transaction is rollback-only, the INSERT fails with that error. */
 static void start_insert(struct batch *batch)
 {
-    struct ch_param *settings = mem_array(batch->n_settings + 1, sizeof *settings);
-    size_t n = 0;
-    for (size_t i = 0; i < batch->n_settings; i++)
+    struct ch_params settings = {0};
+    for (size_t i = 0; i < batch->settings.n; i++)
         if (!batch->partitions_max ||
-            strcmp(batch->settings[i].name, BATCH_PARTITIONS_SETTING) != 0)
-            settings[n++] = batch->settings[i];
+            strcmp(batch->settings.items[i].name, BATCH_PARTITIONS_SETTING) != 0)
+            ch_params_add_item(&settings, batch->settings.items[i]);
     if (batch->partitions_max)
-        settings[n++] = (struct ch_param){BATCH_PARTITIONS_SETTING, "0"};
+        ch_params_add(&settings, BATCH_PARTITIONS_SETTING, "0");
     struct coord_write_params params = {
         .xid = txn_xid(batch->txn),
         .query = batch->query,
         .database = batch->client_database,
         .skip_views = batch->skip_views,
-        .settings = settings,
-        .n_settings = n,
+        .settings = settings.items,
+        .n_settings = settings.n,
         .flow = insert_flow,
         .batches = true,
     };
     batch->insert = coord_write_start(batch->txn->coord, &params, insert_done, batch);
-    free(settings);
+    ch_params_clear(&settings);
 }
 
 static void fail_queue(struct batch *batch, int code, const struct error *error)
@@ -228,14 +226,10 @@ static bool suits(const struct batch *batch, const struct coord_write_params *pa
     if (batch->ending || strcmp(batch->header.key, item->header.key) != 0 ||
         strcmp(batch->graph->shape, item->graph->shape) != 0 ||
         batch->partitions_max != item->partitions_max || batch->skip_views != params->skip_views ||
-        batch->n_settings != params->n_settings || strcmp(batch->query, params->query) != 0 ||
+        strcmp(batch->query, params->query) != 0 ||
         !same_text(batch->client_database, params->database))
         return false;
-    for (size_t i = 0; i < batch->n_settings; i++)
-        if (strcmp(batch->settings[i].name, params->settings[i].name) != 0 ||
-            strcmp(batch->settings[i].value, params->settings[i].value) != 0)
-            return false;
-    return true;
+    return ch_params_equal(&batch->settings, params->settings, params->n_settings);
 }
 
 void batch_sweep(struct coord *coord)
@@ -270,8 +264,7 @@ static struct batch *batch_new(struct txn *txn, const struct coord_write_params 
     batch->query = mem_strdup(params->query);
     batch->client_database = mem_strdup(params->database);
     batch->skip_views = params->skip_views;
-    batch->settings = ch_params_copy(params->settings, params->n_settings);
-    batch->n_settings = params->n_settings;
+    ch_params_add_all(&batch->settings, params->settings, params->n_settings);
     batch->graph = view_graph_hold(item->graph);
     batch->header = item->header;
     batch->partitions_max = item->partitions_max;

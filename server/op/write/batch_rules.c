@@ -148,8 +148,9 @@ static bool settings_join(const struct write_insert *insert, const struct caller
     for (size_t i = 0; i < insert->n_settings; i++)
         if (!setting_joins(insert, config, insert->settings[i].name, insert->settings[i].value))
             return false;
-    for (size_t i = 0; i < profile->n_settings; i++)
-        if (!setting_joins(insert, config, profile->settings[i].name, profile->settings[i].value))
+    for (size_t i = 0; i < profile->settings.n; i++)
+        if (!setting_joins(insert, config, profile->settings.items[i].name,
+                           profile->settings.items[i].value))
             return false;
     return true;
 }

@@ -173,10 +173,8 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->share.view = mem_strdup(params->share.view);
     write->is_trial = params->is_trial;
     write->parts = params->is_parts ? write_parts_new() : NULL;
-    write->settings = ch_params_copy(params->settings, params->n_settings);
-    write->n_settings = params->n_settings;
-    write->own.params = ch_params_copy(params->own.params, params->own.n_params);
-    write->own.n_params = params->own.n_params;
+    ch_params_add_all(&write->settings, params->settings, params->n_settings);
+    ch_params_add_all(&write->own.params, params->own.params, params->own.n_params);
     write->own.reads = params->own.reads;
     write->own.filler = params->own.filler;
     write->rows_sent = WRITE_COUNT_UNKNOWN;
@@ -358,8 +356,8 @@ static void write_finished(struct op *op, int code)
 static void write_release(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
-    ch_params_free(write->settings, write->n_settings);
-    ch_params_free(write->own.params, write->own.n_params);
+    ch_params_clear(&write->settings);
+    ch_params_clear(&write->own.params);
     forward_free(write->forward);
     write_inbox_free(write->inbox);
     write_parts_free(op->coord, write->parts);

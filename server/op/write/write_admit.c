@@ -321,10 +321,10 @@ static void hash_statement(const struct coord_write *write, bool with_parameters
         hash_update(hash, "\n", 1);
         hash_update(hash, write->client_database, strlen(write->client_database));
     }
-    for (size_t i = 0; with_parameters && i < write->n_settings; i++) {
-        if (chxa_has_prefix(write->settings[i].name, "param_")) {
-            hash_text(hash, write->settings[i].name);
-            hash_text(hash, write->settings[i].value);
+    for (size_t i = 0; with_parameters && i < write->settings.n; i++) {
+        if (chxa_has_prefix(write->settings.items[i].name, "param_")) {
+            hash_text(hash, write->settings.items[i].name);
+            hash_text(hash, write->settings.items[i].value);
         }
     }
     if (write->overwrite.value) { /* no statement has a NUL */
@@ -419,22 +419,18 @@ static void access_told(void *arg, int code, struct error *error)
 }
 
 /* The check is an INSERT without the query. Of that query's settings, one decides which columns it
- * may list. Returns an array for the caller to free. Its texts are borrowed. */
-static struct ch_param *access_settings(const struct coord_write *write, size_t *ret_n)
+ * may list. The caller clears the result. */
+static struct ch_params access_settings(const struct coord_write *write)
 {
     const struct insert_head *head = &write->head;
-    struct ch_param *settings =
-        mem_array(write->n_settings + head->n_settings + 1, sizeof *settings);
-    size_t n = 0;
-    for (size_t i = 0; i < write->n_settings; i++)
-        settings[n++] = write->settings[i];
+    struct ch_params settings = {0};
+    ch_params_append(&settings, &write->settings);
     for (size_t i = 0; i < head->n_settings; i++) {
         const struct insert_setting *setting = &head->settings[i];
         if (setting->of_query && !setting->is_local && strcasecmp(setting->value, "DEFAULT") != 0 &&
             strcmp(setting->name, "insert_allow_materialized_columns") == 0)
-            settings[n++] = (struct ch_param){setting->name, setting->value};
+            ch_params_add(&settings, setting->name, setting->value);
     }
-    *ret_n = n;
     return settings;
 }
 
@@ -446,18 +442,17 @@ void write_access(struct op *op)
         return;
     char *clauses =
         mem_strndup(write->query + head->target_end, head->source_begin - head->target_end);
-    size_t n_settings;
-    struct ch_param *settings = access_settings(write, &n_settings);
+    struct ch_params settings = access_settings(write);
     const struct access_insert insert = {
         .database = write->write.target.database,
         .table = write->write.target.table,
         .current_database = write->client_database,
         .clauses = clauses,
-        .settings = settings,
-        .n_settings = n_settings,
+        .settings = settings.items,
+        .n_settings = settings.n,
     };
     if (access_insert(write->caller, &insert, access_told, write))
         op_next(op);
-    free(settings);
+    ch_params_clear(&settings);
     free(clauses);
 }

@@ -42,9 +42,9 @@ static void make_key(const struct coord_write *write, char ret_key[HASH_HEX_BYTE
     hash_text(hash, write->graph->shape);
     hash_text(hash, write->inbox->query);
     hash_text(hash, write->inbox->is_full ? "full" : "plain");
-    for (size_t i = 0; i < write->own.n_params; i++) {
-        hash_text(hash, write->own.params[i].name);
-        hash_text(hash, write->own.params[i].value);
+    for (size_t i = 0; i < write->own.params.n; i++) {
+        hash_text(hash, write->own.params.items[i].name);
+        hash_text(hash, write->own.params.items[i].value);
     }
     for (size_t i = 0; i < write->head.n_settings; i++) {
         hash_text(hash, write->head.settings[i].name);

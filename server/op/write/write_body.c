@@ -224,8 +224,8 @@ void write_batch(struct op *op)
             .query = insert.query,
             .database = write->client_database,
             .skip_views = write->skip_views,
-            .settings = write->settings,
-            .n_settings = write->n_settings,
+            .settings = write->settings.items,
+            .n_settings = write->settings.n,
         };
         write->item.data = write->kept.data;
         write->item.len = write->kept.len;
@@ -366,40 +366,34 @@ void write_insert(struct op *op)
     }
     const struct ch_caps *caps = &op->coord->caps;
     bool guest = write->caller && !write->caller->is_node;
-    struct ch_param *params =
-        mem_array(write->n_settings + caps->one_thread_params.n + caps->insert_params.n +
-                      caps->guest_params.n + caps->share_params.n + 3,
-                  sizeof *params);
-    size_t n = 0;
+    struct ch_params params = {0};
     for (size_t i = 0; needs_one_thread(write) && i < caps->one_thread_params.n; i++)
         if (write_setting(&insert, NULL, caps->one_thread_params.items[i].name) == NULL)
-            params[n++] = caps->one_thread_params.items[i];
+            ch_params_add_item(&params, caps->one_thread_params.items[i]);
     bool is_unlimited = caps->unlimited_params.n && outbox_has_all_partitions(write->graph);
     write->is_uncombined = write_must_not_combine(write);
-    for (size_t i = 0; i < write->n_settings; i++)
-        if (is_for_insert(write, write->settings[i].name, is_unlimited))
-            params[n++] = write->settings[i];
+    for (size_t i = 0; i < write->settings.n; i++)
+        if (is_for_insert(write, write->settings.items[i].name, is_unlimited))
+            ch_params_add_item(&params, write->settings.items[i]);
     if (write->is_uncombined)
-        params[n++] = (struct ch_param){WRITE_COMBINES, "0"};
+        ch_params_add(&params, WRITE_COMBINES, "0");
     if (is_unlimited)
-        params[n++] = *caps->unlimited_params.items;
+        ch_params_append(&params, &caps->unlimited_params);
     for (size_t i = 0; guest && i < caps->guest_params.n; i++)
         if (!write->values ||
             !chxa_has_prefix(caps->guest_params.items[i].name, "input_format_values_"))
-            params[n++] = caps->guest_params.items[i];
-    for (size_t i = 0; write->share.hop && i < caps->share_params.n; i++)
-        params[n++] = caps->share_params.items[i];
-    for (size_t i = 0; i < caps->insert_params.n; i++)
-        params[n++] = caps->insert_params.items[i];
-    if (write->client_database)
-        params[n++] = (struct ch_param){"database", write->client_database};
+            ch_params_add_item(&params, caps->guest_params.items[i]);
+    if (write->share.hop)
+        ch_params_append(&params, &caps->share_params);
+    ch_params_append(&params, &caps->insert_params);
+    ch_params_add(&params, "database", write->client_database);
     struct ch_statement statement = {
         .sql = buf_str(&sql),
-        .params = params,
-        .n_params = n,
+        .params = params.items,
+        .n_params = params.n,
         .is_own = write->caller == NULL && write->head.source == INSERT_SELECT, /* a conversion */
     };
     write_upload(write, &statement, inserted);
-    free(params);
+    ch_params_clear(&params);
     buf_clear(&sql);
 }

@@ -199,8 +199,9 @@ static void filled(void *arg, const struct ch_answer *answer)
 /* Returns the profile, the compatibility or the session that the request names, or NULL. */
 static const char *selected(const struct coord_write *write, const char *name)
 {
-    const struct write_insert sent = {
-        .head = &write->head, .settings = write->own.params, .n_settings = write->own.n_params};
+    const struct write_insert sent = {.head = &write->head,
+                                      .settings = write->own.params.items,
+                                      .n_settings = write->own.params.n};
     return write_setting(&sent, NULL, name);
 }
 
@@ -227,32 +228,26 @@ static void put_statement(const struct coord_write *write, struct buf *sql)
     buf_clear(&whole);
 }
 
-/* Returns an array for the caller to free. Its texts are borrowed. */
-static struct ch_param *fill_params(const struct coord_write *write, size_t *ret_n)
+/* The caller clears the result. */
+static struct ch_params fill_params(const struct coord_write *write)
 {
     static const char *const selecting[] = {"profile", "compatibility"};
     const struct ch_caps *caps = &write->op.coord->caps;
     const struct access_caller *caller = write->caller;
-    struct ch_param *params =
-        mem_array(caller->n_roles + write->own.n_params + caps->fill_params.n + 4, sizeof *params);
-    size_t n = 0;
-    for (size_t i = 0; i < caller->n_roles; i++)
-        params[n++] = caller->roles[i];
+    struct ch_params params = {0};
+    ch_params_append(&params, &caller->roles);
     for (size_t i = 0; i < sizeof selecting / sizeof selecting[0]; i++) {
         const char *value = selected(write, selecting[i]);
         if (value && *value)
-            params[n++] = (struct ch_param){selecting[i], value};
+            ch_params_add(&params, selecting[i], value);
     }
-    for (size_t i = 0; i < write->own.n_params; i++)
-        if (!insert_setting_selects(write->own.params[i].name))
-            params[n++] = write->own.params[i];
-    for (size_t i = 0; i < caps->fill_params.n; i++)
-        params[n++] = caps->fill_params.items[i];
-    if (write->client_database)
-        params[n++] = (struct ch_param){"database", write->client_database};
+    for (size_t i = 0; i < write->own.params.n; i++)
+        if (!insert_setting_selects(write->own.params.items[i].name))
+            ch_params_add_item(&params, write->own.params.items[i]);
+    ch_params_append(&params, &caps->fill_params);
+    ch_params_add(&params, "database", write->client_database);
     if (session_turn_expects(&write->inbox->turn))
-        params[n++] = (struct ch_param){"session_check", "1"};
-    *ret_n = n;
+        ch_params_add(&params, "session_check", "1");
     return params;
 }
 
@@ -294,19 +289,18 @@ static void fill(void *arg)
     }
     struct ch_param account[ACCESS_ACCOUNT_HEADERS];
     struct buf sql = {0};
-    size_t n_params;
-    struct ch_param *params = fill_params(write, &n_params);
+    struct ch_params params = fill_params(write);
     put_statement(write, &sql);
     struct ch_statement statement = {
         .sql = buf_str(&sql),
-        .params = params,
-        .n_params = n_params,
+        .params = params.items,
+        .n_params = params.n,
         .account = account,
         .n_account = access_account(write->caller, account),
     };
     write_upload(write, &statement, filled);
     write->inbox->running = mem_strdup(write->query_id);
-    free(params);
+    ch_params_clear(&params);
     buf_clear(&sql);
 }
 

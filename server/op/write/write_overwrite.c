@@ -13,6 +13,7 @@
 #include "staging/part_replaced.h"
 #include "tables/table_replace.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -315,12 +316,11 @@ int write_take_drop_limit(struct coord_write *write, const struct caller_profile
 {
     const struct write_insert insert = insert_of(write);
     const char *value = write_setting(&insert, NULL, TABLE_DROP_LIMIT);
+    char bytes[24];
     if (value == NULL && profile && profile->drop_bytes_max) {
-        value = mem_printf("%llu", (unsigned long long)profile->drop_bytes_max);
-        write->settings =
-            mem_realloc(write->settings, (write->n_settings + 1) * sizeof *write->settings);
-        write->settings[write->n_settings++] =
-            (struct ch_param){mem_strdup(TABLE_DROP_LIMIT), value};
+        snprintf(bytes, sizeof bytes, "%llu", (unsigned long long)profile->drop_bytes_max);
+        value = bytes;
+        ch_params_add(&write->settings, TABLE_DROP_LIMIT, value);
     }
     if (value == NULL || table_drop_limit_parse(value, &write->drop_bytes_max))
         return 0;

@@ -292,8 +292,8 @@ static int check_readers(struct coord_write *write, const struct caller_profile 
         .graph = write->graph,
         .rules = write->rules,
         .account = account,
-        .user = {user ? user : account, caller ? caller->roles : NULL,
-                 caller ? caller->n_roles : 0},
+        .user = {user ? user : account, caller ? caller->roles.items : NULL,
+                 caller ? caller->roles.n : 0},
         .is_share = write->share.hop > 0 || write->batches,
         .is_remote = write->share.hop > 0 && caller,
         .setting = setting_of,
@@ -346,14 +346,14 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
         return;
     }
     if (profile)
-        write_settings_merge(profile, &write->settings, &write->n_settings);
+        write_settings_merge(profile, &write->settings);
     if (write->overwrite.value && write_take_drop_limit(write, profile)) {
         op_end(op, op->error.code);
         return;
     }
     const struct write_insert insert = insert_of(write);
     if (user && strcmp(user, config->clickhouse_user) == 0 &&
-        !(write->caller && write->caller->n_roles))
+        !(write->caller && write->caller->roles.n))
         user = NULL;
     const struct write_insert joined = insert_for_batch(write);
     write->may_batch = profile && follows_batches(write) && !write->overwrite.value &&
@@ -366,7 +366,7 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
         write_settings_check_request(&insert, profile, write->caller, &op->error) ||
         check_readers(write, profile, user) ||
         outbox_check_zone(&write->graph->tables[0], write->query, &write->head, write->share.types,
-                          write->settings, write->n_settings, &op->error))
+                          write->settings.items, write->settings.n, &op->error))
         op_end(op, op->error.code);
     else
         write_find_reads(write);
@@ -494,8 +494,8 @@ void write_shards(struct op *op)
     struct share_origin origin = {
         .txn = op->txn,
         .caller = write->caller,
-        .settings = write->settings,
-        .n_settings = write->n_settings,
+        .settings = write->settings.items,
+        .n_settings = write->settings.n,
         .as_share = write->share,
         .overwrite = write->overwrite,
         .skip_views = write->skip_views,

@@ -35,11 +35,9 @@ struct coord_write {
     uint64_t body_bytes_told; /* declared by the client; 0: unknown */
     bool skip_views, is_trial;
     struct coord_overwrite overwrite; /* its value is owned, and as overwrite_parse returns it */
-    struct ch_param *settings;        /* after "profile", also those of the caller's profile */
-    size_t n_settings;
+    struct ch_params settings;        /* after "profile", also those of the caller's profile */
     struct {
-        struct ch_param *params;
-        size_t n_params;
+        struct ch_params params;
         bool reads;
         const struct coord_filler *filler;
     } own; /* as struct coord_own */
@@ -118,8 +116,8 @@ static inline struct write_insert insert_of(const struct coord_write *write)
     return (struct write_insert){copies ? inbox->query : write->query,
                                  copies ? &inbox->head : &write->head,
                                  write->graph,
-                                 write->settings,
-                                 write->n_settings,
+                                 write->settings.items,
+                                 write->settings.n,
                                  write->share.hop || inbox};
 }
 

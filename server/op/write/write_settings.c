@@ -17,22 +17,14 @@
 
 /* ---- values ---- */
 
-static const char *last_value(const struct ch_param *params, size_t n, const char *name)
-{
-    while (n-- > 0)
-        if (strcmp(params[n].name, name) == 0)
-            return params[n].value;
-    return NULL;
-}
-
 const char *write_setting(const struct write_insert *insert, const struct caller_profile *profile,
                           const char *name)
 {
     const char *value = insert_head_setting(insert->head, name);
     if (value == NULL)
-        value = last_value(insert->settings, insert->n_settings, name);
+        value = ch_params_find(insert->settings, insert->n_settings, name);
     if (value == NULL && profile)
-        value = last_value(profile->settings, profile->n_settings, name);
+        value = ch_params_find(profile->settings.items, profile->settings.n, name);
     return value;
 }
 
@@ -44,7 +36,7 @@ bool write_settings_key(const struct write_insert *insert, const struct access_c
         .profile = write_setting(insert, NULL, "profile"),
         .compatibility = write_setting(insert, NULL, "compatibility"),
     };
-    return (caller && (!caller->is_node || caller->n_settings)) || ret_key->profile ||
+    return (caller && (!caller->is_node || caller->settings.n)) || ret_key->profile ||
            ret_key->compatibility;
 }
 
@@ -55,44 +47,39 @@ int write_settings_check_order(const struct write_insert *insert, bool in_url,
     if (named == NULL || *named == '\0')
         return 0;
     const struct insert_head *head = insert->head;
-    struct ch_param *all = mem_array(insert->n_settings + head->n_settings, sizeof *all);
-    size_t n = 0;
-    for (size_t i = 0; i < insert->n_settings; i++)
-        all[n++] = insert->settings[i];
+    struct ch_params all = {0};
+    ch_params_add_all(&all, insert->settings, insert->n_settings);
     for (size_t i = 0; !in_url && i < head->n_settings; i++)
         if (!head->settings[i].is_local)
-            all[n++] = (struct ch_param){head->settings[i].name, head->settings[i].value};
-    for (size_t i = 0; error->code == 0 && last_value(all + i, n - i, "profile"); i++) {
-        const char *name = all[i].name;
-        const char *its = last_value(profile->settings, profile->n_settings, name);
-        if (its && strcmp(its, setting_normal(all[i].value)) != 0 &&
-            !setting_is_about_resources(name) && !last_value(all + i + 1, n - i - 1, name))
+            ch_params_add(&all, head->settings[i].name, head->settings[i].value);
+    for (size_t i = 0; error->code == 0 && ch_params_find(all.items + i, all.n - i, "profile");
+         i++) {
+        const char *name = all.items[i].name;
+        const char *its = ch_params_find(profile->settings.items, profile->settings.n, name);
+        if (its && strcmp(its, setting_normal(all.items[i].value)) != 0 &&
+            !setting_is_about_resources(name) &&
+            !ch_params_find(all.items + i + 1, all.n - i - 1, name))
             error_set(error, CHXA_E_SETTING_REFUSED,
                       "%s comes before the profile %.100s, which changes it to '%.100s': name the "
                       "profile first, or leave the setting out",
                       name, named, its);
     }
-    free(all);
+    ch_params_clear(&all);
     return error->code;
 }
 
-void write_settings_merge(const struct caller_profile *profile, struct ch_param **settings,
-                          size_t *n_settings)
+void write_settings_merge(const struct caller_profile *profile, struct ch_params *settings)
 {
-    struct ch_param *all = mem_array(profile->n_differences + *n_settings, sizeof *all);
-    size_t n = 0;
+    struct ch_params all = {0};
     /* Leave out what the client sets: ClickHouse drops a later value that equals the account's. */
-    for (size_t i = 0; i < profile->n_differences; i++)
-        if (!last_value(*settings, *n_settings, profile->differences[i].name))
-            all[n++] = profile->differences[i];
-    for (size_t i = 0; i < *n_settings; i++)
-        if (!insert_setting_selects((*settings)[i].name))
-            all[n++] = (*settings)[i];
-    struct ch_param *merged = ch_params_copy(all, n);
-    ch_params_free(*settings, *n_settings);
-    free(all);
-    *settings = merged;
-    *n_settings = n;
+    for (size_t i = 0; i < profile->differences.n; i++)
+        if (!ch_params_find(settings->items, settings->n, profile->differences.items[i].name))
+            ch_params_add_item(&all, profile->differences.items[i]);
+    for (size_t i = 0; i < settings->n; i++)
+        if (!insert_setting_selects(settings->items[i].name))
+            ch_params_add_item(&all, settings->items[i]);
+    ch_params_clear(settings);
+    *settings = all;
 }
 
 /* ---- functions that tell who runs the INSERT ---- */

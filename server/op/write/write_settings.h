@@ -36,8 +36,7 @@ int write_settings_check_order(const struct write_insert *insert, bool in_url,
                                const struct caller_profile *profile, struct error *error);
 
 /* Puts the profile's differences before the settings, and removes those that selected it. */
-void write_settings_merge(const struct caller_profile *profile, struct ch_param **settings,
-                          size_t *n_settings);
+void write_settings_merge(const struct caller_profile *profile, struct ch_params *settings);
 
 /*
  * Checks that the node's account would store the same rows as the caller. Call it after the merge.

@@ -100,7 +100,7 @@ int write_inbox_refuse(const struct coord_write *write, struct error *error)
                "chxad's, and user %s%s may not insert there. ",
                text.len ? "A" : "a",
                write->own.filler ? "on the native port" : "that reads or computes", caller->user,
-               caller->n_roles ? ", with the chosen roles," : "");
+               caller->roles.n ? ", with the chosen roles," : "");
     if (coord->caps.has_parallel_quorum) {
         buf_puts(&text, "To allow it: ");
         inbox_put_grant(coord->config->database, caller->user, &text);
@@ -154,14 +154,6 @@ static bool is_parameter(const char *name)
            name[strspn(name, "abcdefghijklmnopqrstuvwxyz_0123456789")] != '\0';
 }
 
-static bool is_listed(const struct ch_param *params, size_t n, const char *name)
-{
-    while (n-- > 0)
-        if (strcmp(params[n].name, name) == 0)
-            return true;
-    return false;
-}
-
 /* The INSERT's own clause wins, and then the query's first one. */
 static const struct insert_setting *setting_for_all(const struct insert_head *head,
                                                     const char *name)
@@ -178,7 +170,7 @@ static const struct insert_setting *setting_for_all(const struct insert_head *he
 static bool is_for_copy(const struct ch_caps *caps, const char *name)
 {
     return !insert_setting_reads(name) && !chxa_has_prefix(name, "param_") &&
-           !is_listed(caps->inbox_read_params.items, caps->inbox_read_params.n, name);
+           !ch_params_find(caps->inbox_read_params.items, caps->inbox_read_params.n, name);
 }
 
 /* In a direct INSERT, views would get it too. */
@@ -193,13 +185,11 @@ static void settle_settings(struct coord_write *write)
 {
     const struct ch_caps *caps = &write->op.coord->caps;
     const struct insert_head *head = &write->head;
-    struct ch_param *all = mem_array(
-        write->n_settings + head->n_settings + caps->inbox_read_params.n + 1, sizeof *all);
-    size_t n = 0;
-    for (size_t i = 0; i < write->n_settings; i++)
-        if (is_for_copy(caps, write->settings[i].name) &&
-            setting_for_all(head, write->settings[i].name) == NULL)
-            all[n++] = write->settings[i];
+    struct ch_params all = {0};
+    for (size_t i = 0; i < write->settings.n; i++)
+        if (is_for_copy(caps, write->settings.items[i].name) &&
+            setting_for_all(head, write->settings.items[i].name) == NULL)
+            ch_params_add_item(&all, write->settings.items[i]);
     for (size_t i = 0; i < head->n_settings; i++) {
         const struct insert_setting *setting = &head->settings[i];
         const char *name = setting->name;
@@ -210,18 +200,14 @@ static void settle_settings(struct coord_write *write)
         write->caller->has_filters |= is_filter(name, setting->value);
         if (is_for_copy(caps, name) && !is_parameter(name) &&
             (!insert_setting_refused(name) || insert_setting_selects(name)))
-            all[n++] = (struct ch_param){name, setting->value};
+            ch_params_add(&all, name, setting->value);
     }
-    for (size_t i = 0; i < write->own.n_params; i++)
+    for (size_t i = 0; i < write->own.params.n; i++)
         write->caller->has_filters |=
-            is_filter(write->own.params[i].name, write->own.params[i].value);
-    for (size_t i = 0; i < caps->inbox_read_params.n; i++)
-        all[n++] = caps->inbox_read_params.items[i];
-    struct ch_param *settled = ch_params_copy(all, n);
-    ch_params_free(write->settings, write->n_settings);
-    free(all);
-    write->settings = settled;
-    write->n_settings = n;
+            is_filter(write->own.params.items[i].name, write->own.params.items[i].value);
+    ch_params_append(&all, &caps->inbox_read_params);
+    ch_params_clear(&write->settings);
+    write->settings = all;
 }
 
 static void use_kind(struct coord_write *write, bool is_full)
@@ -268,8 +254,8 @@ void write_inbox_kind(struct op *op)
         .table = write->write.target.table,
         .current_database = write->client_database,
         .clauses = "",
-        .settings = write->settings,
-        .n_settings = write->n_settings,
+        .settings = write->settings.items,
+        .n_settings = write->settings.n,
     };
     const struct insert_head *head = &write->head;
     const char *clauses = write->query + head->target_end;

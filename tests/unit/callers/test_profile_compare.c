@@ -44,8 +44,9 @@ START_TEST(finds_the_differences)
     struct error error = {0};
     ck_assert(profile_is_whole(&caller) && profile_is_whole(&node));
     ck_assert_int_eq(profile_compare(&caller, &node, "ann", &profile, &error), cases[_i].code);
-    for (size_t i = 0; i < profile.n_differences; i++)
-        buf_printf(&text, "%s=%s ", profile.differences[i].name, profile.differences[i].value);
+    for (size_t i = 0; i < profile.differences.n; i++)
+        buf_printf(&text, "%s=%s ", profile.differences.items[i].name,
+                   profile.differences.items[i].value);
     ck_assert_str_eq(buf_str(&text), cases[_i].differences);
     profile_clear(&profile);
     error_clear(&error);

@@ -79,8 +79,11 @@ START_TEST(params_grow_and_the_last_wins)
         ch_params_add(&params, "name", value);
     ch_params_add(&params, "absent", NULL);
     ch_params_append(&copy, &params);
-    ch_params_clear(&params);
+    ck_assert(ch_params_equal(&copy, params.items, 26));
+    ck_assert(!ch_params_equal(&copy, params.items, 25));
     ch_params_remove(&copy, 1);
+    ck_assert(!ch_params_equal(&copy, params.items, 25));
+    ch_params_clear(&params);
     ck_assert_uint_eq(copy.n, 25);
     ck_assert_str_eq(copy.items[1].value, "c");
     ck_assert_str_eq(ch_params_find(copy.items, copy.n, "name"), "z");
