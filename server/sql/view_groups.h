@@ -11,7 +11,7 @@
 
 #include <stdbool.h>
 
-/* select: as ClickHouse prints it. schema: of the view's table (tables/table_schema.h). */
+/* select: as ClickHouse prints it. schema: of the view's table (tables/schema/table_schema.h). */
 bool view_groups_merge(const char *select, const char *schema);
 
 #endif

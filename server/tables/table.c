@@ -20,9 +20,9 @@
 #include "proto/text.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
+#include "tables/schema/table_schema.h"
 #include "tables/table_disks.h"
 #include "tables/table_file.h"
-#include "tables/table_schema.h"
 
 #include <assert.h>
 #include <errno.h>

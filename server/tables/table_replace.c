@@ -9,7 +9,7 @@
 #include "ch/ch_version.h"
 #include "proto/member.h"
 #include "sql/sql.h"
-#include "tables/table_schema_private.h"
+#include "tables/schema/table_schema_private.h"
 
 #include <ctype.h>
 #include <stdlib.h>

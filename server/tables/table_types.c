@@ -8,7 +8,7 @@
 #include "ch/ch_ask.h"
 #include "proto/member.h"
 #include "sql/sql.h"
-#include "tables/table_schema_private.h"
+#include "tables/schema/table_schema_private.h"
 
 #include <stdlib.h>
 #include <string.h>

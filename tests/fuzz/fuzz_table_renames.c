@@ -3,7 +3,7 @@
  * Fuzz target of the renames that system.mutations lists. The first line is a column, and each other line an ALTER.
  */
 #include "fuzz/target.h"
-#include "tables/table_renames.h"
+#include "tables/schema/table_renames.h"
 
 #define ALTERS_MAX 16
 

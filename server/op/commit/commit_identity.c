@@ -21,7 +21,7 @@
 #include "op/commit/commit_state.h"
 #include "op/copies/replica_view.h"
 #include "op/txn/saved.h"
-#include "tables/table_schema.h"
+#include "tables/schema/table_schema.h"
 
 #include <stdlib.h>
 

@@ -35,7 +35,7 @@
 #include "proto/text.h"
 #include "record/record_branch.h"
 #include "sql/sql.h"
-#include "tables/table_convert.h"
+#include "tables/schema/table_convert.h"
 
 #include <stdlib.h>
 #include <string.h>

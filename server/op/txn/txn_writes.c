@@ -8,7 +8,7 @@
 #include "op/txn/answered_writes.h"
 #include "record/record_branch.h"
 #include "staging/part_files.h"
-#include "tables/table_schema.h"
+#include "tables/schema/table_schema.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -13,7 +13,7 @@
 #include "op/write/write_private.h"
 #include "staging/stream/part_stream.h"
 #include "tables/replica.h"
-#include "tables/table_schema.h"
+#include "tables/schema/table_schema.h"
 
 #include <stdlib.h>
 #include <string.h>

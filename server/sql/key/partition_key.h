@@ -24,7 +24,7 @@ struct partition_key {
 };
 
 /* Reads the expressions into a zeroed key, and appends the query for the rest. schema: as in
- * tables/table_schema.h. */
+ * tables/schema/table_schema.h. */
 void partition_key_begin(struct partition_key *key, const char *database, const char *table,
                          const char *schema, struct buf *sql);
 /* Takes that query's rows. False if they are not understood. */

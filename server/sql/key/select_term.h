@@ -11,7 +11,7 @@
 /* The table whose new rows the view gets. */
 struct select_source {
     const char *path;      /* database.table */
-    const json_t *columns; /* as in its schema (tables/table_schema.h) */
+    const json_t *columns; /* as in its schema (tables/schema/table_schema.h) */
     term_name_cb *column;
     const void *arg;
 };

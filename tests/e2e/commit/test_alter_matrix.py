@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Only an ALTER that this test shows harmless may pass a commit (server/tables/table_harmless.def).
+"""Only an ALTER that this test shows harmless may pass a commit (server/tables/schema/table_harmless.def).
 
 Each case has two equal tables. A transaction stages a compact and a wide part for one. Both are altered. Then the
 transaction commits, or is blocked and converted, and the other table gets the same rows from an INSERT. They must read

@@ -5,8 +5,8 @@
 #include "base/mem.h"
 #include "lib/suite.h"
 #include "sql/table_engine.h"
+#include "tables/schema/table_schema.h"
 #include "tables/table.h"
-#include "tables/table_schema.h"
 
 #include <stdlib.h>
 #include <string.h>

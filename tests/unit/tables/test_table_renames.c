@@ -2,7 +2,7 @@
  *
  * The name that a column has after the renames which system.mutations lists.
  */
-#include "tables/table_renames.h"
+#include "tables/schema/table_renames.h"
 
 #include "lib/suite.h"
 

@@ -2,7 +2,7 @@
  *
  * See table_convert.h.
  */
-#include "tables/table_convert.h"
+#include "tables/schema/table_convert.h"
 
 #include "base/buf.h"
 #include "base/mem.h"
@@ -11,9 +11,9 @@
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 #include "sql/table_text.h"
+#include "tables/schema/table_renames.h"
+#include "tables/schema/table_schema_private.h"
 #include "tables/table.h"
-#include "tables/table_renames.h"
-#include "tables/table_schema_private.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -14,7 +14,7 @@
  * INSERT. Two columns that swapped names look unchanged, so we also check the server's list of
  * ALTERs. (18.16 cannot rename columns.)
  */
-#include "tables/table_schema_private.h"
+#include "tables/schema/table_schema_private.h"
 
 #include "base/mem.h"
 #include "ch/ch_version.h"
@@ -191,7 +191,7 @@ enum piece_changes schema_harmless_changes(const char *piece)
         enum piece_changes changes;
     } harmless[] = {
 #define HARMLESS(pattern, changes) {pattern, PIECE_##changes},
-#include "tables/table_harmless.def"
+#include "tables/schema/table_harmless.def"
     };
     for (size_t i = 0; i < sizeof harmless / sizeof harmless[0]; i++)
         if (fnmatch(harmless[i].pattern, piece, 0) == 0)

@@ -2,7 +2,7 @@
  *
  * See table_schema.h. table_pieces.c reads the CREATE, and table_compare.c compares two schemas.
  */
-#include "tables/table_schema.h"
+#include "tables/schema/table_schema.h"
 
 #include "base/buf.h"
 #include "base/mem.h"
@@ -11,8 +11,8 @@
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 #include "sql/table_text.h"
+#include "tables/schema/table_schema_private.h"
 #include "tables/table.h"
-#include "tables/table_schema_private.h"
 
 #include <assert.h>
 #include <inttypes.h>

@@ -2,7 +2,7 @@
  *
  * See table_renames.h.
  */
-#include "tables/table_renames.h"
+#include "tables/schema/table_renames.h"
 
 #include "base/buf.h"
 #include "base/mem.h"

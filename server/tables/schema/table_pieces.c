@@ -6,7 +6,7 @@
  * for the path of a replica and the pieces whose changes are all harmless. So syntax that a newer
  * ClickHouse brings is compared, too.
  */
-#include "tables/table_schema_private.h"
+#include "tables/schema/table_schema_private.h"
 
 #include "base/buf.h"
 #include "base/mem.h"
@@ -15,7 +15,7 @@
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 #include "sql/table_text.h"
-#include "tables/table_schema.h"
+#include "tables/schema/table_schema.h"
 
 #include <stdlib.h>
 #include <string.h>
