@@ -9,14 +9,16 @@ with engine.begin() as connection:
 
 import contextlib
 import enum
+import functools
 import logging
+import os
 import re
 import sys
 import uuid
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from sqlalchemy import Engine, event, exc
+from sqlalchemy import Engine, event, exc, pool
 
 from ._dialects import ADOPTERS, Send
 
@@ -65,6 +67,8 @@ class _Session:
 
     def __init__(self, send: Send) -> None:
         self.send = send
+        self.pid = os.getpid()
+        self._is_running = False
         self.autocommits = self.usually_autocommits = False
         self.is_open = self.has_failed = False
         self.xid: str | None = None  # None if the program has sent its own BEGIN
@@ -80,6 +84,23 @@ class _Session:
 
     @contextlib.contextmanager
     def running(self, statement: str) -> Iterator[None]:
+        """A statement may pass the dialect, and then several methods of a cursor. Only the outermost counts."""
+        was_running, self._is_running = self._is_running, True
+        try:
+            with contextlib.nullcontext() if was_running else self._in_transaction(statement):
+                yield
+        except BaseException:
+            if not was_running:
+                self.note_failure(statement)
+            raise
+        finally:
+            self._is_running = was_running
+
+    def note_failure(self, statement: str) -> None:
+        self.has_failed |= self.is_open and _kind_of(statement) is not _Kind.READ
+
+    @contextlib.contextmanager
+    def _in_transaction(self, statement: str) -> Iterator[None]:
         kind = _kind_of(statement)
         if kind is _Kind.IRREVERSIBLE and not self.autocommits:
             raise exc.InvalidRequestError(
@@ -130,7 +151,7 @@ class _Session:
             self.reset()
 
     def reset(self) -> None:
-        """Also ends what a raw cursor has begun. If it fails, chxad refuses the session's next BEGIN."""
+        """Also ends what the driver's own client has begun. If it fails, chxad refuses the session's next BEGIN."""
         self._forget()
         self.send("ROLLBACK")
 
@@ -138,6 +159,33 @@ class _Session:
         """A rollback whose error would only hide another one. The transaction's time-out does the rest."""
         with contextlib.suppress(Exception):
             self.rollback()
+
+
+@functools.cache
+def _guarded_cursor(base: type) -> type:
+    """A subclass, because a cursor that held its own methods would keep its rows until a garbage collection."""
+
+    def guarded(name: str) -> Callable[..., object]:
+        def run(cursor: Any, operation: str, *more: Any, **named: Any) -> object:
+            with cursor.chxa_session.running(operation):
+                return getattr(base, name)(cursor, operation, *more, **named)
+
+        return run
+
+    return type(base.__name__, (base,), {name: guarded(name) for name in ("execute", "executemany")})
+
+
+def _take_over(connection: Any, session: _Session) -> None:
+    """Programs also use the DB-API connection itself, as with engine.raw_connection()."""
+    make_cursor = connection.cursor
+
+    def cursor(*more: Any, **named: Any) -> Any:
+        made = make_cursor(*more, **named)
+        made.__class__, made.chxa_session = _guarded_cursor(made.__class__), session
+        return made
+
+    connection.chxa_session = session
+    connection.cursor, connection.commit, connection.rollback = cursor, session.commit, session.rollback
 
 
 class _Hooks:
@@ -156,7 +204,7 @@ class _Hooks:
     def _session(self, connection: Any) -> _Session:
         connection = getattr(connection, "dbapi_connection", connection)
         if not hasattr(connection, "chxa_session"):
-            connection.chxa_session = _Session(self._adopt(connection))
+            _take_over(connection, _Session(self._adopt(connection)))
         session: _Session = connection.chxa_session
         return session
 
@@ -179,6 +227,12 @@ class _Hooks:
         session = self._session(connection)
         session.usually_autocommits = session.autocommits
 
+    def checkout(self, connection: Any, record: Any, borrowed: Any) -> None:
+        """After a fork, the session is still the parent's. The pool then makes a new one, and leaves that open."""
+        if self._session(connection).pid != os.getpid():
+            record.dbapi_connection = borrowed.dbapi_connection = None
+            raise exc.DisconnectionError("the connection belongs to another process")
+
     def reset(self, connection: Any, _record: object, _state: object) -> None:
         self._session(connection).reset()
 
@@ -188,8 +242,7 @@ class _Hooks:
     def handle_error(self, context: Any) -> None:
         connection = context.connection
         if context.statement and connection and not (connection.closed or connection.invalidated):
-            session = self._session(connection.connection)
-            session.has_failed |= session.is_open and _kind_of(context.statement) is not _Kind.READ
+            self._session(connection.connection).note_failure(context.statement)
 
 
 def enable(engine: Engine) -> Engine:
@@ -202,9 +255,14 @@ def enable(engine: Engine) -> Engine:
     name = f"{dialect.name}+{dialect.driver}"
     if name not in ADOPTERS or dialect.is_async:
         raise ValueError(f"chxa knows the synchronous dialects {', '.join(ADOPTERS)}, and not {name}")
+    if isinstance(engine.pool, (pool.StaticPool, pool.SingletonThreadPool)):
+        raise ValueError(
+            f"{type(engine.pool).__name__} lends a connection to several borrowers at once, and one would end "
+            "another's transaction: use the default pool, or NullPool"
+        )
     if not hasattr(dialect, "chxa_hooks"):
         engine.dispose()
         dialect.chxa_hooks = _Hooks(dialect, ADOPTERS[name])
-        for hook in ("connect", "reset", "close", "handle_error"):
+        for hook in ("connect", "checkout", "reset", "close", "handle_error"):
             event.listen(engine, hook, getattr(dialect.chxa_hooks, hook))
     return engine

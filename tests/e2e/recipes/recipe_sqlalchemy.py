@@ -2,6 +2,7 @@
 """chxa.sqlalchemy with each dialect: begin, commit and rollback are real, and the pool is safe."""
 
 import importlib
+import multiprocessing
 import sys
 
 import pytest
@@ -112,6 +113,56 @@ def test_the_next_borrower(shop, options):
         connection.invalidate()
     assert shop.column("orders") == [1, 2]
     assert_all_ended(shop)
+
+
+def test_the_raw_connection(shop):
+    engine = connect(shop)
+    with engine.connect() as connection:
+        add(connection, -1)
+        connection.connection.rollback()
+        connection.connection.cursor().execute("INSERT INTO orders SELECT 1")
+        add(connection, 2)
+        connection.connection.commit()
+    raw = engine.raw_connection()
+    with pytest.raises(sqlalchemy.exc.InvalidRequestError, match="AUTOCOMMIT"):
+        raw.cursor().execute("TRUNCATE TABLE orders")
+    raw.cursor().execute("BEGIN")
+    raw.cursor().execute("INSERT INTO orders SELECT 3")
+    raw.commit()
+    raw.cursor().execute("INSERT INTO orders SELECT -2")
+    with pytest.raises(Exception, match="missing"):
+        raw.cursor().execute("INSERT INTO orders SELECT %(missing)s", {"id": 1})
+    with pytest.raises(sqlalchemy.exc.PendingRollbackError):
+        raw.commit()
+    raw.close()
+    assert shop.column("orders") == [1, 2, 3]
+    assert_all_ended(shop)
+
+
+def test_a_child_that_inherits_the_pool(shop):
+    engine, forking = connect(shop), multiprocessing.get_context("fork")
+    engine.connect().close()
+    has_begun = forking.Event()
+
+    def load():
+        has_begun.wait()
+        with engine.begin() as connection:
+            add(connection, 3)
+
+    child = forking.Process(target=load, daemon=True)
+    child.start()
+    with engine.begin() as connection:
+        add(connection, 1)
+        has_begun.set()
+        child.join()
+        add(connection, 2)
+    assert shop.column("orders") == [1, 2, 3]
+
+
+@pytest.mark.parametrize("pool", [sqlalchemy.StaticPool, sqlalchemy.SingletonThreadPool])
+def test_a_pool_that_shares_its_connection(pool):
+    with pytest.raises(ValueError, match="several borrowers"):
+        enable(sqlalchemy.create_engine("clickhousedb://127.0.0.1:1", poolclass=pool))
 
 
 def test_threads(shop):
