@@ -107,6 +107,8 @@ void dedup_find_scope(struct coord *coord, const struct dedup_insert *insert, de
 /* A table that a committed transaction has filled. */
 struct filled {
     char *database, *table;
+    char *key;           /* in the note */
+    bool has_other_name; /* than the key says */
     bool by_view;
     char **partitions; /* none: the record does not list them */
     size_t n_partitions;
@@ -121,10 +123,10 @@ struct walk {
     json_t *note;
 };
 
-static char *note_key(const struct filled *filled)
+static char *note_key(const struct chxa_write *write)
 {
     struct buf key = {0};
-    sql_table(&key, filled->database, filled->table);
+    sql_table(&key, write->target.database, write->target.table);
     return buf_take(&key);
 }
 
@@ -148,6 +150,7 @@ static void walk_begin(struct walk *walk, const struct chxa_record *record)
         struct filled *filled = &walk->filled[walk->n_filled++];
         filled->database = mem_strdup(write->target.database);
         filled->table = mem_strdup(write->target.table);
+        filled->key = note_key(write);
         filled->by_view = write->view != NULL;
         for (size_t j = 0; j < write->n_parts; j++)
             add_partition(filled, write->parts[j].partition_id);
@@ -176,6 +179,7 @@ static void walk_clear(struct walk *walk)
     for (size_t i = 0; i < walk->n_filled; i++) {
         free(walk->filled[i].database);
         free(walk->filled[i].table);
+        free(walk->filled[i].key);
         mem_free_texts(walk->filled[i].partitions, walk->filled[i].n_partitions);
     }
     free(walk->filled);
@@ -210,11 +214,9 @@ static void note_table(void *arg, int code, struct error *error, const struct ta
     for (size_t i = 0; i < window->n_partitions; i++)
         json_object_set_new(blocks, window->partitions[i].id,
                             json_integer((json_int_t)window->partitions[i].last_block));
-    char *key = note_key(&walk->filled[walk->at++]);
-    json_object_set_new(walk->note, key,
+    json_object_set_new(walk->note, walk->filled[walk->at++].key,
                         json_pack("{s:s?, s:s, s:o}", "identity", window->identity, "path",
                                   window->path, "blocks", blocks));
-    free(key);
     if (!walk_on(walk, note_table))
         noting_end(noting, 0, NULL);
 }
@@ -236,8 +238,7 @@ json_t *dedup_list_parts(const struct chxa_record *record)
     size_t n = 0;
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *write = &record->writes[i];
-        char *key = note_key(
-            &(struct filled){.database = write->target.database, .table = write->target.table});
+        char *key = note_key(write);
         if (json_object_get(tables, key) == NULL)
             json_object_set_new(tables, key, json_array());
         json_t *parts = json_object_get(tables, key);
@@ -263,7 +264,7 @@ struct judging {
     enum dedup_scope scope;
     json_t *parts;
     const char *repeat;
-    bool is_ours;                 /* this node has committed the transaction */
+    bool is_ours;                 /* this node and replica have got the commit */
     bool may_lag;                 /* the current table's replica */
     enum dedup_verdict by_blocks; /* of the current table */
     enum dedup_verdict verdict;   /* of all tables so far */
@@ -273,10 +274,7 @@ struct judging {
 
 static const json_t *note_of_table(const struct walk *walk)
 {
-    char *key = note_key(&walk->filled[walk->at]);
-    const json_t *noted = json_object_get(walk->note, key);
-    free(key);
-    return noted;
+    return json_object_get(walk->note, walk->filled[walk->at].key);
 }
 
 /* noted: the partition's number in the note, or NULL. */
@@ -385,6 +383,15 @@ static void fate_found(void *arg, int code, struct error *error, enum part_fate 
     }
 }
 
+/* One server may have several replicas of a table, each under its own name. */
+static bool is_other_replica(const struct walk *walk, const struct table_window *window)
+{
+    const struct filled *filled = &walk->filled[walk->at];
+    const char *identity = json_string_value(json_object_get(note_of_table(walk), "identity"));
+    return filled->has_other_name && *window->path && identity && window->identity &&
+           strcmp(identity, window->identity) != 0;
+}
+
 static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct judging *judging = arg;
@@ -393,6 +400,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         judging_end(judging, code, error);
         return;
     }
+    judging->is_ours &= !is_other_replica(walk, window);
     judging->may_lag = !judging->is_ours && window->queued;
     enum dedup_verdict verdict = judge_table(judging, window);
     if (verdict == DEDUP_STORES || verdict == DEDUP_LAGS || judging->parts == NULL) {
@@ -400,16 +408,14 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         return;
     }
     const struct filled *filled = &walk->filled[walk->at];
-    char *key = note_key(filled);
     const struct fate_question question = {
         .database = filled->database,
         .table = filled->table,
-        .parts = json_object_get(judging->parts, key),
+        .parts = json_object_get(judging->parts, filled->key),
         .blocks = json_object_get(note_of_table(walk), "blocks"),
         .since_s = (uint64_t)walk->record.created_ms / 1000,
         .has_marks = *window->path != '\0',
     };
-    free(key);
     /* Without a note, the parts tell more than their times. */
     judging->by_blocks = question.blocks ? verdict : DEDUP_DROPS;
     part_fate_find(walk->coord->client, &question, fate_found, judging);
@@ -431,6 +437,13 @@ void dedup_judge(struct coord *coord, const struct dedup_question *question, ded
         .arg = arg,
     };
     walk_begin(&judging->walk, record);
+    if (question->table && judging->walk.n_filled) {
+        struct filled *first = judging->walk.filled;
+        first->has_other_name = strcmp(first->database, question->database) != 0 ||
+                                strcmp(first->table, question->table) != 0;
+        mem_replace(&first->database, question->database);
+        mem_replace(&first->table, question->table);
+    }
     if (!walk_on(&judging->walk, window_read)) /* it had no rows, or all went to other shards */
         judging_end(judging, 0, NULL);
 }

@@ -55,6 +55,7 @@ struct dedup_question {
     enum dedup_scope scope;
     json_t *parts; /* dedup_list_parts, for DEDUP_DROPS only while the rows are there; or NULL */
     const char *repeat; /* with `parts`: the open transaction with equal rows; lives until done */
+    const char *database, *table; /* the name that its first table has here and now; or NULL */
 };
 /* is_unpartitioned: the first table is. */
 typedef void dedup_verdict_cb(void *arg, int code, struct error *error, enum dedup_verdict verdict,

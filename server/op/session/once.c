@@ -21,6 +21,9 @@ struct once {
     struct chxa_record own, committed; /* without their writes; the second has the rows */
     char *database, *table;            /* the first that has got rows */
     struct hash *rows;
+    char sent[HASH_HEX_BYTES + 1]; /* of the statement and its data */
+    json_int_t viewed;             /* the rows of its views */
+    bool selects;
     enum dedup_scope scope, needed_scope;
     char *claim;
     json_t *earlier;   /* the meta of the claim that it has found */
@@ -124,8 +127,9 @@ static void succeed(void *arg, const struct coord_reply *last)
 
 static char *claim_meta(const struct once *once, json_t *note)
 {
-    json_t *meta = json_pack("{s:s, s:I, s:O, s:O*}", "xid", once->own.xid, "created_ms",
-                             (json_int_t)once->own.created_ms, "parts", once->parts, "note", note);
+    json_t *meta = json_pack("{s:s, s:I, s:s, s:I, s:O, s:O*}", "xid", once->own.xid, "created_ms",
+                             (json_int_t)once->own.created_ms, "sent", once->sent, "viewed",
+                             once->viewed, "parts", once->parts, "note", note);
     char *text = mem_made(json_dumps(meta, JSON_COMPACT));
     json_decref(meta);
     return text;
@@ -203,6 +207,15 @@ static void dropped(void *arg, const struct coord_reply *reply)
     coord_forget(once->coord, once->caller, once->own.xid, succeed, once);
 }
 
+/* An engine that sums or replaces can make equal parts of different batches, but views get each row.
+ * Their rows alone do not tell, because a view may have now(). */
+static bool is_new_to_views(const struct once *once)
+{
+    const char *sent = json_string_value(json_object_get(once->earlier, "sent"));
+    return sent && (once->selects || strcmp(sent, once->sent) != 0) &&
+           json_integer_value(json_object_get(once->earlier, "viewed")) != once->viewed;
+}
+
 static void judged(void *arg, int code, struct error *error, enum dedup_verdict verdict,
                    bool is_unpartitioned)
 {
@@ -216,6 +229,8 @@ static void judged(void *arg, int code, struct error *error, enum dedup_verdict 
                           "deduplication window");
     else if (once->is_repeat && once->doubt)
         once_refuse(once, once->doubt);
+    else if (once->is_repeat && is_new_to_views(once))
+        once_refuse(once, "it gives the table the same rows, but its views other ones");
     else if (once->is_repeat)
         finish(once, once->own.xid, TXN_ROLLBACK, NULL, dropped);
     else
@@ -251,6 +266,8 @@ static void earlier_read(void *arg, const struct coord_reply *reply)
                                                 .note = json_object_get(once->earlier, "note"),
                                                 .scope = once->scope,
                                                 .repeat = once->own.xid,
+                                                .database = once->database,
+                                                .table = once->table,
                                                 .parts = json_object_get(once->earlier, "parts")};
         chxa_record_copy(record, &once->committed);
         if (once->is_sharded)
@@ -289,11 +306,25 @@ static void claim_read(void *arg, const struct coord_reply *reply)
 
 /* ---- whether the table deduplicates ---- */
 
-/* place: what tells apart the tables of this name. */
-static void find_claim(struct once *once, const char *place)
+/* A table keeps its window under another name: after a RENAME, or at another replica. */
+static void hash_table(const struct once *once, const struct table_window *window)
+{
+    hash_text(once->rows, window->path);
+    if (*window->path)
+        return;
+    hash_text(once->rows, once->coord->config->node);
+    hash_text(once->rows, window->identity);
+    if (window->identity[strspn(window->identity, "0-")] == '\0') { /* it has no UUID */
+        hash_text(once->rows, once->database);
+        hash_text(once->rows, once->table);
+    }
+}
+
+static void find_claim(struct once *once, const struct table_window *window)
 {
     char digest[HASH_HEX_BYTES + 1];
-    hash_text(once->rows, once->is_sharded ? "" : place);
+    if (window && !once->is_sharded)
+        hash_table(once, window);
     hash_final(once->rows, digest);
     once->rows = NULL;
     once->claim = mem_printf("rows:%s", digest);
@@ -310,7 +341,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
     else if (window->blocks == 0)
         commit(once->coord, once->caller, once->own.xid, once_end, once);
     else
-        find_claim(once, *window->path ? window->path : once->coord->config->node);
+        find_claim(once, window);
 }
 
 static void scope_found(void *arg, int code, struct error *error, enum dedup_scope scope)
@@ -323,7 +354,7 @@ static void scope_found(void *arg, int code, struct error *error, enum dedup_sco
     else if (scope < once->needed_scope)
         commit(coord, once->caller, once->own.xid, once_end, once);
     else if (once->table == NULL)
-        find_claim(once, "");
+        find_claim(once, NULL);
     else
         table_window_load(coord->client, &coord->caps, once->database, once->table, NULL, 0,
                           window_read, once);
@@ -374,25 +405,31 @@ static const char *doubt_about(const struct dedup_insert *insert, const struct c
 }
 
 static struct hash *hash_rows(const struct chxa_record *record, const struct chxa_write *filled,
-                              struct hash *sent)
+                              const char *sent)
 {
-    char bytes[HASH_HEX_BYTES + 1];
     struct hash *hash = hash_new();
     uint64_t sum = 0; /* the order of the parts does not matter */
     hash_text(hash, user_of(record));
-    hash_text(hash, filled->target.database);
-    hash_text(hash, filled->target.table);
-    hash_final(sent, bytes);
     /* A view may make the same rows of another batch, and the parts of shards are not here. */
     if (filled->view || filled->n_parts == 0) {
-        hash_text(hash, filled->query_hash);
-        hash_text(hash, bytes);
+        hash_text(hash, filled->target.database);
+        hash_text(hash, filled->target.table);
+        hash_text(hash, sent);
     }
     for (size_t i = 0; i < filled->n_parts; i++)
         sum += filled->parts[i].content;
     sum += filled->n_parts ? filled->rows : chxa_record_totals(record).rows;
     hash_update(hash, &sum, sizeof sum);
     return hash;
+}
+
+static json_int_t sum_of_views(const struct chxa_record *record)
+{
+    uint64_t sum = 0;
+    for (size_t i = 0; i < record->n_writes; i++)
+        for (size_t j = 0; record->writes[i].view && j < record->writes[i].n_parts; j++)
+            sum += record->writes[i].parts[j].content;
+    return (json_int_t)(sum >> 1U);
 }
 
 /* The write's own fingerprint has a random key. */
@@ -421,11 +458,15 @@ void once_commit(struct coord *coord, const struct dedup_insert *insert, struct 
         .parts = dedup_list_parts(record),
         .doubt = doubt_about(insert, filled),
         .is_sharded = filled->n_parts == 0,
-        .rows = hash_rows(record, filled, sent),
+        .viewed = sum_of_views(record),
+        .selects = insert->head->source == INSERT_SELECT,
         .needed_scope = filled->view ? DEDUP_VIEWS_TOO : DEDUP_TABLE,
         .done = done,
         .arg = arg,
     };
+    hash_text(sent, filled->query_hash);
+    hash_final(sent, once->sent);
+    once->rows = hash_rows(record, filled, once->sent);
     chxa_record_copy(record, &once->own);
     dedup_find_scope(coord, insert, scope_found, once);
 }

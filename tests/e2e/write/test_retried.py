@@ -6,6 +6,7 @@ import pytest
 from callers import new_name
 from clickhouse_http import ask
 from native_clients import PLAIN, driver, port_of, start_native  # noqa: F401
+from replicas import INSERT, ROW, TwoReplicas
 from rest import Client, at_once, until
 
 ONCE = {"implicit_transactions": "true", "implicit_deduplication": "true"}
@@ -248,3 +249,46 @@ def test_at_another_replica_and_another_shard(start_shards):
             over_http(one.url)(local, keys, **settings)
             shards.query_all(f"SYSTEM SYNC REPLICA {local}")
     assert shards.counts("t_local") == [5, 5, 7, 7]
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("definition", [WINDOW, REPLICATED], ids=["window", "replicated"])
+def test_the_window_follows_a_renamed_table(engine, node, definition):
+    for send in over_http(f"http://127.0.0.1:{engine.server.http_port}"), *senders(engine, node):
+        first, second = (
+            engine.make(name, "k UInt32", definition.format(database=engine.database, table=name))
+            for name in (new_name(), new_name())
+        )
+        send(first, A)
+        engine.query(f"EXCHANGE TABLES {first} AND {second}")
+        for table in first, second:
+            send(table, A)
+            assert engine.count(table) == len(A)
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+def test_other_rows_that_collapse_into_the_same_part(engine, node):
+    for send in senders(engine, node):
+        table = engine.make(new_name(), "k UInt32", REPLICATED.replace("MergeTree", "ReplacingMergeTree"))
+        seen = engine.make(new_name(), "k UInt32, id UUID DEFAULT generateUUIDv4()", PLAIN)
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table(new_name())} TO {seen} AS SELECT k FROM {table}")
+        send(table, [1, 1])
+        send(table, [1, 1])
+        with pytest.raises(Exception, match="its views other ones"):
+            send(table, [1, 1, 1])
+        assert (engine.count(table), engine.count(seen)) == (1, 2)
+        for status, rows in (200, 2), (422, 3):
+            select = f"INSERT INTO {table} SELECT 2 AS k FROM numbers({rows}) ORDER BY ALL"
+            assert ask(node.url, body=select).status == status
+
+
+@pytest.mark.slow
+def test_at_a_replica_of_another_name(engine, node):
+    replicas = TwoReplicas(engine)
+    replicas.fetch()
+    for table in replicas.here, replicas.there:
+        ask(node.url, body=ROW, query=INSERT.format(table)).ok()
+        engine.query(f"SYSTEM SYNC REPLICA {replicas.there}")
+    assert engine.count(replicas.there) == 1
