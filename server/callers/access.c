@@ -271,6 +271,8 @@ static int refuse_insert(const struct question *question, const struct access_ca
     else if (ch_denial_read(error_message(answer->error), user, &rights, &object) &&
              strcmp(rights, "INSERT") != 0) /* for a view or a default */
         sql_put(&grant, "GRANT %s ON %s TO %i", rights, object, user);
+    else if (rights == NULL && ch_denial_read(error_message(answer->error), NULL, &rights, &object))
+        buf_printf(&text, "The DEFINER of a view lacks a grant: %s", error_message(answer->error));
     else
         sql_put(&grant, "GRANT INSERT ON %t TO %i", question->database, question->table, user);
     error_set(error, CHXA_E_ACCESS_DENIED, "%s", buf_str(&text));
