@@ -239,9 +239,10 @@ static int add_view(struct graph_load *load, const json_t *definition, const cha
                           .target = ensure_table(graph, to_database, to_table)};
     free(to_database);
     free(to_table);
-    view->reached = view_text_reached(view->definition + select, find_or_want, load);
-    view->reads = view_reads_find(view->definition + select, from_database, from_table,
-                                  &(struct view_catalog){find_or_want, find_uuid, load});
+    view->reached = view_text_reached(view->definition + select, from_database, find_or_want, load);
+    view->reads =
+        view_reads_find(view->definition + select, from_database, from_table,
+                        &(struct view_catalog){find_or_want, find_uuid, load, from_database});
     view->definer = view_reads_definer(view->definition);
     return check_select(load, view);
 }
@@ -604,7 +605,8 @@ void view_graph_load(struct ch_client *client, struct table_cache *tables,
     for (size_t i = 0; known && i < known->n_views; i++) {
         const struct view *view = &known->views[i];
         want(load, view->database, view->name);
-        free(view_text_reached(view->definition + view->select, find_or_want, load));
+        free(view_text_reached(view->definition + view->select, view->from_database, find_or_want,
+                               load));
     }
     step(load);
 }

@@ -195,6 +195,19 @@ static void add_named(struct view_reads *reads, const char *text, struct way way
     }
 }
 
+/* A view with parameters that is not found may read anything. */
+static void add_select(struct view_reads *reads, const char *select, struct way way,
+                       const struct view_catalog *catalog)
+{
+    struct buf called = {0};
+    add_named(reads, select, way);
+    way.is_direct = false;
+    if (!view_text_calls(select, catalog->database, catalog->create, catalog->arg, &called))
+        add(reads, NULL, NULL, NULL, way);
+    add_named(reads, buf_str(&called), way);
+    buf_clear(&called);
+}
+
 /* Returns the value behind a key of a dictionary's SOURCE (malloc'd), or NULL. */
 static char *source_value(const char *source, const char *key)
 {
@@ -239,7 +252,7 @@ static void look_into(struct view_reads *reads, size_t at, const char *create,
                                      catalog->uuid(catalog->arg, read->database, read->table));
         add(reads, database ? database : read->database, table, NULL, way);
     } else if (select) {
-        add_named(reads, select, way);
+        add_select(reads, select, way, catalog);
     } else if ((engine = table_engine_of(create)) != NULL) {
         read->is_on_all_shards = chxa_has_prefix(engine, "Replicated") && !strstr(engine, "shard}");
         add_named(reads, engine, way);
@@ -254,7 +267,7 @@ struct view_reads view_reads_find(const char *select, const char *from_database,
                                   const char *from_table, const struct view_catalog *catalog)
 {
     struct view_reads reads = {0};
-    add_named(&reads, select, (struct way){.is_direct = true});
+    add_select(&reads, select, (struct way){.is_direct = true}, catalog);
     for (size_t i = 0; i < reads.n; i++) {
         struct view_read *read = &reads.items[i];
         if (read->database == NULL || read->table == NULL)

@@ -38,6 +38,7 @@ struct view_catalog {
     view_text_find_cb *create;
     view_text_find_cb *uuid; /* of a table that `create` has found; "": it has none */
     void *arg;
+    const char *database; /* for view_text_calls */
 };
 
 /* Follows plain views, and the engines and table functions that stand for other tables. It does not

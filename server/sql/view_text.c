@@ -134,6 +134,51 @@ bool view_text_has_name(const char *text, const char *name)
     return false;
 }
 
+/* True if "(name =" follows. */
+static bool has_parameters(struct insert_lexer lexer)
+{
+    const struct token opening = insert_lexer_next(&lexer);
+    insert_lexer_next(&lexer);
+    const struct token sign = insert_lexer_next(&lexer);
+    return token_is_char(&lexer, &opening, '(') && token_is_char(&lexer, &sign, '=');
+}
+
+static bool put_called(char *name, const char *database, view_text_find_cb *find, void *arg,
+                       struct buf *out)
+{
+    char *dot = strchr(name, '.');
+    if (dot) {
+        *dot = '\0';
+        database = name;
+        name = dot + 1;
+    }
+    bool is_view = chxa_has_prefix(find(arg, database, name), "CREATE VIEW ");
+    if (is_view)
+        sql_put(out, " %t", database, name);
+    return is_view;
+}
+
+bool view_text_calls(const char *text, const char *database, view_text_find_cb *find, void *arg,
+                     struct buf *out)
+{
+    struct insert_lexer lexer = {.text = text, .len = strlen(text)};
+    bool has_all = true;
+    for (struct token token = insert_lexer_next(&lexer);
+         token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(&lexer)) {
+        bool is_table =
+            token_is_word(&lexer, &token, "FROM") || token_is_word(&lexer, &token, "JOIN");
+        if (!is_table && !token_is_char(&lexer, &token, ','))
+            continue;
+        struct insert_lexer ahead = lexer;
+        const struct token called = insert_lexer_next(&ahead);
+        char *name = has_parameters(ahead) ? token_name(&ahead, &called) : NULL;
+        if (name && !put_called(name, database, find, arg, out) && is_table)
+            has_all = false;
+        free(name);
+    }
+    return has_all;
+}
+
 /* Each piece is a line, and is added once. */
 static void reach(struct buf *reached, const char *piece, size_t len)
 {
@@ -184,14 +229,19 @@ static void reach_tables(struct buf *reached, const char *text, view_text_find_c
     } while (kind != TOKEN_END && kind != TOKEN_ERROR);
 }
 
-char *view_text_reached(const char *select, view_text_find_cb *find, void *arg)
+char *view_text_reached(const char *select, const char *database, view_text_find_cb *find,
+                        void *arg)
 {
     struct buf reached = {0};
     size_t before;
     do {
         before = reached.len;
         char *text = mem_printf("%s%s", select, buf_str(&reached));
+        struct buf called = {0};
+        view_text_calls(text, database, find, arg, &called);
+        reach_tables(&reached, buf_str(&called), find, arg);
         reach_tables(&reached, text, find, arg);
+        buf_clear(&called);
         free(text);
     } while (reached.len > before);
     return buf_take(&reached);

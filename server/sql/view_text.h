@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Reads and rewrites a materialized view's system.tables.create_table_query. In that text,
- * ClickHouse has qualified every table, written every alias with AS, and quoted every odd name. So
- * tokens are enough, and no parser is needed. Pure; any thread.
+ * ClickHouse has qualified every table but a view with parameters, written every alias with AS, and
+ * quoted every odd name. So tokens are enough, and no parser is needed. Pure; any thread.
  */
 #ifndef CHXA_CH_VIEW_TEXT_H
 #define CHXA_CH_VIEW_TEXT_H
@@ -30,9 +30,16 @@ bool view_text_has_name(const char *text, const char *name);
 /* Returns a table's create_table_query, or "". The text must outlive view_text_reached. */
 typedef const char *view_text_find_cb(void *arg, const char *database, const char *table);
 
+/* Appends the views with parameters that the text calls, each as `database`.`view`. ClickHouse
+ * writes them as `database.view`(x = 1), or as view(x = 1), which is sought in `database`.
+ * False: one of them is not found. */
+bool view_text_calls(const char *text, const char *database, view_text_find_cb *find, void *arg,
+                     struct buf *out);
+
 /* Returns what else runs with the SELECT, for the caller to free: the SELECTs of the plain views that
  * it reads, and the ALIAS columns that it names, at any depth. `find` is also asked for pairs of
- * names that are no table, such as an alias and its column. */
-char *view_text_reached(const char *select, view_text_find_cb *find, void *arg);
+ * names that are no table, such as an alias and its column. database: as above. */
+char *view_text_reached(const char *select, const char *database, view_text_find_cb *find,
+                        void *arg);
 
 #endif

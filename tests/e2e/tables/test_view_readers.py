@@ -28,6 +28,7 @@ def view(security="", joined="cust", source="ev"):
     return f"CREATE MATERIALIZED VIEW v TO seen {security} AS {select}"
 
 
+CALLED = "CREATE VIEW w AS SELECT * FROM cust WHERE k > {{least:UInt8}}"
 DORAS = view("DEFINER = dora")
 BEHIND_DORA = ("CREATE MATERIALIZED VIEW first TO mid DEFINER = dora AS SELECT k FROM ev", view(source="mid"))
 
@@ -108,6 +109,7 @@ DIFFERENT = {
     "restrictive": (ANNS, POLICY, "CREATE ROW POLICY p ON cust USING k = 1 AS RESTRICTIVE TO ann", view()),
     "a role's role": (ANNS, POLICY, ONLY + "tenants", "GRANT tenants TO staff", "GRANT staff TO ann", view()),
     "behind a plain view": (ANNS, POLICY, ONLY + "ann", "CREATE VIEW w AS SELECT * FROM cust", view(joined="w")),
+    "behind a view with parameters": (ANNS, POLICY, ONLY + "ann", CALLED, view(joined="{db}.w(least = 0)")),
     "behind Merge": (ANNS, POLICY, OWN, "CREATE TABLE m AS cust ENGINE = Merge({db}, '^cu')", view(joined="m")),
     "in a function": (
         ANNS,
@@ -149,6 +151,7 @@ DIFFERENT = {
 EQUAL = {
     "one filter for all": (ANNS, ONLY + "ALL", view()),
     "another user's policies": (ALL, ONLY + "dora", "CREATE ROW POLICY p ON ev USING 0 TO dora", view()),
+    "a view with parameters": (ANNS, ONLY + "ALL", CALLED, view(joined="{db}.w(least = 0)")),
     "on the target": (ALL, "CREATE ROW POLICY p ON seen USING tenant = currentUser() TO ann", view()),
     "both exempt": (ALL, OWN, "CREATE ROW POLICY q ON cust USING 1 TO ann, staging", view()),
     "an exempt definer": (ALL, OWN + " EXCEPT dora, staging", "CREATE ROW POLICY p ON ev USING 0 TO ann", DORAS),
@@ -165,6 +168,27 @@ EQUAL = {
     "the caller's profile wins": (ALL, NULLING, "ALTER USER ann SETTINGS join_use_nulls = 0", DORAS),
     "no join": (NONE, NULLING, "CREATE MATERIALIZED VIEW v TO seen DEFINER = dora AS SELECT k, '' AS tenant FROM ev"),
 }
+
+
+@pytest.mark.slow
+def test_a_view_with_parameters_in_the_current_database(tenants):
+    database = tenants.engine.database
+    tenants.run(CALLED, "CREATE VIEW x AS SELECT k, tenant FROM numbers(1) AS n, w(least = 0) AS w", view(joined="x"))
+    tenants.gives(ALL, database=database)
+    tenants.run(ONLY + "ann")
+    tenants.gives(ANNS, POLICY, database=database)
+
+
+@pytest.mark.slow
+def test_a_view_with_parameters_that_asks_for_the_user(tenants):
+    tenants.run(CALLED + " AND tenant = currentUser()", view(joined="{db}.w(least = 0)"))
+    tenants.gives(ANNS, "asks who the user is")
+
+
+@pytest.mark.slow
+def test_a_definer_who_may_not_insert(tenants):
+    tenants.run(DORAS, "REVOKE INSERT ON *.* FROM dora")
+    refused(tenants.write("writes"), "DEFINER", "dora: Not enough privileges")
 
 
 def test_the_usual_policy_for_tenants(tenants):

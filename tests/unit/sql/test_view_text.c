@@ -118,7 +118,7 @@ static const struct {
 
 START_TEST(reached)
 {
-    char *text = view_text_reached(reaches[_i].select, find, NULL);
+    char *text = view_text_reached(reaches[_i].select, "d", find, NULL);
     ck_assert_str_eq(text, reaches[_i].reached);
     free(text);
 }
