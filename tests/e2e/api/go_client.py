@@ -7,16 +7,9 @@ import re
 
 import pytest
 
-from clients import install
+from go_compiler import go_programs
 from real_clients import check, run
-from servers import CACHE, ROOT
-
-GO = ["env", "-u", "GOROOT", f"GOPATH={CACHE}/go", "GOFLAGS=-modcacherw", "CGO_ENABLED=0", f"{CACHE}/go-1.26.8/bin/go"]
-
-
-def go_programs():
-    build = [*GO, "build", "-mod=mod", "-buildvcs=false", "-o"]
-    return install("go", [*build, "client"], [*build, "native_client", "./native"])
+from servers import ROOT
 
 
 @pytest.mark.big

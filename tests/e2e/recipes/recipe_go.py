@@ -6,7 +6,7 @@ import shutil
 import subprocess
 
 from clients import CLIENTS
-from go_client import GO
+from go_compiler import GO
 from recipes import PAGE, run, start_kitchen  # noqa: F401
 
 
