@@ -433,3 +433,23 @@ def test_an_attach_that_waits_in_a_frozen_server_doubles_nothing(start_cluster):
     cluster.bring_back(owner)
     cluster.settle()
     cluster.check()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name", ["25.8"])
+def test_an_owner_whose_server_dies_does_not_settle_for_one_copy(start_cluster):
+    cluster = start_cluster()
+    owner = cluster.owner
+    xid, keys = cluster.transaction("alone", copies_min=1)
+    owner.arm("copy_make.begin:before:delay=900")
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        pool.submit(owner.client.prepare, xid, wait_ms=3000)
+        until(owner.fired, pause=0.005)
+        cluster.server_of(owner).kill()
+    cluster.shards.clickhouses.start()
+    prepared = until(lambda: (answer := owner.client.prepare(xid)).status == 200 and answer, cluster.log)
+    assert owner.client.metrics("prepares_with_one_copy_total") in ([], [0])
+    assert prepared["copy"]["node"] == "n2"
+    cluster.commit_at(owner, xid, keys)
+    cluster.settle()
+    cluster.check()

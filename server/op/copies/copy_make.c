@@ -181,7 +181,9 @@ static void place_known(void *arg, const char *node, const struct error *why)
         tell_no_node(make, why);
     else if (why)
         add_failure(make, op->error.code ? op->error.code : why->code, why);
-    if (op->txn->record.copies_min > 1 || op->txn->record.state == CHXA_PREPARED) {
+    /* Nobody could commit the only copy at a node that has stepped aside. */
+    if (op->txn->record.copies_min > 1 || op->txn->record.state == CHXA_PREPARED ||
+        op->coord->silence) {
         op_end(op, op->error.code);
         return;
     }
@@ -283,6 +285,9 @@ static void copy_make_send(struct op *op)
         op_retry(op, NULL, POLL_MS);
     else if (make->sent.code == 0 || make->sent.code == CHXA_E_PARTS_LOST) /* ours are damaged */
         op_next_or_end(op, make->sent.code, &make->sent);
+    else if (make->sent.code == CHXA_E_CLICKHOUSE_UNAVAILABLE ||
+             make->sent.code == CHXA_E_CLICKHOUSE_UNKNOWN) /* no reason to do with one copy */
+        note_failed(make, make->sent.code, &make->sent);
     else
         try_elsewhere(make, &make->sent);
 }

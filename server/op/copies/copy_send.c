@@ -305,8 +305,8 @@ static void drained(void *arg)
     pump(send);
 }
 
-/* These codes would tell the client something about its own transaction or body. They only mean
- * that this copy is of no use. */
+/* These codes would tell the client something about its own transaction, body or ClickHouse. They
+ * only mean that this copy is of no use. */
 static int code_for_client(int code)
 {
     switch (code) {
@@ -319,6 +319,8 @@ static int code_for_client(int code)
     case CHXA_E_WRONG_STATE:
     case CHXA_E_WRITE_ID_REUSED:
     case CHXA_E_ROLLBACK_ONLY:
+    case CHXA_E_CLICKHOUSE_UNAVAILABLE:
+    case CHXA_E_CLICKHOUSE_UNKNOWN:
         return CHXA_E_MEMBER_UNAVAILABLE;
     default:
         return code;

@@ -21,6 +21,8 @@ struct copy_send;
  *                       replica lacks an ALTER so far
  *   TARGET_UNSUPPORTED  its table is not another replica of ours
  *   PARTS_LOST          a staged part is missing or damaged here
+ *   CLICKHOUSE_UNAVAILABLE, CLICKHOUSE_UNKNOWN
+ *                       always of this node's ClickHouse
  *   CANCELLED           by copy_send_cancel
  */
 typedef void copy_sent_cb(void *arg, int code, struct error *error);
