@@ -169,7 +169,9 @@ class Strike(threading.Thread):
             self.machine.node.spawn()
             self.machine.server.start()
             self.drop_replica()
+            self.machine.node.freeze()  # like an INSERT, a write would skip a view that is not there yet
             self.machine.create_tables()
+            self.machine.node.thaw()
             self.machine.node.wait_up()
 
     @kind
