@@ -70,7 +70,7 @@ def second():
 
 @pytest.fixture
 def visits(world, engine_name, store_name):
-    world.life.server.options["scratch_rows_idle_ms"] = 300
+    world.life.server.options |= {"scratch_rows_idle_ms": 300, "access_cache_ms": 0}
     world.life.restart()
     world.stories, world.only = (
         {"inbox": story_inbox},
