@@ -13,6 +13,7 @@ import type_samples
 from all_types import cells, exactly, source_of_all_types
 from go_client import go_programs
 from native_clients import PLAIN, keys, node, port_of, start_native  # noqa: F401
+from rest import Client
 
 pytestmark = [pytest.mark.big, pytest.mark.parametrize("engine_name", ["25.8"])]
 
@@ -37,6 +38,14 @@ def test_database_sql(engine, node):
     assert "lucky" in seen["bad_row"] and seen["commit_after_error"] is False
     assert "has no transaction" in seen["outside"]
     assert keys(engine, table) == [1, 2, 3]
+
+
+@pytest.mark.parametrize("method", ["none", "lz4", "zstd"])
+def test_batches(engine, start_native, method):
+    table, node = engine.make("t", "k UInt32", PLAIN), start_native(batch_body_bytes_max=2000)
+    run(engine, port_of(node), Do="batch", Compression=method)
+    assert keys(engine, table) == list(range(1153))
+    assert Client(node.url).metrics("batched_writes_total") == [2]
 
 
 def in_any_order(column, sample):

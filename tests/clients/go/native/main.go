@@ -19,7 +19,7 @@ import (
 )
 
 type job struct {
-	Do            string // try, copy or script
+	Do            string // try, copy, batch or script
 	Address       string
 	Database      string
 	Settings      clickhouse.Settings
@@ -123,6 +123,25 @@ func (j job) try() map[string]string {
 	return problems
 }
 
+// Sends the keys from 0 on, in INSERTs of these sizes and blocks of 100.
+func (j job) batch(sizes ...int) {
+	conn, key := j.open(), uint32(0)
+	defer conn.Close()
+	must(conn.Exec(ctx, "BEGIN TRANSACTION SETTINGS chxa_batch = 1"))
+	for _, size := range sizes {
+		batch, err := conn.PrepareBatch(ctx, "INSERT INTO t")
+		must(err)
+		for n := 0; n < size; n++ {
+			must(batch.Append(key))
+			if key++; key%100 == 0 {
+				must(batch.Flush())
+			}
+		}
+		must(batch.Send())
+	}
+	must(conn.Exec(ctx, "COMMIT"))
+}
+
 // The driver's own transaction is only its way to send a batch.
 func sendBatch(conn *sql.Conn, keys ...uint32) error {
 	batch, err := conn.BeginTx(ctx, nil)
@@ -175,6 +194,8 @@ func main() {
 		result = j.try()
 	case "copy":
 		j.copy(j.Columns...)
+	case "batch":
+		j.batch(1, 150, 1000, 2)
 	default:
 		result = j.script()
 	}
