@@ -5,6 +5,7 @@ import pytest
 
 import days
 from native_clients import port_of, run_script
+from rest import Client
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name", ["25.8"])]
 
@@ -62,3 +63,16 @@ def test_an_overwrite_reaches_a_shard_without_rows(cluster, home):
     run(cluster, home, port_of(cluster.nodes[0]), script, "--user", "admin")
     found = [days.held(engine, engine.table("t_local")) for engine in cluster.engines]
     assert found == [{(1, 1): 1, (2, 0): 2}, {(2, 0): 2}]
+
+
+def test_batches_reach_their_shards(cluster, home):
+    inserts = "".join(f"INSERT INTO {{0}} (k) VALUES ({k}), ({k + 11});\n" for k in range(4))
+    for name in ("direct", "ours"):
+        cluster.make(name, "k UInt32, u UInt64 DEFAULT k * 3")
+    run(cluster, home, cluster.servers[0].tcp_port, inserts.format("direct"))
+    script = f"BEGIN TRANSACTION; {inserts.format('ours')} COMMIT"
+    run(cluster, home, port_of(cluster.nodes[0]), script, "--param_chxa_batch=1")
+    ours, direct = (cluster.query_all(f"SELECT * FROM {{db}}.{name}_local ORDER BY k") for name in ("ours", "direct"))
+    assert ours == direct and all(direct)
+    # The first INSERT shows that the shards allow batches, and the second how ClickHouse asks for rows.
+    assert Client(cluster.nodes[0].url).metrics("batched_writes_total") == [2]
