@@ -115,12 +115,10 @@ uint64_t client_rows_read(struct wire *wire, const struct rows_form *form, struc
     return wire->status == WIRE_OK ? rows : 0;
 }
 
-uint64_t client_rows_count(struct wire wire, const struct rows_form *form)
+uint64_t client_rows_read_all(struct wire wire, const struct rows_form *form, struct buf *native)
 {
-    struct buf native = {0};
     uint64_t total = 0, rows;
-    while ((rows = client_rows_read(&wire, form, &native)) > 0)
+    while ((rows = client_rows_read(&wire, form, native)) > 0)
         total += rows;
-    buf_clear(&native);
     return wire.status == WIRE_OK && wire.at == wire.len ? total : 0;
 }

@@ -37,8 +37,8 @@ bool collect_start(struct native_statement *statement, const struct coord_collec
     make_key(statement, what->key, collect->key);
     if (!prompts_find(&connection->prompts, collect->key, clock_monotonic_ms(), &collect->ours))
         return false;
-    collect->form = (struct rows_form){connection->revision, statement->query.is_compressed,
-                                       what->columns, what->n_columns};
+    statement->exchange.form = (struct rows_form){
+        connection->revision, statement->query.is_compressed, what->columns, what->n_columns};
     collect->has_prompted = true;
     link_send(&connection->client, collect->ours.packets.data, collect->ours.packets.len);
     exchange_begin(statement, EXCHANGE_COLLECTING, done);
@@ -78,7 +78,7 @@ static enum wire_status take_packet(struct native_statement *statement)
     if (++collect->n_reads > READS_MAX || sent > bytes_max)
         return WIRE_BAD;
     struct wire wire = wire_over(input->bytes.data, input->bytes.len, bytes_max);
-    uint64_t rows = client_rows_read(&wire, &collect->form, &collect->rows);
+    uint64_t rows = client_rows_read(&wire, &exchange->form, &collect->rows);
     if (!exchange_reserve(statement, sent + wire.wanted + collect->rows.len))
         return WIRE_BAD;
     input->wanted = wire.wanted;

@@ -126,6 +126,8 @@ void exchange_fill(struct native_statement *statement, const struct coord_fill *
     query.settings = (struct wire_text){buf_str(&settings), settings.len};
     query.sql = (struct wire_text){fill->sql, strlen(fill->sql)};
     query.id = (struct wire_text){fill->query_id, strlen(fill->query_id)};
+    statement->exchange.form = (struct rows_form){
+        statement->connection->revision, query.is_compressed, fill->columns, fill->n_columns};
     start(statement, EXCHANGE_FILLING, &query, done);
     buf_clear(&settings);
 }
@@ -149,12 +151,12 @@ static void drop_kept(struct native_statement *statement)
     budget_hold(statement->connection->port->node.budget, &statement->exchange.held, 0);
 }
 
-/* ClickHouse does not tell an old client how many rows it has got. */
-static void keep_for_count(struct native_statement *statement, const char *data, size_t len)
+/* For the write, or to count them: ClickHouse does not tell an old client how many it has got. */
+static void keep_rows(struct native_statement *statement, const char *data, size_t len)
 {
     const struct connection *connection = statement->connection;
     struct exchange *exchange = &statement->exchange;
-    if (connection->revision < WIRE_INSERT_EVENTS &&
+    if ((exchange->form.columns || connection->revision < WIRE_INSERT_EVENTS) &&
         exchange->kept.len + len == exchange->client_bytes &&
         exchange->client_bytes <= connection->port->node.config->batch_body_bytes_max &&
         exchange_reserve(statement, exchange->client_bytes))
@@ -163,17 +165,34 @@ static void keep_for_count(struct native_statement *statement, const char *data,
         drop_kept(statement);
 }
 
+static struct wire kept_wire(const struct native_statement *statement)
+{
+    const struct buf *kept = &statement->exchange.kept;
+    return wire_over(kept->data, kept->len,
+                     statement->connection->port->node.config->batch_body_bytes_max);
+}
+
 uint64_t exchange_count(const struct native_statement *statement)
 {
-    const struct connection *connection = statement->connection;
     const struct exchange *exchange = &statement->exchange;
     if (exchange->written_rows || statement->head.reads)
         return exchange->written_rows;
     if (exchange->inserted_rows)
         return exchange->inserted_rows;
-    const struct rows_form form = {connection->revision, statement->query.is_compressed, NULL, 0};
-    size_t bytes_max = connection->port->node.config->batch_body_bytes_max;
-    return client_rows_count(wire_over(exchange->kept.data, exchange->kept.len, bytes_max), &form);
+    const struct rows_form any = {exchange->form.revision, exchange->form.is_compressed, NULL, 0};
+    struct buf blocks = {0};
+    uint64_t rows = client_rows_read_all(kept_wire(statement), &any, &blocks);
+    buf_clear(&blocks);
+    return rows;
+}
+
+void exchange_give_blocks(struct native_statement *statement)
+{
+    const struct rows_form *form = &statement->exchange.form;
+    struct buf blocks = {0};
+    if (form->columns && client_rows_read_all(kept_wire(statement), form, &blocks))
+        coord_write_blocks(statement->write, blocks.data, blocks.len);
+    buf_clear(&blocks);
 }
 
 void exchange_clear(struct native_statement *statement)
@@ -212,7 +231,7 @@ bool statement_takes_rows(struct native_statement *statement, const char *data, 
         return true;
     }
     exchange_note_rows(statement, data, len);
-    keep_for_count(statement, data, len);
+    keep_rows(statement, data, len);
     link_send(&statement->connection->server, data, len);
     return true;
 }

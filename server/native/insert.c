@@ -126,6 +126,7 @@ static void filled(struct native_statement *statement)
     if (statement->is_filled) {
         statement_keep_alive(statement);
         collect_learn(statement);
+        exchange_give_blocks(statement);
     }
     coord_write_filled(statement->write, &answer, exchange_count(statement)); /* may free it */
 }

@@ -32,9 +32,8 @@ struct collect {
     bool has_prompted;            /* the client has got `ours` */
     struct prompt ours;
     struct buf theirs; /* ClickHouse's prompt for this INSERT */
-    struct rows_form form;
-    struct buf rows; /* in the format Native */
-    bool is_whole;   /* the client has ended them */
+    struct buf rows;   /* in the format Native */
+    bool is_whole;     /* the client has ended them */
     size_t n_reads;
     size_t n_answered, n_events; /* packets of profile events: ours, and ClickHouse's */
 };
@@ -48,6 +47,7 @@ struct exchange {
     int ch_code;
     struct buf answer; /* of our query */
     /* of the INSERT */
+    struct rows_form form; /* with columns if the write can use its blocks */
     struct rows_tail tail;
     struct hash *sent; /* gets the client's bytes too; or NULL */
     struct buf kept;   /* the client's bytes, while they are few and chxad must read them */
@@ -138,6 +138,8 @@ void exchange_fill(struct native_statement *statement, const struct coord_fill *
                    void (*done)(struct native_statement *statement));
 /* The number of those rows; 0 if it is not known. */
 uint64_t exchange_count(const struct native_statement *statement);
+/* Gives them to the write, if it wants them and they were kept. */
+void exchange_give_blocks(struct native_statement *statement);
 /* Counts and fingerprints bytes of the client's rows. */
 void exchange_note_rows(struct native_statement *statement, const char *data, size_t len);
 /* Reserves memory for so many bytes in all. Like a body that waits for a batch, they leave half. */

@@ -301,6 +301,9 @@ struct coord_fill {
     const char *sql, *query_id;
     const struct ch_param *settings; /* they must override the caller's */
     size_t n_settings;
+    /* Or NULL. If the blocks are small and have these columns, pass them to coord_write_blocks. */
+    const struct batch_column *columns;
+    size_t n_columns;
 };
 struct coord_collect {
     const char *key; /* ClickHouse would ask in the same way for the rows of writes with one key */
@@ -382,6 +385,8 @@ void coord_write_end(struct coord_write *write);
 /* The body cannot be completed (BODY_TRUNCATED, REQUEST_TIMEOUT, …), or the client is gone: fails the
  * write. After the body's end, it only stops a statement that reads. */
 void coord_write_fail(struct coord_write *write, int code, const char *message);
+/* All rows that the filler has sent, in the format Native. They spare the write reading its inbox. */
+void coord_write_blocks(struct coord_write *write, const void *rows, size_t len);
 /* The filler's statement has ended. rows: as ClickHouse has reported them; 0: it has not. */
 void coord_write_filled(struct coord_write *write, const struct ch_answer *answer, uint64_t rows);
 /* Ends coord_filler.collect. rows: all of them, in the format Native; len is 0 if they must go into

@@ -121,7 +121,7 @@ static void read_rows(const char *text, size_t len, uint64_t revision, bool is_c
         client_rows_read(&part, &form, &native);
         assert(part.status == WIRE_SHORT && part.wanted > cut && part.wanted <= wire.at);
     }
-    client_rows_count(wire_over(text, len, BYTES_MAX), &form);
+    client_rows_read_all(wire_over(text, len, BYTES_MAX), &form, &native);
     buf_clear(&native);
 }
 

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Lets a write of the native port join a batch. Its filler collects the client's blocks, and they
- * become the body of the INSERT that would read a plain inbox (write_inbox.h). So batch_rules.h judges
- * them like any body in the format Native. A write that does not join goes on to its inbox.
+ * Uses the blocks of a small native INSERT as the body that would be read from a plain inbox
+ * (write_inbox.h). The inbox is still filled and counted, so ClickHouse applies the caller's quotas.
+ *
+ * For a batch, the filler collects the blocks without an inbox, and batch_rules.h judges them like any
+ * body in the format Native. A write that does not join goes on to its inbox.
  */
 #include "op/write/write_private.h"
 
@@ -22,11 +24,33 @@ bool write_blocks_are_plain(const struct coord_write *write)
     return has_names;
 }
 
+void write_blocks_expect(struct coord_write *write)
+{
+    struct write_inbox *inbox = write->inbox;
+    if (strcmp(inbox->format, "Native") != 0)
+        return;
+    inbox->columns = mem_array(inbox->listed.n, sizeof *inbox->columns);
+    for (size_t i = 0; i < inbox->listed.n; i++) {
+        struct batch_column *column = &inbox->columns[i];
+        column->name = inbox->listed.names[i];
+        column->type =
+            table_schema_type(write->graph->tables[0].schema, column->name, &column->type_len);
+    }
+}
+
+void coord_write_blocks(struct coord_write *write, const void *rows, size_t len)
+{
+    if (!write_keep(write, rows, len))
+        write_drop_kept(write);
+}
+
+/* ---- batches ---- */
+
 bool write_blocks_may_join(const struct coord_write *write, const struct caller_profile *profile,
                            const char *user)
 {
     const struct write_inbox *inbox = write->inbox;
-    if (!inbox->has_blocks || inbox->lacks_setting || strcmp(inbox->format, "Native") != 0)
+    if (inbox->columns == NULL || inbox->lacks_setting)
         return false;
     /* A full inbox takes defaults such as currentUser(), which the node's account would get wrong. */
     const struct write_insert insert = insert_for_batch(write);
@@ -56,15 +80,9 @@ static void make_key(const struct coord_write *write, char ret_key[HASH_HEX_BYTE
 bool write_blocks_collect(struct coord_write *write)
 {
     struct write_inbox *inbox = write->inbox;
-    if (inbox->columns) /* the filler was asked */
+    if (inbox->was_collected)
         return true;
-    inbox->columns = mem_array(inbox->listed.n, sizeof *inbox->columns);
-    for (size_t i = 0; i < inbox->listed.n; i++) {
-        struct batch_column *column = &inbox->columns[i];
-        column->name = inbox->listed.names[i];
-        column->type =
-            table_schema_type(write->graph->tables[0].schema, column->name, &column->type_len);
-    }
+    inbox->was_collected = true;
     char key[HASH_HEX_BYTES + 1];
     make_key(write, key);
     const struct coord_collect what = {key, inbox->columns, inbox->listed.n};

@@ -260,8 +260,14 @@ static void let_caller_fill(struct coord_write *write)
     write->inbox->running = mem_strdup(write->query_id);
     write->is_filling = true;
     write_watch_statement(write, write->caller);
-    const struct coord_fill what = {buf_str(&sql), write->query_id, coord->caps.fill_params.items,
-                                    coord->caps.fill_params.n};
+    const struct coord_fill what = {
+        .sql = buf_str(&sql),
+        .query_id = write->query_id,
+        .settings = coord->caps.fill_params.items,
+        .n_settings = coord->caps.fill_params.n,
+        .columns = write->inbox->is_full ? NULL : write->inbox->columns,
+        .n_columns = write->inbox->listed.n,
+    };
     write->own.filler->run(write->arg, &what);
     op_sent(&write->op);
     buf_clear(&sql);
@@ -340,7 +346,8 @@ static void counted(struct op *op)
         op_worked(op);
         return;
     }
-    write->inbox->reader = inbox_read_start(write);
+    if (write->kept.len == 0) /* else see coord_write_blocks */
+        write->inbox->reader = inbox_read_start(write);
     go_to_scratch(write);
 }
 

@@ -5,7 +5,7 @@
  *   write_source.c  decides whether the write needs an inbox, and of which kind
  *   write_inbox.c   creates it, and runs the statement into it with the caller's login
  *   inbox_read.c    reads a plain inbox, as the body of an ordinary write
- *   write_blocks.c  lets a small write of the native port join a batch instead
+ *   write_blocks.c  takes a native client's small blocks as that body, also for a batch
  *
  * A full inbox becomes the write's scratch table. For a plain one, the other steps see the INSERT in
  * `query` (insert_of) and get their body from inbox_read.c. That INSERT runs with the node's account.
@@ -23,9 +23,11 @@ struct write_inbox {
     bool is_wish;   /* without the grant, the write goes on without an inbox */
     char *occasion; /* which value needs it, for a refusal; or NULL */
     bool is_full;
-    bool has_blocks;    /* a batch may take the rows in its place, so even a full one has `query` */
+    bool was_collected; /* the filler was asked to collect the rows for a batch */
     bool lacks_setting; /* `query` would not get one of the statement's settings */
-    struct batch_column *columns; /* `listed` with their types, for a batch; or NULL */
+    /* `listed` with their types, if the client's blocks can be the body of `query`; else NULL. For a
+     * batch, even a full inbox has these three. */
+    struct batch_column *columns;
     struct inbox_columns listed;
     const char *format; /* of the copy */
     char *query;        /* the copy's INSERT */

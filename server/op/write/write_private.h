@@ -125,7 +125,7 @@ static inline struct write_insert insert_of(const struct coord_write *write)
 static inline struct write_insert insert_for_batch(const struct coord_write *write)
 {
     struct write_insert insert = insert_of(write);
-    if (write->inbox && write->inbox->has_blocks) {
+    if (write->inbox && write->inbox->columns) {
         insert.query = write->inbox->query;
         insert.head = &write->inbox->head;
     }
@@ -185,6 +185,8 @@ op_step_run write_inbox, write_fill, write_count_inbox;
 
 /* True if the client sends blocks that are the rows of named columns, and nothing else. */
 bool write_blocks_are_plain(const struct coord_write *write);
+/* Sets inbox->columns for such a write, unless its rows travel in another format. */
+void write_blocks_expect(struct coord_write *write);
 /* For a write with an inbox, besides batch_rules_allow. user: NULL for the node's account. */
 bool write_blocks_may_join(const struct coord_write *write, const struct caller_profile *profile,
                            const char *user);

@@ -217,8 +217,8 @@ static void use_kind(struct coord_write *write, bool is_full)
     const struct ch_table *table = &write->graph->tables[0];
     inbox->is_full = is_full;
     settle_settings(write);
-    inbox->has_blocks = follows_batches(write) && write_blocks_are_plain(write);
-    bool needs_query = !is_full || inbox->has_blocks;
+    bool has_blocks = write_blocks_are_plain(write);
+    bool needs_query = !is_full || (has_blocks && follows_batches(write));
     int code = 0;
     if (needs_query)
         code = inbox_columns_of(table, write->query, &write->head, &inbox->listed, &op->error);
@@ -227,6 +227,8 @@ static void use_kind(struct coord_write *write, bool is_full)
         inbox->format = inbox_format(table, &op->coord->caps, &inbox->listed);
         inbox_put_insert(table, &inbox->listed, inbox->format, &sql);
         inbox->query = buf_take(&sql);
+        if (has_blocks)
+            write_blocks_expect(write);
         code = insert_head_parse(inbox->query, strlen(inbox->query), &inbox->head, &op->error);
     }
     if (code)
