@@ -11,7 +11,7 @@ import pytest
 
 import type_samples
 from all_types import cells, exactly, source_of_all_types
-from go_client import go_programs
+from go_compiler import go_programs
 from native_clients import PLAIN, keys, node, port_of, start_native  # noqa: F401
 from rest import Client
 
