@@ -151,6 +151,8 @@ static void cas_sent(struct zk_call *call)
         return;
     if (call->rc == ZOK) {
         cas_done(run);
+    } else if (run->turn_op && call->failed == run->turn_op) {
+        zk_run_finish(run, call->rc == ZBADVERSION ? CHXA_E_BUSY : CHXA_E_STORE_UNAVAILABLE);
     } else if (run->writes_op && call->failed == run->writes_op &&
                (call->rc == ZNONODE || (call->rc == ZNODEEXISTS && run->op->old_writes))) {
         run->sets_writes = !run->sets_writes;
@@ -185,6 +187,10 @@ static void cas_send(struct zk_run *run)
         multi->ops[OP_RECORD].set_op.stat = &run->stat;
     } else {
         zk_multi_check(multi, path, version_of(op->version));
+    }
+    if (op->turn) {
+        run->turn_op = multi->n_ops;
+        zk_multi_set(multi, zk_path_top(run->zk, "open"), "", 0, version_of(op->turn - 1));
     }
     if (finishes)
         zk_index_drop(run, multi, true);

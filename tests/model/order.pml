@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The order of appends and overwrites (server/op/commit/commit_hold.c), for the model checker spin: one partition on two
+ * The order of appends and overwrites (server/op/commit/order/commit_hold.c), for the model checker spin: one partition on two
  * shards, with a node each. Every transaction has its root at one node, and a branch at the other. tests/model/run checks it.
  *
  * Each node has the roots of an append and of an overwrite; with ONE_NODE, the first node has all four. A claim lasts at least

@@ -26,6 +26,7 @@
  *   with a copy              decide         vet, perhaps part       clone
  *   the copy attaches        check, quiet   yield                   the end
  *   another node ended it    pass two       outlast                 clear
+ *   overwrite in a cluster   explain, ask   rivals                  decide
  *   overwrite                look           survey … seal           the next table
  *
  * Invariants
@@ -108,6 +109,8 @@ static const struct op_step commit_steps[] = {
     {"explain", commit_explain, STEP_READS, FOR_ALL},
     /* a root: have each branch run this pass */
     {"ask", commit_ask, STEP_SENDS, FOR_SHARDS},
+    /* wait for the overwrites that other nodes have decided */
+    {"rivals", commit_rivals, STEP_READS, FOR_OVERWRITE},
     /* record Committing; start pass two */
     {"decide", commit_decide, STEP_SENDS, FOR_ALL},
     /* with a copy: check that it can tell what is attached */
@@ -312,7 +315,7 @@ void commit_take_turn(struct commit *commit)
     else if (commit->checks)
         op_end(op, 0);
     else if (!commit_is_decided(commit))
-        op_goto(op, commit_decide);
+        op_goto(op, commit_may_have_rivals(commit) ? commit_rivals : commit_decide);
     else if (commit->obey)
         op_goto(op, op->txn->record.ended_by_node ? commit_outlast : commit_clear);
     else if (op->txn->record.branches && !commit->gathered)
@@ -708,6 +711,8 @@ static void commit_decided(struct op *op, int code)
         commit_take_turn(commit);
     } else if (code == CHXA_E_STORE_CONFLICT) {
         commit_restart(commit);
+    } else if (code == CHXA_E_BUSY) {
+        op_goto(op, commit_rivals);
     } else if (!txn_insists(op, code)) {
         op_end(op, code);
     } else {
@@ -716,17 +721,25 @@ static void commit_decided(struct op *op, int code)
     }
 }
 
+static void amend_decision(struct op *op, struct chxa_record *record)
+{
+    record->turn = ((struct commit *)op)->turn;
+    if (op->txn->commit->decide_anyway)
+        commit_amend_discarding(op, record);
+}
+
 static void commit_decide(struct op *op)
 {
-    if (promise_delays(op) || (!op->txn->give_way && commit_is_held((struct commit *)op)))
+    struct commit *commit = (struct commit *)op;
+    bool is_blocked = op->txn->commit->decide_anyway;
+    if (promise_delays(op) || (!op->txn->give_way && commit_is_held(commit)))
         return;
     if (op->txn->give_way)
         txn_give_way(op);
-    else if (op->txn->commit->decide_anyway)
-        txn_store_amended(op, CHXA_COMMITTING, chxa_record_reason(&op->txn->record), true,
-                          commit_amend_discarding, commit_decided);
     else
-        txn_store_state(op, CHXA_COMMITTING, NO_REASON, false, commit_decided);
+        txn_store_amended(op, CHXA_COMMITTING,
+                          is_blocked ? chxa_record_reason(&op->txn->record) : NO_REASON, is_blocked,
+                          amend_decision, commit_decided);
 }
 
 /* ---- clone, move, send ---- */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The commit of tables that are overwritten: commit_overwrite.c, and commit_hold.c.
+ * The commit of tables that are overwritten: commit_overwrite.c, and order/.
  */
 #ifndef CHXA_OP_COMMIT_COMMIT_OVERWRITE_H
 #define CHXA_OP_COMMIT_COMMIT_OVERWRITE_H
@@ -14,7 +14,7 @@ struct commit_overwrite *commit_overwrite_new(const struct chxa_record *record,
 void commit_overwrite_free(struct commit_overwrite *overwrite);
 
 op_step_run commit_survey, commit_list, commit_unload, commit_carry, commit_count, commit_mark,
-    commit_replace, commit_outlive, commit_shed, commit_flush, commit_seal;
+    commit_replace, commit_outlive, commit_shed, commit_flush, commit_seal, commit_rivals;
 
 /* True if the table's partitions are replaced, and the steps from "unload" on must finish it. */
 bool commit_is_replaced(const struct commit_table *table);
@@ -24,5 +24,7 @@ void commit_drop_carriers(struct commit *commit);
 /* Call it right before the decision. Returns true, and ends the step, if another commit of this
  * node must go first, or if the tables must be checked again after such a wait. */
 bool commit_is_held(struct commit *commit);
+/* True if the step "rivals" must run before the decision. */
+bool commit_may_have_rivals(const struct commit *commit);
 
 #endif

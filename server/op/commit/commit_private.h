@@ -100,9 +100,11 @@ struct commit {
     bool hazard;  /* a given-up part may be in its table */
     char **roots; /* disks with staged parts */
     size_t n_roots;
-    uint64_t spent;   /* at "clear": the number that its folder gets (spent.h); or 0 */
-    json_t *carriers; /* the names of those that may exist, as keys; or NULL */
-    bool was_held;    /* it has waited for another commit since its tables were checked */
+    uint64_t spent;    /* at "clear": the number that its folder gets (spent.h); or 0 */
+    json_t *carriers;  /* the names of those that may exist, as keys; or NULL */
+    bool was_held;     /* it has waited for another commit since its tables were checked */
+    bool has_no_rival; /* "rivals" has found none */
+    int64_t turn;      /* the store's, which "rivals" got for the decision; or 0 */
     /* A holder's copy (commit_copy.c) */
     op_step_run *or_else; /* where to continue if "yield" changes nothing; or NULL */
     uint64_t away_ms;     /* monotonic: since when it waits for ClickHouse; or 0 */

@@ -33,6 +33,7 @@ static void state_stored(void *arg, const struct store_result *result)
         enum chxa_state state = next.state;
         next.state = now->state; /* txn_set_state changes it */
         next.version = result->version;
+        next.turn = 0;
         next.writes = now->writes;
         next.n_writes = now->n_writes;
         now->writes = NULL;
@@ -54,7 +55,8 @@ static void state_stored(void *arg, const struct store_result *result)
             txn->stale = true;
         txn->fenced |= code == CHXA_E_FENCED;
     }
-    txn->deciding = txn->deciding && txn->stale; /* an earlier try may be in the store, too */
+    /* An earlier try may be in the store, too. BUSY shows that none is, or ever can be. */
+    txn->deciding = txn->deciding && txn->stale && code != CHXA_E_BUSY;
     txn_stored_cb *done = change->done;
     chxa_record_clear(&change->record);
     free(change);

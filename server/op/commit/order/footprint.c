@@ -3,7 +3,7 @@
  * See footprint.h. Each table has two sets of partition ids. `true` is the set of all. A table
  * in which appends clash is ORDERED.
  */
-#include "op/commit/footprint.h"
+#include "op/commit/order/footprint.h"
 
 #include "base/mem.h"
 #include "op/shards/share_overwrite.h"
@@ -131,6 +131,16 @@ bool footprints_clash(const json_t *a, const json_t *b, const char *table)
            meet(set_of(a, table, REPLACES), set_of(b, table, REPLACES)) ||
            meet(set_of(a, table, FILLS), set_of(b, table, REPLACES)) ||
            meet(set_of(b, table, FILLS), set_of(a, table, REPLACES));
+}
+
+const char *footprints_both_replace(json_t *a, const json_t *b)
+{
+    for (void *at = json_object_iter(a); at; at = json_object_iter_next(a, at)) {
+        const char *table = json_object_iter_key(at);
+        if (meet(set_of(a, table, REPLACES), set_of(b, table, REPLACES)))
+            return table;
+    }
+    return NULL;
 }
 
 bool footprint_replaces(const json_t *footprint, const char *table)

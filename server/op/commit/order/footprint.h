@@ -20,6 +20,8 @@ json_t *footprint_here(const struct chxa_record *record);
 json_t *footprint_on_shards(const struct chxa_record *record);
 
 bool footprints_clash(const json_t *a, const json_t *b, const char *table);
+/* The first table in which both replace the same partition, or NULL. It points into `a`. */
+const char *footprints_both_replace(json_t *a, const json_t *b);
 bool footprint_replaces(const json_t *footprint, const char *table);
 
 #endif

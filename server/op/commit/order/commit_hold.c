@@ -18,7 +18,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "op/commit/commit_state.h"
-#include "op/commit/footprint.h"
+#include "op/commit/order/footprint.h"
 #include "op/commit/quorum.h"
 #include "op/txn/txn_writes.h"
 #include "op/txn/waiters.h"
