@@ -6,7 +6,7 @@
  *
  * There are two kinds:
  *
- *   full   a copy of the target like any scratch table. Its parts are staged as they are.
+ *   full   the target's definition, like any scratch table. Its parts are staged as they are.
  *   plain  only the columns that the statement lists, with what their defaults need. It neither
  *          sorts nor merges. The node reads it part by part, and inserts those rows itself.
  *

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Compares the copies of a graph with their originals, once, before they get any rows. ClickHouse
+ * Compares scratch tables with their originals, once, before they get any rows. ClickHouse
  * prints both in one answer, as hex. So whatever went wrong between reading a definition and
- * creating its copy shows here, also if chxad has misread it.
+ * creating the mirror shows here, also if chxad has misread it.
  *
  *   a table  its columns with their defaults and TTLs, indexes, projections and constraints, and its
  *            engine clause without replication and the settings that a scratch table overrides
@@ -26,7 +26,7 @@ struct mirror_copies {
     const struct scratch *tables;
     char *const *view_databases;        /* of each view's copy */
     const char *mirror;                 /* how the names of the mirror's databases begin; or NULL */
-    const struct inbox_columns *listed; /* the copy is a plain inbox for these; or NULL */
+    const struct inbox_columns *listed; /* the table is a plain inbox for these; or NULL */
 };
 
 /* Appends the query. Its format is JSONCompact. */

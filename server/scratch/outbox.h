@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * An outbox: the scratch copy of a Distributed table (ch_table.route is set). It is a local
+ * An outbox: the scratch table for a Distributed table (ch_table.route is set). It is a local
  * MergeTree table with the original's columns, defaults and constraints, and one partition per
  * shard. It neither sorts nor merges, so a part holds rows of one shard, in the INSERT's order. Its
  * parts are never staged: they are read, and sent to their shards.

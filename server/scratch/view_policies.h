@@ -10,7 +10,7 @@
 struct view_sight {
     const json_t *rules;
     const struct view_read *read;
-    const struct view_user *direct, *staged; /* who reads in an INSERT, and who in its copy */
+    const struct view_user *direct, *staged; /* who reads in an INSERT, and who in a mirror */
     bool is_one_user;                        /* currentUser() and its like are equal in both */
 };
 

@@ -4,7 +4,7 @@
  *
  * In an INSERT, a view reads as its definer. Without one, it reads as the view before it does, or as
  * the caller. Even the new rows pass that reader's row policies. In a mirror, every view reads as the
- * node's account, and the copy of its source has no policy.
+ * node's account, and the scratch table of its source has no policy.
  *
  * Pure.
  */

@@ -55,7 +55,7 @@ static const struct {
     {check_views, false, false},   /* its views and their targets */
     {check_select, false, false},  /* the views can still run */
     {check_grant, true, true},     /* the node's account may attach parts */
-    {check_write, false, true},    /* all else that a write checks, and the INSERT into a copy */
+    {check_write, false, true},    /* all else that a write checks, and a trial INSERT */
     {check_readers, false, false}, /* no row policy keeps other users from writing */
     {check_replica, true, false},  /* the replica is not read-only */
     {check_size, true, false},     /* the table is not over a size limit */

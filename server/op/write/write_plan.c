@@ -31,7 +31,7 @@ static void tables_known(struct coord_write *write)
 {
     for (size_t i = 0; write->op.txn->record.compact && i < write->graph->n_tables; i++) {
         const struct ch_table *table = &write->graph->tables[i];
-        if (table->old_syntax) { /* its copy takes no settings */
+        if (table->old_syntax) { /* its scratch table takes no settings */
             op_fail(&write->op, CHXA_E_TARGET_UNSUPPORTED,
                     "%s.%s was created with the old MergeTree syntax: write to it in a transaction "
                     "without compact",

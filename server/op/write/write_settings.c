@@ -196,7 +196,7 @@ int write_settings_check(const struct write_insert *insert, const struct caller_
         char *named = mem_printf("%s'", view->from_table);
         bool is_filtered = filters && strstr(filters, named);
         free(named);
-        if (is_filtered) /* the view reads from a copy, which has another name */
+        if (is_filtered) /* the view reads a scratch table, with another name */
             return error_set(error, CHXA_E_SETTING_REFUSED,
                              "additional_table_filters names %s.%s, but cannot apply to the rows "
                              "that the view %s.%s gets in a transaction: remove that filter, or "

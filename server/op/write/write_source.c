@@ -180,7 +180,7 @@ static bool is_filter(const char *name, const char *value)
            *value && strcmp(value, "{}") != 0;
 }
 
-/* The statement's settings also govern views, defaults and limits. So the copy gets them, too. */
+/* The statement's settings also govern views, defaults and limits. So our INSERT gets them. */
 static void settle_settings(struct coord_write *write)
 {
     const struct ch_caps *caps = &write->op.coord->caps;
