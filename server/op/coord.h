@@ -101,7 +101,7 @@ struct coord_begin {
     const char *user; /* the transaction's user if there is no caller; or NULL */
     bool fails_over;  /* its client knows other nodes, see op/copies/unfit.h */
     const struct chxa_record
-        *moved; /* the record that it replaces, see op/copies/move.h; or NULL */
+        *moved; /* the record that it replaces, see op/copies/move.c; or NULL */
     /* A branch, as in record/record.def; else NULL */
     const char *token, *parent, *parent_owner, *copy_of;
 };

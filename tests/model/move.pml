@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The move of a transaction without writes (server/op/copies/move.h), for the model checker spin. tests/model/run checks it.
+ * The move of a transaction without writes (server/op/copies/move.c), for the model checker spin. tests/model/run checks it.
  *
  * Each of three nodes acts on the record as it last read it, however old that is, and may die between any two steps. A
  * change succeeds only at that version. Any node may roll the transaction back at any time: as an unfit owner, or as a

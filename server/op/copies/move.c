@@ -1,9 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See move.h. A move changes nothing itself: it asks for a stand-in and for a begin.
+ * A transaction without writes begins again at another node, under its id (coord_move).
+ *
+ * Its owner is unfit (unfit.h) or has no lock (stand_in.h), so the transaction is rolled back first.
+ * No write is answered before the store has has_writes. The change that ends a record without that
+ * flag has CAUSE_LEFT_EMPTY, and that is the proof that no writer loses a row by the move.
+ *
+ * One change then replaces the Aborted record, by its version. It is a begin in all else: it is fenced,
+ * and keeps the options and the place in the sink's order. After a crash the store has either
+ * record, and the same request goes on from there. tests/model/move.pml is the model.
+ *
+ * A move changes nothing itself: it asks for a stand-in and for a begin.
  */
-#include "op/copies/move.h"
-
 #include "base/mem.h"
 #include "op/copies/stand_in.h"
 #include "proto/text.h"

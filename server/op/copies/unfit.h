@@ -4,7 +4,7 @@
  * it. That concerns only clients that know other nodes, and say so in their begin (txn->fails_over).
  *
  * An unfit node rolls back their transactions that need the table, as a stand-in would after its
- * loss; one without writes may then move (move.h). It also sends their next begins elsewhere, so
+ * loss; one without writes may then move (move.c). It also sends their next begins elsewhere, so
  * that a job does not come back when it restarts.
  *
  * All of this is in memory. After a restart, the next write finds out again.
