@@ -22,8 +22,8 @@ from fixtures import renew_time_limit
 from life import Life
 from rest import until
 from shards import ClickHouses, Shards
-from tables import literal
 from steps import steps_in_code
+from tables import literal
 
 ROWS = 100
 GRANTS = ("SELECT, INSERT ON db*.*", "CREATE TEMPORARY TABLE, FILE, S3 ON *.*", "INSERT ON chxa_s_by_ann.*")

@@ -140,7 +140,9 @@ def http_names(root: pathlib.Path) -> Names:
     yield from (("route", f"{row[0]} {row[1]}") for row in rows(read(root, "server/*/routes.def"), "HTTP_ROUTE"))
     code = read(root, "server/**/*.c", "server/**/*.def")
     yield from each("header", r'"(X-Chxa-\w[\w-]*)"', code)
-    yield from each("parameter of /", r'"(chxa_[a-z_]+)"', read(root, "server/*/api_clickhouse*.c", "server/sql/options.def"))
+    yield from each(
+        "parameter of /", r'"(chxa_[a-z_]+)"', read(root, "server/*/api_clickhouse*.c", "server/sql/options.def")
+    )
     spec = yaml.safe_load(read(root, "proto/openapi.yaml"))
     for path, item in spec["paths"].items():
         for method in item.keys() & {"get", "put", "post", "delete"}:

@@ -51,7 +51,10 @@ def test_a_disk_that_went_back_is_noticed(engine, table, node, client, xid):
     node.bury()
     journal.write_bytes(snapshot)
     node.start()
-    assert "has 1 writes, but its client got answers to 2" in client.prepare(xid, writes=2).fails("PARTS_LOST").error["message"]
+    assert (
+        "has 1 writes, but its client got answers to 2"
+        in client.prepare(xid, writes=2).fails("PARTS_LOST").error["message"]
+    )
     assert "such as w2" in client.prepare(xid, writes=["w1", "w2"]).fails("PARTS_LOST").error["message"]
     state(client, xid, "prepare", 2).fails("PARTS_LOST")
     state(client, xid, "commit", 2).fails("PARTS_LOST")
