@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs the examples of how-it-works.md, lost-store.md and security.md. Those with systemd are in tests/package."""
 
+import pathlib
 import re
 import subprocess
 
@@ -8,7 +9,7 @@ import pytest
 
 import servers
 from clickhouse_http import ask
-from rest import until
+from rest import Client, until
 from tables import Engine
 from tool import Tool
 from whole_cluster import BOSS
@@ -74,6 +75,25 @@ def test_the_recipe_for_a_lost_store(engine, prepared, home):
     output(node, f"{restore.strip()} --yes")
     assert "Prepared" in output(node, list_open)
     output(node, f"{commit.strip()} --yes")
+    assert engine.count("payments") == 2
+
+
+@pytest.mark.own_account
+def test_the_recipe_with_a_backup_from_before_the_commit(engine, prepared, home):
+    node, commit = prepared
+    store = pathlib.Path(node.store.removeprefix("sqlite:"))
+    [back_up] = re.findall(r"`(sqlite3 .*?)`", (servers.ROOT / "deploy" / "docs" / "maintenance.md").read_text())
+    output(node, back_up.replace("/var/lib/chxa/chxa.db", str(store)).replace("FILE", f"{home}/backup"))
+    assert output(node, commit) == "2\n"
+    node.stop()
+    for ending in "-wal", "-shm":
+        pathlib.Path(f"{store}{ending}").unlink(missing_ok=True)
+    (home / "backup").replace(store)
+    node.start()
+    until(lambda: "hazard" in output(node, "chxa show pay-1"))
+    assert shell(node, "chxa commit pay-1 --yes").returncode != 0
+    output(node, "chxa resolve pay-1 --discard --reason counted --force")
+    assert Client(node.url).get("pay-1")["state"] == "Committed"
     assert engine.count("payments") == 2
 
 
