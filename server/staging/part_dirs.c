@@ -167,12 +167,15 @@ int dirs_need_staged(const char *root, const char *xid, int *ret_fd, struct erro
 
 int dirs_open_area(const char *root, bool in_lost, int *ret_fd)
 {
-    int root_fd = dirs_open(root);
+    int fd = dirs_open_below(root, STAGING_AREA);
     *ret_fd = -1;
-    if (root_fd < 0)
-        return root_fd;
-    int fd = dirs_open_at(root_fd, STAGING_AREA);
-    dirs_close(&root_fd);
+    if (fd == -ENOENT) { /* a missing root is an error */
+        int root_fd = dirs_open(root);
+        if (root_fd < 0)
+            return root_fd;
+        fd = dirs_open_at(root_fd, STAGING_AREA);
+        dirs_close(&root_fd);
+    }
     if (fd >= 0 && in_lost) {
         int area = fd;
         fd = dirs_open_at(area, STAGING_LOST);
