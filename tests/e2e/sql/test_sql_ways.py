@@ -117,7 +117,7 @@ def test_a_commit_states_its_writes(engine, node, table):
     for key in (1, 2):
         session.send(insert(table, key), query_id=f"w{key}").ok()
     Client(node.url).prepare(session.xid, writes=["w1"]).ok()
-    assert session.fails("COMMIT", "has 1 writes", "had 2").headers["X-Chxa-Error"] == "PARTS_LOST"
+    assert session.fails("COMMIT", "has 1 writes", "got answers to 2").headers["X-Chxa-Error"] == "PARTS_LOST"
     assert keys(engine, table) == []
 
 

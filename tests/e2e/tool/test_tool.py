@@ -360,7 +360,7 @@ def test_show_asks_the_owner(pair):
     load = ("load", "--table", f"{one.database}.t", "--format", "CSV", "--txn", "x")
     assert "none of these files" in tool(*load, input=b"2024-01-01,7\n", exit=5).err
     assert first.stop() == 0
-    assert f"{first.url} does not answer" in tool("show", "x").out
+    assert f"({first.url}) does not answer" in tool("show", "x").out
     assert "rows" not in tool.json("show", "x")["transactions"][0]
     first.start()
 
