@@ -24,7 +24,8 @@ def statements(node):
 
 
 def test_a_bound_session(engine, start_node, table):
-    node = start_node(engine, "sqlite", kind=Skipping)
+    # Without the address, the node would ask for it every few seconds, in the midst of a count.
+    node = start_node(engine, "sqlite", kind=Skipping, clickhouse_addresses="127.0.0.1:9000")
     node.stop_clock()
     session = Session(node).begin()
 
