@@ -19,9 +19,7 @@ static const char *skip_quoted(const char *p)
 {
     char quote = *p++;
     for (; *p; p++) {
-        if (*p == '\\' && p[1])
-            p++;
-        else if (*p == quote && p[1] == quote)
+        if ((*p == '\\' && p[1]) || (*p == quote && p[1] == quote))
             p++;
         else if (*p == quote)
             return p + 1;
