@@ -132,11 +132,13 @@ int staged_unexplained(const char *root, const struct chxa_record *record,
     int code = dirs_open_staged(root, record->xid, false, &staged, error);
     if (staged >= 0) {
         part_numbers_add_writes(&listing.named, record->writes, record->n_writes);
-        int again = dirs_open_at(staged, ".");
-        code = dirs_failed(error, again < 0 ? again : dirs_each(again, list_unnamed, &listing),
+        code = dirs_failed(error, dirs_each(staged, list_unnamed, &listing),
                            "list the staged parts under", root, STAGING_AREA);
+        staged = -1; /* dirs_each has closed it */
     }
     if (code == 0 && listing.unnamed.n)
+        code = dirs_open_staged(root, record->xid, false, &staged, error);
+    if (staged >= 0)
         code = drop_explained(staged, root, record, &listing.unnamed, error);
     dirs_close(&staged);
     free(listing.named.numbers);

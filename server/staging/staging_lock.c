@@ -105,9 +105,8 @@ void staging_lock_note_commit(const char *root, const char *xid, int64_t created
     char *text = mem_printf("%lld %lld %s\n", (long long)created_ms, (long long)committed_ms, xid);
     struct owner_line line;
     int fd = open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW);
-    if (fd >= 0 && read_line(fd, &line) == 0 && line.bytes &&
-        lseek(fd, (off_t)line.bytes, SEEK_SET) > 0)
-        dirs_write(fd, text, strlen(text));
+    if (fd >= 0 && read_line(fd, &line) == 0 && line.bytes)
+        (void)!pwrite(fd, text, strlen(text), (off_t)line.bytes); /* the note is only a hint */
     dirs_close(&fd);
     free(text);
     free(path);
