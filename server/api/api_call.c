@@ -325,10 +325,10 @@ struct session_name api_session_name(const struct api_call *call)
     };
 }
 
-void api_hold_session(struct api_call *call, bool is_bound)
+void api_hold_session(struct api_call *call, enum session_binding binding)
 {
     const struct session_name name = api_session_name(call);
-    session_hold(call->api->sessions, call->caller, &name, is_bound);
+    session_hold(call->api->sessions, call->caller, &name, binding);
 }
 
 /* ---- access checks ---- */
@@ -370,7 +370,7 @@ static void allowed(void *arg, int code, struct error *error)
         log_info("request of an operator", "user=\"%s\" address=%s method=%s path=\"%s\"",
                  call->caller->user ? call->caller->user : "", call->caller->address,
                  http_request_head(call->request)->method, http_request_head(call->request)->path);
-    api_hold_session(call, false);
+    api_hold_session(call, SESSION_FREE);
     call->then(call);
 }
 

@@ -199,7 +199,9 @@ static void let_in(void *arg, int code, struct error *refusal)
             api_refuse(proxy->call, refusal);
         return;
     }
-    api_hold_session(proxy->call, proxy->sql.is_bound);
+    api_hold_session(proxy->call, !proxy->sql.is_bound            ? SESSION_FREE
+                                  : sql_turn_batches(&proxy->sql) ? SESSION_BATCHED
+                                                                  : SESSION_BOUND);
     if (*proxy->xid && !proxy->sql.is_bound) {
         relay_or(proxy->call, proxy->xid, serve_here, proxy_served_elsewhere);
     } else if (proxy->implicit && *proxy->write_id) { /* an earlier try may have begun it */

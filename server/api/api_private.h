@@ -60,7 +60,7 @@ void api_call_free(struct api_call *call);
 /* The session in the request's URL. */
 struct session_name api_session_name(const struct api_call *call);
 /* Keeps that session alive until the call is freed. is_bound: to a transaction in SQL. */
-void api_hold_session(struct api_call *call, bool is_bound);
+void api_hold_session(struct api_call *call, enum session_binding binding);
 /* Calls `then` if the caller has this access. Otherwise refuses the request. */
 void api_check_access(struct api_call *call, enum api_access access, api_handler *then);
 /* Returns true if the coordinator refused something that an operator may do. It then takes over the

@@ -270,6 +270,7 @@ bool write_params_read_session(const struct insert_head *head, const char *datab
 {
     struct session_name name = api_session_name(call);
     name.guard = call->guard.params.n ? &call->guard : NULL;
+    name.insert = head;
     bool needs_database = !call->caller->is_node && database == NULL && head->database == NULL;
     if (call->session.database || head->table == NULL || !(name.id || needs_database))
         return true;

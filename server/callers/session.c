@@ -10,10 +10,12 @@
 #include "base/mem.h"
 #include "callers/session_answer.h"
 #include "callers/session_kept.h"
+#include "callers/session_trust.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "proto/text.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/queue.h>
@@ -40,6 +42,7 @@ struct ask {
     const struct access_caller *caller;
     struct session_name name;
     struct session *session;
+    struct session unread;             /* the result of session_confirm */
     struct session_entry *usual, *own; /* it counts among their users; own may be NULL */
     uint64_t until_ms;                 /* 0: it has not found the session locked yet */
     session_cb *done;
@@ -65,6 +68,7 @@ struct session_entry {
     struct session_memory memory;
     struct session_kept kept; /* of a bound session */
     uint64_t kept_until_ms;
+    struct session_trust trust;
     bool may_differ;    /* a proxied statement may have changed it since the last look */
     bool is_shared;     /* it has changed without one, so it is also used directly at ClickHouse */
     uint64_t seen_ms;   /* when ClickHouse last saw the session; 0: never */
@@ -76,7 +80,7 @@ struct session_hold {
     struct session_entry *entry;
     const struct access_caller *caller;
     struct session_name name;
-    bool is_bound;
+    enum session_binding binding;
 };
 
 struct sessions {
@@ -106,9 +110,9 @@ static uint64_t unseen_ms(const struct session_entry *entry)
 static bool must_stay(const struct session_entry *entry)
 {
     const struct sessions *sessions = entry->sessions;
-    return entry->n_users ||
-           (entry->memory.state != MEMORY_EMPTY && sessions->n_entries < MEMORIES_MAX &&
-            unseen_ms(entry) < sessions->config->idle_timeout_ms);
+    bool is_needed = entry->trust.state != TRUST_SETTLED ||
+                     (entry->memory.state != MEMORY_EMPTY && sessions->n_entries < MEMORIES_MAX);
+    return entry->n_users || (is_needed && unseen_ms(entry) < sessions->config->idle_timeout_ms);
 }
 
 /* The session has ended as its client expects. */
@@ -158,6 +162,7 @@ static struct session_entry *entry_use(struct sessions *sessions, const char *us
     }
     TAILQ_INSERT_HEAD(&sessions->entries, entry, link);
     entry->n_users++;
+    assert(entry->n_users > 0); /* so drop_oldest spares it */
     return entry;
 }
 
@@ -190,7 +195,12 @@ static bool is_special(const struct ask *ask)
 
 static bool has_binding(const struct ask *ask)
 {
-    return ask->own && ask->caller->hold && ask->caller->hold->is_bound;
+    return ask->own && ask->caller->hold && ask->caller->hold->binding != SESSION_FREE;
+}
+
+static bool only_confirms(const struct ask *ask)
+{
+    return ask->session == &ask->unread;
 }
 
 /* Keeps the ask's result for the next ones, and frees what has expired in other sessions. */
@@ -208,14 +218,22 @@ static void ask_keep(const struct ask *ask)
 /* Returns true if a kept result has answered the ask. */
 static bool ask_recall(const struct ask *ask)
 {
-    return has_binding(ask) && !is_special(ask) && clock_monotonic_ms() < ask->own->kept_until_ms &&
-           session_kept_get(&ask->own->kept, usual_ms(ask->usual), ask->session);
+    struct session_entry *entry = ask->own;
+    if (!has_binding(ask) || is_special(ask) || ask->name.insert == NULL)
+        return false;
+    bool may_rely = ask->caller->hold->binding == SESSION_BATCHED ||
+                    session_trust_repeats(&entry->trust, ask->name.insert);
+    if (!may_rely || clock_monotonic_ms() >= entry->kept_until_ms ||
+        !session_kept_get(&entry->kept, usual_ms(ask->usual), ask->session))
+        return false;
+    session_trust_rely(&entry->trust);
+    return true;
 }
 
 static bool needs_look(const struct ask *ask)
 {
-    return ask->own && (is_special(ask) || (has_binding(ask) && ask->own->is_shared) ||
-                        ask->own->n_empty < LOOKS_MAX || !is_recent(ask->own));
+    return ask->own && (is_special(ask) || has_binding(ask) || ask->own->n_empty < LOOKS_MAX ||
+                        !is_recent(ask->own));
 }
 
 static void ask_free(struct ask *ask)
@@ -223,6 +241,7 @@ static void ask_free(struct ask *ask)
     ask->usual->n_users--;
     if (ask->own)
         ask->own->n_users--;
+    session_clear(&ask->unread);
     free(ask);
 }
 
@@ -233,7 +252,7 @@ static void asks_end(struct ask_list *asks, const struct error *failure)
     for (struct ask *ask = TAILQ_FIRST(asks); ask; ask = next) {
         struct error error = {0};
         next = TAILQ_NEXT(ask, link);
-        if (failure)
+        if (failure && !(only_confirms(ask) && ask->own->trust.state != TRUST_OWED))
             error_set(&error, failure->code, "%s", error_message(failure));
         ask->done(ask->arg, error.code, &error);
         error_clear(&error);
@@ -399,6 +418,27 @@ static void usual_read(struct session_entry *entry)
     look_end(entry, &ended, NULL);
 }
 
+/* Compares a look with the earlier ones, and sets the error if a write must be refused. */
+static void remember(struct session_entry *entry, const struct ask *ask, struct error *error)
+{
+    const char *digest = ask->session->digest;
+    struct session_memory memory = entry->memory;
+    entry->is_shared |= !entry->may_differ && *digest && strcmp(digest, memory.digest) != 0;
+    entry->may_differ = false;
+    bool is_lost = !session_memory_looked(&memory, digest);
+    if (!is_lost || !only_confirms(ask)) /* whose client is not told of the loss */
+        entry->memory = memory;
+    session_trust_looked(&entry->trust, &entry->answer, is_lost);
+    entry->is_shared |= entry->trust.state == TRUST_BROKEN;
+    if (is_lost)
+        error_set(error, CHXA_E_SETTING_REFUSED,
+                  "ClickHouse has lost what USE and SET have put into the session, so this INSERT "
+                  "could mean something else. Send them again, or use a new session_id. If the "
+                  "session was idle, raise session_timeout");
+    else if (has_binding(ask) && entry->trust.state == TRUST_BROKEN)
+        error_set(error, CHXA_E_SETTING_REFUSED, SESSION_CHANGED_DIRECTLY);
+}
+
 static void session_looked(struct session_entry *entry)
 {
     struct ask_list ended = TAILQ_HEAD_INITIALIZER(ended);
@@ -414,23 +454,16 @@ static void session_looked(struct session_entry *entry)
         entry->read_ms = clock_monotonic_ms();
         entry->n_empty = 0;
     }
-    struct error lost = {0};
-    const char *digest = first->session->digest;
-    entry->is_shared |= !entry->may_differ && *digest && strcmp(digest, entry->memory.digest) != 0;
-    entry->may_differ = false;
-    if (!session_memory_looked(&entry->memory, digest))
-        error_set(&lost, CHXA_E_SETTING_REFUSED,
-                  "ClickHouse has lost what USE and SET have put into the session, so this INSERT "
-                  "could mean something else. Send them again, or use a new session_id. If the "
-                  "session was idle, raise session_timeout");
+    struct error refusal = {0};
+    remember(entry, first, &refusal);
     entry->n_empty = entry->memory.state == MEMORY_EMPTY ? entry->n_empty + 1 : 0;
     entry->seen_ms = clock_monotonic_ms();
     if (entry->state == ENTRY_CLOSES)
         entry_forget(entry);
-    else if (lost.code == 0 && has_binding(first) && !entry->is_shared)
+    else if (refusal.code == 0 && has_binding(first) && !entry->is_shared)
         ask_keep(first);
-    look_end(entry, &ended, lost.code ? &lost : NULL);
-    error_clear(&lost);
+    look_end(entry, &ended, refusal.code ? &refusal : NULL);
+    error_clear(&refusal);
 }
 
 /* Sets the error, or returns false if a look that lifts the limits may help. */
@@ -523,6 +556,8 @@ bool session_read(struct sessions *sessions, const struct access_caller *caller,
     struct ask *ask = mem_alloc(sizeof *ask);
     *ask = (struct ask){
         .caller = caller, .name = *name, .session = ret_session, .done = done, .arg = arg};
+    if (ret_session == NULL) /* from session_confirm */
+        ask->session = &ask->unread;
     ask->usual = entry_use(sessions, caller->login, NULL);
     ask->own = name->id ? entry_use(sessions, caller->login, name->id) : NULL;
     if (ask_recall(ask)) {
@@ -599,20 +634,21 @@ static void hold_tick(uv_timer_t *timer)
 }
 
 void session_hold(struct sessions *sessions, struct access_caller *caller,
-                  const struct session_name *name, bool is_bound)
+                  const struct session_name *name, enum session_binding binding)
 {
     if (caller == NULL || caller->login == NULL || caller->hold || name->id == NULL)
         return;
     struct session_entry *entry = entry_use(sessions, caller->login, name->id);
     uint64_t idle_s = unseen_ms(entry) / 1000, timeout_s = 0;
     /* Tools leave a session idle and use its id again. ClickHouse gives them a new one, too. */
-    if (!is_bound && entry->n_users == 1 && idle_s >= USUAL_TIMEOUT_S && idle_s >= entry->timeout_s)
+    if (binding == SESSION_FREE && entry->n_users == 1 && idle_s >= USUAL_TIMEOUT_S &&
+        idle_s >= entry->timeout_s)
         entry_forget(entry);
     if (name->timeout && chxa_number(name->timeout, entry->timeout_s, UINT32_MAX, &timeout_s))
         entry->timeout_s = timeout_s;
     struct session_hold *hold = caller->hold = mem_alloc(sizeof *hold);
-    *hold = (struct session_hold){
-        .entry = entry, .caller = caller, .name = *name, .is_bound = is_bound};
+    *hold =
+        (struct session_hold){.entry = entry, .caller = caller, .name = *name, .binding = binding};
     uv_timer_init(ch_client_loop(sessions->client), &hold->timer);
     hold->timer.data = hold;
     if (!name->closes)
@@ -633,6 +669,28 @@ void session_release(struct access_caller *caller)
     caller->hold = NULL;
 }
 
+/* ---- transactions in SQL ---- */
+
+void session_begin(const struct access_caller *caller)
+{
+    if (caller && caller->hold)
+        session_trust_begin(&caller->hold->entry->trust);
+}
+
+bool session_confirm(const struct access_caller *caller, session_cb *done, void *arg)
+{
+    const struct session_hold *hold = caller ? caller->hold : NULL;
+    if (hold == NULL || hold->binding == SESSION_FREE || hold->entry->trust.state != TRUST_OWED)
+        return true;
+    const struct session_name name = {.id = hold->name.id, .timeout = hold->name.timeout};
+    return session_read(hold->entry->sessions, caller, &name, NULL, done, arg);
+}
+
+bool session_has_changed(const struct access_caller *caller)
+{
+    return caller && caller->hold && caller->hold->entry->trust.state == TRUST_BROKEN;
+}
+
 /* ---- turns ---- */
 
 bool session_turn_take(const struct access_caller *caller, struct session_turn *turn)
@@ -642,8 +700,6 @@ bool session_turn_take(const struct access_caller *caller, struct session_turn *
     struct session_entry *entry = turn->entry = caller->hold->entry;
     turn->closes = caller->hold->name.closes;
     entry->n_users++;
-    if (turn->is_unsent) /* a transaction begins or ends */
-        session_kept_clear(&entry->kept);
     /* The statement would make a lost session anew, and hide the loss. */
     if ((turn->is_unsent || session_turn_expects(turn)) &&
         (needs_touch(entry) || turn->effect != SESSION_KEEPS))

@@ -7,11 +7,10 @@
  * ClickHouse is the only source. So it does not matter how the session came to hold something.
  *
  * Every write looks, with two exceptions. Both end when a proxied statement may change the session.
- *   - After two looks that found nothing, a session counts as empty for the rest of that second.
- *   - In a session that is bound to a transaction, the first write's look serves the next ones
- *     (session_kept.h) until a touch would be due. A new look then takes the place of that touch. So
- *     it also finds a session that was lost, or changed directly at ClickHouse. Once a look has
- *     found such a change, every write of that bound session looks.
+ *   - After two looks that found nothing, a free session counts as empty for the rest of that second.
+ *   - In a session that is bound to a transaction, a look serves a loop of writes (session_kept.h)
+ *     until a touch would be due. A later look must confirm it before the commit (session_trust.h).
+ *     Once a look has found a change that no proxied statement explains, every write looks.
  *
  * ClickHouse forgets a session that it does not see, and it sees no upload and no COMMIT. So each
  * request has a *hold* on its session, which *touches* it with a query now and then. If the session
@@ -37,7 +36,20 @@ struct session_name {
     const char *timeout; /* or NULL */
     bool checks, closes;
     const struct session_guard *guard; /* or NULL */
+    const struct insert_head *insert;  /* the statement that asks, or NULL */
 };
+
+/* The session's transaction in SQL. */
+enum session_binding {
+    SESSION_FREE,
+    SESSION_BOUND,
+    SESSION_BATCHED, /* its INSERTs may fail later anyway, so each may rely on an earlier look */
+};
+
+#define SESSION_CHANGED_DIRECTLY                                                                   \
+    "the session was changed directly at ClickHouse during the transaction, and chxad cannot "     \
+    "tell for which INSERTs that change counts. Send SET and USE through chxad, or set "           \
+    "access_cache_ms = 0"
 
 /* How a session differs from a new one. Start with it zeroed. */
 struct session {
@@ -62,7 +74,8 @@ struct sessions *sessions_new(struct ch_client *client, const struct config *con
  * Errors:
  *   BUSY                    another statement keeps the session locked
  *   CLICKHOUSE_REJECTED     session_check finds none, or the name is bad
- *   SETTING_REFUSED         the session's settings break the look, or it has lost what it held
+ *   SETTING_REFUSED         the session's settings break the look, it has lost what it held, or
+ *                           SESSION_CHANGED_DIRECTLY
  *   UNAUTHENTICATED, CLICKHOUSE_UNAVAILABLE
  */
 typedef void session_cb(void *arg, int code, struct error *error);
@@ -83,11 +96,22 @@ void session_compare(struct sessions *sessions, const struct access_caller *call
 /* ---- requests ---- */
 
 /* Keeps the session alive until session_release, and sets caller->hold. The name's texts must live
- * so long. It does nothing without an id, or a second time. is_bound: to a transaction in SQL. */
+ * so long. It does nothing without an id, or a second time. */
 void session_hold(struct sessions *sessions, struct access_caller *caller,
-                  const struct session_name *name, bool is_bound);
+                  const struct session_name *name, enum session_binding binding);
 /* NULL is fine, and so is a caller without a hold. */
 void session_release(struct access_caller *caller);
+
+/* The next three are fine for a caller without a hold. */
+
+/* The session's BEGIN has succeeded. */
+void session_begin(const struct access_caller *caller);
+/* Looks again, as session_read does, if INSERTs of the transaction have relied on the last look. It
+ * fails only if that stays unconfirmed. Call it before the transaction commits, and before a
+ * statement that may change the session. */
+bool session_confirm(const struct access_caller *caller, session_cb *done, void *arg);
+/* True if a later look has differed, so that the transaction must not commit. */
+bool session_has_changed(const struct access_caller *caller);
 
 /* For a statement of the caller. The caller owns it, and sets the first three or four fields. */
 struct session_turn {

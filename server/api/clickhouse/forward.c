@@ -265,6 +265,18 @@ static void forward_now(void *arg)
         proxy_read_body(proxy);
 }
 
+/* After a failure, the statement may run too: the commit's own look will then find its change. */
+static void session_confirmed(void *arg, int code, struct error *error)
+{
+    struct proxy *proxy = arg;
+    (void)code;
+    (void)error;
+    if (session_turn_take(proxy->call->caller, &proxy->turn))
+        forward_now(proxy);
+    else
+        proxy_begin_waiting(proxy);
+}
+
 void proxy_forward(struct proxy *proxy)
 {
     const char *query = http_request_param(proxy->request, "query");
@@ -274,8 +286,9 @@ void proxy_forward(struct proxy *proxy)
     note_begin(proxy, text, len);
     proxy->turn = (struct session_turn){
         .go = forward_now, .arg = proxy, .effect = effect_of(proxy, text, len)};
-    if (session_turn_take(proxy->call->caller, &proxy->turn))
-        forward_now(proxy);
+    bool keeps = proxy->turn.effect == SESSION_KEEPS && !api_session_name(proxy->call).closes;
+    if (keeps || session_confirm(proxy->call->caller, session_confirmed, proxy))
+        session_confirmed(proxy, 0, NULL);
     else
         proxy_begin_waiting(proxy);
 }

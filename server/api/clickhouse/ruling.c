@@ -21,6 +21,7 @@ void proxy_ask_ruling(struct api_call *call)
         .session_id = http_request_param(proxy->request, "session_id"),
         .cause = proxy->cause.code ? &proxy->cause : NULL,
         .is_stranger = proxy->is_stranger,
+        .has_changed = session_has_changed(call->caller),
     };
     proxy->is_ruled = sql_turn_run(&proxy->sql, &request, proxy_ruled, proxy);
     if (proxy->is_ruled)
@@ -61,6 +62,8 @@ void proxy_ruled(void *arg, const struct sql_reply *reply)
         proxy_forward(proxy);
     } else if (reply->refusal == SQL_ACCEPTED) {
         snprintf(proxy->xid, sizeof proxy->xid, "%s", reply->xid);
+        if (proxy->statement.verb == VERB_BEGIN)
+            session_begin(proxy->call->caller);
         if (reply->action == SQL_STAGE)
             proxy_start_insert(proxy);
         else
@@ -77,19 +80,31 @@ static void session_touched(void *arg)
     proxy_ask_ruling(proxy->call);
 }
 
+static void session_confirmed(void *arg, int code, struct error *error)
+{
+    struct proxy *proxy = arg;
+    if (code)
+        error_move(&proxy->cause, error);
+    proxy->turn = (struct session_turn){.go = session_touched, .arg = proxy, .is_unsent = true};
+    if (session_turn_take(proxy->call->caller, &proxy->turn))
+        session_touched(proxy);
+}
+
 static void controller_known(void *arg, int code, struct error *refusal)
 {
     struct proxy *proxy = arg;
-    proxy->turn = (struct session_turn){.go = session_touched, .arg = proxy, .is_unsent = true};
-    if (code && chxa_error_retryable(code) && proxy->statement.verb == VERB_BEGIN &&
-        proxy_may_bind(proxy)) {
+    enum txn_verb verb = proxy->statement.verb;
+    bool promises = (verb == VERB_COMMIT || verb == VERB_PREPARE) && proxy->sql.has_lock;
+    if (code && chxa_error_retryable(code) && verb == VERB_BEGIN && proxy_may_bind(proxy)) {
         proxy->is_stranger = true;
         error_move(&proxy->cause, refusal);
         proxy_ask_ruling(proxy->call);
     } else if (code) {
         api_refuse(proxy->call, refusal);
-    } else if (session_turn_take(proxy->call->caller, &proxy->turn)) {
-        session_touched(proxy);
+    } else if (!promises || session_confirm(proxy->call->caller, session_confirmed, proxy)) {
+        session_confirmed(proxy, 0, NULL);
+    } else {
+        sql_turn_end_batches(&proxy->sql); /* while the look runs */
     }
 }
 

@@ -10,6 +10,7 @@
 #include "base/metrics.h"
 #include "op/commit/commit.h"
 #include "op/txn/waiters.h"
+#include "op/write/batch.h"
 
 #include <search.h>
 #include <stdlib.h>
@@ -200,6 +201,19 @@ void sql_turn_leave(struct sql_turn *turn)
     else if (!turn->has_run && (binding = binding_find(sessions, turn->key)) && rests(binding))
         forget_commit(sessions, binding);
     *turn = (struct sql_turn){.coord = turn->coord};
+}
+
+bool sql_turn_batches(const struct sql_turn *turn)
+{
+    const struct txn *txn = turn->binding ? binding_txn(turn->coord, turn->binding) : NULL;
+    return txn && txn->record.batch;
+}
+
+void sql_turn_end_batches(const struct sql_turn *turn)
+{
+    struct txn *txn = binding_txn(turn->coord, turn->binding);
+    if (txn)
+        batch_end(txn);
 }
 
 void sql_turn_staged(struct sql_turn *turn)

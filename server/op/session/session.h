@@ -51,6 +51,7 @@ struct sql_request {
     /* Why chxad cannot take the statement, or NULL. A BEGIN binds its session all the same. */
     const struct error *cause;
     bool is_stranger; /* the cause is that the login cannot be checked now */
+    bool has_changed; /* see session_has_changed */
 };
 
 struct sql_reply {
@@ -65,6 +66,10 @@ typedef void sql_cb(void *arg, const struct sql_reply *reply);
 
 /* Returns true, without calling done, for a read that may pass. The request is copied. */
 bool sql_turn_run(struct sql_turn *turn, const struct sql_request *asked, sql_cb *done, void *arg);
+/* True if the session's transaction is open, and batches its writes. */
+bool sql_turn_batches(const struct sql_turn *turn);
+/* Lets ClickHouse finish those batches now, because a commit is about to follow. */
+void sql_turn_end_batches(const struct sql_turn *turn);
 /* After SQL_STAGE: the transaction has one more write. */
 void sql_turn_staged(struct sql_turn *turn);
 /* The request of a turn that was taken has failed, and was not a read. The reply has that error. */

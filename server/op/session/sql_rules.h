@@ -46,6 +46,7 @@ struct sql_facts {
     bool names_other;    /* a header or parameter names another transaction */
     bool may_stray;      /* a later INSERT could miss the session, and go straight into its table */
     bool is_clickhouses; /* ClickHouse's own transactions are on, and the statement may be theirs */
+    bool has_changed;    /* the session has, unseen, so an INSERT may have meant something else */
     /* The state of the transaction that sql_rules_subject names. UNKNOWN: there is none. */
     enum chxa_state record;
     bool is_unread; /* the node cannot tell that state now, or cannot change it */
@@ -75,6 +76,7 @@ enum sql_refusal {
     SQL_NOT_OPEN,
     SQL_OTHER_ID,
     SQL_NOT_PREPARED,
+    SQL_CHANGED,
 };
 
 struct sql_ruling {

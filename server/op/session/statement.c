@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
+#include "callers/session.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "op/commit/commit.h"
@@ -86,6 +87,7 @@ static struct sql_facts facts_of(const struct sql_turn *turn, const struct sql_r
         .names_own = *own && strcmp(statement->xid, own) == 0,
         .names_other = request->named && strcmp(request->named, meant) != 0 &&
                        (turn->binding || !turn->is_bound),
+        .has_changed = request->has_changed,
         .may_stray =
             request->is_implicit || (turn->coord->config->forward && !request->requires_txn),
     };
@@ -503,6 +505,7 @@ static const struct {
     [SQL_OTHER_ID] = {CHXA_E_WRONG_STATE, "the session's transaction has another id, and an id is "
                                           "fixed at the begin: use BEGIN TRANSACTION 'id'"},
     [SQL_NOT_PREPARED] = {CHXA_E_WRONG_STATE, "no prepared transaction has this id"},
+    [SQL_CHANGED] = {CHXA_E_SETTING_REFUSED, SESSION_CHANGED_DIRECTLY},
 };
 
 #define RECONNECTS                                                                                 \

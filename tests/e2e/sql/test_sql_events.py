@@ -83,7 +83,6 @@ def test_use_and_set_hold_for_the_insert(engine, node, table):
     session.run(insert(table, 1), insert(table, 2))  # now it is known to be empty
     for statement in (f"USE {engine.database}", "SET format_csv_delimiter = ';'", "SET offset = 1"):
         ask(engine.server.url, body=statement, **session.parameters).ok()
-    time.sleep(1)  # the first change that does not pass through chxad counts a second later
     session.run("INSERT INTO t FORMAT CSV\n3;a,b\n", "SET format_csv_delimiter = '|'")
     session.run("INSERT INTO t FORMAT CSV\n4|c;d", "COMMIT")
     assert engine.rows(f"SELECT k, s FROM {table} WHERE k > 2 ORDER BY k") == [["3", "a,b"], ["4", "c;d"]]

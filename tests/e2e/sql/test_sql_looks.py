@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""chxad looks once at a bound session or a native connection, and again when it may have changed."""
+"""One look at a bound session or a native connection serves many INSERTs, and none of them runs on a wrong one."""
 
 import pytest
 
@@ -36,14 +36,14 @@ def test_a_bound_session(engine, start_node, table):
 
     ten = [insert(table, 1)] * 10
     session.run(ten[0], "COMMIT", "BEGIN")
-    assert cost(*ten) == [12, 2]  # the look, and the check of the table that each transaction makes
+    assert cost(*ten) == [13, 3]  # two looks, and the check of the table that each transaction makes
     assert cost("SELECT 1", f"DESCRIBE {table}", *ten) == [10, 0]
     session.run("COMMIT", "BEGIN")
-    assert cost(ten[0]) == [2, 1]  # two looks of this second have found it empty
-    session.run(f"USE {engine.database}", insert("t", 2))
-    assert cost(*[insert("t", 2)] * 10) == [10, 0]
+    assert cost(ten[0]) == [3, 2]
+    session.run(f"USE {engine.database}", *[insert("t", 2)] * 2)
+    assert cost(*[insert("t", 2)] * 9) == [9, 0]
     session.run("SET format_csv_delimiter = ';'", "INSERT INTO t FORMAT CSV\n3;0\n")
-    session.run("COMMIT", "BEGIN", insert("t", 5))
+    session.run("COMMIT", "BEGIN", *[insert("t", 5)] * 2)
 
     ask(engine.server.url, body="SELECT 1", close_session=1, **session.parameters).ok()  # as a restart would
     session.run(insert("t", 5))  # still what its sender means
@@ -56,6 +56,53 @@ def test_a_bound_session(engine, start_node, table):
         shared.run(f"INSERT INTO {table} FORMAT CSV\n4{delimiter}0\n")
     shared.run("COMMIT")
     assert keys(engine, table) == [1] * 22 + [2] * 11 + [3, 4, 4, 4]
+
+
+@pytest.mark.parametrize("batch", [0, 1])
+def test_a_direct_change_amid_a_loop(engine, start_node, table, batch):
+    node = start_node(engine, "sqlite", kind=Skipping)
+    node.stop_clock()
+    row = f"INSERT INTO {table} FORMAT TSV\n1\tnil\n"
+    begin = f"BEGIN TRANSACTION SETTINGS chxa_batch = {batch}"
+
+    def loop_and_change(statement="SET format_tsv_null_representation = 'nil'", begin=begin):
+        session = Session(node)
+        session.xid = session.run(begin).headers["X-Chxa-Transaction"]
+        session.run(*[row] * 3)
+        ask(engine.server.url, body=statement, **session.parameters).ok()
+        session.run(row)  # a direct INSERT would read it in another way
+        return session
+
+    def is_refused(session, statement):
+        session.fails(statement, "changed directly", number=SETTING_REFUSED)
+        return session.state == "Aborted"
+
+    session = loop_and_change()
+    assert is_refused(session, "COMMIT")
+    assert is_refused(loop_and_change(begin="BEGIN TRANSACTION 'loop'"), "PREPARE TRANSACTION 'loop'")
+    undone = loop_and_change()
+    undone.run("SET format_tsv_null_representation = DEFAULT")
+    assert is_refused(undone, "COMMIT")
+    closed = loop_and_change()
+    closed.send("SELECT 1", close_session=1).ok()
+    assert is_refused(closed, "COMMIT")
+    late = loop_and_change(f"USE {engine.database}")
+    node.skip(1)
+    assert is_refused(late, row)
+    assert keys(engine, table) == []
+
+    session.run(begin, *[row] * 3)  # from now on, each of its INSERTs looks
+    ask(engine.server.url, body="SET format_tsv_null_representation = 'x'", **session.parameters).ok()
+    session.run(row, "COMMIT")
+    assert engine.rows(f"SELECT s, count() FROM {table} GROUP BY s ORDER BY s") == [["", "3"], ["nil", "1"]]
+
+    loop_and_change("SELECT 1").run("SET max_threads = 1", row, "COMMIT")
+    expired = Session(node)
+    expired.run(f"USE {engine.database}", begin, *[insert("t", 2)] * 4)
+    ask(engine.server.url, body="SELECT 1", close_session=1, **expired.parameters).ok()
+    expired.run("COMMIT", begin)  # its INSERTs came before the loss
+    expired.fails(insert(table, 3), "has lost", number=SETTING_REFUSED)
+    assert keys(engine, table) == [1] * 9 + [2] * 4
 
 
 @pytest.mark.slow
