@@ -7,12 +7,14 @@ Most strike at the moment when the machine's node logs a prepare or a commit. Th
 import contextlib
 import random
 import re
+import shutil
 import threading
 import time
 
 import stored
 from rest import Client
 from soak_network import BOTH_WAYS, ONE_WAY
+from tables import is_ours
 from tool import Tool
 
 SESSION_SECONDS = 15  # of ClickHouse, in ZooKeeper
@@ -40,6 +42,14 @@ def delete_tree(zk, root):
     for deletion in [zk.delete_async(path) for level in reversed(levels) for path in level]:
         deletion.wait()
     zk.delete(root, recursive=True)
+
+
+def remove_old_parts(engine, table):
+    """Those that an earlier restore has left. The next one would attach them in place of active parts of that name."""
+    for path in engine.paths(table):
+        for part in path.glob("detached/*"):
+            if not is_ours(part.name):
+                shutil.rmtree(part)
 
 
 class Strike(threading.Thread):
@@ -294,13 +304,14 @@ class Strike(threading.Thread):
         self.tell(f"ZooKeeper has lost {', '.join(tables)}")
 
     def restore_replicas(self, tables, *machines):
-        """The manual asks for a restart of chxad first."""
+        """The manual asks for a restart of chxad first, and for a detached/ without old parts."""
         self.stopped += machines
         for machine in machines:
             machine.node.stop()
             machine.node.spawn()
         for machine in machines:
             for table in tables:
+                remove_old_parts(machine.engine, table)
                 for verb in ("RESTART", "RESTORE"):
                     machine.server.query(f"SYSTEM {verb} REPLICA soak.{table}", timeout=self.ledger.stuck_seconds)
             self.tell(f"{machine.server.replica} is restored")
