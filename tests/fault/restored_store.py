@@ -21,7 +21,7 @@ PAIRS = [
 ][1:]
 
 
-class Story:
+class SinkTransaction:
     """One transaction of its own sink. `half`: the commit is decided, and the second table blocks it."""
 
     def __init__(self, world, number, before, after):
@@ -84,7 +84,7 @@ class Story:
         return until(ended)[0]
 
 
-class World:
+class OwnCluster:
     """ClickHouses, nodes and a store of a test's own."""
 
     def __init__(self, lab, home, engine_name, store_name, n_shards, on_image=None):
@@ -140,7 +140,7 @@ class World:
         self.wait_ready()
 
     def tell(self, back_up, restore):
-        stories = [Story(self, number, *pair) for number, pair in enumerate(PAIRS)]
+        stories = [SinkTransaction(self, number, *pair) for number, pair in enumerate(PAIRS)]
         for story in stories:
             story.go_to(story.before)
         back_up()
@@ -200,7 +200,7 @@ def make_world(lab, home):
     worlds = []
 
     def make(*arguments):
-        worlds.append(World(lab, home, *arguments))
+        worlds.append(OwnCluster(lab, home, *arguments))
         worlds[0].start()
         return worlds[0]
 

@@ -60,7 +60,7 @@ class ZooKeeper(servers.ZooKeeper):
             config.write(f"maxSessionTimeout={SESSION_SECONDS * 1000}\n")
 
 
-class World(soak_shards.World):
+class MachineCluster(soak_shards.ShardedCluster):
     """`servers` has those that belong to no machine."""
 
     def __init__(self, folder):
@@ -197,7 +197,7 @@ def main():
     folder = servers.Folder("chxa-soak-")
     print(f"soak of copies: {arguments.minutes} minutes, seed {arguments.seed}, in {folder.path}", flush=True)
     ledger = EpisodeLedger(arguments.seed, open(folder.path / "soak.log", "w", encoding="utf-8"), arguments.patience)
-    world = World(folder.path)
+    world = MachineCluster(folder.path)
     try:
         run(world, jvm, arguments.minutes * 60, arguments.faults, ledger)
     except BaseException as error:  # also a signal

@@ -69,7 +69,7 @@ class Delay(Relay):
         return super().passed(way, data, source, to)
 
 
-class World:
+class ShardedCluster:
     """The servers, by the names that the chaos uses, and the tables. Each proxy is an attribute."""
 
     def __init__(self, folder, engine):
@@ -406,7 +406,7 @@ def run_round(world, jvm, number, seconds, ledger):
 
 def run_engine(folder, engine, jvm, seconds, ledger):
     print(f"{engine}: seed {ledger.seed}", flush=True)
-    world = World(folder, engine)
+    world = ShardedCluster(folder, engine)
     ledger.nodes = world.nodes
     try:
         rounds = max(1, round(seconds / ROUND_SECONDS))

@@ -10,7 +10,7 @@ import traceback
 import pytest
 
 from rest import until
-from restored_store import ROWS, Story, follow_advice, make_world, restore_lost  # noqa: F401
+from restored_store import ROWS, SinkTransaction, follow_advice, make_world, restore_lost  # noqa: F401
 
 
 def slow(*values):
@@ -140,7 +140,7 @@ def test_zookeeper_forgets_the_epoch_of_a_running_node(make_world, wiped):
     world.back_up_store()
     for _ in range(2):
         world.restart_nodes(lambda: None, restart=True)
-    story = Story(world, 1, "unknown", "prepared")
+    story = SinkTransaction(world, 1, "unknown", "prepared")
     story.go_to("prepared")
     world.replace_store(wiped)
     if wiped:

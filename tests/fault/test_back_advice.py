@@ -8,12 +8,12 @@ import pytest
 from life import Life
 from resolving import convert
 from rest import until
-from restored_store import ROWS, Story, follow_advice, make_world, restore_lost  # noqa: F401
+from restored_store import ROWS, SinkTransaction, follow_advice, make_world, restore_lost  # noqa: F401
 
 pytestmark = pytest.mark.slow
 
 
-class Spread(Story):
+class Spread(SinkTransaction):
     """A transaction over two shards, begun at n1. With `far`, all its rows go to n2."""
 
     def __init__(self, world, number, xid):

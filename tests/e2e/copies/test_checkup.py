@@ -3,10 +3,10 @@
 
 import pytest
 
-from pair import pair  # noqa: F401
 from rest import until
 from sickness import sick
 from tool import Tool
+from two_replicas import pair  # noqa: F401
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name", ["25.8"])]
 

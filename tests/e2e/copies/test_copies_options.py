@@ -5,9 +5,9 @@ import pytest
 
 from clickhouse_http import ask
 from native_clients import driver, port_of, refusal, run_script
-from pair import pair  # noqa: F401
 from sql_session import Session
 from tool import Tool
+from two_replicas import pair  # noqa: F401
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name", ["25.8"])]
 

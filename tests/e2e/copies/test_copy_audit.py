@@ -4,9 +4,9 @@
 import pytest
 
 import stored
-from pair import ROWS, Replicas, pair  # noqa: F401
 from rest import until
 from tool import Tool
+from two_replicas import ROWS, Replicas, pair  # noqa: F401
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name", ["25.8"])]
 

@@ -4,8 +4,8 @@
 import pytest
 
 import servers
-from pair import ROWS, Replicas
 from proxy import Proxy
+from two_replicas import ROWS, Replicas
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name", ["25.8"])]
 

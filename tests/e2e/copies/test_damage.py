@@ -3,9 +3,9 @@
 
 import pytest
 
-from pair import ROWS, pair, rows  # noqa: F401
 from rest import until
 from tool import Tool
+from two_replicas import ROWS, pair, rows  # noqa: F401
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name", ["25.8"])]
 

@@ -5,9 +5,9 @@ import pytest
 
 import servers
 from own_names import Names
-from pair import ROWS, Replicas, rows
 from proxy import Proxy
 from rest import until
+from two_replicas import ROWS, Replicas, rows
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name", ["25.8"])]
 

@@ -8,9 +8,9 @@ import pytest
 
 import stored
 from advised import Operator
-from pair import COLUMNS, ROWS, Replicas, pair, rows  # noqa: F401
 from rest import until
 from tool import Tool
+from two_replicas import COLUMNS, ROWS, Replicas, pair, rows  # noqa: F401
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name", ["25.8"])]
 PARTS = 3  # two in the table, and one of its view

@@ -3,8 +3,8 @@
 
 import pytest
 
-from pair import ROWS, pair, rows  # noqa: F401
 from rest import at_once, until
+from two_replicas import ROWS, pair, rows  # noqa: F401
 
 on_25 = pytest.mark.parametrize("engine_name", ["25.8"])
 

@@ -6,8 +6,8 @@ import signal
 
 import pytest
 
-from pair import ROWS, Replicas, rows
 from rest import Client, at_once, until
+from two_replicas import ROWS, Replicas, rows
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 FAULTS = [pytest.param("dead", marks=pytest.mark.slow), "frozen"]

@@ -6,8 +6,8 @@ import re
 import pytest
 
 import stored
-from pair import ROWS, Replicas, half_attached, pair, rows  # noqa: F401
 from rest import until
+from two_replicas import ROWS, Replicas, half_attached, pair, rows  # noqa: F401
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 

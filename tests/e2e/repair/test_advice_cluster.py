@@ -9,8 +9,8 @@ import pytest
 
 import stored
 from advised import Operator
-from pair import ROWS, Replicas, half_attached, rows
 from rest import until
+from two_replicas import ROWS, Replicas, half_attached, rows
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name", ["25.8"])]
 
