@@ -579,15 +579,17 @@ paths:
       summary: A node asks for the row policies of this one's ClickHouse; operators only
       responses:
         "200":
-          description: Rows of system.row_policies and system.role_grants, as in server/scratch/view_rules.h.
+          description: Rows of system.row_policies and, if there are any, what they refer to. See server/scratch/view_rules.h.
           content:
             application/json:
               schema:
                 type: object
-                required: [policies, roles]
+                required: [policies]
                 properties:
                   policies: {type: array, items: {type: array}}
                   roles: {type: array, items: {type: array}}
+                  functions: {type: array, items: {type: array}}
+                  views: {type: array, items: {type: array}}
         default: {$ref: "#/components/responses/Failed"}
 
   /v1/sinks:

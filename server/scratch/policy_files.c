@@ -50,7 +50,29 @@ static bool is_off(const char *config, const char *tag)
     return is_false;
 }
 
-static bool add_from_xml(const char *server_path, struct buf *text)
+/* Users, roles and clusters are the elements two levels below the root. For each `tag` in one of
+ * them, this appends a line: the element's name, behind the tag's text and TO if that is wanted. */
+static void add_holders(const char *xml, const char *tag, bool wants_text, struct buf *out)
+{
+    const char *name = "";
+    int depth = 0;
+    for (const char *at = xml, *end; (at = strchr(at, '<')) && (end = strchr(at, '>')); at = end) {
+        if (at[1] == '/' || at[1] == '?' || at[1] == '!' || end[-1] == '/') {
+            depth -= at[1] == '/';
+            continue;
+        }
+        if (++depth == 3)
+            name = at + 1;
+        size_t len = strcspn(at + 1, " >");
+        if (depth <= 3 || len != strlen(tag) || strncmp(at + 1, tag, len) != 0)
+            continue;
+        for (const char *c = end + 1; wants_text && *c && *c != '<'; c++)
+            buf_append(out, *c == '\n' ? " " : c, 1);
+        buf_printf(out, wants_text ? " TO `%.*s`\n" : "\n%.*s\n", (int)strcspn(name, " >"), name);
+    }
+}
+
+static bool add_from_xml(const char *server_path, struct buf *text, struct buf *grants)
 {
     char *users = read_xml(server_path, "users.xml");
     if (users == NULL)
@@ -58,11 +80,12 @@ static bool add_from_xml(const char *server_path, struct buf *text)
     for (const char *at = users, *end;
          (at = strstr(at, "<databases")) && (end = strstr(at, "</databases>")); at = end)
         buf_append(text, at, (size_t)(end - at));
+    add_holders(users, "query", true, grants);
     free(users);
     return true;
 }
 
-static bool add_from_sql(const char *server_path, struct buf *text)
+static bool add_from_sql(const char *server_path, struct buf *text, struct buf *grants)
 {
     char *path = mem_printf("%s/access", server_path);
     struct dirent **entries = NULL;
@@ -75,6 +98,8 @@ static bool add_from_sql(const char *server_path, struct buf *text)
             is_whole = is_whole && definition;
             if (definition && chxa_has_prefix(definition, "ATTACH ROW POLICY"))
                 buf_puts(text, definition);
+            else if (definition && strstr(definition, "\nATTACH GRANT "))
+                buf_printf(grants, "%s\n", strstr(definition, "\nATTACH GRANT "));
             free(definition);
         }
         free(entries[i]);
@@ -90,14 +115,27 @@ struct policy_files policy_files_read(const char *server_path, bool wants_text)
     char *config = server_path ? read_xml(server_path, "config.xml") : NULL;
     if (config == NULL)
         return files;
-    struct buf text = {0};
+    struct buf text = {0}, grants = {0}, secretive = {0};
     bool has_sql = strstr(config, "<local_directory") || strstr(config, "<access_control_path");
     bool has_others = strstr(config, "</replicated>") || strstr(config, "<memory/>");
     files.are_strict = is_off(config, "<users_without_row_policies_can_read_rows");
-    if (wants_text && !has_others && add_from_xml(server_path, &text) &&
-        (!has_sql || add_from_sql(server_path, &text)))
+    if (wants_text && !has_others && add_from_xml(server_path, &text, &grants) &&
+        (!has_sql || add_from_sql(server_path, &text, &grants))) {
         files.text = mem_strdup(buf_str(&text));
+        files.grants = mem_strdup(buf_str(&grants));
+    }
+    add_holders(config, "secret", false, &secretive);
+    files.secretive = secretive.len ? buf_take(&secretive) : NULL;
+    buf_clear(&grants);
     buf_clear(&text);
     free(config);
     return files;
+}
+
+void policy_files_clear(struct policy_files *files)
+{
+    free(files->text);
+    free(files->grants);
+    free(files->secretive);
+    *files = (struct policy_files){0};
 }

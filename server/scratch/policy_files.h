@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What ClickHouse's own files say about row policies, where its system tables do not.
+ * What ClickHouse's own files say about row policies and grants, where its system tables do not.
  */
 #ifndef CHXA_SCRATCH_POLICY_FILES_H
 #define CHXA_SCRATCH_POLICY_FILES_H
@@ -14,9 +14,14 @@ struct policy_files {
     /* The definitions of all policies, in SQL and in XML (malloc'd). NULL: not asked for, or some
      * may be where we cannot read them. */
     char *text;
+    /* With the same condition: all GRANTs and REVOKEs, one a line, each with TO or FROM. */
+    char *grants;
+    /* The clusters with a secret, each between line breaks (malloc'd). NULL: none is known. */
+    char *secretive;
 };
 
 /* server_path may be NULL. Blocks: call it on a worker thread. */
 struct policy_files policy_files_read(const char *server_path, bool wants_text);
+void policy_files_clear(struct policy_files *files);
 
 #endif

@@ -11,8 +11,10 @@
 #include "ch/ch_ask.h"
 #include "ch/ch_bytes.h"
 #include "proto/member.h"
+#include "sql/insert_lexer.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
+#include "sql/table_text.h"
 #include "sql/view_text.h"
 #include "tables/table_file.h"
 
@@ -42,6 +44,10 @@ struct graph_load {
     json_t *definitions;
     char **wanted; /* names to ask for: database, name, … */
     size_t n_wanted;
+    json_t *patterns; /* [database or null, pattern] of names to ask for */
+    size_t n_patterns_asked;
+    view_graph_ask_cb *ask_far; /* or NULL */
+    bool skips_views;
     struct slot *slots;
     size_t n_loading;
     uv_work_t work;
@@ -78,6 +84,11 @@ void view_graph_release(struct view_graph *graph)
         free(view->definer);
         free(view->identity);
     }
+    for (size_t i = 0; i < graph->n_lookups; i++) {
+        free(graph->lookups[i].name);
+        view_reads_clear(&graph->lookups[i].reads);
+    }
+    free(graph->lookups);
     free(graph->tables);
     free(graph->views);
     free(graph->shape);
@@ -107,6 +118,7 @@ static void load_end(struct graph_load *load)
     load->done(load->arg, load->code, &load->error, load->code ? NULL : load->graph);
     view_graph_release(load->graph);
     json_decref(load->definitions);
+    json_decref(load->patterns);
     mem_free_texts(load->wanted, load->n_wanted);
     ch_table_clear(&load->root);
     error_clear(&load->error);
@@ -149,6 +161,92 @@ static const char *find_or_want(void *arg, const char *database, const char *nam
 static const char *find_uuid(void *arg, const char *database, const char *name)
 {
     return member_at(find_definition(arg, database, name), UUID);
+}
+
+static bool next_or_want(void *arg, const char *database, const char *pattern, size_t *at,
+                         const char **ret_database, const char **ret_table)
+{
+    struct graph_load *load = arg;
+    if (*at == 0) {
+        json_t *pair =
+            json_pack("[o?, o]", json_string_nocheck(database), json_string_nocheck(pattern));
+        size_t i = 0, n = json_array_size(load->patterns);
+        while (i < n && !json_equal(json_array_get(load->patterns, i), pair))
+            i++;
+        if (i == n)
+            json_array_append(load->patterns, pair);
+        json_decref(pair);
+    }
+    while (*at < json_array_size(load->definitions)) {
+        const json_t *row = json_array_get(load->definitions, (*at)++);
+        if (*member_at(row, CREATE) && *member_at(row, DATABASE) &&
+            (database == NULL || strcmp(member_at(row, DATABASE), database) == 0) &&
+            view_read_matches(pattern, member_at(row, NAME))) {
+            *ret_database = member_at(row, DATABASE);
+            *ret_table = member_at(row, NAME);
+            return true;
+        }
+    }
+    return false;
+}
+
+static struct view_reads find_reads(struct graph_load *load, const char *text,
+                                    const char *from_database, const char *from_table)
+{
+    return view_reads_find(text, from_database, from_table,
+                           &(struct view_catalog){find_or_want, find_uuid, next_or_want, load});
+}
+
+/* The SELECT does not name the tables behind Merge, nor a view with parameters as a table. */
+static char *find_reached(struct graph_load *load, const struct view *view)
+{
+    struct buf text = {0};
+    buf_puts(&text, view->definition + view->select);
+    for (const struct view_read *read = view->reads.items; read < view->reads.items + view->reads.n;
+         read++)
+        if (read->is_plain_view && !read->is_unread)
+            sql_put(&text, " %t", read->database, read->table);
+    char *reached = view_text_reached(buf_str(&text), find_or_want, load);
+    buf_clear(&text);
+    return reached;
+}
+
+static bool asks_dictionary(const char *text)
+{
+    return text && (strstr(text, "dictGet") || strstr(text, "dictHas") || strstr(text, "dictIsIn"));
+}
+
+/* An ALIAS is computed when it is read, unless another rule uses it. */
+static bool is_idle_alias(const char *list, const char *at, const char *next, const char *name)
+{
+    char *others = mem_printf("%.*s%s", (int)(at - list), list, next);
+    bool is_idle = table_text_behind(at, next, "ALIAS") && !view_text_has_name(others, name);
+    free(others);
+    return is_idle;
+}
+
+static void add_lookups(struct graph_load *load, size_t table)
+{
+    struct view_graph *graph = load->graph;
+    const char *create =
+        find_or_want(load, graph->tables[table].database, graph->tables[table].table);
+    char *list = asks_dictionary(create) ? table_engine_columns_of(create) : NULL;
+    const char *end = list ? list + strlen(list) : NULL, *next;
+    for (const char *at = list; at && at < end && (next = table_text_element(at, end));
+         at = next + 1) {
+        char *rule = mem_strndup(at, (size_t)(next - at));
+        struct insert_lexer lexer = {.text = rule, .len = strlen(rule)};
+        struct token first = insert_lexer_next(&lexer);
+        char *name = asks_dictionary(rule) ? token_name(&lexer, &first) : NULL;
+        if (name && !is_idle_alias(list, at, next, name)) {
+            graph->lookups = mem_grow(graph->lookups, graph->n_lookups, sizeof *graph->lookups);
+            graph->lookups[graph->n_lookups++] =
+                (struct lookup){table, mem_strdup(name), find_reads(load, rule, NULL, NULL)};
+        }
+        free(name);
+        free(rule);
+    }
+    free(list);
 }
 
 static size_t ensure_table(struct view_graph *graph, const char *database, const char *table)
@@ -239,10 +337,8 @@ static int add_view(struct graph_load *load, const json_t *definition, const cha
                           .target = ensure_table(graph, to_database, to_table)};
     free(to_database);
     free(to_table);
-    view->reached = view_text_reached(view->definition + select, from_database, find_or_want, load);
-    view->reads =
-        view_reads_find(view->definition + select, from_database, from_table,
-                        &(struct view_catalog){find_or_want, find_uuid, load, from_database});
+    view->reads = find_reads(load, view->definition + select, from_database, from_table);
+    view->reached = find_reached(load, view);
     view->definer = view_reads_definer(view->definition);
     return check_select(load, view);
 }
@@ -303,6 +399,8 @@ static int view_hidden(struct graph_load *load, const char *database, const char
                       "");
     load->anew = true;
     json_array_clear(load->definitions);
+    json_array_clear(load->patterns);
+    load->n_patterns_asked = 0;
     want(load, load->root.database, load->root.table);
     return 0;
 }
@@ -316,7 +414,7 @@ static int walk(struct graph_load *load)
     load->graph = mem_alloc(sizeof *load->graph);
     load->graph->holders = 1;
     ensure_table(load->graph, load->root.database, load->root.table);
-    for (size_t i = 0; source_at(load, i, &database, &name); i++) {
+    for (size_t i = 0; !load->skips_views && source_at(load, i, &database, &name); i++) {
         const json_t *source = find_definition(load, database, name);
         const json_t *fires = json_array_get(source, FIRES);
         if (source == NULL)
@@ -336,6 +434,8 @@ static int walk(struct graph_load *load)
                 return load->code;
         }
     }
+    for (size_t i = 0; i < load->graph->n_tables; i++)
+        add_lookups(load, i);
     return 0;
 }
 
@@ -386,6 +486,8 @@ struct view_graph *view_graph_alone(struct ch_table *table)
     graph->holders = 1;
     graph->tables = mem_array(1, sizeof *graph->tables);
     graph->tables[graph->n_tables++] = *table;
+    graph->lacks_lookups = asks_dictionary(table->schema) || asks_dictionary(table->column_list) ||
+                           asks_dictionary(table->structure);
     *table = (struct ch_table){0};
     graph->shape = shape_of(graph);
     graph->stamp = stamp_of(graph);
@@ -537,7 +639,7 @@ static void definitions_answered(void *arg, const struct ch_answer *answer)
         load_end(load);
         return;
     }
-    if (!load->in_hex && ch_bytes_are_lost(answer)) {
+    if (!load->in_hex && !load->ask_far && ch_bytes_are_lost(answer)) {
         load->in_hex = true;
         ask(load);
         return;
@@ -550,11 +652,14 @@ static void definitions_answered(void *arg, const struct ch_answer *answer)
     mem_free_texts(load->wanted, load->n_wanted);
     load->wanted = NULL;
     load->n_wanted = 0;
+    load->n_patterns_asked = json_array_size(load->patterns);
     step(load);
 }
 
 static void put_names(struct buf *sql, const struct graph_load *load, size_t first)
 {
+    if (load->n_wanted == 0)
+        buf_puts(sql, "''");
     for (size_t i = first; i < load->n_wanted; i += 2)
         sql_put(sql, i == first ? "%q" : ", %q", load->wanted[i]);
 }
@@ -575,38 +680,77 @@ static void ask(struct graph_load *load)
     buf_puts(&sql, ") AND name IN (");
     put_names(&sql, load, 1);
     buf_puts(&sql, ")");
-    ch_select_tables(load->client, CH_JSON_ROWS("ttttta"), definitions_answered, load, "%b", &sql);
+    for (size_t i = load->n_patterns_asked; i < json_array_size(load->patterns); i++) {
+        const json_t *pair = json_array_get(load->patterns, i);
+        sql_put(&sql, " OR match(name, %q)", member_at(pair, 1));
+        if (*member_at(pair, 0))
+            sql_put(&sql, " AND database = %q", member_at(pair, 0));
+    }
+    const struct ch_shape shape = CH_JSON_ROWS("ttttta");
+    if (load->ask_far)
+        load->ask_far(load->arg, buf_str(&sql), shape, definitions_answered, load);
+    else
+        ch_select_tables(load->client, shape, definitions_answered, load, "%s", buf_str(&sql));
+    buf_clear(&sql);
 }
 
 static void step(struct graph_load *load)
 {
     if (walk(load))
         load_end(load);
-    else if (load->n_wanted)
+    else if (load->n_wanted || load->n_patterns_asked < json_array_size(load->patterns))
         ask(load);
+    else if (load->ask_far)
+        load_end(load);
     else
         load_secrets(load);
+}
+
+static struct graph_load *load_new(const struct ch_caps *caps, view_graph_cb *done, void *arg)
+{
+    struct graph_load *load = mem_alloc(sizeof *load);
+    load->definitions = json_array();
+    load->patterns = json_array();
+    load->caps = caps;
+    load->done = done;
+    load->arg = arg;
+    return load;
+}
+
+void view_graph_load_alone(struct ch_client *client, const struct ch_caps *caps,
+                           const struct ch_table *table, view_graph_cb *done, void *arg)
+{
+    struct graph_load *load = load_new(caps, done, arg);
+    load->client = client;
+    load->skips_views = true;
+    ch_table_copy(table, &load->root);
+    step(load);
+}
+
+void view_graph_survey(view_graph_ask_cb *ask_far, const struct ch_caps *caps, const char *database,
+                       const char *table, bool skips_views, view_graph_cb *done, void *arg)
+{
+    struct graph_load *load = load_new(caps, done, arg);
+    load->ask_far = ask_far;
+    load->skips_views = skips_views;
+    load->root = (struct ch_table){.database = mem_strdup(database), .table = mem_strdup(table)};
+    step(load);
 }
 
 void view_graph_load(struct ch_client *client, struct table_cache *tables,
                      const struct ch_caps *caps, const struct ch_table *table,
                      const struct view_graph *known, view_graph_cb *done, void *arg)
 {
-    struct graph_load *load = mem_alloc(sizeof *load);
+    struct graph_load *load = load_new(caps, done, arg);
     load->client = client;
     load->cache = tables;
-    load->definitions = json_array();
-    load->caps = caps;
-    load->done = done;
-    load->arg = arg;
     ch_table_copy(table, &load->root);
     for (size_t i = 0; known && i < known->n_tables; i++)
         want(load, known->tables[i].database, known->tables[i].table);
     for (size_t i = 0; known && i < known->n_views; i++) {
         const struct view *view = &known->views[i];
         want(load, view->database, view->name);
-        free(view_text_reached(view->definition + view->select, view->from_database, find_or_want,
-                               load));
+        free(view_text_reached(view->definition + view->select, find_or_want, load));
     }
     step(load);
 }

@@ -30,12 +30,22 @@ struct view {
     size_t target;  /* index into graph->tables */
 };
 
+/* A column's rule, or a constraint, that asks a dictionary. */
+struct lookup {
+    size_t table; /* index into graph->tables */
+    char *name;
+    struct view_reads reads;
+};
+
 struct view_graph {
     unsigned holders;
     struct ch_table *tables; /* the INSERT's own table comes first */
     size_t n_tables;
     struct view *views; /* each view comes after its source */
     size_t n_views;
+    struct lookup *lookups;
+    size_t n_lookups;
+    bool lacks_lookups; /* its table may have some: see view_graph_load_alone */
     char *shape; /* a hash of tables and views: graphs with the same shape can share copies */
     char *stamp; /* a hash of the views and their targets' routes; changes when any of them does */
 };
@@ -65,6 +75,17 @@ typedef void view_graph_cb(void *arg, int code, struct error *error, struct view
 void view_graph_load(struct ch_client *client, struct table_cache *tables,
                      const struct ch_caps *caps, const struct ch_table *table,
                      const struct view_graph *known, view_graph_cb *done, void *arg);
+
+/* The same without the table's views, for a graph that lacks its lookups. */
+void view_graph_load_alone(struct ch_client *client, const struct ch_caps *caps,
+                           const struct ch_table *table, view_graph_cb *done, void *arg);
+
+/* Runs a query on another server, and then calls `done`. Only code, error and rows count. */
+typedef void view_graph_ask_cb(void *arg, const char *sql, struct ch_shape shape,
+                               ch_answer_cb *done, void *done_arg);
+/* Walks the graph of that server. Its tables have nothing but their names. */
+void view_graph_survey(view_graph_ask_cb *ask_far, const struct ch_caps *caps, const char *database,
+                       const char *table, bool skips_views, view_graph_cb *done, void *arg);
 
 /* Sets TARGET_HAS_VIEWS. The message is "… the materialized view a.b, ", followed by `why` ("whose
  * …") and `more`. */

@@ -15,13 +15,7 @@
 
 /* ---- who reads ---- */
 
-/* Some views of a graph. */
-struct chain {
-    const struct view **views;
-    size_t n;
-};
-
-static void chain_add(struct chain *chain, const struct view_graph *graph, size_t table,
+static void chain_add(struct view_chain *chain, const struct view_graph *graph, size_t table,
                       bool passes_definers)
 {
     for (const struct view *view = graph->views; view < graph->views + graph->n_views; view++) {
@@ -37,11 +31,10 @@ static void chain_add(struct chain *chain, const struct view_graph *graph, size_
     }
 }
 
-/* Returns `first` and the views behind it; with NULL, those behind the INSERT. Free its array. */
-static struct chain chain_of(const struct view_graph *graph, const struct view *first,
-                             bool passes_definers)
+struct view_chain view_readers_chain(const struct view_graph *graph, const struct view *first,
+                                     bool passes_definers)
 {
-    struct chain chain = {mem_array(graph->n_views, sizeof(const struct view *)), 0};
+    struct view_chain chain = {mem_array(graph->n_views, sizeof(const struct view *)), 0};
     if (first)
         chain.views[chain.n++] = first;
     else
@@ -58,24 +51,44 @@ static bool is_user(const struct view_user *user, const char *name)
 
 /* ---- row policies ---- */
 
+static bool is_about(const json_t *server, const struct view_read *read)
+{
+    return read->cluster && strcmp(member_text(server, "cluster"), read->cluster) == 0 &&
+           member_true(server, "has_addresses") == read->has_addresses;
+}
+
+/* Returns the entry of RULES_FAR for this read that has the key, or NULL. */
+static const json_t *far_with(const json_t *rules, const struct view_read *read, const char *key)
+{
+    const json_t *server;
+    size_t i;
+    json_array_foreach (json_array_get(rules, RULES_FAR), i, server)
+        if (is_about(server, read) && json_object_get(server, key))
+            return server;
+    return NULL;
+}
+
 /* Another server reads as the cluster's user or, if the cluster has a secret, as ours does. In both
  * cases, currentUser() is the user here. */
 static const char *policy_at(const json_t *server, struct view_sight sight)
 {
     const json_t *users = json_array_get(sight.rules, RULES_CLUSTER_USERS);
-    if (strcmp(member_text(server, "cluster"), sight.read->cluster) != 0)
+    if (!is_about(server, sight.read) || json_object_get(server, "policies") == NULL)
         return NULL;
     json_t *rules = mem_made(json_array());
     for (size_t part = 0; part < RULES_PARTS; part++)
         json_array_append(rules, json_array_get(sight.rules, part));
     json_array_set(rules, RULES_POLICIES, json_object_get(server, "policies"));
     json_array_set(rules, RULES_ROLES, json_object_get(server, "roles"));
+    json_array_set(rules, RULES_FUNCTIONS, json_object_get(server, "functions"));
+    json_array_set(rules, RULES_PLAIN_VIEWS, json_object_get(server, "views"));
     sight.rules = rules;
+    sight.is_far = true;
     const char *policy = view_policies_differ(&sight);
     for (size_t i = 0; policy == NULL && i < json_array_size(users); i++) {
         const struct view_user user = {.name = member_at(json_array_get(users, i), 0)};
         policy = view_policies_differ(
-            &(struct view_sight){rules, sight.read, &user, &user, sight.is_one_user});
+            &(struct view_sight){rules, sight.read, &user, &user, sight.is_one_user, true});
     }
     json_decref(rules);
     return policy;
@@ -90,7 +103,10 @@ static const char *policy_of_view(const struct view_writer *writer, const struct
     for (size_t i = 0; policy == NULL && i < view->reads.n; i++) {
         const struct view_read *read = &view->reads.items[i];
         const struct view_user definer = {.name = read->definer};
-        struct view_sight sight = {writer->rules, read, reader, &account, false};
+        struct view_sight sight = {writer->rules, read, reader, &account, false, false};
+        if (!view_read_gets_rows(read, writer->current) ||
+            far_with(writer->rules, read, "is_elsewhere"))
+            continue;
         if (read->definer)
             sight.direct = sight.staged = &definer;
         else if (read->is_source)
@@ -104,22 +120,41 @@ static const char *policy_of_view(const struct view_writer *writer, const struct
     return policy;
 }
 
-/* Checks the views that have the reader of `first`, as in chain_of. Returns the policy, or NULL. */
+/* In a cluster with a secret, the other servers read as ours does. */
+static void check_untold(const struct view_writer *writer, const struct view *view,
+                         const struct view_user *reader, struct error *error)
+{
+    for (size_t i = 0; i < view->reads.n && !is_user(reader, writer->account); i++) {
+        const struct view_read *read = &view->reads.items[i];
+        const json_t *server = far_with(writer->rules, read, "untold");
+        if (server && read->definer == NULL && view_read_gets_rows(read, writer->current))
+            error_set(error, CHXA_E_MEMBER_UNAVAILABLE,
+                      "the materialized view %s.%s reads from %s, whose row policies may show "
+                      "chxad's account other rows than a direct INSERT gets, and no node of this "
+                      "release answers beside that shard. Start one there, or make %s the view's "
+                      "DEFINER",
+                      view->database, view->name, member_text(server, "untold"), writer->account);
+    }
+}
+
+/* Checks the views that have the reader of `first`, as in view_readers_chain. Returns the policy, or NULL. */
 static const char *check_policies(const struct view_writer *writer, const struct view *first,
                                   const struct view_user *reader, struct error *error)
 {
     if (json_array_size(json_array_get(writer->rules, RULES_POLICIES)) == 0 &&
         json_array_size(json_array_get(writer->rules, RULES_FAR)) == 0)
         return NULL;
-    struct chain chain = chain_of(writer->graph, first, false);
+    struct view_chain chain = view_readers_chain(writer->graph, first, false);
     const char *policy = NULL;
     for (size_t i = 0; policy == NULL && i < chain.n; i++) {
         const struct view *view = chain.views[i];
+        if (error)
+            check_untold(writer, view, reader, error);
         policy = policy_of_view(writer, view, reader);
         /* The shards check their views for the caller, and do not learn of this definer. */
         if (policy == NULL && first && writer->graph->tables[view->target].route)
             policy = view_policies_differ(&(struct view_sight){
-                writer->rules, &(struct view_read){0}, reader, &writer->user, true});
+                writer->rules, &(struct view_read){0}, reader, &writer->user, true, false});
         if (policy && error)
             error_set(
                 error, CHXA_E_TARGET_HAS_VIEWS,
@@ -156,7 +191,7 @@ static void check_share(const struct view_writer *writer, struct error *error)
 static void check_settings(const struct view_writer *writer, const struct view *view,
                            struct error *error)
 {
-    struct chain chain = chain_of(writer->graph, view, true);
+    struct view_chain chain = view_readers_chain(writer->graph, view, true);
     struct buf text = {0};
     bool is_whole = true;
     for (size_t i = 0; i < chain.n; i++) {
@@ -207,7 +242,8 @@ static void check_hidden(const struct view_writer *writer, const struct view *vi
     const char *files = json_string_value(json_array_get(writer->rules, RULES_FILES));
     bool may_differ = view->definer && *view->definer && !is_user(&writer->user, view->definer);
     for (size_t i = 0; i < view->reads.n; i++)
-        may_differ = may_differ || may_have_policy(files, &view->reads.items[i]);
+        may_differ = may_differ || (view_read_gets_rows(&view->reads.items[i], writer->current) &&
+                                    may_have_policy(files, &view->reads.items[i]));
     if (!may_differ)
         return;
     struct buf grant = {0};

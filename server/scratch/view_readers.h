@@ -19,14 +19,26 @@ struct view_writer {
     const json_t *rules;
     const char *account; /* the node's */
     struct view_user user;
-    bool is_share;  /* or a batch: the roles that the user chose are not known */
-    bool is_remote; /* … and a direct INSERT would have sent it from another server */
+    const char *current; /* the INSERT's database; NULL: any */
+    bool is_share;       /* or a batch: the roles that the user chose are not known */
+    bool is_remote;      /* … and a direct INSERT would have sent it from another server */
     /* Returns the value that the write or its caller's profile gives a setting, or NULL. */
     const char *(*setting)(const void *arg, const char *name);
     const void *arg;
 };
 
-/* 0, or TARGET_HAS_VIEWS with the view, the cause and the way out. */
+struct view_chain {
+    const struct view **views;
+    size_t n;
+};
+
+/* Returns `first` and the views behind it; with NULL, those behind the INSERT. Unless it passes
+ * definers, they all have one reader. Free its array. */
+struct view_chain view_readers_chain(const struct view_graph *graph, const struct view *first,
+                                     bool passes_definers);
+
+/* 0, or TARGET_HAS_VIEWS with the view, the cause and the way out. MEMBER_UNAVAILABLE: a view reads
+ * from a server whose policies matter, and no node tells them. */
 int view_readers_check(const struct view_writer *writer, struct error *error);
 
 /* Returns the name of a row policy for which some user's write is refused, or NULL. */

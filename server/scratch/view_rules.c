@@ -21,7 +21,7 @@ static const char *const queries[] = {
     [RULES_ROLES] = "SELECT user_name, role_name, granted_role_name,"
                     " toUInt8(granted_role_is_default) FROM system.role_grants",
     [RULES_FUNCTIONS] = "SELECT name, create_query FROM system.functions WHERE create_query != ''",
-    [RULES_PLAIN_VIEWS] = "SELECT name, as_select FROM system.tables"
+    [RULES_PLAIN_VIEWS] = "SELECT name, as_select, database FROM system.tables"
                           " WHERE engine = 'View' AND lower(database) != 'information_schema'",
     [RULES_CLUSTER_USERS] = "SELECT DISTINCT user FROM system.clusters",
     [RULES_PROFILES] = APPLIES "name FROM system.settings_profiles",
@@ -96,28 +96,29 @@ bool view_rules_exist(const struct ch_caps *caps, const struct view_graph *graph
 }
 
 /* True if a table that the views read has a policy with this text in its filter. */
-static bool has_filter_in(const struct rules_load *load, const json_t *policies, const char *text)
+static bool has_filter(const struct rules_load *load, const char *text)
 {
-    const json_t *policy;
+    const json_t *policies = json_array_get(load->rules, RULES_POLICIES), *policy;
     size_t i;
     json_array_foreach (policies, i, policy)
         for (size_t j = 0; j < load->graph->n_views; j++) {
             const struct view_reads *reads = &load->graph->views[j].reads;
             for (size_t k = 0; k < reads->n; k++)
-                if (view_policy_covers(policy, reads->items[k].database, reads->items[k].table) &&
+                if (!reads->items[k].is_unread &&
+                    view_policy_covers(policy, reads->items[k].database, reads->items[k].table) &&
                     strcasestr(member_at(policy, POLICY_FILTER), text))
                     return true;
         }
     return false;
 }
 
-static bool has_filter(const struct rules_load *load, const char *text)
+static bool has_any_filter(const struct rules_load *load)
 {
     const json_t *far = json_array_get(load->rules, RULES_FAR);
     for (size_t i = 0; i < json_array_size(far); i++)
-        if (has_filter_in(load, json_object_get(json_array_get(far, i), "policies"), text))
+        if (json_object_get(json_array_get(far, i), "policies"))
             return true;
-    return has_filter_in(load, json_array_get(load->rules, RULES_POLICIES), text);
+    return has_filter(load, "");
 }
 
 static bool is_needed(const struct rules_load *load)
@@ -129,12 +130,12 @@ static bool is_needed(const struct rules_load *load)
     case RULES_POLICIES:
         return true;
     case RULES_ROLES:
-        return has_definer || has_filter(load, "");
+        return has_definer || has_any_filter(load);
     case RULES_FUNCTIONS:
     case RULES_PLAIN_VIEWS:
         return has_filter(load, "(") || has_filter(load, " IN ");
     case RULES_CLUSTER_USERS:
-        return has_filter(load, "");
+        return has_any_filter(load);
     default:
         return has_definer;
     }
@@ -147,7 +148,7 @@ static void load_end(struct rules_load *load, struct error *error)
     load->done(load->arg, error->code, error, error->code ? NULL : json_incref(load->rules));
     json_decref(load->rules);
     view_graph_release(load->graph);
-    free(load->files.text);
+    policy_files_clear(&load->files);
     free(load);
 }
 
@@ -186,7 +187,7 @@ static void load_next(struct rules_load *load)
         load->part++;
     if (load->part < N_QUERIES) {
         view_rules_ask(load->client, (enum view_rules_part)load->part, answered, load);
-    } else if (load->is_hidden || has_filter(load, "")) {
+    } else if (load->is_hidden || has_any_filter(load)) {
         load->work.data = load;
         uv_queue_work(ch_client_loop(load->client), &load->work, read_files, files_read);
     } else {

@@ -22,14 +22,19 @@ enum view_rules_part {
     RULES_POLICIES,      /* rows */
     RULES_ROLES,         /* rows */
     RULES_FUNCTIONS,     /* [name, definition] of those made in SQL, which a policy may call */
-    RULES_PLAIN_VIEWS,   /* [name, SELECT], which a policy may read */
+    RULES_PLAIN_VIEWS,   /* [name, SELECT, database], which a policy may read */
     RULES_CLUSTER_USERS, /* [name]: with these, other servers insert into a shard */
     RULES_PROFILES,      /* rows */
     RULES_SETTINGS,      /* rows, in the order in which they apply */
     RULES_ARE_STRICT,    /* true: see struct policy_files */
     RULES_ARE_HIDDEN,    /* true: the account lacks VIEW_RULES_GRANT, and the rows are missing */
     RULES_FILES,         /* if hidden: the text of struct policy_files, or null */
-    RULES_FAR, /* [{cluster, policies, roles}] of other servers that the views read; or null */
+    /* Null, or objects about the other servers that the views read. Each has the `cluster` and
+     * `has_addresses` of a struct view_read, and one of these:
+     *   policies, roles, functions, views  the first four parts, of one server
+     *   untold        the address of a server that reads as ours does, and whose rules are unknown
+     *   is_elsewhere  no address is our server's, so remote() reads as its own user */
+    RULES_FAR,
     RULES_PARTS,
 };
 

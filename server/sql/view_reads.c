@@ -18,24 +18,42 @@
 /* Engines and table functions whose arguments name other tables. */
 static const struct proxy {
     const char *name;
-    enum { HERE, AT_ADDRESSES, IN_CLUSTER } where; /* elsewhere: as the first argument says */
-    bool has_pattern;                              /* in place of the table */
+    /* Elsewhere: as the first argument says. */
+    enum { HERE, AT_ADDRESSES, AT_TLS_ADDRESSES, IN_CLUSTER } where;
+    bool has_pattern; /* in place of the table */
 } proxies[] = {
     {"Merge", HERE, true},
     {"Buffer", HERE, false},
     {"Alias", HERE, false},
     {"loop", HERE, false},
     {"remote", AT_ADDRESSES, false},
-    {"remoteSecure", AT_ADDRESSES, false},
+    {"remoteSecure", AT_TLS_ADDRESSES, false},
     {"cluster", IN_CLUSTER, false},
     {"clusterAllReplicas", IN_CLUSTER, false},
     {"Distributed", IN_CLUSTER, false},
 };
 
+/* Table functions that need a grant on a source, by the start of their names. */
+static const struct {
+    const char *prefix, *source;
+} sources[] = {
+    {"remote", "REMOTE"},     {"cluster", "REMOTE"}, {"url", "URL"},
+    {"file", "FILE"},         {"s3", "S3"},          {"gcs", "S3"},
+    {"hdfs", "HDFS"},         {"azure", "AZURE"},    {"mysql", "MYSQL"},
+    {"postgres", "POSTGRES"}, {"mongo", "MONGO"},    {"redis", "REDIS"},
+    {"sqlite", "SQLITE"},     {"odbc", "ODBC"},      {"jdbc", "JDBC"},
+};
+
 /* How a table is reached: see struct view_read. */
 struct way {
-    const char *definer, *cluster;
-    bool is_direct;
+    const char *definer, *cluster, *current;
+    enum view_right right;
+    bool has_addresses, is_unread, is_direct;
+};
+
+struct search {
+    struct view_reads reads;
+    const struct view_catalog *catalog;
 };
 
 static bool take_char(struct insert_lexer *lexer, char wanted)
@@ -96,14 +114,17 @@ static bool is_same(const char *left, const char *right)
     return left && right ? strcmp(left, right) == 0 : left == right;
 }
 
-static void add(struct view_reads *reads, const char *database, const char *table,
-                const char *pattern, struct way way)
+static void add(struct search *search, const char *database, const char *table, const char *pattern,
+                struct way way)
 {
+    struct view_reads *reads = &search->reads;
     for (size_t i = 0; i < reads->n; i++) {
         const struct view_read *read = &reads->items[i];
         if (is_same(read->table, table) && is_same(read->database, database) &&
             is_same(read->pattern, pattern) && is_same(read->definer, way.definer) &&
-            is_same(read->cluster, way.cluster) && read->is_direct == way.is_direct)
+            is_same(read->cluster, way.cluster) && is_same(read->current, way.current) &&
+            read->right == way.right && read->has_addresses == way.has_addresses &&
+            read->is_unread == way.is_unread && read->is_direct == way.is_direct)
             return;
     }
     reads->items = mem_grow(reads->items, reads->n, sizeof *reads->items);
@@ -112,7 +133,45 @@ static void add(struct view_reads *reads, const char *database, const char *tabl
                                                   .pattern = mem_strdup(pattern),
                                                   .definer = mem_strdup(way.definer),
                                                   .cluster = mem_strdup(way.cluster),
+                                                  .current = mem_strdup(way.current),
+                                                  .right = way.right,
+                                                  .has_addresses = way.has_addresses,
+                                                  .is_unread = way.is_unread,
                                                   .is_direct = way.is_direct};
+}
+
+/* Without `database` and `databases`, which is a pattern, the INSERT's current one is meant. */
+static void add_matching(struct search *search, const char *database, const char *databases,
+                         const char *pattern, struct way way)
+{
+    const struct view_catalog *catalog = search->catalog;
+    const char *in, *table, *current = way.current;
+    bool is_current = database == NULL && databases == NULL;
+    for (size_t at = 0;
+         catalog->next(catalog->arg, is_current ? current : database, pattern, &at, &in, &table);) {
+        way.current = is_current ? in : current;
+        if (databases == NULL || view_read_matches(databases, in))
+            add(search, in, table, NULL, way);
+    }
+}
+
+/* name: "database.table", or a table of the current database. */
+static void add_path(struct search *search, const char *name, struct way way)
+{
+    const char *dot = strchr(name, '.');
+    struct buf text = {0};
+    way.is_direct = false;
+    if (dot) {
+        buf_append(&text, name, (size_t)(dot - name));
+        add(search, buf_str(&text), dot + 1, NULL, way);
+    } else {
+        buf_puts(&text, "^");
+        for (; *name; name++)
+            buf_printf(&text, "%s%c", strchr("\\^$*+?()[]{}|", *name) ? "\\" : "", *name);
+        buf_puts(&text, "$");
+        add_matching(search, NULL, NULL, buf_str(&text), way);
+    }
+    buf_clear(&text);
 }
 
 /* Takes an argument such as db.t or 'db.t', and its comma. Returns NULL if it is no name. */
@@ -133,13 +192,32 @@ static char *take_argument(struct insert_lexer *lexer, bool *ret_has_more)
     }
 }
 
+/* Returns the pattern of an argument REGEXP('…') (malloc'd), or NULL. */
+static char *peek_pattern(struct insert_lexer lexer)
+{
+    struct token token = insert_lexer_next(&lexer);
+    return token_is_word(&lexer, &token, "REGEXP") && take_char(&lexer, '(') ? take_name(&lexer)
+                                                                             : NULL;
+}
+
+/* remote() takes a bare name for a cluster's. */
+static void go_elsewhere(const struct proxy *proxy, const char *place, bool is_string,
+                         struct way *way)
+{
+    way->has_addresses = proxy->where != IN_CLUSTER && (is_string || place == NULL);
+    way->cluster = place && !(way->has_addresses && proxy->where == AT_TLS_ADDRESSES) ? place : "";
+    if (way->has_addresses)
+        way->right = VIEW_NO_RIGHT;
+}
+
 /* The lexer stands at the first argument. One that we cannot read may name anything: then it
  * returns false. */
-static bool add_proxied(struct view_reads *reads, const struct proxy *proxy,
+static bool add_proxied(struct search *search, const struct proxy *proxy,
                         struct insert_lexer *lexer, struct way way)
 {
-    bool has_more = true;
+    bool has_more = true, is_string = insert_lexer_peek(lexer).kind == TOKEN_STRING;
     char *place = proxy->where == HERE ? NULL : take_argument(lexer, &has_more);
+    char *databases = peek_pattern(*lexer);
     char *first = has_more ? take_argument(lexer, &has_more) : NULL;
     char *second = has_more ? take_argument(lexer, &(bool){false}) : NULL;
     char *dot = first && !proxy->has_pattern ? strchr(first, '.') : NULL;
@@ -150,28 +228,34 @@ static bool add_proxied(struct view_reads *reads, const struct proxy *proxy,
         table = dot + 1;
     }
     if (proxy->where != HERE)
-        way.cluster = proxy->where == IN_CLUSTER && place ? place : "";
+        go_elsewhere(proxy, place, is_string, &way);
     way.is_direct = false;
-    add(reads, database, proxy->has_pattern ? NULL : table, proxy->has_pattern ? table : NULL, way);
+    add(search, database, proxy->has_pattern ? NULL : table, proxy->has_pattern ? table : NULL,
+        way);
+    if (table && proxy->has_pattern)
+        add_matching(search, database, databases, table, way);
     bool is_read = table != NULL;
     free(place);
+    free(databases);
     free(first);
     free(second);
     return is_read;
 }
 
-/* The lexer stands at the first argument of dictGet or its like, which no row policy limits. */
-static void add_dictionary(struct view_reads *reads, struct insert_lexer lexer, struct way way)
+/* The lexer stands at the first argument of dictGet or its like. False: that is no name. */
+static bool add_dictionary(struct search *search, struct insert_lexer *lexer, struct way way)
 {
-    char *name = take_argument(&lexer, &(bool){false}), *dot = name ? strchr(name, '.') : NULL;
-    if (dot) {
-        *dot = '\0';
-        add(reads, name, dot + 1, NULL, (struct way){VIEW_NOBODY, way.cluster, false});
-    }
+    char *name = take_argument(lexer, &(bool){false});
+    way.right = way.right ? VIEW_DICT_GET : VIEW_NO_RIGHT;
+    way.is_unread = true;
+    if (name)
+        add_path(search, name, way);
+    bool is_name = name != NULL;
     free(name);
+    return is_name;
 }
 
-static void add_named(struct view_reads *reads, const char *text, struct way way)
+static void add_named(struct search *search, const char *text, struct way way)
 {
     struct insert_lexer lexer = {.text = text, .len = strlen(text)};
     for (struct token token = insert_lexer_next(&lexer);
@@ -181,31 +265,44 @@ static void add_named(struct view_reads *reads, const char *text, struct way way
             struct token next = insert_lexer_next(&ahead);
             char *database = token_name(&ahead, &token), *table = token_name(&ahead, &next);
             if (database && table)
-                add(reads, database, table, NULL, way);
+                add(search, database, table, NULL, way);
             free(database);
             free(table);
         } else if (take_char(&ahead, '(')) {
-            if (chxa_has_prefix(text + token.begin, "dict"))
-                add_dictionary(reads, ahead, way);
+            if (chxa_has_prefix(text + token.begin, "dict") && add_dictionary(search, &ahead, way))
+                lexer = ahead;
             for (size_t i = 0; i < sizeof proxies / sizeof *proxies; i++)
                 if (token_is_word(&lexer, &token, proxies[i].name) &&
-                    add_proxied(reads, &proxies[i], &ahead, way))
+                    add_proxied(search, &proxies[i], &ahead, way))
                     lexer = ahead;
         }
     }
 }
 
-/* A view with parameters that is not found may read anything. */
-static void add_select(struct view_reads *reads, const char *select, struct way way,
-                       const struct view_catalog *catalog)
+struct calling {
+    struct search *search;
+    struct way way;
+};
+
+static void add_called(void *arg, const char *name, bool has_parameters)
 {
-    struct buf called = {0};
-    add_named(reads, select, way);
-    way.is_direct = false;
-    if (!view_text_calls(select, catalog->database, catalog->create, catalog->arg, &called))
-        add(reads, NULL, NULL, NULL, way);
-    add_named(reads, buf_str(&called), way);
-    buf_clear(&called);
+    const struct calling *calling = arg;
+    struct way way = calling->way;
+    if (has_parameters) {
+        add_path(calling->search, name, way);
+        return;
+    }
+    way.right = VIEW_SOURCE;
+    way.is_unread = true;
+    for (size_t i = 0; calling->way.right && i < sizeof sources / sizeof *sources; i++)
+        if (chxa_has_prefix(name, sources[i].prefix))
+            add(calling->search, NULL, sources[i].source, NULL, way);
+}
+
+static void add_select(struct search *search, const char *select, struct way way)
+{
+    add_named(search, select, way);
+    view_text_calls(select, add_called, &(struct calling){search, way});
 }
 
 /* Returns the value behind a key of a dictionary's SOURCE (malloc'd), or NULL. */
@@ -218,7 +315,7 @@ static char *source_value(const char *source, const char *key)
 }
 
 /* A dictionary of another layout answers from memory, also in a direct INSERT. */
-static void look_into_dictionary(struct view_reads *reads, const char *create, struct way way)
+static void look_into_dictionary(struct search *search, const char *create, struct way way)
 {
     static const char opening[] = " SOURCE(CLICKHOUSE(";
     const char *source = strstr(create, opening), *layout = strstr(create, " LAYOUT(");
@@ -228,34 +325,63 @@ static void look_into_dictionary(struct view_reads *reads, const char *create, s
     char *database = source_value(source, "DB"), *table = source_value(source, "TABLE");
     char *query = source_value(source, "QUERY");
     way.definer = VIEW_NOBODY;
+    way.right = VIEW_NO_RIGHT;
     if (table)
-        add(reads, database, table, NULL, way);
-    add_named(reads, query ? query : "", way);
+        add(search, database, table, NULL, way);
+    add_named(search, query ? query : "", way);
     free(database);
     free(table);
     free(query);
 }
 
-/* Adds the tables that give this one its rows. */
-static void look_into(struct view_reads *reads, size_t at, const char *create,
-                      const struct view_catalog *catalog)
+/* Whoever reads a materialized view needs SELECT on its source, and not on its table. */
+static void add_source(struct search *search, const char *select, struct way way)
 {
-    struct view_read *read = &reads->items[at];
+    struct search own = {.catalog = search->catalog};
+    const char *from = strstr(select, " FROM ");
+    add_named(&own, from ? from : "", way);
+    way.is_unread = true;
+    for (size_t i = 0; i < own.reads.n; i++) {
+        const struct view_read *read = &own.reads.items[i];
+        if (read->database && read->table && !read->is_unread &&
+            *own.catalog->create(own.catalog->arg, read->database, read->table)) {
+            add(search, read->database, read->table, NULL, way);
+            break;
+        }
+    }
+    view_reads_clear(&own.reads);
+}
+
+/* Adds the tables that give this one its rows. */
+static void look_into(struct search *search, size_t at, const char *create)
+{
+    const struct view_catalog *catalog = search->catalog;
+    const struct view_read read = search->reads.items[at]; /* the array may move */
     const char *select = view_text_select(create); /* or the function of CREATE TABLE … AS */
     char *own = view_reads_definer(create), *database = NULL, *table = NULL, *engine = NULL;
-    const struct way way = {own ? own : read->definer, read->cluster, false};
-    if (chxa_has_prefix(create, "CREATE DICTIONARY ")) {
-        look_into_dictionary(reads, create, way);
+    struct way way = {.definer = own ? own : read.definer,
+                      .cluster = read.cluster,
+                      .current = read.current,
+                      .right = own ? VIEW_NO_RIGHT : read.right, /* ClickHouse checks that one */
+                      .has_addresses = read.has_addresses};
+    if (read.is_dictionary) {
+        look_into_dictionary(search, create, way);
     } else if (view_text_read(create, &database, &table, &(size_t){0})) {
+        if (way.right && !strstr(create, " REFRESH "))
+            add_source(search, select, way);
         if (table == NULL)
-            table = view_reads_inner(read->table,
-                                     catalog->uuid(catalog->arg, read->database, read->table));
-        add(reads, database ? database : read->database, table, NULL, way);
+            table = view_reads_inner(read.table,
+                                     catalog->uuid(catalog->arg, read.database, read.table));
+        way.right = VIEW_NO_RIGHT;
+        add(search, database ? database : read.database, table, NULL, way);
+    } else if (select && read.is_plain_view) {
+        add_select(search, select, way);
     } else if (select) {
-        add_select(reads, select, way, catalog);
+        add_named(search, select, way);
     } else if ((engine = table_engine_of(create)) != NULL) {
-        read->is_on_all_shards = chxa_has_prefix(engine, "Replicated") && !strstr(engine, "shard}");
-        add_named(reads, engine, way);
+        search->reads.items[at].is_on_all_shards =
+            chxa_has_prefix(engine, "Replicated") && !strstr(engine, "shard}");
+        add_named(search, engine, way);
     }
     free(engine);
     free(database);
@@ -266,21 +392,26 @@ static void look_into(struct view_reads *reads, size_t at, const char *create,
 struct view_reads view_reads_find(const char *select, const char *from_database,
                                   const char *from_table, const struct view_catalog *catalog)
 {
-    struct view_reads reads = {0};
-    add_select(&reads, select, (struct way){.is_direct = true}, catalog);
-    for (size_t i = 0; i < reads.n; i++) {
-        struct view_read *read = &reads.items[i];
+    struct search search = {.catalog = catalog};
+    add_select(&search, select, (struct way){.right = VIEW_SELECT, .is_direct = true});
+    for (size_t i = 0; i < search.reads.n; i++) {
+        struct view_read *read = &search.reads.items[i];
         if (read->database == NULL || read->table == NULL)
             continue;
         const char *create = catalog->create(catalog->arg, read->database, read->table);
+        read->columns = table_engine_columns_of(create);
         read->knows_user = strstr(create, " ALIAS ") && user_functions_are_in(create);
         read->is_missing = *create == '\0' && read->cluster == NULL;
+        read->is_dictionary = chxa_has_prefix(create, "CREATE DICTIONARY ");
+        read->is_plain_view = chxa_has_prefix(create, "CREATE VIEW ");
         read->is_source = read->is_direct && is_same(read->database, from_database) &&
                           is_same(read->table, from_table);
-        if (!read->is_source)
-            look_into(&reads, i, create, catalog);
+        if (*create == '\0')
+            read->right = VIEW_NO_RIGHT;
+        if (!read->is_source && (!read->is_unread || read->is_dictionary))
+            look_into(&search, i, create);
     }
-    return reads;
+    return search.reads;
 }
 
 void view_reads_clear(struct view_reads *reads)
@@ -291,9 +422,21 @@ void view_reads_clear(struct view_reads *reads)
         free(reads->items[i].pattern);
         free(reads->items[i].definer);
         free(reads->items[i].cluster);
+        free(reads->items[i].current);
+        free(reads->items[i].columns);
     }
     free(reads->items);
     *reads = (struct view_reads){0};
+}
+
+bool view_read_applies(const struct view_read *read, const char *current)
+{
+    return read->current == NULL || current == NULL || strcmp(read->current, current) == 0;
+}
+
+bool view_read_gets_rows(const struct view_read *read, const char *current)
+{
+    return !read->is_unread && view_read_applies(read, current);
 }
 
 /* The pattern is RE2's. glibc reads it alike, but for \d; what it cannot read may match. */

@@ -11,16 +11,25 @@
 /* Stands for the definer of a view with SQL SECURITY NONE. No row policy limits it. */
 #define VIEW_NOBODY ""
 
+/* What the reader needs on a table, or on a source such as URL. */
+enum view_right { VIEW_NO_RIGHT, VIEW_SELECT, VIEW_DICT_GET, VIEW_SOURCE, VIEW_INSERT };
+
 struct view_read {
     char *database, *table; /* NULL: any, as behind a Merge table */
     char *pattern;          /* for the tables behind a Merge table; else NULL */
     char *definer;          /* of the last plain view on the way that has one; else NULL */
-    char *cluster;   /* whose servers are read; "": it has their addresses; NULL: this server */
-    bool is_missing; /* the names are no table's, as with an alias and its column */
+    char *cluster;          /* whose servers are read; "": any; NULL: this server */
+    char *current;          /* it is read only while this is the current database; or NULL */
+    char *columns;          /* as in the table's CREATE; or NULL */
+    enum view_right right;
+    bool has_addresses;    /* `cluster` has those of remote(), or is "" */
+    bool is_unread;        /* the reader only needs the right */
+    bool is_missing;       /* the names are no table's, as with an alias and its column */
     bool is_on_all_shards; /* it is replicated, and its path does not tell the shards apart */
-    bool is_direct;        /* the SELECT itself names the table */
-    bool is_source;        /* … and so gets the new rows in its place */
-    bool knows_user;       /* an ALIAS column of the table may ask who the user is */
+    bool is_dictionary, is_plain_view;
+    bool is_direct;  /* the SELECT itself names the table */
+    bool is_source;  /* … and so gets the new rows in its place */
+    bool knows_user; /* an ALIAS column of the table may ask who the user is */
 };
 
 struct view_reads {
@@ -37,15 +46,22 @@ char *view_reads_inner(const char *name, const char *uuid);
 struct view_catalog {
     view_text_find_cb *create;
     view_text_find_cb *uuid; /* of a table that `create` has found; "": it has none */
+    /* Gives the next table whose name matches, from *at = 0 on. database NULL: in any. */
+    bool (*next)(void *arg, const char *database, const char *pattern, size_t *at,
+                 const char **ret_database, const char **ret_table);
     void *arg;
-    const char *database; /* for view_text_calls */
 };
 
 /* Follows plain views, and the engines and table functions that stand for other tables. It does not
- * follow the view's source, which stands for the new rows. */
+ * follow the view's source, which stands for the new rows. For a column's rule, that is NULL. */
 struct view_reads view_reads_find(const char *select, const char *from_database,
                                   const char *from_table, const struct view_catalog *catalog);
 void view_reads_clear(struct view_reads *reads);
+
+/* True if an INSERT with this current database gets the table's rows. NULL stands for any. */
+bool view_read_gets_rows(const struct view_read *read, const char *current);
+/* True if it at least needs the right. */
+bool view_read_applies(const struct view_read *read, const char *current);
 
 /* True if a Merge table with this pattern may cover the name. */
 bool view_read_matches(const char *pattern, const char *name);

@@ -11,6 +11,7 @@
 #include "sql/table_engine.h"
 #include "sql/table_text.h"
 
+#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -68,6 +69,19 @@ static bool skip_to_select(struct insert_lexer *lexer)
     }
 }
 
+/* The schedule of a refreshable view stands before its TO. */
+static void skip_schedule(struct insert_lexer *lexer)
+{
+    for (;;) {
+        struct token token = insert_lexer_peek(lexer);
+        if (token.kind == TOKEN_END || token.kind == TOKEN_ERROR ||
+            token_is_char(lexer, &token, '(') || token_is_word(lexer, &token, "TO") ||
+            token_is_word(lexer, &token, "AS"))
+            return;
+        insert_lexer_next(lexer);
+    }
+}
+
 bool view_text_read(const char *create, char **ret_database, char **ret_table, size_t *ret_select)
 {
     struct insert_lexer lexer = {.text = create, .len = strlen(create)};
@@ -76,6 +90,8 @@ bool view_text_read(const char *create, char **ret_database, char **ret_table, s
                 take_word(&lexer, "VIEW") && read_names(&lexer, &database, &name);
     free(database);
     free(name);
+    if (good && take_word(&lexer, "REFRESH"))
+        skip_schedule(&lexer);
     if (good && take_word(&lexer, "TO"))
         good = read_names(&lexer, &to_database, &to_table) && to_database;
     if (!good || !skip_to_select(&lexer)) {
@@ -143,40 +159,41 @@ static bool has_parameters(struct insert_lexer lexer)
     return token_is_char(&lexer, &opening, '(') && token_is_char(&lexer, &sign, '=');
 }
 
-static bool put_called(char *name, const char *database, view_text_find_cb *find, void *arg,
-                       struct buf *out)
+/* Tells where a table may stand: behind FROM or JOIN, or behind a comma of that clause. */
+struct clause_walk {
+    uint64_t in_from; /* a bit for each open parenthesis */
+    unsigned depth;
+};
+
+static bool precedes_table(struct clause_walk *walk, const struct insert_lexer *lexer,
+                           const struct token *token)
 {
-    char *dot = strchr(name, '.');
-    if (dot) {
-        *dot = '\0';
-        database = name;
-        name = dot + 1;
-    }
-    bool is_view = chxa_has_prefix(find(arg, database, name), "CREATE VIEW ");
-    if (is_view)
-        sql_put(out, " %t", database, name);
-    return is_view;
+    static const char *const others[] = {"SELECT", "BY", "WITH", "ARRAY", "SETTINGS"};
+    bool begins = token_is_word(lexer, token, "FROM") || token_is_word(lexer, token, "JOIN");
+    bool ends = token_is_char(lexer, token, '(');
+    walk->depth += (unsigned)ends - (unsigned)token_is_char(lexer, token, ')');
+    for (size_t i = 0; i < sizeof others / sizeof *others; i++)
+        ends = ends || token_is_word(lexer, token, others[i]);
+    uint64_t bit = UINT64_C(1) << walk->depth % 64;
+    walk->in_from = begins ? walk->in_from | bit : ends ? walk->in_from & ~bit : walk->in_from;
+    return begins || (token_is_char(lexer, token, ',') && (walk->in_from & bit));
 }
 
-bool view_text_calls(const char *text, const char *database, view_text_find_cb *find, void *arg,
-                     struct buf *out)
+void view_text_calls(const char *text, view_text_call_cb *found, void *arg)
 {
     struct insert_lexer lexer = {.text = text, .len = strlen(text)};
-    bool has_all = true;
+    struct clause_walk walk = {0};
     for (struct token token = insert_lexer_next(&lexer);
          token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(&lexer)) {
-        bool is_table =
-            token_is_word(&lexer, &token, "FROM") || token_is_word(&lexer, &token, "JOIN");
-        if (!is_table && !token_is_char(&lexer, &token, ','))
+        if (!precedes_table(&walk, &lexer, &token))
             continue;
         struct insert_lexer ahead = lexer;
-        const struct token called = insert_lexer_next(&ahead);
-        char *name = has_parameters(ahead) ? token_name(&ahead, &called) : NULL;
-        if (name && !put_called(name, database, find, arg, out) && is_table)
-            has_all = false;
+        const struct token called = insert_lexer_next(&ahead), next = insert_lexer_peek(&ahead);
+        char *name = token_is_char(&ahead, &next, '(') ? token_name(&ahead, &called) : NULL;
+        if (name)
+            found(arg, name, has_parameters(ahead));
         free(name);
     }
-    return has_all;
 }
 
 /* Each piece is a line, and is added once. */
@@ -229,19 +246,14 @@ static void reach_tables(struct buf *reached, const char *text, view_text_find_c
     } while (kind != TOKEN_END && kind != TOKEN_ERROR);
 }
 
-char *view_text_reached(const char *select, const char *database, view_text_find_cb *find,
-                        void *arg)
+char *view_text_reached(const char *select, view_text_find_cb *find, void *arg)
 {
     struct buf reached = {0};
     size_t before;
     do {
         before = reached.len;
         char *text = mem_printf("%s%s", select, buf_str(&reached));
-        struct buf called = {0};
-        view_text_calls(text, database, find, arg, &called);
-        reach_tables(&reached, buf_str(&called), find, arg);
         reach_tables(&reached, text, find, arg);
-        buf_clear(&called);
         free(text);
     } while (reached.len > before);
     return buf_take(&reached);

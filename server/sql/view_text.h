@@ -30,16 +30,14 @@ bool view_text_has_name(const char *text, const char *name);
 /* Returns a table's create_table_query, or "". The text must outlive view_text_reached. */
 typedef const char *view_text_find_cb(void *arg, const char *database, const char *table);
 
-/* Appends the views with parameters that the text calls, each as `database`.`view`. ClickHouse
- * writes them as `database.view`(x = 1), or as view(x = 1), which is sought in `database`.
- * False: one of them is not found. */
-bool view_text_calls(const char *text, const char *database, view_text_find_cb *find, void *arg,
-                     struct buf *out);
+/* Tells the table functions that the text calls. With parameters, as in name(x = 1), one may be a
+ * view. ClickHouse writes its name as `database.view`, or without the database. */
+typedef void view_text_call_cb(void *arg, const char *name, bool has_parameters);
+void view_text_calls(const char *text, view_text_call_cb *found, void *arg);
 
 /* Returns what else runs with the SELECT, for the caller to free: the SELECTs of the plain views that
- * it reads, and the ALIAS columns that it names, at any depth. `find` is also asked for pairs of
- * names that are no table, such as an alias and its column. database: as above. */
-char *view_text_reached(const char *select, const char *database, view_text_find_cb *find,
-                        void *arg);
+ * it names, and the ALIAS columns that it names, at any depth. `find` is also asked for pairs of
+ * names that are no table, such as an alias and its column. */
+char *view_text_reached(const char *select, view_text_find_cb *find, void *arg);
 
 #endif

@@ -177,6 +177,41 @@ def test_a_shard_whose_node_checks_no_overwrite_is_compared(engine_name, store_n
     assert [shards.counts(f"{name}_local") for name in names[:3]] == [[1, 1], [1, 1], [0, 0]]
 
 
+@pytest.mark.parametrize("first, status", [("cust", 422), ("feed", 422), ("other", 200)])
+def test_the_views_on_a_shard_whose_node_tells_no_reads(engine_name, store_name, start_shards, first, status):
+    shards = start_shards()
+    restart_as(shards.nodes[1], "78173cc")
+    tables = {name: shards.make(name, "k UInt32") for name in ("ev", "cust", "feed", "other", "seen")}
+    for view in (
+        "v TO {db}.seen_local AS SELECT k FROM {db}.ev_local WHERE k IN (SELECT k FROM {db}.cust_local)",
+        "f TO {db}.cust_local AS SELECT k FROM {db}.feed_local",
+    ):
+        shards.query_all("CREATE MATERIALIZED VIEW {db}." + view)
+
+    def write(xid, name):
+        return shards.client.write(xid, f"INSERT INTO {tables[name]} FORMAT TSV", b"1\n")
+
+    shards.client.begin("x").ok(201)
+    until(lambda: write("x", first).code != "MEMBER_UNAVAILABLE")
+    answer = write("x", "ev")
+    assert answer.status == status and (status == 200 or "commit that first" in answer.error["message"])
+    shards.client.commit("x").ok()
+    shards.client.begin("y").ok(201)
+    write("y", "ev").ok()
+    shards.client.commit("y").ok()
+    assert shards.counts("seen_local") == [0, int(first != "other")]
+
+
+def test_a_shard_whose_older_node_has_no_proxy_takes_writes(engine_name, store_name, start_shards):
+    shards = start_shards(proxy="none")
+    restart_as(shards.nodes[1], "78173cc")
+    statement = f"INSERT INTO {shards.make('ev', 'k UInt32')} FORMAT TSV"
+    shards.client.begin("x").ok(201)
+    until(lambda: shards.client.write("x", statement, b"1\n").code != "MEMBER_UNAVAILABLE")
+    shards.client.commit("x").ok()
+    assert shards.counts("ev_local") == [0, 1]
+
+
 @pytest.mark.parametrize("revisions", [("7470137", None), (None, "7470137")], ids=["old-owner", "old-member"])
 def test_shards_of_two_releases(engine_name, store_name, start_shards, revisions):
     shards = start_shards()

@@ -2,7 +2,10 @@
  *
  * Loads the access rules for a graph's views (scratch/view_rules.h). If a view joins a Distributed
  * table, the policies of that cluster's servers count too. Our account may not read those, so we ask
- * the node beside each server. Where none tells, the log has a warning.
+ * the node beside each server. Where none tells, the log has a warning. If no replica of a shard tells,
+ * and the cluster has a secret, the rules say so: that shard reads as two different users.
+ *
+ * remote() logs in to another server with a user of its own, who reads the same rows for everybody.
  *
  * Threads: the loop's. The callback comes on a later turn, exactly once.
  */
@@ -14,7 +17,7 @@
 
 void cluster_rules_load(struct coord *coord, struct view_graph *graph, view_rules_cb *done,
                         void *arg);
-/* The other side. In the place of the rules, done gets {policies, roles} of the node's own server. */
+/* The other side. In the place of the rules, done gets an entry of RULES_FAR for the node's own server. */
 void cluster_rules_tell(struct coord *coord, view_rules_cb *done, void *arg);
 
 #endif

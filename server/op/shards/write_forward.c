@@ -10,6 +10,7 @@
 #include "op/shards/shards_state.h"
 #include "op/shards/share_access.h"
 #include "op/shards/share_member.h"
+#include "op/shards/share_survey.h"
 #include "op/shards/share_upgrade.h"
 #include "op/txn/write_limits.h"
 #include "proto/member.h"
@@ -42,9 +43,10 @@ struct forward {
     struct share **running;
     size_t n_running;
     json_t *staged, *reads;
-    json_t *key;        /* of an overwrite: the first that a member has told, with its "node" */
-    json_t *answers;    /* of an overwrite: by node */
-    struct error error; /* the first */
+    struct survey survey; /* of the shares whose members have told no reads */
+    json_t *key;          /* of an overwrite: the first that a member has told, with its "node" */
+    json_t *answers;      /* of an overwrite: by node */
+    struct error error;   /* the first */
     bool spoiled;
     bool apart;      /* a member's views would treat joined writes differently */
     size_t n_joined; /* the writes of its batch; 0: it is no batch */
@@ -115,6 +117,7 @@ void forward_free(struct forward *forward)
     ch_params_clear(&forward->settings);
     json_decref(forward->staged);
     json_decref(forward->reads);
+    survey_clear(&forward->survey);
     json_decref(forward->key);
     json_decref(forward->answers);
     error_clear(&forward->error);
@@ -237,6 +240,11 @@ bool forward_is_joined(const struct forward *forward)
 json_t *forward_reads(const struct forward *forward)
 {
     return forward->reads;
+}
+
+const struct surveyed *forward_surveyed(const struct forward *forward, size_t i)
+{
+    return i < forward->survey.n ? &forward->survey.items[i] : NULL;
 }
 
 bool forward_joins(const struct forward *forward)
@@ -410,7 +418,11 @@ static void note_staged(struct forward *forward, const struct share_result *resu
             json_string(strcmp(overwrite, OVERWRITE_WRITTEN) == 0 ? overwrite : ""));
         json_object_set_new(forward->answers, result->node, json_deep_copy(answer));
     }
+    size_t first = json_array_size(forward->staged) - 1;
     json_array_extend(forward->staged, json_object_get(answer, "shares"));
+    for (size_t i = first;
+         !json_object_get(answer, "reads") && i < json_array_size(forward->staged); i++)
+        survey_add(&forward->survey, json_array_get(forward->staged, i), i == first ? route : NULL);
     json_array_extend(forward->reads, json_object_get(answer, "reads"));
     write_limits_note_room(forward->origin.txn, forward->target,
                            (size_t)member_number(answer, "room"));
@@ -420,6 +432,13 @@ static void forward_end(void *arg, struct error *error)
 {
     struct forward *forward = arg;
     forward->done(forward->arg, error, forward->spoiled, forward->staged);
+}
+
+static void old_members_checked(void *arg, struct error *error)
+{
+    struct forward *forward = arg;
+    if (error->code || !survey_start(&forward->survey, &forward->origin, forward_end, forward))
+        forward_end(forward, error);
 }
 
 static void share_ended(void *arg, const struct share_result *ended)
@@ -452,8 +471,8 @@ static void share_ended(void *arg, const struct share_result *ended)
         return;
     note_joining(forward);
     if (forward->error.code || !old_members_check(&forward->origin, forward->graph->tables[0].route,
-                                                  forward->answers, forward_end, forward))
-        forward_end(forward, &forward->error);
+                                                  forward->answers, old_members_checked, forward))
+        old_members_checked(forward, &forward->error);
 }
 
 bool forward_start(struct forward *forward, forward_cb *done, void *arg)

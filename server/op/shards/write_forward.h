@@ -42,6 +42,8 @@ void forward_note_batch(struct forward *forward, size_t n_writes, uint64_t parti
 bool forward_is_joined(const struct forward *forward);
 /* The `reads` of all members' answers (share.h). */
 json_t *forward_reads(const struct forward *forward);
+/* The graphs of the members that tell none (share_survey.h). NULL behind the last. */
+const struct surveyed *forward_surveyed(const struct forward *forward, size_t i);
 /* False if a member has said that its views allow no batches. NULL is fine. */
 bool forward_joins(const struct forward *forward);
 

@@ -63,6 +63,22 @@ static void follow_alias(struct coord_write *write, const struct ch_table *alias
     op_goto(&write->op, write_access);
 }
 
+static void lookups_loaded(void *arg, int code, struct error *error, struct view_graph *graph)
+{
+    struct coord_write *write = arg;
+    if (write_gave_up(write))
+        return;
+    if (code) {
+        op_next_or_end(&write->op, code, error);
+        return;
+    }
+    if (write->target->alone == write->seen)
+        view_graph_replace(&write->target->alone, graph);
+    view_graph_replace(&write->seen, graph);
+    write->graph = view_graph_hold(graph);
+    tables_known(write);
+}
+
 static void use_target(struct coord_write *write)
 {
     struct op *op = &write->op;
@@ -89,6 +105,8 @@ static void use_target(struct coord_write *write)
     name_roots(&write->write.target, table);
     if (feeds) {
         op_next(op);
+    } else if (write->seen->lacks_lookups) {
+        view_graph_load_alone(op->coord->client, &op->coord->caps, table, lookups_loaded, write);
     } else {
         write->graph = view_graph_hold(write->seen);
         tables_known(write);
@@ -292,6 +310,7 @@ static int check_readers(struct coord_write *write, const struct caller_profile 
         .graph = write->graph,
         .rules = write->rules,
         .account = account,
+        .current = write_current_database(write),
         .user = {user ? user : account, caller ? caller->roles.items : NULL,
                  caller ? caller->roles.n : 0},
         .is_share = write->share.hop > 0 || write->batches,
@@ -369,7 +388,7 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
                           write->settings.items, write->settings.n, &op->error))
         op_end(op, op->error.code);
     else
-        write_find_reads(write);
+        write_check_grants(write, user);
 }
 
 static void profile_told(void *arg, int code, struct error *error,

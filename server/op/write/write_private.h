@@ -138,6 +138,18 @@ static inline bool follows_batches(const struct coord_write *write)
     return write->op.txn->record.batch && !write->batches && write->share.hop == 0;
 }
 
+/* Where its views look for a name without a database. */
+static inline const char *write_current_database(const struct coord_write *write)
+{
+    return write->client_database ? write->client_database : write->op.coord->caps.default_database;
+}
+
+static inline bool write_runs_lookup(const struct coord_write *write, const struct lookup *lookup)
+{
+    const struct write_insert insert = insert_of(write);
+    return lookup->table || !write_settings_sends(&insert, lookup->name);
+}
+
 /* A view's entry is recorded only if it changes the view's table. */
 static inline bool changes_table(const struct chxa_write *entry)
 {
@@ -213,6 +225,11 @@ int write_begin_overwrites(struct coord_write *write, struct error *error);
 bool write_must_not_combine(const struct coord_write *write);
 /* For "record": refuses the write if overwrite=written could miss a partition. */
 int write_check_written(struct coord_write *write, struct error *error);
+
+/* ---- write_grants.c ---- */
+
+/* Goes on with write_find_reads, unless a reader lacks a grant. user: NULL for the node's account. */
+void write_check_grants(struct coord_write *write, const char *user);
 
 /* ---- write_unseen.c ---- */
 

@@ -108,6 +108,11 @@ static bool is_sent(const struct write_insert *insert, const struct caller_profi
             is_off(write_setting(insert, profile, "input_format_defaults_for_omitted_fields")));
 }
 
+bool write_settings_sends(const struct write_insert *insert, const char *column)
+{
+    return is_sent(insert, NULL, column);
+}
+
 /* In a table's schema, a column is [type, stored, rule]. */
 static const char *rule_of(const json_t *column)
 {

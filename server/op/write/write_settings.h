@@ -60,4 +60,7 @@ void write_settings_advise(struct error *error, const char *format, ...)
 /* Does so if the node may be the cause. */
 void write_settings_explain(int ch_code, struct error *error);
 
+/* After write_settings_merge. True if every row has the column, so that its default never runs. */
+bool write_settings_sends(const struct write_insert *insert, const char *column);
+
 #endif

@@ -10,6 +10,7 @@
 struct coord_writes {
     TAILQ_HEAD(, batch) batches; /* open batches, least recently used first */
     size_t n_batches;
+    json_t *granted; /* {hash of needs: until_ms}, see write_grants.c; or NULL */
 };
 
 struct txn_write {

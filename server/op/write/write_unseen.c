@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Refuses a write whose views would miss rows that they see in a direct INSERT. Besides its source,
- * a view reads the real tables, which lack all that is staged.
+ * Refuses a write whose views or defaults would miss rows that they see in a direct INSERT. Besides
+ * its source, a view reads the real tables, which lack all that is staged. So does a dictionary.
  *
  * Only the root knows what its transaction has written, and where. So a member checks a share against
  * itself alone, and lists its *reads* in the answer. Each is an object:
- *   view            who reads
+ *   view, rule      one of them: who reads
  *   node            whose staged rows it would miss; without it, those of every node
  *   database        without it, any
  *   table, pattern  one of them
@@ -14,6 +14,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "op/shards/share_survey.h"
 #include "op/write/write_state.h"
 #include "proto/advice.h"
 #include "proto/member.h"
@@ -25,23 +26,41 @@
 
 /* ---- reads ---- */
 
-/* Returns those of stored rows. */
-static json_t *list_reads(const struct coord_write *write, const struct view *view)
+/* A graph, and where its INSERT runs. */
+struct place {
+    const struct view_graph *graph;
+    const char *node;
+    const char *current; /* database; NULL: unknown */
+};
+
+/* Returns those of stored rows. Takes `who`. */
+static json_t *list_reads(const struct place *place, const struct view_reads *reads,
+                          const char *kind, char *who)
 {
-    const struct view_reads *reads = &view->reads;
     json_t *list = mem_made(json_array());
     for (size_t i = 0; i < reads->n; i++) {
         const struct view_read *read = &reads->items[i];
-        if (read->is_source || read->is_missing || !(read->table || read->pattern))
+        if (read->is_source || read->is_missing || !(read->table || read->pattern) ||
+            !view_read_gets_rows(read, place->current))
             continue;
         bool is_local = read->cluster == NULL && !read->is_on_all_shards;
         json_array_append_new(
-            list, json_pack("{s:o*, s:s*, s:s*, s:s*, s:s*}", "view",
-                            json_sprintf("%s.%s", view->database, view->name), "node",
-                            is_local ? write->op.coord->config->node : NULL, "database",
-                            read->database, "table", read->table, "pattern", read->pattern));
+            list, json_pack("{s:o*, s:s*, s:s*, s:s*, s:s*}", kind, json_string(who), "node",
+                            is_local ? place->node : NULL, "database", read->database, "table",
+                            read->table, "pattern", read->pattern));
     }
+    free(who);
     return list;
+}
+
+static const char *kind_of(const json_t *read)
+{
+    return json_object_get(read, "rule") ? "rule of" : "materialized view";
+}
+
+static const char *reader_of(const json_t *read)
+{
+    return member_text(read, json_object_get(read, "rule") ? "rule" : "view");
 }
 
 static bool allows(const json_t *read, const char *key, const char *value)
@@ -83,22 +102,53 @@ static bool is_before(const struct view_graph *graph, size_t table, const struct
     return feeds;
 }
 
-static int check_own_rows(struct coord_write *write, const struct view *view, const json_t *read)
+/* The read happens as the rows pass this view. */
+static int check_own_rows(struct coord_write *write, const struct view_graph *graph,
+                          const struct view *view, const json_t *read)
 {
-    const struct view_graph *graph = write->graph;
     bool replaces = write->overwrite.value && write->overwrite.views == COORD_VIEWS_OVERWRITE;
     for (size_t i = 0; i < graph->n_tables; i++) {
         const struct ch_table *table = &graph->tables[i];
-        if (table->n_disks && names(read, table->database, table->table) &&
+        bool may_store = table->n_disks || table->engine == NULL;
+        if (may_store && names(read, table->database, table->table) &&
             (replaces || is_before(graph, i, view)))
-            return error_set(
-                &write->op.error, CHXA_E_TARGET_HAS_VIEWS,
-                "the materialized view %s.%s reads the stored rows of %s.%s, and would "
-                "miss what this write changes there: rewrite the view, or write with "
-                "views=skip",
-                view->database, view->name, table->database, table->table);
+            return error_set(&write->op.error, CHXA_E_TARGET_HAS_VIEWS,
+                             "the %s %s reads the stored rows of %s.%s, and would miss what this "
+                             "write changes there: rewrite it, or write with views=skip",
+                             kind_of(read), reader_of(read), table->database, table->table);
     }
     return 0;
+}
+
+/* Adds the graph's reads to the write's, and checks them against its own rows. */
+static int add_reads(struct coord_write *write, const struct place *place)
+{
+    const struct view_graph *graph = place->graph;
+    int code = 0;
+    for (const struct view *view = graph->views; view < graph->views + graph->n_views; view++) {
+        json_t *list = list_reads(place, &view->reads, "view",
+                                  mem_printf("%s.%s", view->database, view->name));
+        for (size_t i = 0; code == 0 && i < json_array_size(list); i++)
+            code = check_own_rows(write, graph, view, json_array_get(list, i));
+        json_array_extend(write->reads, list);
+        json_decref(list);
+    }
+    for (size_t at = 0; at < graph->n_lookups; at++) {
+        const struct lookup *lookup = &graph->lookups[at];
+        const struct ch_table *table = &graph->tables[lookup->table];
+        if (graph == write->graph && !write_runs_lookup(write, lookup))
+            continue;
+        json_t *list =
+            list_reads(place, &lookup->reads, "rule",
+                       mem_printf("%s in %s.%s", lookup->name, table->database, table->table));
+        for (size_t i = 0; i < json_array_size(list); i++)
+            for (size_t j = 0; code == 0 && j < graph->n_views; j++)
+                if (graph->views[j].target == lookup->table)
+                    code = check_own_rows(write, graph, &graph->views[j], json_array_get(list, i));
+        json_array_extend(write->reads, list);
+        json_decref(list);
+    }
+    return code;
 }
 
 /* ---- earlier writes ---- */
@@ -114,15 +164,15 @@ static int check_table(struct coord_write *write, const json_t *read, const char
                        const char *table)
 {
     struct txn *txn = write->op.txn;
-    const char *view = member_text(read, "view");
+    const char *view = reader_of(read);
     if (!names(read, database, table))
         return 0;
     if (!is_stream(&txn->record))
         return error_set(&write->op.error, CHXA_E_TARGET_HAS_VIEWS,
-                         "the materialized view %s reads %s.%s, and would miss what this "
+                         "the %s %s reads %s.%s, and would miss what this "
                          "transaction has written there: commit that first, and send this "
                          "write in another transaction",
-                         view, database, table);
+                         kind_of(read), view, database, table);
     if (!txn->write->has_missed_rows)
         log_warn("a view misses what its transaction has written to a table that it reads",
                  "xid=%s view=\"%s\" table=\"%s.%s\"", write->op.xid, view, database, table);
@@ -201,7 +251,11 @@ static int check_batches(struct coord_write *write, const json_t *read)
 /* The writes of a batch would miss each other's rows, too. */
 int write_check_unseen_on_shards(struct coord_write *write)
 {
+    const struct surveyed *old;
     json_array_extend(write->reads, forward_reads(write->forward));
+    for (size_t i = 0; (old = forward_surveyed(write->forward, i)) != NULL; i++)
+        if (old->graph && add_reads(write, &(struct place){old->graph, old->node, NULL}))
+            return write->op.error.code;
     for (size_t i = 0; forward_is_joined(write->forward) && i < json_array_size(write->reads); i++)
         for (size_t j = 0; j < n_filled(write); j++)
             if (check_entry(write, json_array_get(write->reads, i), filled_at(write, j).entry))
@@ -211,19 +265,13 @@ int write_check_unseen_on_shards(struct coord_write *write)
 
 void write_find_reads(struct coord_write *write)
 {
-    int code = 0;
+    const struct place place = {write->graph, write->op.coord->config->node,
+                                write_current_database(write)};
     write->reads = mem_made(json_array());
-    for (size_t i = 0; code == 0 && i < write->graph->n_views; i++) {
-        const struct view *view = &write->graph->views[i];
-        json_t *list = list_reads(write, view);
-        for (size_t j = 0; code == 0 && j < json_array_size(list); j++) {
-            code = check_own_rows(write, view, json_array_get(list, j));
-            if (code == 0 && follows_batches(write))
-                code = check_batches(write, json_array_get(list, j));
-        }
-        json_array_extend(write->reads, list);
-        json_decref(list);
-    }
+    int code = add_reads(write, &place);
+    for (size_t i = 0; code == 0 && follows_batches(write) && i < json_array_size(write->reads);
+         i++)
+        code = check_batches(write, json_array_get(write->reads, i));
     if (code || write_check_unseen(write))
         op_end(&write->op, write->op.error.code);
     else

@@ -7,99 +7,31 @@ import servers
 import versions
 from callers import PLAIN, WAYS, insert, refused, taken, user
 from rest import Client
-from tables import Engine
-from tool import Tool
+from shards import cluster_xml
+from tenants import (
+    ALL,
+    ANNS,
+    BEHIND_DORA,
+    BOSS,
+    CALLED,
+    DORAS,
+    NONE,
+    NULLING,
+    NULLS,
+    OLD_HABITS,
+    ONLY,
+    OWN,
+    ROWS,
+    engine_name,  # noqa: F401
+    fixture_tenants,  # noqa: F401
+    view,
+)
 
-BOSS = user("boss", more="<access_management>1</access_management>")
-OLD_HABITS = """<access_control_improvements>
-<select_from_system_db_requires_grant>false</select_from_system_db_requires_grant>
-<users_without_row_policies_can_read_rows>false</users_without_row_policies_can_read_rows>
-</access_control_improvements>"""
-ROWS = b"1\n2\n3\n"
-ALL = [b"1\tann", b"2\tbob", b"3\t"]
-ANNS, NONE, NULLS = [b"1\tann", b"2\t", b"3\t"], [b"1\t", b"2\t", b"3\t"], [b"1\tann", b"2\tbob", b"3\t\\N"]
-OWN = "CREATE ROW POLICY p ON cust USING tenant = currentUser() TO ALL"
-ONLY = "CREATE ROW POLICY p ON cust USING tenant = 'ann' TO "
-NULLING = "ALTER USER dora SETTINGS join_use_nulls = 1"
-
-
-def view(security="", joined="cust", source="ev"):
-    select = f"SELECT e.k AS k, tenant FROM {source} AS e LEFT JOIN {joined} AS c ON e.k = c.k"
-    return f"CREATE MATERIALIZED VIEW v TO seen {security} AS {select}"
-
-
-CALLED = "CREATE VIEW w AS SELECT * FROM cust WHERE k > {{least:UInt8}}"
-DORAS = view("DEFINER = dora")
-BEHIND_DORA = ("CREATE MATERIALIZED VIEW first TO mid DEFINER = dora AS SELECT k FROM ev", view(source="mid"))
-
-
-class Tenants:
-    """ann inserts into ev, whose view joins cust. chxad's account has the documented grants."""
-
-    def __init__(self, engine, start_node):
-        self.engine = engine
-        self.run(
-            "CREATE USER OR REPLACE ann, dora, staging",
-            "CREATE ROLE OR REPLACE tenants, staff",
-            "GRANT SELECT, INSERT ON db*.* TO ann, dora",
-            "GRANT INSERT ON chxa_s_by_ann.* TO ann",
-            *(f"{grant} TO staging" for grant in servers.documented_grants()),
-            f"CREATE TABLE ev (k UInt8) {PLAIN}",
-            "CREATE TABLE mid (k UInt8) ENGINE = Null",
-            f"CREATE TABLE cust (k UInt8, tenant String) {PLAIN}",
-            f"CREATE TABLE seen (k UInt8, tenant Nullable(String)) {PLAIN}",
-            "INSERT INTO cust VALUES (1, 'ann'), (2, 'bob')",
-        )
-        self.node = start_node(engine, "sqlite", clickhouse_user="staging", implicit_transactions="true")
-        self.insert = f"INSERT INTO {engine.table('ev')} FORMAT TSV"
-
-    def run(self, *statements):
-        database = self.engine.database
-        for statement in statements:
-            self.engine.query(statement.format(db=database), settings={"user": "boss", "database": database})
-
-    def write(self, way, **parameters):
-        return insert(way, self.engine, self.node, self.insert, ROWS, **{"user": "ann", **parameters})
-
-    def seen(self):
-        return taken(self.engine, self.engine.table("seen"))
-
-    def gives(self, rows, cause=None, ways=("writes",), **parameters):
-        self.write("direct", **parameters).ok()
-        assert self.seen() == rows
-        for way in ways:
-            reply = self.write(way, **parameters)
-            assert refused(reply, "the materialized view", cause) if cause else reply.ok()
-            assert self.seen() == ([] if cause else rows)
-
-    def finding(self, name, status):
-        report = Tool(self.node.url).json("doctor", f"{self.engine.database}.ev", "--user", name, exit=status)
-        return report["nodes"][0]["tables"][0]
-
-
-@pytest.fixture(params=[versions.WHOLE])
-def engine_name(request):
-    """Only a whole server has users that SQL makes."""
-    return request.param
-
-
-@pytest.fixture
-def tenants(request, lab, engine_name, home, start_node):
-    settings = getattr(request, "param", "")
-    name = f"readers-{len(settings)}"
-
-    def make():
-        server = servers.clickhouse(engine_name, lab.folder / name, None)
-        server.users, server.settings = BOSS, settings
-        return server
-
-    engine = Engine(lab._once(name, make), home.name.replace("home-", "db"))
-    engine.clean_staged()
-    engine.create()
-    yield Tenants(engine, start_node)
-    engine.drop()
-
-
+REFRESHED = (
+    "CREATE MATERIALIZED VIEW r REFRESH EVERY 1 YEAR APPEND TO cust EMPTY DEFINER = dora"
+    " AS SELECT k, '' AS tenant FROM mid",
+    view(joined="r"),
+)
 POLICY, SETTING = "the row policy p ON", "join_use_nulls"
 DIFFERENT = {
     "the caller's policy": (ANNS, POLICY, ONLY + "ann", view()),
@@ -111,6 +43,16 @@ DIFFERENT = {
     "behind a plain view": (ANNS, POLICY, ONLY + "ann", "CREATE VIEW w AS SELECT * FROM cust", view(joined="w")),
     "behind a view with parameters": (ANNS, POLICY, ONLY + "ann", CALLED, view(joined="{db}.w(least = 0)")),
     "behind Merge": (ANNS, POLICY, OWN, "CREATE TABLE m AS cust ENGINE = Merge({db}, '^cu')", view(joined="m")),
+    "behind Merge over a plain view": (
+        ANNS,
+        POLICY,
+        ONLY + "ann",
+        "CREATE VIEW w AS SELECT * FROM cust",
+        view(joined="merge({db}, '^w$')"),
+    ),
+    "on a refreshable view": (ANNS, POLICY, ONLY.replace("cust", "r") + "ann", *REFRESHED),
+    # 25.8 passes over this policy, but chxad does not rely on that.
+    "behind a refreshable view": (ALL, POLICY, OWN, *REFRESHED),
     "in a function": (
         ANNS,
         POLICY,
@@ -152,6 +94,7 @@ EQUAL = {
     "one filter for all": (ANNS, ONLY + "ALL", view()),
     "another user's policies": (ALL, ONLY + "dora", "CREATE ROW POLICY p ON ev USING 0 TO dora", view()),
     "a view with parameters": (ANNS, ONLY + "ALL", CALLED, view(joined="{db}.w(least = 0)")),
+    "beside Merge": (ALL, "CREATE ROW POLICY p ON seen USING 0 TO ann", view(joined="merge({db}, '^cu')")),
     "on the target": (ALL, "CREATE ROW POLICY p ON seen USING tenant = currentUser() TO ann", view()),
     "both exempt": (ALL, OWN, "CREATE ROW POLICY q ON cust USING 1 TO ann, staging", view()),
     "an exempt definer": (ALL, OWN + " EXCEPT dora, staging", "CREATE ROW POLICY p ON ev USING 0 TO ann", DORAS),
@@ -177,6 +120,20 @@ def test_a_view_with_parameters_in_the_current_database(tenants):
     tenants.gives(ALL, database=database)
     tenants.run(ONLY + "ann")
     tenants.gives(ANNS, POLICY, database=database)
+
+
+@pytest.mark.slow
+def test_a_view_with_parameters_in_another_current_database(tenants):
+    """ClickHouse looks for it in the database of the INSERT."""
+    other = f"{tenants.engine.database}_other"
+    tenants.run(f"CREATE DATABASE {other}", CALLED, view(joined="w(least = 0)"), ONLY + "ann")
+    tenants.run(f"CREATE TABLE {other}.cust {PLAIN} AS SELECT * FROM cust")
+    tenants.run(CALLED.replace(" w ", f" {other}.w ").replace("cust", f"{other}.cust"))
+    tenants.gives(ALL, database=other)
+    tenants.run("DROP ROW POLICY p ON cust", ONLY.replace("cust", f"{other}.cust") + "ann")
+    tenants.gives(ANNS, POLICY, database=other)
+    tenants.gives(ALL, database=tenants.engine.database)
+    tenants.run(f"DROP DATABASE {other}")
 
 
 @pytest.mark.slow
@@ -321,3 +278,56 @@ def test_a_policy_on_another_server(start_shards, cluster):
     shards.nodes[1].stop()
     insert("writes", here, shards.nodes[0], f"INSERT INTO {table} FORMAT TSV", ROWS, user="ann").ok()
     assert taken(here, seen) == [b"1", b"2"] and warning in shards.nodes[0].log_tail(200)
+
+
+FAR = {
+    "cluster()": ("cluster('hush', {cust})", True),
+    "an unknown cluster": ("cluster(concat('hu', 'sh'), {cust})", True),
+    "a view of the other server": ("cluster('hush', {shown})", True),
+    "remote() at this server": ("remote('{here}', {cust})", True),
+    "remote() at the other": ("remote('{there}', {cust})", False),
+}
+
+
+def join_far(start_shards, known):
+    """`known` reads from a cluster whose servers pass the user on."""
+    shards = start_shards(users=BOSS + user("ann"))
+    here, there = shards.engines
+    names = {name: shards.table(name) for name in ("cust", "shown")}
+    shards.query_all(f"CREATE TABLE {names['cust']} {PLAIN} AS SELECT arrayJoin([1, 2]) AS k")
+    there.query(f"CREATE VIEW {names['shown']} AS SELECT k FROM {names['cust']}")
+    shards.clickhouses.define(cluster_xml("hush", [[there.server]]).replace("<hush>", "<hush><secret>s</secret>"))
+    table, seen = (here.make(name, "k UInt8", PLAIN) for name in ("ev", "seen"))
+    known = known.format(here=here.server.address, there=there.server.address, **names)
+    select = f"SELECT k FROM {table} WHERE k IN (SELECT k FROM {known})"
+    here.query(f"CREATE MATERIALIZED VIEW {here.table('v')} TO {seen} AS {select}")
+
+    def write(way):
+        return insert(way, here, shards.nodes[0], f"INSERT INTO {table} FORMAT TSV", ROWS, user="ann")
+
+    return shards, write, lambda: taken(here, seen)
+
+
+@pytest.mark.slow
+@pytest.mark.own_account
+@pytest.mark.parametrize("case", FAR)
+def test_a_policy_behind_a_table_function(start_shards, case):
+    known, differs = FAR[case]
+    shards, write, seen = join_far(start_shards, known)
+    write("writes").ok()
+    assert seen() == [b"1", b"2"]
+    for engine in shards.engines[:1] if "{here}" in known else shards.engines[differs:]:
+        engine.query(f"CREATE ROW POLICY p ON {shards.table('cust')} USING k = 1 TO ann", settings={"user": "boss"})
+    write("direct").ok()
+    assert seen() == ([b"1"] if differs else [b"1", b"2"])
+    assert refused(write("writes"), POLICY) if differs else write("writes").ok()
+    assert seen() == ([] if differs else [b"1", b"2"])
+
+
+@pytest.mark.slow
+@pytest.mark.own_account
+def test_a_shard_that_reads_as_the_user_and_has_no_node(start_shards):
+    shards, write, seen = join_far(start_shards, "cluster('hush', {cust})")
+    shards.nodes[1].stop()
+    refused(write("writes"), "MEMBER_UNAVAILABLE", "whose row policies may show")
+    assert seen() == []

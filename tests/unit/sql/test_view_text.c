@@ -22,6 +22,8 @@ static const struct {
      NULL, NULL, "WITH q AS (SELECT 1 AS k) SELECT k FROM q"},
     {"CREATE MATERIALIZED VIEW w.v TO w.t DEFINER = `AS` SQL SECURITY DEFINER AS SELECT 1", "w",
      "t", "SELECT 1"},
+    {"CREATE MATERIALIZED VIEW w.v REFRESH EVERY 1 HOUR APPEND TO w.t (`k` UInt32) AS SELECT 1",
+     "w", "t", "SELECT 1"},
     {"CREATE MATERIALIZED VIEW w.v TO w.t (`k` UInt32)", NULL, NULL, NULL},
     {"CREATE MATERIALIZED VIEW w.v TO t AS SELECT 1", NULL, NULL, NULL},
     {"CREATE LIVE VIEW w.v AS SELECT 1", NULL, NULL, NULL},
@@ -118,7 +120,7 @@ static const struct {
 
 START_TEST(reached)
 {
-    char *text = view_text_reached(reaches[_i].select, "d", find, NULL);
+    char *text = view_text_reached(reaches[_i].select, find, NULL);
     ck_assert_str_eq(text, reaches[_i].reached);
     free(text);
 }

@@ -1,0 +1,276 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Refuses a write if a definer lacks a grant for its view, or if the writer would get rows through a
+ * view without the right to read them (scratch/view_grants.h). A yes is kept for access_cache_ms.
+ *
+ * It looks only as far as it must:
+ *   1. at system.grants and the roles;
+ *   2. at ClickHouse's files, which tell a prefix from a name, and the clusters with a secret;
+ *   3. at SHOW GRANTS, if the users are stored elsewhere.
+ * If the account may not read system.grants, it asks with the caller's login, and only about the caller.
+ */
+#include "op/write/write_private.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "ch/ch_codes.h"
+#include "op/write/write_state.h"
+#include "proto/member.h"
+#include "scratch/policy_files.h"
+#include "scratch/view_grants.h"
+#include "sql/sql.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define GRANTED_MAX 10000U
+#define TIMEOUT_MS  10000U
+
+struct audit {
+    struct coord_write *write;
+    struct view_needs needs;
+    char key[HASH_HEX_BYTES + 1];
+    struct view_grants grants;
+    bool is_hidden; /* the account may not read the grants */
+    struct policy_files files;
+    uv_work_t work;
+};
+
+/* ---- the end ---- */
+
+static void remember(const struct audit *audit)
+{
+    struct coord *coord = audit->write->op.coord;
+    if (coord->writes->granted == NULL)
+        coord->writes->granted = mem_made(json_object());
+    if (json_object_size(coord->writes->granted) >= GRANTED_MAX)
+        json_object_clear(coord->writes->granted);
+    uint64_t until_ms = clock_monotonic_ms() + coord->config->access_cache_ms;
+    json_object_set_new(coord->writes->granted, audit->key, json_integer((json_int_t)until_ms));
+}
+
+/* error: NULL for a yes. */
+static void audit_end(struct audit *audit, struct error *error)
+{
+    struct coord_write *write = audit->write;
+    if (error == NULL)
+        remember(audit);
+    json_decref(audit->grants.rows);
+    json_decref(audit->grants.rules);
+    policy_files_clear(&audit->files);
+    free(audit->needs.items);
+    free(audit);
+    if (write_gave_up(write))
+        return;
+    if (error)
+        op_next_or_end(&write->op, error->code, error);
+    else
+        write_find_reads(write);
+}
+
+static void refuse(struct audit *audit, const struct view_need *need, bool is_sure)
+{
+    struct error error = {0};
+    struct buf grant = {0};
+    if (is_sure) {
+        view_need_refuse(&audit->needs, need, &error);
+    } else {
+        view_need_put(need, &grant);
+        error_set(&error, CHXA_E_TARGET_HAS_VIEWS,
+                  "a materialized view runs as user %s, who needs %s, and chxad's "
+                  "account may not look at that user's grants. ",
+                  need->user, buf_str(&grant));
+        buf_clear(&grant);
+        sql_put(&grant, VIEW_RULES_GRANT "%i", audit->write->op.coord->config->clickhouse_user);
+        error_advise_grant(&error, buf_str(&grant));
+    }
+    audit_end(audit, &error);
+    error_clear(&error);
+    buf_clear(&grant);
+}
+
+/* ---- with the caller's login ---- */
+
+static void ask_as_caller(struct audit *audit, const char *sql, ch_answer_cb *done)
+{
+    const struct access_caller *caller = audit->write->caller;
+    struct ch_param account[ACCESS_ACCOUNT_HEADERS];
+    const struct ch_statement statement = {
+        .sql = sql,
+        .account = account,
+        .n_account = access_account(caller, account),
+        .timeout_ms = TIMEOUT_MS,
+    };
+    ch_query(audit->write->op.coord->client, &statement, done, audit);
+}
+
+static void own_grants_shown(void *arg, const struct ch_answer *answer)
+{
+    struct audit *audit = arg;
+    if (answer->code && answer->code != CHXA_E_CLICKHOUSE_REJECTED)
+        audit_end(audit, answer->error);
+    else if (answer->code || strstr(answer->body, "SELECT") || strstr(answer->body, "GRANT ALL "))
+        refuse(audit, &audit->needs.items[0], false);
+    else
+        audit_end(audit, NULL);
+}
+
+static void own_grants_checked(void *arg, const struct ch_answer *answer)
+{
+    struct audit *audit = arg;
+    if (ch_grants(answer))
+        audit_end(audit, NULL);
+    else if (audit->needs.items[audit->needs.n - 1].is_writer) /* a definer's come last */
+        ask_as_caller(audit, "SHOW GRANTS FINAL", own_grants_shown);
+    else
+        refuse(audit, &audit->needs.items[audit->needs.n - 1], false);
+}
+
+static void ask_caller(struct audit *audit)
+{
+    const struct access_caller *caller = audit->write->caller;
+    const struct view_needs *needs = &audit->needs;
+    struct buf sql = {0};
+    size_t i = 0;
+    for (;
+         i < needs->n && caller && caller->user && strcmp(needs->items[i].user, caller->user) == 0;
+         i++) {
+        buf_puts(&sql, i ? ", " : "CHECK GRANT ");
+        view_need_put(&needs->items[i], &sql);
+    }
+    if (i < needs->n)
+        refuse(audit, &needs->items[i], false);
+    else
+        ask_as_caller(audit, buf_str(&sql), own_grants_checked);
+    buf_clear(&sql);
+}
+
+/* ---- with the node's account ---- */
+
+static void statements_shown(void *arg, const struct ch_answer *answer)
+{
+    struct audit *audit = arg;
+    bool is_sure;
+    audit->grants.statements = answer->code ? NULL : answer->body;
+    const struct view_need *need = view_grants_lack(&audit->grants, &audit->needs, &is_sure);
+    if (answer->code && answer->ch_code != CH_ACCESS_DENIED)
+        audit_end(audit, answer->error);
+    else if (need && !is_sure)
+        ask_caller(audit);
+    else if (need)
+        refuse(audit, need, true);
+    else
+        audit_end(audit, NULL);
+}
+
+/* Without a secret, a direct INSERT reaches another server as the cluster's user. */
+static void drop_writer(struct view_needs *needs)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < needs->n; i++)
+        if (!needs->items[i].is_writer)
+            needs->items[n++] = needs->items[i];
+    needs->n = n;
+}
+
+static void read_files(uv_work_t *work)
+{
+    struct audit *audit = work->data;
+    audit->files = policy_files_read(audit->needs.graph->tables[0].server_path, !audit->is_hidden);
+}
+
+static void files_read(uv_work_t *work, int status)
+{
+    struct audit *audit = work->data;
+    struct coord_write *write = audit->write;
+    struct error error = {0};
+    bool is_sure = false;
+    if (write->share.hop && write->caller && audit->files.secretive == NULL)
+        drop_writer(&audit->needs);
+    audit->grants.statements = audit->files.grants;
+    audit->grants.has_all_statements = audit->files.grants != NULL;
+    const struct view_need *need = audit->is_hidden
+                                       ? (audit->needs.n ? audit->needs.items : NULL)
+                                       : view_grants_lack(&audit->grants, &audit->needs, &is_sure);
+    if (status != 0 && error_set(&error, CHXA_E_CANCELLED, "the node is stopping"))
+        audit_end(audit, &error);
+    else if (need == NULL)
+        audit_end(audit, NULL);
+    else if (audit->is_hidden)
+        ask_caller(audit);
+    else if (is_sure)
+        refuse(audit, need, true);
+    else
+        ch_run(write->op.coord->client, NULL, statements_shown, audit, "SHOW GRANTS FOR ALL");
+    error_clear(&error);
+}
+
+static void roles_told(void *arg, const struct ch_answer *answer)
+{
+    struct audit *audit = arg;
+    audit->is_hidden = answer->ch_code == CH_ACCESS_DENIED;
+    if (answer->code == 0)
+        audit->grants.rules = mem_made(json_pack("[n, O]", answer->rows));
+    audit->work.data = audit;
+    if (answer->code && !audit->is_hidden)
+        audit_end(audit, answer->error);
+    else if (audit->is_hidden || view_grants_lack(&audit->grants, &audit->needs, &(bool){false}))
+        uv_queue_work(ch_client_loop(audit->write->op.coord->client), &audit->work, read_files,
+                      files_read);
+    else
+        audit_end(audit, NULL);
+}
+
+static void grants_told(void *arg, const struct ch_answer *answer)
+{
+    struct audit *audit = arg;
+    audit->grants.rows = json_incref(answer->rows);
+    if (answer->code)
+        roles_told(audit, answer);
+    else
+        view_rules_ask(audit->write->op.coord->client, RULES_ROLES, roles_told, audit);
+}
+
+/* ---- the start ---- */
+
+static void make_key(const struct coord_write *write, const struct view_needs *needs,
+                     char ret_key[HASH_HEX_BYTES + 1])
+{
+    struct hash *hash = hash_new();
+    hash_text(hash, needs->graph->shape);
+    hash_text(hash, write->share.hop && write->caller ? "remote" : "");
+    for (const struct view_need *need = needs->items; need < needs->items + needs->n; need++) {
+        hash_text(hash, need->user);
+        hash_text(hash, view_need_right(need));
+        hash_text(hash, need->database ? need->database : "");
+        hash_text(hash, need->table);
+    }
+    hash_final(hash, ret_key);
+}
+
+void write_check_grants(struct coord_write *write, const char *user)
+{
+    struct coord *coord = write->op.coord;
+    const char *account = coord->config->clickhouse_user;
+    const struct view_writer writer = {.graph = write->graph,
+                                       .account = account,
+                                       .user = {.name = user ? user : account},
+                                       .current = write_current_database(write)};
+    struct audit audit = {.write = write};
+    if (coord->caps.has_parallel_quorum) /* as in view_rules_exist */
+        audit.needs = view_needs_list(&writer);
+    if (audit.needs.n)
+        make_key(write, &audit.needs, audit.key);
+    if (audit.needs.n == 0 ||
+        (!write->is_trial &&
+         (int64_t)clock_monotonic_ms() < member_number(coord->writes->granted, audit.key))) {
+        free(audit.needs.items);
+        write_find_reads(write);
+        return;
+    }
+    struct buf sql = {0};
+    view_grants_put_query(&audit.needs, &sql);
+    ch_select_tables(coord->client, CH_JSON_ROWS(""), grants_told,
+                     memcpy(mem_alloc(sizeof audit), &audit, sizeof audit), "%b", &sql);
+}

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Compares the needs of view_needs.h with the rows of system.grants.
+ *
+ * A writer who may read none of the views and their tables learns nothing from them, and so needs no
+ * grant for them.
+ *
+ * Pure.
+ */
+#ifndef CHXA_SCRATCH_VIEW_GRANTS_H
+#define CHXA_SCRATCH_VIEW_GRANTS_H
+
+#include "scratch/view_needs.h"
+
+struct view_grants {
+    json_t *rows;  /* of view_grants_put_query */
+    json_t *rules; /* only RULES_ROLES counts */
+    /* system.grants shows shop*.* like shop.*, so the statements must tell. One a line; or NULL. */
+    const char *statements;
+    bool has_all_statements;
+};
+
+void view_grants_put_query(const struct view_needs *needs, struct buf *sql);
+
+/* Returns a need that may not be met, or NULL. *ret_is_sure: more statements would not change that. */
+const struct view_need *view_grants_lack(const struct view_grants *grants,
+                                         const struct view_needs *needs, bool *ret_is_sure);
+
+#endif

@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See view_needs.h.
+ */
+#include "scratch/view_needs.h"
+
+#include "base/mem.h"
+#include "proto/text.h"
+#include "sql/insert_lexer.h"
+#include "sql/sql.h"
+#include "sql/table_text.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+/* Everybody may read these tables of `system`. */
+#define OPEN_TABLES                                                                                \
+    "one numbers numbers_mt zeros zeros_mt generate_series generateSeries time_zones collations "  \
+    "formats functions databases tables columns settings"
+
+/* ---- the list ---- */
+
+struct listing {
+    struct view_needs needs;
+    const struct view_writer *writer;
+};
+
+static void add(struct listing *listing, struct view_need need)
+{
+    struct view_needs *needs = &listing->needs;
+    needs->items = mem_grow(needs->items, needs->n, sizeof *needs->items);
+    needs->items[needs->n++] = need;
+}
+
+static bool is_open(const struct view_read *read)
+{
+    return strcasecmp(read->database, "information_schema") == 0 ||
+           (strcmp(read->database, "system") == 0 &&
+            chxa_has_word(OPEN_TABLES, read->table, strncmp));
+}
+
+static bool is_joined_table(const struct view_read *read)
+{
+    return read->right == VIEW_SELECT && !read->is_source && !read->is_dictionary;
+}
+
+static void add_reads(struct listing *listing, struct view_need need,
+                      const struct view_reads *reads)
+{
+    for (size_t i = 0; i < reads->n; i++) {
+        const struct view_read *read = need.read = &reads->items[i];
+        need.right = read->right;
+        need.database = read->database;
+        need.table = read->table;
+        if (read->right && read->table && view_read_applies(read, listing->writer->current) &&
+            (read->database ? !is_open(read) : read->right == VIEW_SOURCE) &&
+            (!need.is_writer || is_joined_table(read)))
+            add(listing, need);
+    }
+}
+
+static void add_lookups(struct listing *listing, struct view_need need, size_t table)
+{
+    const struct view_graph *graph = listing->needs.graph;
+    for (size_t i = 0; i < graph->n_lookups; i++) {
+        need.lookup = &graph->lookups[i];
+        if (need.lookup->table == table)
+            add_reads(listing, need, &need.lookup->reads);
+    }
+}
+
+/* first: as in view_readers_chain. */
+static void add_chain(struct listing *listing, const struct view *first, const char *user)
+{
+    const struct view_graph *graph = listing->needs.graph;
+    if (*user == '\0' || strcmp(user, listing->writer->account) == 0)
+        return;
+    struct view_chain chain = view_readers_chain(graph, first, false);
+    struct view_need need = {.user = user, .is_writer = first == NULL};
+    const struct ch_table *target = first ? &graph->tables[first->target] : NULL;
+    if (first && !chxa_has_prefix(target->table, ".inner"))
+        add(listing, (struct view_need){user, false, VIEW_INSERT, target->database, target->table,
+                                        NULL, first, NULL});
+    for (size_t i = 0; i < chain.n; i++) {
+        need.view = chain.views[i];
+        add_reads(listing, need, &need.view->reads);
+        if (first)
+            add_lookups(listing, need, need.view->target);
+    }
+    free(chain.views);
+}
+
+struct view_needs view_needs_list(const struct view_writer *writer)
+{
+    const struct view_graph *graph = writer->graph;
+    struct listing listing = {{.graph = graph}, writer};
+    if (graph->n_views)
+        add_chain(&listing, NULL, writer->user.name);
+    for (size_t i = 0; i < graph->n_views; i++)
+        if (graph->views[i].definer)
+            add_chain(&listing, &graph->views[i], graph->views[i].definer);
+    return listing.needs;
+}
+
+/* ---- one need ---- */
+
+const char *view_need_right(const struct view_need *need)
+{
+    return need->right == VIEW_SOURCE     ? need->table
+           : need->right == VIEW_INSERT   ? "INSERT"
+           : need->right == VIEW_DICT_GET ? "dictGet"
+                                          : "SELECT";
+}
+
+void view_need_put(const struct view_need *need, struct buf *out)
+{
+    if (need->right == VIEW_SOURCE)
+        sql_put(out, "%s ON *.*", view_need_right(need));
+    else
+        sql_put(out, "%s ON %t", view_need_right(need), need->database, need->table);
+}
+
+static bool may_read(const char *select, const char *column)
+{
+    return strstr(select, "SELECT *") || strstr(select, "DISTINCT *") || strstr(select, ", *") ||
+           strstr(select, ".*") || strstr(select, "COLUMNS(") || view_text_has_name(select, column);
+}
+
+json_t *view_need_columns(const struct view_needs *needs, const struct view_need *need,
+                          json_t **ret_all)
+{
+    json_t *needed = mem_made(json_array()), *all = mem_made(json_array());
+    const struct view *view = need->view;
+    const struct ch_table *target = need->read ? NULL : &needs->graph->tables[view->target];
+    const char *list = need->read && need->right == VIEW_SELECT ? need->read->columns : NULL;
+    const char *end = list ? list + strlen(list) : NULL, *next;
+    for (size_t i = 0; target && i < target->n_columns; i++)
+        json_array_append_new(needed, json_string_nocheck(target->columns[i]));
+    json_array_extend(all, needed);
+    for (const char *at = list; at && at < end && (next = table_text_element(at, end));
+         at = next + 1) {
+        struct insert_lexer lexer = {.text = at, .len = (size_t)(next - at)};
+        struct token first = insert_lexer_next(&lexer);
+        char *name = first.kind == TOKEN_QUOTED ? token_name(&lexer, &first) : NULL;
+        if (name)
+            json_array_append_new(all, json_string_nocheck(name));
+        if (name &&
+            (may_read(view->definition + view->select, name) || may_read(view->reached, name)))
+            json_array_append_new(needed, json_string_nocheck(name));
+        free(name);
+    }
+    *ret_all = all;
+    return needed;
+}
+
+int view_need_refuse(const struct view_needs *needs, const struct view_need *need,
+                     struct error *error)
+{
+    struct buf who = {0}, grant = {0};
+    const struct ch_table *table = need->lookup ? &needs->graph->tables[need->lookup->table] : NULL;
+    if (table)
+        buf_printf(&who, "rule of %s in %s.%s", need->lookup->name, table->database, table->table);
+    else
+        buf_printf(&who, "materialized view %s.%s", need->view->database, need->view->name);
+    error_set(error, CHXA_E_ACCESS_DENIED,
+              "the %s runs as %s %s, who lacks the grant %s%s%s%s%s, as in a direct INSERT. %s",
+              buf_str(&who), need->is_writer ? "user" : "the DEFINER", need->user,
+              view_need_right(need), need->database ? " on " : "",
+              need->database ? need->database : "", need->database ? "." : "",
+              need->database ? need->table : "",
+              need->is_writer ? "You can also give the view a DEFINER. " : "");
+    buf_puts(&grant, "GRANT ");
+    view_need_put(need, &grant);
+    sql_put(&grant, " TO %i", need->user);
+    error_advise_grant(error, buf_str(&grant));
+    buf_clear(&grant);
+    buf_clear(&who);
+    return error->code;
+}

@@ -1,0 +1,139 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A view's definer needs its grants, and so does a writer who could read the view's rows."""
+
+import pytest
+
+from callers import PLAIN, insert, refused, user
+from tenants import ALL, BEHIND_DORA, BOSS, DORAS, OLD_HABITS, ROWS, engine_name, fixture_tenants, view  # noqa: F401
+
+DICTIONARY = (
+    "CREATE DICTIONARY d (k UInt8, tenant String) PRIMARY KEY k"
+    " SOURCE(CLICKHOUSE(TABLE 'cust' DB '{db}' USER 'boss')) LAYOUT(DIRECT())"
+)
+ASKS = "CREATE MATERIALIZED VIEW v TO seen DEFINER = dora AS SELECT k, dictGet('d', 'tenant', k) AS tenant FROM ev"
+PLAIN_VIEW = "CREATE VIEW w AS SELECT * FROM cust"
+ONLY_INSERTS = ("REVOKE ALL ON *.* FROM ann", "GRANT INSERT ON ev TO ann")
+DORA_HAS_LITTLE = ("REVOKE ALL ON *.* FROM dora", "GRANT SELECT ON ev TO dora", "GRANT INSERT ON seen TO dora")
+
+
+def without(name, table, right="SELECT"):
+    return f"REVOKE {right} ON {table} FROM {name}"
+
+
+LACKING = {
+    "the joined table": (DORAS, without("dora", "cust")),
+    "the source": (DORAS, without("dora", "ev")),
+    "a column": (DORAS, without("dora", "cust", "SELECT(tenant)")),
+    "an earlier definer": (*BEHIND_DORA, without("dora", "cust")),
+    "behind a plain view": (PLAIN_VIEW, view("DEFINER = dora", "w"), without("dora", "cust")),
+    "behind Merge": (view("DEFINER = dora", "merge({db}, '^cu')"), without("dora", "cust")),
+    "a joined view's source": (
+        f"CREATE MATERIALIZED VIEW m {PLAIN} POPULATE AS SELECT * FROM cust",
+        view("DEFINER = dora", "m"),
+        without("dora", "cust"),
+    ),
+    "a dictionary": (DICTIONARY, ASKS),
+    "a name that is no prefix": (DORAS, *DORA_HAS_LITTLE, "GRANT SELECT ON cu TO dora"),
+    "a role that is not default": (
+        DORAS,
+        *DORA_HAS_LITTLE,
+        "GRANT SELECT ON cust TO staff",
+        "GRANT staff TO dora",
+        "SET DEFAULT ROLE NONE TO dora",
+    ),
+    "the writer": (view(), without("ann", "cust")),
+}
+ENOUGH = {
+    "the columns": (
+        "ALTER TABLE cust ADD COLUMN secret String",
+        DORAS,
+        *DORA_HAS_LITTLE,
+        "GRANT SELECT(k, tenant) ON cust TO dora",
+    ),
+    "a prefix": (DORAS, *DORA_HAS_LITTLE, "GRANT SELECT ON {db}.cu* TO dora"),
+    "a role": (DORAS, without("dora", "cust"), "GRANT SELECT ON cust TO staff", "GRANT staff TO dora"),
+    "a plain view's definer": (
+        "CREATE VIEW w DEFINER = boss AS SELECT * FROM cust",
+        view("DEFINER = dora", "w"),
+        without("dora", "cust"),
+    ),
+    "a dictionary": (DICTIONARY, ASKS, *DORA_HAS_LITTLE, "GRANT dictGet ON d TO dora"),
+    "the writer under a definer": (DORAS, without("ann", "cust")),
+    "no security": (view("SQL SECURITY NONE"), without("ann", "cust")),
+}
+
+
+@pytest.mark.parametrize("case", LACKING)
+@pytest.mark.sample(2)
+def test_refused_until_the_doctors_grant_is_given(tenants, case):
+    tenants.run(*LACKING[case])
+    refused(tenants.write("direct"), "Code: 497")
+    tenants.seen()
+    refused(tenants.write("writes"), "ACCESS_DENIED", "lacks the grant")
+    assert tenants.seen() == []
+    tenants.run(*tenants.finding("ann", 7)["grants"])
+    tenants.gives(ALL)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("case", ENOUGH)
+def test_as_directly(tenants, case):
+    tenants.run(*ENOUGH[case])
+    tenants.gives(ALL)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("tenants", ["", OLD_HABITS], ids=["usual", "old configuration"], indirect=True)
+def test_a_writer_who_may_only_insert(tenants):
+    tenants.run(view(), *ONLY_INSERTS)
+    for way in "writes", "batch":
+        tenants.write(way).ok()
+        assert tenants.seen() == ALL
+    tenants.run("GRANT SELECT ON ev TO ann", "GRANT SELECT ON mid TO ann")
+    if tenants.engine.server.settings != OLD_HABITS:
+        tenants.write("writes").ok()
+    tenants.run(f"CREATE MATERIALIZED VIEW last {PLAIN} AS SELECT k FROM seen")
+    tenants.run("GRANT SELECT ON last TO staff", "GRANT staff TO ann")
+    refused(tenants.write("writes"), "cust")
+    assert "cust" in tenants.finding("ann", 7)["message"]
+
+
+@pytest.mark.slow
+def test_a_definer_who_may_not_insert_is_found_without_the_writers_login(tenants):
+    tenants.run(DORAS, without("dora", "seen", "INSERT"))
+    refused(tenants.write("direct", user="staging"), "Code: 497")
+    refused(tenants.write("writes", user="staging"), "dora, who lacks the grant INSERT")
+
+
+@pytest.mark.slow
+def test_a_table_function_that_needs_a_grant(tenants):
+    address = f"127.0.0.1:{tenants.engine.server.tcp_port}"
+    tenants.run("GRANT REMOTE, CREATE TEMPORARY TABLE ON *.* TO staging", "GRANT CREATE TEMPORARY TABLE ON *.* TO dora")
+    tenants.run(view("DEFINER = dora", f"remote('{address}', {{db}}.cust)"))
+    refused(tenants.write("direct"), "Code: 497")
+    refused(tenants.write("writes"), "lacks the grant REMOTE")
+    tenants.run(*tenants.finding("ann", 7)["grants"])
+    tenants.gives(ALL)
+
+
+@pytest.mark.slow
+def test_the_writer_needs_no_grant_on_a_dictionary(tenants):
+    tenants.run(DICTIONARY, "ALTER TABLE ev ADD COLUMN tenant String MATERIALIZED dictGet(d, 'tenant', k)")
+    tenants.run(ASKS.replace("DEFINER = dora", ""))
+    tenants.write("writes").ok()
+    assert tenants.seen() == ALL
+
+
+@pytest.mark.slow
+def test_a_definer_on_a_shard(start_shards):
+    shards = start_shards(users=BOSS + user("ann"))
+    table, far = shards.make("t", "k UInt8"), shards.engines[1]
+    for statement in (
+        "CREATE USER OR REPLACE dora",
+        f"CREATE MATERIALIZED VIEW {far.table('v')} {PLAIN} DEFINER = dora AS SELECT k FROM {far.table('t_local')}",
+    ):
+        far.query(statement, settings={"user": "boss"})
+    statement = f"INSERT INTO {table} FORMAT TSV"
+    refused(insert("writes", far, shards.nodes[0], statement, ROWS, user="ann"), "dora, who lacks the grant SELECT")
+    far.query(f"GRANT SELECT ON {far.table('t_local')} TO dora", settings={"user": "boss"})
+    insert("writes", far, shards.nodes[0], statement, ROWS, user="ann").ok()
