@@ -16,6 +16,7 @@
 #include "proto/member.h"
 #include "record/record_branch.h"
 #include "record/record_overwrite.h"
+#include "scratch/clock_keys.h"
 #include "scratch/outbox.h"
 
 #include <stdlib.h>
@@ -50,6 +51,8 @@ struct forward {
     bool spoiled;
     bool apart;      /* a member's views would treat joined writes differently */
     size_t n_joined; /* the writes of its batch; 0: it is no batch */
+    /* of all members' answers */
+    json_t *key_sources;
 };
 
 /* ---- settings ---- */
@@ -120,6 +123,7 @@ void forward_free(struct forward *forward)
     survey_clear(&forward->survey);
     json_decref(forward->key);
     json_decref(forward->answers);
+    json_decref(forward->key_sources);
     error_clear(&forward->error);
     free(forward);
 }
@@ -252,6 +256,11 @@ bool forward_joins(const struct forward *forward)
     return forward == NULL || !forward->apart;
 }
 
+json_t *forward_key_sources(const struct forward *forward)
+{
+    return forward ? forward->key_sources : NULL;
+}
+
 /* ---- the rows ---- */
 
 /* `like` has the table, the outbox and the shard. */
@@ -353,7 +362,11 @@ static int check_next_hop(const struct forward *forward, const struct share_resu
 
 static int check_joins(struct forward *forward, const struct share_result *result)
 {
-    bool apart = !member_true(result->answer, "joins");
+    json_t *sources = json_object_get(result->answer, "key_sources");
+    bool apart = !member_true(result->answer, "joins") || clock_keys_exist(forward->graph, sources);
+    if (forward->key_sources == NULL)
+        forward->key_sources = mem_made(json_object());
+    json_object_update(forward->key_sources, sources);
     forward->apart |= apart;
     if (!apart || forward->n_joined < 2)
         return 0;

@@ -43,6 +43,7 @@
 #include "op/write/write.h"
 #include "op/write/write_state.h"
 #include "record/record_overwrite.h"
+#include "scratch/clock_keys.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -298,6 +299,10 @@ static void reply_what(const struct coord_write *write, struct chxa_write *shown
                                               forward_joins(write->forward),
                                           write->rows_read);
         json_object_set(reply->share, "reads", write->reads);
+        if (!write->replaying)
+            json_object_set_new(
+                reply->share, "key_sources",
+                clock_keys_sources(write->graph, forward_key_sources(write->forward)));
         if (write->keys && !write->replaying)
             share_answer_add_key(reply->share, write->graph, write->keys);
         return;

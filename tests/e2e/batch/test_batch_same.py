@@ -296,6 +296,36 @@ def test_a_function_for_json_is_no_json_column(only_26, engine, client, xid):
     client.rollback(xid).ok()
 
 
+KEEPS_TIMES = "ENGINE = ReplacingMergeTree ORDER BY (k, at)"
+STAMP = "at DateTime64(9) DEFAULT now64(9)"
+# More columns and the engine of a table; a view's SELECT, into a table that keeps times; whether writes are batched.
+CLOCKS = [
+    (STAMP, KEEPS_TIMES, "", False),
+    (STAMP, "ENGINE = ReplacingMergeTree(at) ORDER BY k", "", True),
+    (STAMP, PLAIN, "SELECT k, at FROM {}", False),
+    ("s String", PLAIN, "WITH now64(9) AS t SELECT k, t AS at FROM {}", False),
+    (STAMP, "ENGINE = MergeTree ORDER BY (k, at)", "", True),
+    ("`t t` DateTime64(9) DEFAULT now64(9), at String MATERIALIZED toString(`t t`)", KEEPS_TIMES, "", False),
+    (STAMP, PLAIN, "SELECT * FROM {}", False),
+    ("s String", PLAIN, "SELECT k, at FROM (SELECT k, greatest(now64(9), toDateTime64(0, 9)) AS at FROM {})", False),
+    ("t DateTime DEFAULT now()", PLAIN, "SELECT k, t AS seen, toDateTime64(k, 9) AS at FROM {}", True),
+]
+
+
+@pytest.mark.sample(3)
+@pytest.mark.parametrize(("columns", "layout", "select", "joins"), CLOCKS)
+def test_the_time_keeps_rows_apart(only_26, engine, client, xid, columns, layout, select, joins):
+    kept = table = engine.make("t", f"k UInt32, {columns}", layout)
+    if select:
+        kept = engine.make("kept", "k UInt32, at DateTime64(9), seen DateTime", KEEPS_TIMES)
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {kept} AS {select.format(table)}")
+    client.begin(xid, batch=True).ok(201)
+    for _ in range(3):
+        assert ("batched" in client.write(xid, f"INSERT INTO {table} (k) FORMAT TSV", b"1\n").ok().json) == joins
+    client.commit(xid).ok()
+    assert joins or engine.value(f"SELECT count() FROM {kept} FINAL") == "3"
+
+
 def test_a_null_that_spans_two_bodies(only_26, engine, client, xid):
     table = engine.make("t", "a UInt8, s Nullable(String)", "ENGINE = MergeTree ORDER BY a")
     statement = f"INSERT INTO {table} SETTINGS format_tsv_null_representation = 'x\\n2' FORMAT TSV"

@@ -76,3 +76,12 @@ def test_batches_reach_their_shards(cluster, home):
     assert ours == direct and all(direct)
     # The first INSERT shows that the shards allow batches, and the second how ClickHouse asks for rows.
     assert Client(cluster.nodes[0].url).metrics("batched_writes_total") == [2]
+
+
+def test_the_time_keeps_rows_apart_on_the_shards(cluster, home):
+    """Only the Distributed table knows of the time, and only the shards know of the key."""
+    cluster.make("t", "k UInt32, at DateTime64(9)", "ORDER BY (k, at)", engine="ReplacingMergeTree")
+    cluster.query_all("ALTER TABLE {db}.t MODIFY COLUMN at DEFAULT now64(9)")
+    script = f"BEGIN TRANSACTION; {'INSERT INTO t (k) VALUES (1), (2);' * 5} COMMIT"
+    run(cluster, home, port_of(cluster.nodes[0]), script, "--param_chxa_batch=1")
+    assert cluster.query_all("SELECT count() FROM {db}.t_local FINAL") == ["5", "5"]

@@ -1,0 +1,153 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See clock_keys.h.
+ */
+#include "scratch/clock_keys.h"
+
+#include "base/mem.h"
+#include "proto/member.h"
+#include "proto/text.h"
+#include "sql/select_text.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+/* Deeper brackets count as part of the expression around them. */
+#define DEPTH_MAX 32U
+
+static const char clocks[] =
+    "now now64 nowInBlock nowInBlock64 current_timestamp localtimestamp UTCTimestamp UTC_timestamp "
+    "initialQueryStartTime initial_query_start_time";
+
+/* A quick test, so that an ordinary table costs no parsing. */
+static bool may_have_clock(const char *text)
+{
+    return strcasestr(text, "now") || strcasestr(text, "timestamp(") ||
+           strcasestr(text, "StartTime(") || strcasestr(text, "start_time(");
+}
+
+/* Sums and aggregates lose nothing when more rows have one key. */
+static bool drops_rows(const struct ch_table *table)
+{
+    return strstr(table->engine, "MergeTree") &&
+           !chxa_has_word("MergeTree SummingMergeTree AggregatingMergeTree", table->engine,
+                          strncmp);
+}
+
+/* ---- names ---- */
+
+static bool is_last(const struct token *token)
+{
+    return token->kind == TOKEN_END || token->kind == TOKEN_ERROR;
+}
+
+static char *name_of(struct insert_lexer *lexer, const struct token *token)
+{
+    bool is_name = token->kind == TOKEN_WORD || token->kind == TOKEN_QUOTED;
+    return is_name ? token_name(lexer, token) : NULL;
+}
+
+static void add_names(json_t *names, const char *text, size_t len)
+{
+    struct insert_lexer lexer = {.text = text, .len = len};
+    for (struct token at = insert_lexer_next(&lexer); !is_last(&at);
+         at = insert_lexer_next(&lexer)) {
+        char *name = name_of(&lexer, &at);
+        if (name)
+            json_object_set_new(names, name, json_true());
+        free(name);
+    }
+}
+
+static void follow_defaults(json_t *names, const json_t *schema)
+{
+    json_t *columns = json_object_get(schema, "columns"), *column;
+    const char *name;
+    json_object_foreach (columns, name, column) /* type, whether it is stored, its default */
+        if (json_object_get(names, name))
+            add_names(names, member_at(column, 2), strlen(member_at(column, 2)));
+}
+
+/* Follows each `expression AS name`, also in a WITH or a subquery. */
+static void follow_aliases(json_t *names, const char *select)
+{
+    struct insert_lexer lexer = select_lexer(select);
+    size_t begins[DEPTH_MAX] = {0}, depth = 0;
+    for (struct token at = insert_lexer_next(&lexer); !is_last(&at);
+         at = insert_lexer_next(&lexer)) {
+        size_t begin = begins[depth < DEPTH_MAX ? depth : DEPTH_MAX - 1];
+        bool ends_item = token_is_char(&lexer, &at, ',');
+        if (token_is_word(&lexer, &at, "AS")) {
+            at = insert_lexer_next(&lexer);
+            char *name = name_of(&lexer, &at);
+            if (name && json_object_get(names, name))
+                add_names(names, select + begin, at.begin - begin);
+            free(name);
+            ends_item = true;
+        }
+        if (token_is_char(&lexer, &at, '(') || token_is_char(&lexer, &at, '[')) {
+            depth++;
+            ends_item = true;
+        } else if (depth && (token_is_char(&lexer, &at, ')') || token_is_char(&lexer, &at, ']'))) {
+            depth--;
+        }
+        if (ends_item && depth < DEPTH_MAX)
+            begins[depth] = at.end;
+    }
+}
+
+/* ---- the graph ---- */
+
+static bool has_such_key(const struct view_graph *graph, const json_t *behind)
+{
+    bool found = json_object_size(behind) > 0;
+    for (size_t i = 0; i < graph->n_tables; i++)
+        found = found || drops_rows(&graph->tables[i]);
+    return found;
+}
+
+json_t *clock_keys_sources(const struct view_graph *graph, json_t *behind)
+{
+    json_t *names = mem_made(json_object());
+    if (!has_such_key(graph, behind))
+        return names;
+    json_t *schemas = mem_made(json_array());
+    json_object_update(names, behind);
+    for (size_t i = 0; i < graph->n_tables; i++) {
+        json_t *schema = json_loads(graph->tables[i].schema, 0, NULL);
+        const char *key = member_text(schema, "sorting_key");
+        if (drops_rows(&graph->tables[i]))
+            add_names(names, key, strlen(key));
+        json_array_append_new(schemas, schema);
+    }
+    for (size_t known = 0; known < json_object_size(names);) {
+        known = json_object_size(names);
+        for (size_t i = 0; i < json_array_size(schemas); i++)
+            follow_defaults(names, json_array_get(schemas, i));
+        for (size_t i = 0; i < graph->n_views; i++) {
+            follow_aliases(names, graph->views[i].definition + graph->views[i].select);
+            follow_aliases(names, graph->views[i].reached);
+        }
+    }
+    json_decref(schemas);
+    return names;
+}
+
+bool clock_keys_exist(const struct view_graph *graph, json_t *behind)
+{
+    bool may = false, reaches = false;
+    if (!has_such_key(graph, behind))
+        return false;
+    for (size_t i = 0; i < graph->n_tables; i++)
+        may = may || may_have_clock(graph->tables[i].schema);
+    for (size_t i = 0; i < graph->n_views; i++)
+        may = may || may_have_clock(graph->views[i].definition) ||
+              may_have_clock(graph->views[i].reached);
+    json_t *names = may ? clock_keys_sources(graph, behind) : NULL, *value;
+    const char *name;
+    json_object_foreach (names, name, value)
+        reaches = reaches || chxa_has_word(clocks, name, strncasecmp);
+    json_decref(names);
+    return reaches;
+}

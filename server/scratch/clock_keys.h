@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * now() gives one time for a whole batch. If that time gets into the sorting key of an engine that
+ * keeps one row of each key, rows vanish that their own INSERTs would have kept apart.
+ *
+ * So we follow such keys back through defaults and views. We go by names alone, whatever their
+ * table, which errs towards finding a clock. Pure; any thread.
+ */
+#ifndef CHXA_SCRATCH_CLOCK_KEYS_H
+#define CHXA_SCRATCH_CLOCK_KEYS_H
+
+#include "scratch/view_graph.h"
+
+#include <jansson.h>
+
+/* Returns a new object, whose keys are the columns and functions that such sorting keys are made of.
+ * behind: the same of the shards behind the graph's Distributed tables, or NULL. */
+json_t *clock_keys_sources(const struct view_graph *graph, json_t *behind);
+
+/* True if the graph's defaults or views put the time into such a key. */
+bool clock_keys_exist(const struct view_graph *graph, json_t *behind);
+
+#endif
