@@ -39,3 +39,8 @@ bool user_functions_are_in(const char *text)
     }
     return true;
 }
+
+bool query_id_function_is_in(const char *text)
+{
+    return strcasestr(text, "queryID(") || strcasestr(text, "query_id(");
+}

@@ -15,4 +15,7 @@ bool user_functions_may_be_in(const char *text);
 /* Also true for a text that may have one, and cannot be read. */
 bool user_functions_are_in(const char *text);
 
+/* True if the text may call queryID() or initialQueryID(), in any spelling. */
+bool query_id_function_is_in(const char *text);
+
 #endif

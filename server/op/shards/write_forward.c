@@ -53,6 +53,7 @@ struct forward {
     size_t n_joined; /* the writes of its batch; 0: it is no batch */
     /* of all members' answers */
     json_t *key_sources;
+    bool reads_id;
 };
 
 /* ---- settings ---- */
@@ -256,6 +257,11 @@ bool forward_joins(const struct forward *forward)
     return forward == NULL || !forward->apart;
 }
 
+bool forward_reads_id(const struct forward *forward)
+{
+    return forward && forward->reads_id;
+}
+
 json_t *forward_key_sources(const struct forward *forward)
 {
     return forward ? forward->key_sources : NULL;
@@ -358,6 +364,21 @@ static int check_next_hop(const struct forward *forward, const struct share_resu
     return error_set(result->error, CHXA_E_ACCESS_DENIED,
                      "it is a Distributed table itself, so chxad cannot check the user's grants on "
                      "the tables behind it: insert into it directly, or set shard_access = node");
+}
+
+/* A share runs with an id of its member's. That will do unless the client has chosen one. */
+static int check_query_id(struct forward *forward, const struct share_result *result)
+{
+    const struct access_caller *caller = forward->origin.caller;
+    if (!member_true(result->answer, "reads_id"))
+        return 0;
+    forward->reads_id = true;
+    if (forward->origin.as_share.hop || caller == NULL || caller->query == NULL)
+        return 0;
+    return error_set(result->error, CHXA_E_TARGET_UNSUPPORTED,
+                     "a default or a view there reads the query id, and would see one of chxad's "
+                     "instead of yours: give the Distributed table a column with DEFAULT "
+                     "initialQueryID(), and let the shards store or read that column");
 }
 
 static int check_joins(struct forward *forward, const struct share_result *result)
@@ -469,6 +490,8 @@ static void share_ended(void *arg, const struct share_result *ended)
         result.code = check_next_hop(forward, &result);
     if (result.code == 0)
         result.code = check_joins(forward, &result);
+    if (result.code == 0)
+        result.code = check_query_id(forward, &result);
     if (result.code == 0)
         result.code = check_key(forward, &result);
     if (forward->error.code == 0 && result.code) {

@@ -46,6 +46,8 @@ json_t *forward_reads(const struct forward *forward);
 const struct surveyed *forward_surveyed(const struct forward *forward, size_t i);
 /* False if a member has said that its views allow no batches. NULL is fine. */
 bool forward_joins(const struct forward *forward);
+/* True if a member has answered with `reads_id`. NULL is fine. */
+bool forward_reads_id(const struct forward *forward);
 /* The `key_sources` of all members' answers, or NULL. NULL is fine. */
 json_t *forward_key_sources(const struct forward *forward);
 

@@ -296,9 +296,11 @@ static void reply_what(const struct coord_write *write, struct chxa_write *shown
                            ? json_object()
                            : share_answer(txn, write->target, write->graph, write->write_id,
                                           batch_rules_graph_joins(write->graph) &&
-                                              forward_joins(write->forward),
+                                              !write->reads_id && forward_joins(write->forward),
                                           write->rows_read);
         json_object_set(reply->share, "reads", write->reads);
+        if (write->reads_id || forward_reads_id(write->forward))
+            json_object_set_new(reply->share, "reads_id", json_true());
         if (!write->replaying)
             json_object_set_new(
                 reply->share, "key_sources",

@@ -16,6 +16,25 @@ static struct named_query *query_of(const struct coord_write *write)
     return write->caller && write->share.hop == 0 && !write->batches ? write->caller->query : NULL;
 }
 
+int write_name_check(const struct coord_write *write, struct error *error)
+{
+    const struct named_query *query = query_of(write);
+    const struct write_insert insert = insert_of(write);
+    if (query == NULL || !write->reads_id)
+        return 0;
+    if (!query->lends_id || scratch_awaits(write->op.coord->pool, query->id))
+        return error_set(error, CHXA_E_BUSY,
+                         "a default or a view reads the query id, but the id %.200s is in use: try "
+                         "again, or give the INSERT another one",
+                         query->id);
+    if (write_setting(&insert, NULL, "replace_running_query") &&
+        !(write->inbox && write->inbox->is_full))
+        return error_set(error, CHXA_E_SETTING_REFUSED,
+                         "a default or a view reads the query id, and with replace_running_query "
+                         "it would see one of chxad's: leave that setting out");
+    return 0;
+}
+
 void write_name_statement(struct coord_write *write, bool has_own_login)
 {
     struct coord *coord = write->op.coord;

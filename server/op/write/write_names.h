@@ -7,6 +7,8 @@
 
 #include "op/coord.h"
 
+/* Refuses a write whose rows would get our query id in place of the client's. */
+int write_name_check(const struct coord_write *write, struct error *error);
 /* Sets write->query_id for its next statement. has_own_login: that of the caller. */
 void write_name_statement(struct coord_write *write, bool has_own_login);
 /* The statement with the caller's login has ended. */

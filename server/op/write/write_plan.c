@@ -9,6 +9,7 @@
 #include "op/copies/copies.h"
 #include "op/shards/cluster_rules.h"
 #include "op/txn/txn_writes.h"
+#include "op/write/write_names.h"
 #include "scratch/mirror.h"
 #include "scratch/outbox.h"
 #include "scratch/view_readers.h"
@@ -375,13 +376,16 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
         !(write->caller && write->caller->roles.n))
         user = NULL;
     const struct write_insert joined = insert_for_batch(write);
+    write->reads_id = write_settings_read_query_id(&insert, profile);
     write->may_batch = profile && follows_batches(write) && !write->overwrite.value &&
+                       !write->reads_id &&
                        (!write->inbox || write_blocks_may_join(write, profile, user)) &&
                        write->body_bytes_told <= config->batch_body_bytes_max &&
                        batch_rules_allow(&joined, profile, config, &write->item.partitions_max);
     if (write->inbox && write->inbox->is_full) /* the caller's statement computes all rows */
         user = NULL;
-    if (write_settings_check(&insert, profile, user, &op->error) ||
+    if (write_name_check(write, &op->error) ||
+        write_settings_check(&insert, profile, user, &op->error) ||
         write_settings_check_request(&insert, profile, write->caller, &op->error) ||
         check_readers(write, profile, user) ||
         outbox_check_zone(&write->graph->tables[0], write->query, &write->head, write->share.types,

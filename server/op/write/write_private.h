@@ -46,6 +46,7 @@ struct coord_write {
     struct coord_share share;     /* its view is owned */
     /* progress */
     bool batches;      /* it is the INSERT of a batch */
+    bool reads_id;     /* its defaults or views read the query id */
     bool may_batch;    /* its statement, settings and tables allow batching */
     bool collects;     /* its body is kept in `kept` */
     bool kept_is_full; /* the body goes on beyond it */

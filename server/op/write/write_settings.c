@@ -230,18 +230,23 @@ int write_settings_check(const struct write_insert *insert, const struct caller_
 
 /* ---- what the node leaves out ---- */
 
-/* Returns a column whose rule reads a header of the request, for the caller to free; or NULL. */
-static char *find_header_column(const struct write_insert *insert,
-                                const struct caller_profile *profile, size_t at)
+static bool reads_header(const char *text)
+{
+    return strstr(text, HEADER_FUNCTION) != NULL;
+}
+
+/* Returns a column whose rule runs and `reads` something, for the caller to free; or NULL. */
+static char *find_column(const struct write_insert *insert, const struct caller_profile *profile,
+                         size_t at, bool (*reads)(const char *text))
 {
     const char *text = insert->graph->tables[at].schema, *name;
-    if (!strstr(text, HEADER_FUNCTION))
+    if (!reads(text))
         return NULL;
     json_t *schema = json_loads(text, 0, NULL), *columns = json_object_get(schema, "columns");
     json_t *column;
     char *found = NULL;
     json_object_foreach (columns, name, column)
-        if (!found && strstr(rule_of(column), HEADER_FUNCTION) && !is_idle_alias(columns, name) &&
+        if (!found && reads(rule_of(column)) && !is_idle_alias(columns, name) &&
             !(at == 0 && is_sent(insert, profile, name)))
             found = mem_strdup(name);
     json_decref(schema);
@@ -271,7 +276,7 @@ int write_settings_check_request(const struct write_insert *insert,
                              "instead, or write with views=skip",
                              graph->views[i].database, graph->views[i].name);
     for (size_t i = 0; error->code == 0 && i < graph->n_tables; i++) {
-        char *column = find_header_column(insert, profile, i);
+        char *column = find_column(insert, profile, i, reads_header);
         if (column)
             error_set(error, i ? CHXA_E_TARGET_HAS_VIEWS : CHXA_E_TARGET_UNSUPPORTED,
                       "column %s of %s.%s reads a header of the request, and would see that of "
@@ -281,6 +286,22 @@ int write_settings_check_request(const struct write_insert *insert,
         free(column);
     }
     return error->code;
+}
+
+bool write_settings_read_query_id(const struct write_insert *insert,
+                                  const struct caller_profile *profile)
+{
+    const struct view_graph *graph = insert->graph;
+    bool reads = false;
+    for (size_t i = 0; !reads && i < graph->n_views; i++)
+        reads = query_id_function_is_in(graph->views[i].definition) ||
+                query_id_function_is_in(graph->views[i].reached);
+    for (size_t i = 0; !reads && i < graph->n_tables; i++) {
+        char *column = find_column(insert, profile, i, query_id_function_is_in);
+        reads = column != NULL;
+        free(column);
+    }
+    return reads;
 }
 
 void write_settings_advise(struct error *error, const char *format, ...)

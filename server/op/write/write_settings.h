@@ -54,6 +54,10 @@ int write_settings_check_request(const struct write_insert *insert,
                                  const struct caller_profile *profile,
                                  const struct access_caller *caller, struct error *error);
 
+/* True if a view, or a default that may run, has queryID() or its like. */
+bool write_settings_read_query_id(const struct write_insert *insert,
+                                  const struct caller_profile *profile);
+
 /* Adds a sentence to ClickHouse's refusal. */
 void write_settings_advise(struct error *error, const char *format, ...)
     __attribute__((format(printf, 2, 3)));

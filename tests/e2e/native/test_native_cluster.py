@@ -4,7 +4,7 @@
 import pytest
 
 import days
-from native_clients import port_of, run_script
+from native_clients import driver, port_of, refusal, run_script
 from rest import Client
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name", ["25.8"])]
@@ -85,3 +85,18 @@ def test_the_time_keeps_rows_apart_on_the_shards(cluster, home):
     script = f"BEGIN TRANSACTION; {'INSERT INTO t (k) VALUES (1), (2);' * 5} COMMIT"
     run(cluster, home, port_of(cluster.nodes[0]), script, "--param_chxa_batch=1")
     assert cluster.query_all("SELECT count() FROM {db}.t_local FINAL") == ["5", "5"]
+
+
+def test_shards_store_the_query_id_of_the_client(cluster):
+    cluster.make("t", "k UInt32")
+    cluster.query_all("ALTER TABLE {db}.t_local ADD COLUMN id String DEFAULT initialQueryID()")
+    session = driver(port_of(cluster.nodes[0]), cluster.engines[0])
+    session.execute("BEGIN TRANSACTION")
+    refused = refusal(session, "INSERT INTO t (k) VALUES", [(1,), (2,)], query_id="first")
+    assert "give the Distributed table a column" in refused.message
+    cluster.query_all("ALTER TABLE {db}.t ADD COLUMN id String DEFAULT initialQueryID()")
+    session.execute("BEGIN TRANSACTION SETTINGS chxa_batch = 1")
+    for k in (2, 4, 6):
+        session.execute("INSERT INTO t (k) VALUES", [(k,), (k + 1,)], query_id=f"id{k}")
+    session.execute("COMMIT")
+    assert cluster.query_all("SELECT id FROM {db}.t_local ORDER BY k") == ["id2\nid4\nid6"] * 2

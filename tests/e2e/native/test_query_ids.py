@@ -94,3 +94,22 @@ def test_a_restart_still_stops_the_statements_of_its_account(engine, node, table
     node.bury()
     node.start()
     until(lambda: not runs_as(engine))
+
+
+@pytest.mark.parametrize("place", ["default", pytest.param("view", marks=pytest.mark.slow)])
+def test_each_insert_of_a_batch_stores_its_own_id(engine, node, table, place):
+    ids = engine.make("ids", "k UInt32, id String DEFAULT query_id()", PLAIN)
+    if place == "view":
+        select = f"SELECT k, initialQueryID() AS id FROM {table}"
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {ids} AS {select}")
+    insert = f"INSERT INTO {table if place == 'view' else ids} (k) VALUES"
+    Client(node.url).begin("load", batch=True).ok(201)
+    native = driver(port_of(node), engine, settings={"chxa_txn": "load"})
+    for k in range(3):
+        native.execute(insert, [(k,)], query_id=f"id{k}")
+    for k in range(3, 6):
+        assert run(engine, node, "http", f"{insert} ({k})", f"id{k}", "default", chxa_txn="load") == 0
+    reply = ask(node.url, body=f"{insert} (9)", query_id="id9", user="ann", chxa_txn="load", replace_running_query=1)
+    assert b"leave that setting out" in reply.body
+    Client(node.url).commit("load").ok()
+    assert engine.rows(f"SELECT * FROM {ids} ORDER BY k") == [[str(k), f"id{k}"] for k in range(6)]
