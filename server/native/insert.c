@@ -303,6 +303,10 @@ static int name_target(struct native_statement *statement, struct error *error)
 static int take_session(const struct session *session, struct access_caller *caller,
                         struct error *error)
 {
+    const char *readonly = ch_params_find(session->settings.items, session->settings.n, "readonly");
+    if (readonly && strcmp(readonly, "0") != 0)
+        return error_set(error, CHXA_E_ACCESS_DENIED,
+                         "the connection has readonly = %.20s, which forbids an INSERT", readonly);
     ch_params_clear(&caller->settings);
     for (size_t i = 0; i < session->settings.n; i++)
         if (session_setting_applies(session->settings.items[i].name))

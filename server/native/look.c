@@ -61,11 +61,15 @@ static void looked(struct native_statement *statement)
     bool is_whole = exchange->error.code == 0 && session_answer_is_whole(&exchange->answer);
     if (!is_whole && !statement->is_lost && !statement->lifts) {
         statement->lifts = true;
+        error_move(&statement->unlifted, &exchange->error);
         look(statement);
         connection_advance(statement->connection);
         return;
     }
-    if (exchange->error.code)
+    /* ClickHouse hangs up after it has refused a setting of the client. */
+    if (statement->unlifted.code && exchange->error.code == CHXA_E_CLICKHOUSE_UNAVAILABLE)
+        error_move(&error, &statement->unlifted);
+    else if (exchange->error.code)
         error_move(&error, &exchange->error);
     else if (!is_whole)
         error_set(&error, CHXA_E_SETTING_REFUSED,

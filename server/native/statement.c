@@ -30,6 +30,7 @@ static void statement_free(struct native_statement *statement)
     exchange_clear(statement);
     error_clear(&statement->abort);
     error_clear(&statement->failure);
+    error_clear(&statement->unlifted);
     free(statement);
 }
 

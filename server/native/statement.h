@@ -74,7 +74,8 @@ struct native_statement {
     /* an INSERT */
     enum { TXN_BOUND, TXN_NAMED, TXN_IMPLICIT } txn;
     char xid[CHXA_XID_BYTES_MAX + 1];
-    bool lifts; /* the look at the session lifts its limits */
+    bool lifts;            /* the look at the session lifts its limits */
+    struct error unlifted; /* why the look without that has failed */
     void (*after_look)(struct native_statement *statement);
     struct session session;
     struct insert_head head;  /* as it was sent */

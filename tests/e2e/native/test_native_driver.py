@@ -55,6 +55,13 @@ def test_transactions_in_sql(engine, node, table):
     settle(engine, node)
 
 
+def test_a_refused_setting_is_named(engine, node, table):
+    session = driver(port_of(node), engine)
+    for settings, cause in (({"session_timezone": "Mars/Base"}, "Mars/Base"), ({"readonly": 1}, "has readonly = 1")):
+        session.execute("BEGIN TRANSACTION")
+        assert cause in refusal(session, INSERT, rows(1), settings=settings).message
+
+
 @pytest.mark.both_pairs
 def test_the_rest_of_a_failed_script_stores_nothing(engine, node, table):
     session = driver(port_of(node), engine, settings={"insert_block_size": 1000})
