@@ -11,6 +11,7 @@
 #include "ch/ch_ask.h"
 #include "ch/ch_bytes.h"
 #include "proto/member.h"
+#include "scratch/clock_keys.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
@@ -491,6 +492,7 @@ struct view_graph *view_graph_alone(struct ch_table *table)
     *table = (struct ch_table){0};
     graph->shape = shape_of(graph);
     graph->stamp = stamp_of(graph);
+    graph->has_clock_keys = clock_keys_exist(graph, NULL);
     return graph;
 }
 
@@ -520,6 +522,7 @@ static void tables_loaded(struct graph_load *load)
     if (load->code == 0) {
         load->graph->shape = shape_of(load->graph);
         load->graph->stamp = stamp_of(load->graph);
+        load->graph->has_clock_keys = clock_keys_exist(load->graph, NULL);
     }
     load_end(load);
 }

@@ -8,7 +8,6 @@
 #include "ch/ch_version.h"
 #include "format/batch_values.h"
 #include "proto/text.h"
-#include "scratch/clock_keys.h"
 #include "sql/view_groups.h"
 #include "sql/view_rows.h"
 #include "sql/view_text.h"
@@ -101,7 +100,7 @@ bool batch_rules_graph_joins(const struct view_graph *graph)
     for (size_t i = 0; i < graph->n_views; i++)
         if (!view_joins(graph, &graph->views[i]))
             return false;
-    return !clock_keys_exist(graph, NULL);
+    return !graph->has_clock_keys;
 }
 
 static bool has_partitions(const struct view_graph *graph)
