@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "op/session/dedup.h"
+#include "op/session/rerun.h"
 #include "tables/table_window.h"
 
 #include <stdlib.h>
@@ -85,6 +86,7 @@ struct search {
     struct implicit_token *token;
     const char *query_xid;
     enum dedup_scope scope;
+    bool is_retry;             /* the earlier INSERT had the same query id */
     bool is_plain;             /* the target keeps its rows itself */
     struct chxa_record record; /* of the token's earlier INSERT, without its writes */
     json_t *note;
@@ -155,15 +157,31 @@ static void judged(void *arg, int code, struct error *cause, enum dedup_verdict 
     error_clear(&error);
 }
 
+static void retry_judged(void *arg, int code, struct error *cause, enum rerun_verdict verdict)
+{
+    struct search *search = arg;
+    struct error error = {0};
+    if (code == 0 && verdict == RERUN_NEW)
+        coord_get(search->call->api->coord, search->token->xid, read_again, search);
+    else if (code == 0 && verdict == RERUN_SPLIT)
+        search_end(search, rerun_refuse(search->record.xid, &error), &error);
+    else /* after a DELETE, ClickHouse still knows the token */
+        search_end(search, code, cause);
+    error_clear(&error);
+}
+
 static void writes_read(void *arg, const struct coord_reply *reply)
 {
     struct search *search = arg;
     const struct dedup_question question = {
         .record = reply->record, .note = search->note, .scope = search->scope};
-    if (reply->code == 0 && reply->record->created_ms == search->record.created_ms)
-        dedup_judge(search->call->api->coord, &question, judged, search);
-    else
+    const struct rerun_question retry = {.record = reply->record, .note = search->note};
+    if (reply->code || reply->record->created_ms != search->record.created_ms)
         forgotten(search, reply);
+    else if (search->is_retry)
+        rerun_judge(search->call->api->coord, &retry, retry_judged, search);
+    else
+        dedup_judge(search->call->api->coord, &question, judged, search);
 }
 
 static void note_read(void *arg, const struct coord_reply *reply)
@@ -184,11 +202,11 @@ static void earlier_read(void *arg, const struct coord_reply *reply)
     const struct chxa_record *record = reply->record;
     const char *meta = search->token->meta;
     char xid[CHXA_XID_BYTES_MAX + 1];
-    if (reply->code || record->state != CHXA_COMMITTED ||
-        (meta && record->meta && strcmp(meta, record->meta) == 0)) { /* the same query id */
+    if (reply->code || record->state != CHXA_COMMITTED) {
         forgotten(search, reply);
         return;
     }
+    search->is_retry = meta && record->meta && strcmp(meta, record->meta) == 0;
     chxa_record_copy(record, &search->record);
     coord_get(search->call->api->coord, note_xid(record, xid), note_read, search);
 }

@@ -38,6 +38,7 @@ void write_request_close(struct write_request *in)
     body_decoder_free(in->decoder);
     buf_clear(&in->rows);
     hash_free(in->sent);
+    hash_free(in->compared);
     options_clear(&in->options);
     write_params_clear(&in->taken);
     if (in->call)
@@ -106,6 +107,8 @@ static void pass_rows(struct write_request *in, const char *data, size_t len)
 {
     if (in->sent)
         hash_update(in->sent, data, len);
+    if (in->compared)
+        hash_update(in->compared, data, len);
     coord_write_data(in->write, data, len);
 }
 

@@ -26,9 +26,10 @@ struct write_request {
     bool clear;      /* not compressed: rows bypass the decoder */
     struct buf rows; /* rows that arrived with the statement */
     size_t rows_at;
-    struct hash *sent; /* gets the decoded rows too; or NULL */
-    size_t beside;     /* memory that the caller holds for this body */
-    size_t held;       /* budget reserved for decoder, rows and beside */
+    struct hash *sent;     /* gets the decoded rows too; or NULL */
+    struct hash *compared; /* likewise */
+    size_t beside;         /* memory that the caller holds for this body */
+    size_t held;           /* budget reserved for decoder, rows and beside */
 
     struct coord_write_params params;
     struct options options;    /* params may point into it */

@@ -8,6 +8,7 @@
  *   begin ──> write ──> commit ──> answered
  *     │          └──failed──> rollback ──> answered with the write's error
  *     └──Committed before, by the same query id──> compare ──> answered again, or refused
+ *                 └──its rows are gone──> begin another (api/implicit_rerun.h)
  */
 #include "api/clickhouse/proxy.h"
 
@@ -15,6 +16,7 @@
 #include "base/mem.h"
 #include "op/session/once.h"
 #include "op/session/outcome.h"
+#include "op/session/rerun.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -37,10 +39,7 @@ static void answer_reply_error(struct proxy *proxy, const struct coord_reply *re
                   "was inserted: give each INSERT a token of its own",
                   proxy->xid);
     else if (reply->code == CHXA_E_WRITE_ID_REUSED && proxy->implicit)
-        error_set(&error, reply->code,
-                  "another INSERT had the query id %s (transaction %s); nothing of this one "
-                  "was inserted: give each INSERT a query id of its own",
-                  proxy->write_id, proxy->xid);
+        error_set(&error, reply->code, IMPLICIT_ID_REUSED, proxy->write_id, proxy->xid);
     proxy_answer_error(proxy->call, error.code ? &error : reply->error);
     error_clear(&error);
 }
@@ -152,6 +151,50 @@ static void commit_implicit(struct proxy *proxy, const struct chxa_record *recor
     once_commit(proxy->api->coord, &insert, sent, record, committed, proxy);
 }
 
+static void retry_forgotten(void *arg, const struct coord_reply *reply)
+{
+    struct proxy *proxy = arg;
+    (void)reply; /* on failure, its timeout and retention end it */
+    answer_committed(proxy, &(struct coord_reply){.record = &proxy->rerun.earlier, .replay = true});
+}
+
+static void retry_rolled_back(void *arg, const struct coord_reply *reply)
+{
+    struct proxy *proxy = arg;
+    (void)reply;
+    coord_forget(proxy->api->coord, proxy->call->caller, proxy->xid, retry_forgotten, proxy);
+}
+
+static void rerun_read(void *arg, const struct coord_reply *reply)
+{
+    if (reply->code)
+        answer_reply_error(arg, reply);
+    else
+        commit_implicit(arg, reply->record);
+}
+
+static void rerun_judged(void *arg, const struct coord_reply *reply)
+{
+    struct proxy *proxy = arg;
+    if (reply->code == CHXA_E_WRITE_ID_REUSED) {
+        error_set(&proxy->failure, reply->code, "%s", error_message(reply->error));
+        remove_implicit(proxy);
+    } else if (reply->code) {
+        implicit_failed(proxy, reply);
+    } else if (reply->replay) {
+        coord_finish(proxy->api->coord, proxy->call->caller, proxy->xid, TXN_ROLLBACK, NULL, NULL,
+                     proxy->api->config->wait_ms_default, retry_rolled_back, proxy);
+    } else {
+        coord_get(proxy->api->coord, proxy->xid, rerun_read, proxy);
+    }
+}
+
+static void implicit_written(struct proxy *proxy, const struct chxa_record *record)
+{
+    if (!implicit_rerun_staged(&proxy->rerun, record, rerun_judged, proxy))
+        commit_implicit(proxy, record);
+}
+
 void proxy_written(void *arg, const struct coord_reply *reply)
 {
     struct proxy *proxy = arg;
@@ -169,11 +212,31 @@ void proxy_written(void *arg, const struct coord_reply *reply)
     else if (reply->code)
         answer_reply_error(proxy, reply);
     else if (proxy->implicit)
-        commit_implicit(proxy, reply->record);
+        implicit_written(proxy, reply->record);
     else if (reply->batched) /* the row and byte counts are not known yet */
         proxy_answer_written(proxy, reply->replay, "X-Chxa-Batched", "true");
     else
         proxy_answer_rows(proxy, reply->replay, reply->write->rows, reply->write->bytes);
+}
+
+static void run_found(void *arg, const struct coord_reply *reply)
+{
+    struct proxy *proxy = arg;
+    if (reply->code) {
+        proxy_answer_error(proxy->call, reply->error);
+    } else if (strcmp(proxy->xid, proxy->rerun.xid) == 0) {
+        write_request_start(&proxy->in, proxy_written, proxy);
+    } else {
+        memcpy(proxy->xid, proxy->rerun.xid, sizeof proxy->xid);
+        proxy->begun_anew = false;
+        begin_implicit(proxy);
+    }
+}
+
+/* True if the transaction has its name from the client's query id. */
+static bool is_named(const struct proxy *proxy)
+{
+    return *proxy->write_id && *proxy->token.xid == '\0';
 }
 
 /* The xid derives from the query id. If that transaction already committed, we compare its INSERT
@@ -183,6 +246,9 @@ static void begun(void *arg, const struct coord_reply *reply)
     struct proxy *proxy = arg;
     enum chxa_state state = reply->record ? reply->record->state : CHXA_UNKNOWN;
     bool is_there = reply->code == CHXA_E_WRONG_STATE;
+    if (is_named(proxy) && (reply->code == 0 || is_there) && reply->record &&
+        implicit_rerun_find(&proxy->rerun, reply->record, run_found, proxy))
+        return;
     if (reply->code == 0 || (is_there && (state == CHXA_COMMITTED || state == CHXA_COMMITTING))) {
         write_request_start(&proxy->in, proxy_written, proxy);
     } else if (is_there && (state == CHXA_ABORTED || state == CHXA_ABORTING) &&
@@ -197,7 +263,7 @@ static void begun(void *arg, const struct coord_reply *reply)
 static void begin_implicit(struct proxy *proxy)
 {
     const struct coord_begin params = {.caller = proxy->call->caller,
-                                       .meta = proxy->token.meta,
+                                       .meta = is_named(proxy) ? rerun_meta : proxy->token.meta,
                                        .options = proxy->in.options.begin};
     coord_begin(proxy->api->coord, proxy->xid, &params, begun, proxy);
 }
@@ -225,6 +291,8 @@ static void name_implicit(struct proxy *proxy)
     int bytes =
         snprintf(proxy->xid, sizeof proxy->xid, IMPLICIT_XID, made ? made : proxy->write_id);
     free(made);
+    proxy->rerun.in = &proxy->in;
+    memcpy(proxy->rerun.named, proxy->xid, sizeof proxy->xid);
     proxy->in.sent = once_hash_new(proxy->api->config);
     const char *token = write_params_setting(&proxy->in.taken, proxy->call, INSERT_TOKEN);
     if (proxy->in.params.overwrite.value && token && *token)

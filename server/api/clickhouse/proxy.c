@@ -34,6 +34,7 @@ void proxy_free(struct proxy *proxy)
     sql_turn_leave(&proxy->sql);
     free(proxy->insert);
     free(proxy->token.meta);
+    implicit_rerun_clear(&proxy->rerun);
     free(proxy->query_id);
     free(proxy);
 }

@@ -6,6 +6,7 @@
 #ifndef CHXA_API_CLICKHOUSE_PROXY_H
 #define CHXA_API_CLICKHOUSE_PROXY_H
 
+#include "api/implicit_rerun.h"
 #include "api/implicit_token.h"
 #include "api/write_request.h"
 #include "callers/named_query.h"
@@ -56,6 +57,7 @@ struct proxy {
     /* WRITING */
     struct named_query query;
     struct implicit_token token;
+    struct implicit_rerun rerun;
     struct chxa_totals totals; /* of the committed transaction, while its token is noted */
     struct error failure;      /* why the implicit transaction is being rolled back */
 

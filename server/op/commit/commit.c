@@ -1037,6 +1037,7 @@ static void amend_outcome(struct op *op, struct chxa_record *record)
     mem_replace(&record->ended_by_node, NULL); /* a stand-in may have decided it */
     commit_outcome(op, record);
     commit_outcome_of_branches((const struct commit *)op, record);
+    commit_note_outcome((const struct commit *)op, record);
 }
 
 void commit_store_outcome(struct op *op)

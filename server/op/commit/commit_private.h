@@ -190,6 +190,11 @@ void commit_identify_tables(struct commit *commit);
 /* Makes the outcome say that a RENAME COLUMN has missed parts of the table. */
 void commit_tell_renamed(struct commit *commit, const struct chxa_target *target);
 
+/* ---- commit_note.c ---- */
+
+/* Gives the record its note, if it wants one. */
+void commit_note_outcome(const struct commit *commit, struct chxa_record *record);
+
 /* ---- commit_renamed.c ---- */
 
 /* False if the table never had a column renamed. Otherwise it gives up the parts that a rename has

@@ -7,12 +7,10 @@
 #include "base/mem.h"
 #include "op/session/part_fate.h"
 #include "op/session/rows_left.h"
+#include "op/session/walk.h"
 #include "op/txn/coordinator.h"
 #include "op/write/write_settings.h"
-#include "record/record_summary.h"
 #include "sql/insert_lexer.h"
-#include "sql/sql.h"
-#include "tables/table_window.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -102,91 +100,6 @@ void dedup_find_scope(struct coord *coord, const struct dedup_insert *insert, de
         profile_told(scoping, 0, NULL, profile);
 }
 
-/* ---- the tables of a transaction ---- */
-
-/* A table that a committed transaction has filled. */
-struct filled {
-    char *database, *table;
-    char *key;           /* in the note */
-    bool has_other_name; /* than the key says */
-    bool by_view;
-    char **partitions; /* none: the record does not list them */
-    size_t n_partitions;
-};
-
-/* Goes through those tables. */
-struct walk {
-    struct coord *coord;
-    struct chxa_record record; /* without its writes */
-    struct filled *filled;
-    size_t n_filled, at;
-    json_t *note;
-};
-
-static char *note_key(const struct chxa_write *write)
-{
-    struct buf key = {0};
-    sql_table(&key, write->target.database, write->target.table);
-    return buf_take(&key);
-}
-
-static void add_partition(struct filled *filled, const char *id)
-{
-    for (size_t i = 0; i < filled->n_partitions; i++)
-        if (strcmp(filled->partitions[i], id) == 0)
-            return;
-    filled->partitions = mem_grow(filled->partitions, filled->n_partitions, sizeof(char *));
-    filled->partitions[filled->n_partitions++] = mem_strdup(id);
-}
-
-static void walk_begin(struct walk *walk, const struct chxa_record *record)
-{
-    chxa_record_copy(record, &walk->record);
-    walk->filled = mem_array(record->n_writes + 1, sizeof *walk->filled);
-    for (size_t i = 0; i < record->n_writes; i++) {
-        const struct chxa_write *write = &record->writes[i];
-        if (chxa_write_part_count(write) == 0)
-            continue;
-        struct filled *filled = &walk->filled[walk->n_filled++];
-        filled->database = mem_strdup(write->target.database);
-        filled->table = mem_strdup(write->target.table);
-        filled->key = note_key(write);
-        filled->by_view = write->view != NULL;
-        for (size_t j = 0; j < write->n_parts; j++)
-            add_partition(filled, write->parts[j].partition_id);
-        json_t *listed = write->listed_parts ? chxa_summary_show_parts(write->listed_parts) : NULL;
-        for (size_t j = 0; j < json_array_size(listed); j++)
-            add_partition(filled, json_string_value(
-                                      json_object_get(json_array_get(listed, j), "partition_id")));
-        json_decref(listed);
-    }
-}
-
-/* Loads the window of the table walk->at. False if there is none. */
-static bool walk_on(struct walk *walk, table_window_cb *done)
-{
-    const struct coord *coord = walk->coord;
-    if (walk->at == walk->n_filled)
-        return false;
-    const struct filled *filled = &walk->filled[walk->at];
-    table_window_load(coord->client, &coord->caps, filled->database, filled->table,
-                      (const char *const *)filled->partitions, filled->n_partitions, done, walk);
-    return true;
-}
-
-static void walk_clear(struct walk *walk)
-{
-    for (size_t i = 0; i < walk->n_filled; i++) {
-        free(walk->filled[i].database);
-        free(walk->filled[i].table);
-        free(walk->filled[i].key);
-        mem_free_texts(walk->filled[i].partitions, walk->filled[i].n_partitions);
-    }
-    free(walk->filled);
-    chxa_record_clear(&walk->record);
-    json_decref(walk->note);
-}
-
 /* ---- the note ---- */
 
 struct noting {
@@ -238,7 +151,7 @@ json_t *dedup_list_parts(const struct chxa_record *record)
     size_t n = 0;
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *write = &record->writes[i];
-        char *key = note_key(write);
+        char *key = walk_key(write);
         if (json_object_get(tables, key) == NULL)
             json_object_set_new(tables, key, json_array());
         json_t *parts = json_object_get(tables, key);
@@ -272,11 +185,6 @@ struct judging {
     void *arg;
 };
 
-static const json_t *note_of_table(const struct walk *walk)
-{
-    return json_object_get(walk->note, walk->filled[walk->at].key);
-}
-
 /* noted: the partition's number in the note, or NULL. */
 static enum dedup_verdict judge_partition(const struct table_window *window, const char *id,
                                           const json_t *noted, uint64_t committed_s)
@@ -308,7 +216,7 @@ static enum dedup_verdict judge_table(const struct judging *judging,
     const struct chxa_record *record = &judging->walk.record;
     const struct filled *filled = &judging->walk.filled[judging->walk.at];
     bool is_ours = judging->is_ours;
-    const json_t *noted = note_of_table(&judging->walk);
+    const json_t *noted = walk_noted(&judging->walk);
     const char *identity = json_string_value(json_object_get(noted, "identity"));
     const char *path = json_string_value(json_object_get(noted, "path"));
     if (window->blocks == 0 || (filled->by_view && judging->scope != DEDUP_VIEWS_TOO) ||
@@ -379,7 +287,7 @@ static void fate_found(void *arg, int code, struct error *error, enum part_fate 
         rows_left_find(judging->walk.coord, judging->repeat, filled->database, filled->table,
                        rows_found, judging);
     } else {
-        table_judged(judging, fate == FATE_UNKNOWN ? DEDUP_UNKNOWN : DEDUP_STORES);
+        table_judged(judging, fate == FATE_DROPPED ? DEDUP_STORES : DEDUP_UNKNOWN);
     }
 }
 
@@ -387,7 +295,7 @@ static void fate_found(void *arg, int code, struct error *error, enum part_fate 
 static bool is_other_replica(const struct walk *walk, const struct table_window *window)
 {
     const struct filled *filled = &walk->filled[walk->at];
-    const char *identity = json_string_value(json_object_get(note_of_table(walk), "identity"));
+    const char *identity = json_string_value(json_object_get(walk_noted(walk), "identity"));
     return filled->has_other_name && *window->path && identity && window->identity &&
            strcmp(identity, window->identity) != 0;
 }
@@ -412,7 +320,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         .database = filled->database,
         .table = filled->table,
         .parts = json_object_get(judging->parts, filled->key),
-        .blocks = json_object_get(note_of_table(walk), "blocks"),
+        .blocks = json_object_get(walk_noted(walk), "blocks"),
         .since_s = (uint64_t)walk->record.created_ms / 1000,
         .has_marks = *window->path != '\0',
     };

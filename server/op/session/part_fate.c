@@ -17,6 +17,7 @@ enum {
     FIRST,
     LAST,
     VERSION,
+    LEVEL,
     ROWS,
     IS_ACTIVE,
     IS_DOOMED,
@@ -54,12 +55,32 @@ static bool has_shrunk(const struct search *search, const struct listed *part)
     return false;
 }
 
+/* True if a merge has made this empty part, or the one that it replaces. A drop's empty part has the
+ * blocks of the dropped one, and is one level above it. */
+static bool is_merged_away(const struct search *search, const struct listed *empty)
+{
+    uint64_t level = UINT64_MAX, highest = 0;
+    for (const struct listed *it = search->parts; it < search->parts + search->n_parts; it++) {
+        if (!covers(empty, it))
+            continue;
+        if (!covers(it, empty))
+            highest = it->n[LEVEL] >= highest ? it->n[LEVEL] + 1 : highest;
+        else if (it->n[ROWS])
+            return false;
+        else if (it->n[LEVEL] < level)
+            level = it->n[LEVEL];
+    }
+    return level == highest;
+}
+
 static enum part_fate fate_of_listed(const struct search *search, const struct listed *part)
 {
     bool is_held = false, is_emptied = false, is_thinned = false, is_doomed = false;
     for (const struct listed *it = search->parts; it < search->parts + search->n_parts; it++) {
         if (!covers(it, part))
             continue;
+        if (it->n[ROWS] == 0 && search->question.may_cancel && is_merged_away(search, it))
+            return FATE_UNKNOWN;
         bool is_before_delete = it->n[LAST_DELETE] > it->n[VERSION];
         is_held |= it->n[IS_ACTIVE] != 0;
         is_doomed |= it->n[IS_DOOMED] != 0;
@@ -93,19 +114,41 @@ static enum part_fate fate_of_unlisted(const struct search *search, const char *
     return fate;
 }
 
+/* The same for a part whose own block is known. A new table, or a plain one after a restart, may
+ * have given that number to another part. */
+static enum part_fate fate_of_block(const struct search *search, const struct listed *part)
+{
+    for (const struct listed *it = search->parts; it < search->parts + search->n_parts; it++) {
+        if (!covers(it, part) || !it->n[IS_ACTIVE] || it->n[ROWS] == 0)
+            continue;
+        if (*part->identity && it->n[LEVEL] == 0 && it->n[VERSION] == it->n[FIRST])
+            return FATE_DROPPED;
+        return it->n[LAST_DELETE] > part->n[FIRST] || it->n[IS_MASKED] ? FATE_THINNED
+                                                                       : FATE_UNKNOWN;
+    }
+    return FATE_DROPPED;
+}
+
 static enum part_fate fate_of(const struct search *search, const json_t *part)
 {
     const char *partition = json_string_value(json_array_get(part, 0));
     const char *identity = json_string_value(json_array_get(part, 1));
+    bool has_block = json_is_integer(json_array_get(part, 2));
+    uint64_t block = (uint64_t)json_integer_value(json_array_get(part, 2));
     const struct listed *found = NULL;
     if (partition == NULL || identity == NULL)
         return FATE_UNKNOWN;
     for (const struct listed *it = search->parts; it < search->parts + search->n_parts; it++)
-        if (strcmp(it->identity, identity) == 0 && strcmp(it->partition, partition) == 0 &&
-            (search->question.has_marks || it->n[IS_RECENT]) &&
+        if (*identity && strcmp(it->identity, identity) == 0 &&
+            strcmp(it->partition, partition) == 0 &&
+            (search->question.has_marks ||
+             (has_block ? it->n[FIRST] == block : it->n[IS_RECENT])) &&
             (found == NULL || it->n[FIRST] > found->n[FIRST]))
             found = it;
-    return found ? fate_of_listed(search, found) : fate_of_unlisted(search, partition);
+    if (found)
+        return fate_of_listed(search, found);
+    const struct listed own = {partition, identity, {[FIRST] = block, [LAST] = block}};
+    return has_block ? fate_of_block(search, &own) : fate_of_unlisted(search, partition);
 }
 
 /* Rows that are known to be kept must not be stored again. */
@@ -114,13 +157,11 @@ static enum part_fate fate_of_all(const struct search *search)
     size_t counts[FATE_UNKNOWN + 1] = {0}, n = json_array_size(search->question.parts);
     for (size_t i = 0; i < n; i++)
         counts[fate_of(search, json_array_get(search->question.parts, i))]++;
-    if (n == 0 || counts[FATE_UNKNOWN])
-        return FATE_UNKNOWN;
     if (counts[FATE_THINNED])
         return FATE_THINNED;
-    if (counts[FATE_KEPT])
-        return counts[FATE_KEPT] == n ? FATE_KEPT : FATE_UNKNOWN;
-    return FATE_DROPPED;
+    if (counts[FATE_DROPPED])
+        return counts[FATE_DROPPED] == n ? FATE_DROPPED : FATE_SPLIT;
+    return n && counts[FATE_KEPT] == n ? FATE_KEPT : FATE_UNKNOWN;
 }
 
 static void answered(void *arg, const struct ch_answer *answer)
@@ -153,7 +194,7 @@ static void put_deletes(struct buf *sql, const char *of_table, unsigned long lon
                " arrayReduce('max', arrayMap(d -> if(d.1 = '' OR d.1 = partition_id, d.2, 0),"
                " (SELECT groupArray((id, number)) FROM system.mutations ARRAY JOIN"
                " `block_numbers.partition_id` AS id, `block_numbers.number` AS number WHERE %s"
-               " AND match(command, '^[(]?(DELETE|UPDATE .?_row_exists)'))))",
+               " AND match(command, " PART_FATE_DELETES "))))",
                of_table, of_table, since_s, of_table);
 }
 
@@ -167,7 +208,7 @@ void part_fate_find(struct ch_client *client, const struct fate_question *questi
     sql_put(&of_table, "database = %q AND table = %q", question->database, question->table);
     buf_printf(&sql,
                "SELECT partition_id, substring(hash_of_all_files, 1, %u), min_block_number,"
-               " max_block_number, data_version, rows, active,"
+               " max_block_number, data_version, level, rows, active,"
                " NOT active AND toUInt32(remove_time) = 0, modification_time >= toDateTime(%llu),",
                CHXA_IDENTITY_DIGITS, since_s);
     put_deletes(&sql, buf_str(&of_table), since_s);
@@ -177,6 +218,6 @@ void part_fate_find(struct ch_client *client, const struct fate_question *questi
         sql_put(&sql, ", %q", id ? id : "");
     }
     buf_puts(&sql, ")");
-    ch_select_tables(client, CH_ROWS("ttnnnnnnnnn"), answered, search, "%b", &sql);
+    ch_select_tables(client, CH_ROWS("ttnnnnnnnnnn"), answered, search, "%b", &sql);
     buf_clear(&of_table);
 }

@@ -15,19 +15,24 @@
 
 #include <jansson.h>
 
+/* Matches the command of a mutation that deletes rows. */
+#define PART_FATE_DELETES "'^[(]?(DELETE|UPDATE .?_row_exists)'"
+
 enum part_fate {
     FATE_KEPT,
     FATE_DROPPED,
     FATE_THINNED, /* a DELETE may have taken some of the rows, or all */
-    FATE_UNKNOWN, /* nothing tells, or only some of the parts were dropped */
+    FATE_SPLIT,   /* some of the parts were dropped, and the others may be there */
+    FATE_UNKNOWN, /* nothing tells */
 };
 
 struct fate_question {
     const char *database, *table;
-    const json_t *parts;  /* [[partition id, the part's identity]] */
+    const json_t *parts;  /* [[partition id, the part's identity or "", its block if known]] */
     const json_t *blocks; /* {partition id: a block that is not below theirs}, or NULL */
     uint64_t since_s;     /* before they were written */
     bool has_marks;       /* no other part has their identity */
+    bool may_cancel;      /* a merge may leave no rows */
 };
 
 /* Errors as in ch_ask.h. */

@@ -1,0 +1,247 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See implicit_rerun.h.
+ */
+#include "api/implicit_rerun.h"
+
+#include "base/mem.h"
+#include "op/session/rerun.h"
+#include "proto/member.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define RERUN_PREFIX "rerun:"
+
+void implicit_rerun_clear(struct implicit_rerun *rerun)
+{
+    chxa_record_clear(&rerun->earlier);
+}
+
+static struct coord *coord_of(const struct implicit_rerun *rerun)
+{
+    return rerun->in->call->api->coord;
+}
+
+/* Clears the error. */
+static void end(struct implicit_rerun *rerun, struct error *error)
+{
+    rerun->done(rerun->arg, &(struct coord_reply){.code = error->code, .error = error});
+    error_clear(error);
+}
+
+static void end_busy(struct implicit_rerun *rerun, const struct error *cause)
+{
+    struct error error = {0};
+    error_set(&error, CHXA_E_BUSY,
+              "chxad cannot tell yet whether this INSERT repeats one with its query id: try "
+              "again. %s",
+              cause ? error_message(cause) : "Another one is running");
+    end(rerun, &error);
+}
+
+static void end_judged(struct implicit_rerun *rerun, int code, const struct error *cause)
+{
+    struct error error = {0};
+    if (code)
+        error_set(&error, code, "%s", error_message(cause));
+    else
+        rerun_refuse(rerun->earlier.xid, &error);
+    end(rerun, &error);
+}
+
+static bool is_earlier(const struct implicit_rerun *rerun, const struct chxa_record *record)
+{
+    return strcmp(record->xid, rerun->earlier.xid) == 0 &&
+           record->created_ms == rerun->earlier.created_ms;
+}
+
+/* ---- the pointer ---- */
+
+/* False if the record is no pointer. */
+static bool read_pointer(const struct chxa_record *record, char ret_xid[CHXA_XID_BYTES_MAX + 1])
+{
+    json_t *meta = record->meta && !record->has_writes ? json_loads(record->meta, 0, NULL) : NULL;
+    const char *xid = member_text(meta, "run");
+    bool is_pointer = chxa_has_prefix(xid, RERUN_PREFIX) && chxa_xid_valid(xid);
+    if (is_pointer)
+        snprintf(ret_xid, CHXA_XID_BYTES_MAX + 1, "%s", xid);
+    json_decref(meta);
+    return is_pointer;
+}
+
+static void pointer_committed(void *arg, const struct coord_reply *reply)
+{
+    struct implicit_rerun *rerun = arg;
+    if (reply->code || reply->pending) {
+        end_busy(rerun, reply->code ? reply->error : NULL);
+        return;
+    }
+    rerun->is_new = false;
+    end(rerun, &(struct error){0});
+}
+
+static void commit_pointer(struct implicit_rerun *rerun)
+{
+    const struct api_call *call = rerun->in->call;
+    coord_finish(coord_of(rerun), call->caller, rerun->named, TXN_COMMIT, NULL, NULL,
+                 call->api->config->wait_ms_default, pointer_committed, rerun);
+}
+
+static void pointer_begun(void *arg, const struct coord_reply *reply)
+{
+    struct implicit_rerun *rerun = arg;
+    char xid[CHXA_XID_BYTES_MAX + 1];
+    if (reply->record && read_pointer(reply->record, xid) && strcmp(xid, rerun->xid) == 0)
+        commit_pointer(rerun);
+    else
+        end_busy(rerun, reply->code ? reply->error : NULL);
+}
+
+static void named_forgotten(void *arg, const struct coord_reply *reply)
+{
+    struct implicit_rerun *rerun = arg;
+    (void)reply; /* the begin finds what is left */
+    char *meta = mem_printf("{\"run\":\"%s\"}", rerun->xid);
+    const struct coord_begin params = {
+        .caller = rerun->in->call->caller, .meta = meta, .options.copies = 1};
+    coord_begin(coord_of(rerun), rerun->named, &params, pointer_begun, rerun);
+    free(meta);
+}
+
+static void named_read(void *arg, const struct coord_reply *reply)
+{
+    struct implicit_rerun *rerun = arg;
+    char xid[CHXA_XID_BYTES_MAX + 1];
+    if (reply->code == 0 &&
+        (is_earlier(rerun, reply->record) ||
+         (read_pointer(reply->record, xid) && strcmp(xid, rerun->earlier.xid) == 0)))
+        coord_forget(coord_of(rerun), rerun->in->call->caller, rerun->named, named_forgotten,
+                     rerun);
+    else
+        named_forgotten(rerun, reply);
+}
+
+/* ---- after the write ---- */
+
+static void judged_again(void *arg, int code, struct error *error, enum rerun_verdict verdict)
+{
+    struct implicit_rerun *rerun = arg;
+    if (code == 0 && verdict == RERUN_NEW)
+        coord_get(coord_of(rerun), rerun->named, named_read, rerun);
+    else if (code == 0 && verdict == RERUN_RETRY)
+        rerun->done(rerun->arg, &(struct coord_reply){.record = &rerun->earlier, .replay = true});
+    else
+        end_judged(rerun, code, error);
+}
+
+static void earlier_read_again(void *arg, const struct coord_reply *reply)
+{
+    struct implicit_rerun *rerun = arg;
+    const struct rerun_question question = {.record = reply->record, .repeat = rerun->xid};
+    if (reply->code == 0 && is_earlier(rerun, reply->record))
+        rerun_judge(coord_of(rerun), &question, judged_again, rerun);
+    else
+        end_busy(rerun, reply->code ? reply->error : NULL);
+}
+
+/* Returns the entry of the client's INSERT, or NULL. */
+static const struct chxa_write *insert_in(const struct implicit_rerun *rerun,
+                                          const struct chxa_record *record)
+{
+    for (size_t i = 0; i < record->n_writes; i++)
+        if (record->writes[i].view == NULL &&
+            strcmp(record->writes[i].write_id, rerun->in->params.write_id) == 0)
+            return &record->writes[i];
+    return NULL;
+}
+
+bool implicit_rerun_staged(struct implicit_rerun *rerun, const struct chxa_record *staged,
+                           coord_cb *done, void *arg)
+{
+    char body_hash[HASH_HEX_BYTES + 1];
+    struct error error = {0};
+    if (!rerun->is_new || staged->state != CHXA_INITIALIZED)
+        return false;
+    const struct chxa_write *insert = insert_in(rerun, staged);
+    rerun->done = done;
+    rerun->arg = arg;
+    hash_final(rerun->in->compared, body_hash);
+    rerun->in->compared = NULL;
+    if (insert && strcmp(insert->query_hash, rerun->query_hash) == 0 &&
+        strcmp(body_hash, rerun->body_hash) == 0) {
+        coord_get(coord_of(rerun), rerun->earlier.xid, earlier_read_again, rerun);
+        return true;
+    }
+    error_set(&error, CHXA_E_WRITE_ID_REUSED, IMPLICIT_ID_REUSED, rerun->in->params.write_id,
+              rerun->earlier.xid);
+    end(rerun, &error);
+    return true;
+}
+
+/* ---- before the write ---- */
+
+/* Two nodes that get the same INSERT come to the same name. */
+static void name_new_run(struct implicit_rerun *rerun)
+{
+    char digest[HASH_HEX_BYTES + 1];
+    struct hash *hash = hash_new();
+    hash_text(hash, rerun->earlier.xid);
+    hash_update(hash, &rerun->earlier.created_ms, sizeof rerun->earlier.created_ms);
+    hash_final(hash, digest);
+    snprintf(rerun->xid, sizeof rerun->xid, RERUN_PREFIX "%s", digest);
+    hash_free(rerun->in->compared);
+    rerun->in->compared = hash_new_fingerprint(rerun->body_hash);
+    rerun->is_new = true;
+}
+
+static void judged(void *arg, int code, struct error *error, enum rerun_verdict verdict)
+{
+    struct implicit_rerun *rerun = arg;
+    if (code || verdict == RERUN_SPLIT) {
+        end_judged(rerun, code, error);
+        return;
+    }
+    if (verdict != RERUN_RETRY)
+        name_new_run(rerun);
+    end(rerun, &(struct error){0});
+}
+
+static void earlier_read(void *arg, const struct coord_reply *reply)
+{
+    struct implicit_rerun *rerun = arg;
+    if (reply->code || reply->record->state != CHXA_COMMITTED) {
+        end_busy(rerun, reply->code ? reply->error : NULL);
+        return;
+    }
+    const struct chxa_write *insert = insert_in(rerun, reply->record);
+    if (insert == NULL || (reply->record->total_parts == 0 && !rerun->in->taken.head.reads)) {
+        end(rerun, &(struct error){0});
+        return;
+    }
+    chxa_record_clear(&rerun->earlier);
+    chxa_record_copy(reply->record, &rerun->earlier);
+    memcpy(rerun->query_hash, insert->query_hash, sizeof rerun->query_hash);
+    memcpy(rerun->body_hash, insert->body_hash, sizeof rerun->body_hash);
+    rerun_judge(coord_of(rerun), &(struct rerun_question){.record = reply->record}, judged, rerun);
+}
+
+bool implicit_rerun_find(struct implicit_rerun *rerun, const struct chxa_record *found,
+                         coord_cb *done, void *arg)
+{
+    if (found->state == CHXA_ABORTING || found->state == CHXA_ABORTED ||
+        !access_owns(rerun->in->call->caller, found->user))
+        return false;
+    rerun->done = done;
+    rerun->arg = arg;
+    if (strcmp(found->xid, rerun->named) == 0 && read_pointer(found, rerun->xid)) {
+        commit_pointer(rerun); /* a crash may have left it open */
+        return true;
+    }
+    if (found->state != CHXA_COMMITTED)
+        return false;
+    rerun->is_new = false;
+    snprintf(rerun->xid, sizeof rerun->xid, "%s", found->xid);
+    coord_get(coord_of(rerun), found->xid, earlier_read, rerun);
+    return true;
+}

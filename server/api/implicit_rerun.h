@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A query id that comes again in an implicit transaction, after its rows are gone
+ * (op/session/rerun.h).
+ *
+ * The new run is staged in "rerun:<hash of the earlier transaction>", and compared with the earlier
+ * one. Before its commit, the transaction that the query id names is replaced by a *pointer*: an
+ * empty one whose meta names the new run.
+ *
+ * After a crash             a retry finds
+ *   before the replacement  the earlier run, and goes on with the same new one.
+ *   within it               nothing, and is a first run.
+ *   after it                the pointer, and is a retry of the new run.
+ *
+ * Threads: the loop's. A callback may be called at once.
+ */
+#ifndef CHXA_API_IMPLICIT_RERUN_H
+#define CHXA_API_IMPLICIT_RERUN_H
+
+#include "api/write_request.h"
+
+/* The message for another INSERT; it takes the query id and the xid. */
+#define IMPLICIT_ID_REUSED                                                                         \
+    "another INSERT had the query id %s (transaction %s); nothing of this one was inserted: give " \
+    "each INSERT a query id of its own"
+
+/* The caller owns it, and starts with it zeroed but for the first two members. */
+struct implicit_rerun {
+    struct write_request *in;
+    char named[CHXA_XID_BYTES_MAX + 1]; /* by the query id */
+    char xid[CHXA_XID_BYTES_MAX + 1];   /* of the run that the INSERT belongs to */
+    struct chxa_record earlier;         /* without its writes */
+
+    /* Private */
+    bool is_new; /* xid is that of a new run, which has no pointer yet */
+    char query_hash[HASH_HEX_BYTES + 1], body_hash[HASH_HEX_BYTES + 1]; /* of its INSERT */
+    coord_cb *done;
+    void *arg;
+};
+void implicit_rerun_clear(struct implicit_rerun *rerun);
+
+/* Takes the record that a begin has found. True if done will be called; without an error,
+ * rerun->xid is then the transaction to write in. The reply has no record. */
+bool implicit_rerun_find(struct implicit_rerun *rerun, const struct chxa_record *found,
+                         coord_cb *done, void *arg);
+
+/* Takes the record of the staged INSERT. True if it is a new run; done then tells what to do:
+ * an error: roll it back. `replay` and the earlier record: the same, for it is a retry after all.
+ * Otherwise: commit it. */
+bool implicit_rerun_staged(struct implicit_rerun *rerun, const struct chxa_record *staged,
+                           coord_cb *done, void *arg);
+
+#endif

@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See commit_note.h.
+ */
+#include "op/commit/commit_note.h"
+
+#include "base/mem.h"
+#include "op/commit/commit_private.h"
+#include "op/txn/txn_writes.h"
+#include "proto/member.h"
+#include "sql/sql.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define PARTS_MAX 500U /* they must fit into a meta */
+
+json_int_t commit_note_content(const struct chxa_record *record, const struct chxa_target *target)
+{
+    uint64_t sum = 0;
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *write = &record->writes[i];
+        for (size_t j = 0; target_equal(&write->target, target) && j < write->n_parts; j++) {
+            if (write->parts[j].content == 0)
+                return 0;
+            sum += write->parts[j].content;
+        }
+    }
+    return (json_int_t)(sum >> 1U);
+}
+
+static json_t *note_part(const struct commit_table *table, const struct commit_part *part)
+{
+    const char *folder = part->place.active ? part->place.active : part->place.note.seen;
+    char identity[CHXA_IDENTITY_DIGITS + 1] = "";
+    struct part_name name;
+    if (part->place.note.hash[0])
+        memcpy(identity, part->place.note.hash, CHXA_IDENTITY_DIGITS);
+    else if (part->part.content)
+        snprintf(identity, sizeof identity, "%0*llx", (int)CHXA_IDENTITY_DIGITS,
+                 (unsigned long long)part->part.identity);
+    json_t *noted = json_pack("[s, s]", part->part.partition_id, identity);
+    if (folder && !table->now.old_syntax && part_name_parse(folder, false, &name))
+        json_array_append_new(noted, json_integer((json_int_t)name.min_block));
+    return noted;
+}
+
+static json_t *note_table(const struct commit *commit, const struct commit_table *table,
+                          bool with_parts)
+{
+    json_t *schema = json_loads(table->now.schema ? table->now.schema : "{}", 0, NULL);
+    json_t *parts = with_parts ? json_array() : NULL;
+    struct buf path = {0};
+    for (const char *at = table->replica ? table->replica->path : ""; *at; at++)
+        buf_printf(&path, "%02X", (unsigned char)*at);
+    for (size_t i = 0; parts && i < table->n_parts; i++)
+        json_array_append_new(parts, note_part(table, &table->parts[i]));
+    json_t *noted = json_pack(
+        "{s:s, s:s, s:I, s:o*}", "identity", member_text(schema, "uuid"), "path", buf_str(&path),
+        "content", commit_note_content(&commit->op.txn->record, table->target), "parts", parts);
+    buf_clear(&path);
+    json_decref(schema);
+    return noted;
+}
+
+void commit_note_outcome(const struct commit *commit, struct chxa_record *record)
+{
+    if (record->meta == NULL || strcmp(record->meta, COMMIT_NOTE_WANTED) != 0)
+        return;
+    json_t *tables = json_object();
+    size_t n_parts = 0;
+    for (size_t i = 0; i < commit->n_tables; i++) {
+        const struct commit_table *table = &commit->tables[i];
+        struct buf key = {0};
+        n_parts += table->n_parts;
+        sql_table(&key, table->target->database, table->target->table);
+        json_object_set_new(tables, buf_str(&key), note_table(commit, table, n_parts <= PARTS_MAX));
+        buf_clear(&key);
+    }
+    json_t *meta = json_pack("{s:o}", COMMIT_NOTE_KEY, tables);
+    free(record->meta);
+    record->meta = mem_made(json_dumps(meta, JSON_COMPACT));
+    json_decref(meta);
+}

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A transaction that is begun with the meta COMMIT_NOTE_WANTED gets another one with its outcome,
+ * which says where its parts went. That costs no query, and no change of the store:
+ *
+ *   {"attached": {"db.table": {"identity": its UUID, "path": in ZooKeeper, in hex,
+ *                              "content": commit_note_content, "parts": as in op/session/part_fate.h}}}
+ *
+ * What the commit does not know is left out. Pure.
+ */
+#ifndef CHXA_OP_COMMIT_NOTE_H
+#define CHXA_OP_COMMIT_NOTE_H
+
+#include "record/record.h"
+
+#define COMMIT_NOTE_KEY    "attached"
+#define COMMIT_NOTE_WANTED "{\"" COMMIT_NOTE_KEY "\":null}"
+
+/* A hash of the values that the transaction has staged for a table. 0: an earlier process did. */
+json_int_t commit_note_content(const struct chxa_record *record, const struct chxa_target *target);
+
+#endif

@@ -1,0 +1,309 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See rerun.h. The questions about each table, as far as they are needed:
+ *
+ *   its window ──> a replica's tasks ──> the parts ──> after a DELETE, their rows ──> the rows' values
+ *
+ * The functions stand in the reverse order of their calls.
+ */
+#include "op/session/rerun.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "op/commit/commit_note.h"
+#include "op/session/part_fate.h"
+#include "op/session/rows_left.h"
+#include "op/session/walk.h"
+#include "op/txn/txn.h"
+#include "op/txn/uncombined.h"
+#include "proto/member.h"
+#include "record/record_branch.h"
+#include "sql/sql.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+const char rerun_meta[] = COMMIT_NOTE_WANTED;
+
+struct judging {
+    struct walk walk;
+    const char *repeat;
+    bool is_ours;
+    bool seen[RERUN_UNSTAGED + 1]; /* the verdicts on the tables so far */
+    /* Of the current table */
+    json_t *parts;
+    struct fate_question question;
+    bool is_another; /* a replica that was created again, maybe with the same rows */
+    bool is_behind;  /* it has not read all of its log */
+    bool fetches;    /* it may yet get the parts */
+    rerun_cb *done;
+    void *arg;
+};
+
+int rerun_refuse(const char *xid, struct error *error)
+{
+    return error_set(
+        error, CHXA_E_WRITE_ID_REUSED,
+        "an INSERT with this query id was committed before (transaction %s). Rows were "
+        "dropped or deleted since, but some of its rows may be left in its table, its "
+        "views' tables or other shards. So this is neither a retry nor a new run, and "
+        "nothing of it was inserted. To store it, give it another query id",
+        xid);
+}
+
+static const struct filled *current(const struct judging *judging)
+{
+    return &judging->walk.filled[judging->walk.at];
+}
+
+static void judging_end(struct judging *judging, int code, struct error *error)
+{
+    const bool *seen = judging->seen;
+    enum rerun_verdict verdict = seen[RERUN_RETRY] ? RERUN_RETRY : RERUN_NEW;
+    if (seen[RERUN_SPLIT] || (seen[RERUN_NEW] && seen[RERUN_RETRY]))
+        verdict = RERUN_SPLIT;
+    else if (seen[RERUN_UNSTAGED])
+        verdict = RERUN_UNSTAGED;
+    judging->done(judging->arg, code, error, verdict);
+    walk_clear(&judging->walk);
+    json_decref(judging->parts);
+    free(judging);
+}
+
+static void judging_wait(struct judging *judging, const char *cause)
+{
+    struct error error = {0};
+    error_set(&error, CHXA_E_BUSY,
+              "an INSERT with this query id was committed before, and chxad cannot tell yet "
+              "whether its rows are still there: try again. %s",
+              cause);
+    judging_end(judging, error.code, &error);
+    error_clear(&error);
+}
+
+static table_window_cb window_read;
+
+static void table_judged(struct judging *judging, enum rerun_verdict verdict)
+{
+    judging->seen[verdict] = true;
+    judging->walk.at++;
+    if (!walk_on(&judging->walk, window_read))
+        judging_end(judging, 0, NULL);
+}
+
+/* otherwise: the verdict if the server is too old for the question. */
+static bool has_failed(struct judging *judging, int code, const struct error *error,
+                       enum rerun_verdict otherwise)
+{
+    if (code == CHXA_E_CLICKHOUSE_REJECTED && !judging->walk.coord->caps.has_uuid) {
+        log_warn("cannot look for the rows of an earlier INSERT", "xid=%s error=\"%s\"",
+                 judging->walk.record.xid, error_message(error));
+        table_judged(judging, otherwise);
+    } else if (code) {
+        judging_wait(judging, error_message(error));
+    }
+    return code != 0;
+}
+
+/* ---- after a DELETE ---- */
+
+static void rows_found(void *arg, int code, struct error *error, enum rows_left left)
+{
+    if (code)
+        judging_wait(arg, error_message(error));
+    else if (left == LEFT_SOME)
+        table_judged(arg, RERUN_SPLIT);
+    else
+        table_judged(arg, left == LEFT_ALL ? RERUN_RETRY : RERUN_NEW);
+}
+
+/* With now() or a SELECT, an equal INSERT may make other rows. Their absence proves nothing. */
+static bool has_same_rows(const struct judging *judging)
+{
+    const struct txn *txn = txn_find(judging->walk.coord, judging->repeat);
+    const struct chxa_target target = {.database = current(judging)->database,
+                                       .table = current(judging)->table};
+    json_int_t content = json_integer_value(json_object_get(walk_noted(&judging->walk), "content"));
+    return txn && content && content == commit_note_content(&txn->record, &target);
+}
+
+static void rows_counted(void *arg, const struct ch_answer *answer)
+{
+    struct judging *judging = arg;
+    if (has_failed(judging, answer->code, answer->error, RERUN_SPLIT))
+        return;
+    if (ch_number(answer->rows, 0, 0) == 0)
+        table_judged(judging, RERUN_NEW);
+    else if (ch_number(answer->rows, 0, 1))
+        judging_wait(judging, "A DELETE is running");
+    else if (judging->repeat == NULL)
+        table_judged(judging, RERUN_UNSTAGED);
+    else if (!has_same_rows(judging))
+        table_judged(judging, RERUN_SPLIT);
+    else
+        rows_left_find(judging->walk.coord, judging->repeat, current(judging)->database,
+                       current(judging)->table, rows_found, judging);
+}
+
+/* Appends the condition that the part with this name may have some of the rows. */
+static void put_covers(const struct judging *judging, const char *partition, const char *name,
+                       struct buf *sql)
+{
+    buf_puts(sql, "(0");
+    for (size_t i = 0; i < json_array_size(judging->parts); i++) {
+        const json_t *part = json_array_get(judging->parts, i), *block = json_array_get(part, 2);
+        size_t from = strlen(member_at(part, 0)) + strlen("_") + 1;
+        sql_put(sql, " OR %s = %q", partition, member_at(part, 0));
+        if (json_is_integer(block))
+            buf_printf(sql,
+                       " AND %lld BETWEEN toInt64OrZero(splitByChar('_', substring(%s, %zu))[1])"
+                       " AND toInt64OrZero(splitByChar('_', substring(%s, %zu))[2])",
+                       (long long)json_integer_value(block), name, from, name, from);
+    }
+    buf_puts(sql, ")");
+}
+
+/* A row policy may hide rows from us, so it counts as one. */
+static void count_rows(struct judging *judging)
+{
+    const struct filled *filled = current(judging);
+    struct buf sql = {0};
+    sql_put(&sql,
+            "SELECT count() + (SELECT count() FROM system.row_policies WHERE database = %q"
+            " AND table IN (%q, '')), (SELECT count() FROM system.mutations WHERE database = %q"
+            " AND table = %q AND NOT is_done AND match(command, " PART_FATE_DELETES ")) FROM %t"
+            " WHERE ",
+            filled->database, filled->table, filled->database, filled->table, filled->database,
+            filled->table);
+    put_covers(judging, "_partition_id", "_part", &sql);
+    ch_select_tables(judging->walk.coord->client, CH_ROW("nn"), rows_counted, judging, "%b", &sql);
+}
+
+/* ---- the parts ---- */
+
+static void fate_found(void *arg, int code, struct error *error, enum part_fate fate)
+{
+    struct judging *judging = arg;
+    if (has_failed(judging, code, error, RERUN_RETRY))
+        return;
+    bool lacks_parts = fate == FATE_DROPPED || fate == FATE_SPLIT;
+    if (fate == FATE_KEPT || (lacks_parts && judging->fetches) ||
+        (fate == FATE_UNKNOWN && !judging->is_another))
+        table_judged(judging, RERUN_RETRY);
+    else if (judging->is_behind)
+        judging_wait(judging, "This replica may not have them yet");
+    else if (lacks_parts)
+        table_judged(judging, fate == FATE_DROPPED ? RERUN_NEW : RERUN_SPLIT);
+    else
+        count_rows(judging);
+}
+
+static void tasks_read(void *arg, const struct ch_answer *answer)
+{
+    enum { UNREAD, UNREAD_DROPS, FETCHES, DROPS };
+    struct judging *judging = arg;
+    const json_t *rows = answer->rows;
+    if (has_failed(judging, answer->code, answer->error, RERUN_RETRY))
+        return;
+    judging->is_behind = !judging->is_ours && ch_number(rows, 0, UNREAD);
+    judging->fetches = ch_number(rows, 0, FETCHES) != 0;
+    if (ch_number(rows, 0, UNREAD_DROPS) || ch_number(rows, 0, DROPS))
+        judging_wait(judging, "This replica has yet to drop a partition");
+    else
+        part_fate_find(judging->walk.coord->client, &judging->question, fate_found, judging);
+}
+
+/* A task goes from the log to the queue, and then to the parts. So we read them in this order.
+ * system.zookeeper may not show the log of an auxiliary ZooKeeper. */
+static void read_tasks(struct judging *judging, const char *path)
+{
+    const struct filled *filled = current(judging);
+    struct buf sql = {0};
+    sql_put(&sql,
+            "WITH (SELECT (count(), countIf(match(value, '\\n(drop|REPLACE_RANGE)\\n')))"
+            " FROM system.zookeeper WHERE path = concat(unhex(%q), '/log')"
+            " AND toUInt64OrZero(substring(name, 5)) >= (SELECT max(log_pointer)"
+            " FROM system.replicas WHERE database = %q AND table = %q)) AS unread"
+            " SELECT unread.1 + (SELECT countIf(log_max_index >= greatest(log_pointer, 1))"
+            " FROM system.replicas WHERE database = %q AND table = %q), unread.2, countIf(type IN "
+            "('GET_PART', 'ATTACH_PART', 'MERGE_PARTS') AND ",
+            path, filled->database, filled->table, filled->database, filled->table);
+    put_covers(judging, "splitByChar('_', new_part_name)[1]", "new_part_name", &sql);
+    sql_put(&sql,
+            "), countIf(type IN ('DROP_RANGE', 'REPLACE_RANGE')) FROM system.replication_queue"
+            " WHERE database = %q AND table = %q",
+            filled->database, filled->table);
+    ch_select_tables(judging->walk.coord->client, CH_ROW("nnnn"), tasks_read, judging, "%b", &sql);
+}
+
+/* Without a list of the parts, any part of their partitions may have the rows. */
+static void ask_about_parts(struct judging *judging, const struct table_window *window)
+{
+    const struct filled *filled = current(judging);
+    const json_t *noted = walk_noted(&judging->walk);
+    json_t *listed = json_object_get(noted, "parts");
+    json_decref(judging->parts);
+    judging->parts = listed ? json_incref(listed) : json_array();
+    for (size_t i = 0; listed == NULL && i < filled->n_partitions; i++)
+        json_array_append_new(judging->parts, json_pack("[s, s]", filled->partitions[i], ""));
+    judging->question = (struct fate_question){
+        .database = filled->database,
+        .table = filled->table,
+        .parts = judging->parts,
+        .blocks = json_object_get(noted, "blocks"),
+        .since_s = listed ? (uint64_t)judging->walk.record.created_ms / 1000 : 0,
+        .has_marks = *window->path != '\0',
+        .may_cancel = uncombined_engine_cancels(window->engine),
+    };
+    judging->is_behind = judging->fetches = false;
+    if (*window->path)
+        read_tasks(judging, window->path);
+    else
+        part_fate_find(judging->walk.coord->client, &judging->question, fate_found, judging);
+}
+
+/* At another node, a table of that name may be that of another shard. */
+static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
+{
+    struct judging *judging = arg;
+    if (has_failed(judging, code, error, RERUN_RETRY))
+        return;
+    const json_t *noted = walk_noted(&judging->walk);
+    const char *identity = member_text(noted, "identity");
+    bool is_replica = *window->path && strcmp(window->path, member_text(noted, "path")) == 0;
+    judging->is_another = judging->is_ours && judging->walk.coord->caps.has_uuid && *identity &&
+                          window->identity && strcmp(identity, window->identity) != 0;
+    if (!judging->is_ours && !is_replica)
+        table_judged(judging, RERUN_RETRY);
+    else if (window->engine == NULL || (judging->is_another && !is_replica))
+        table_judged(judging, RERUN_NEW);
+    else
+        ask_about_parts(judging, window);
+}
+
+void rerun_judge(struct coord *coord, const struct rerun_question *question, rerun_cb *done,
+                 void *arg)
+{
+    const struct chxa_record *record = question->record;
+    json_t *meta = record->meta ? json_loads(record->meta, 0, NULL) : NULL;
+    json_t *elsewhere = chxa_branches_elsewhere(record);
+    json_t *note = question->note ? question->note : json_object_get(meta, COMMIT_NOTE_KEY);
+    struct judging *judging = mem_alloc(sizeof *judging);
+    *judging = (struct judging){
+        .walk = {.coord = coord, .note = json_incref(note)},
+        .repeat = question->repeat,
+        .is_ours = strcmp(record->owner, coord->config->node) == 0 && record->picked == NULL,
+        .done = done,
+        .arg = arg,
+    };
+    walk_begin(&judging->walk, record);
+    bool has_oddity = record->heuristic || record->converted_to;
+    judging->seen[RERUN_RETRY] =
+        has_oddity || json_array_size(elsewhere) ||
+        (judging->walk.n_filled == 0 && (record->overwrites || record->total_parts));
+    json_decref(elsewhere);
+    json_decref(meta);
+    if (has_oddity || !walk_on(&judging->walk, window_read))
+        judging_end(judging, 0, NULL);
+}

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tells the retry of a committed INSERT from a new run with the same query id: the earlier rows are
+ * gone. Unlike dedup.h, it does not ask whether the table deduplicates.
+ *
+ * Only proof makes it a new run. Where no drop and no DELETE has left a trace, it is a retry.
+ *
+ * Threads: the loop's. The callback may be called at once.
+ */
+#ifndef CHXA_OP_SESSION_RERUN_H
+#define CHXA_OP_SESSION_RERUN_H
+
+#include "op/coord.h"
+
+/* The meta for the begin of a transaction that may be judged later. */
+extern const char rerun_meta[];
+
+enum rerun_verdict {
+    RERUN_RETRY,
+    RERUN_NEW,
+    RERUN_SPLIT, /* some of the rows are gone, or may be after a DELETE, and others may be left */
+    RERUN_UNSTAGED, /* after a DELETE, only the rows can tell: stage them, and ask again */
+};
+
+struct rerun_question {
+    const struct chxa_record *record; /* committed, with its writes */
+    json_t *note;                     /* of dedup_note; NULL: its meta may have one */
+    const char *repeat; /* or NULL: the open transaction of an equal INSERT; lives until done */
+};
+/* An error is worth a retry. */
+typedef void rerun_cb(void *arg, int code, struct error *error, enum rerun_verdict verdict);
+/* The question is copied. */
+void rerun_judge(struct coord *coord, const struct rerun_question *question, rerun_cb *done,
+                 void *arg);
+
+/* Sets WRITE_ID_REUSED for RERUN_SPLIT. xid: the earlier transaction. */
+int rerun_refuse(const char *xid, struct error *error);
+
+#endif

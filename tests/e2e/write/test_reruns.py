@@ -1,0 +1,185 @@
+# SPDX-License-Identifier: Apache-2.0
+"""An implicit INSERT with an earlier query id is a retry while its rows are there, and a new run when they are gone."""
+
+import pytest
+
+from callers import new_name
+from clickhouse_http import ask
+from rest import Client, until
+
+BY_HALVES = "PARTITION BY k % 2 ORDER BY k"
+PLAIN = f"ENGINE = MergeTree {BY_HALVES}"
+REPLICATED = f"ENGINE = ReplicatedMergeTree('/reruns/{{database}}/{{table}}', 'r') {BY_HALVES}"
+KINDS = pytest.mark.parametrize("definition", [PLAIN, REPLICATED], ids=["plain", "replicated"])
+MERGE = "OPTIMIZE TABLE {t} FINAL"
+OTHERS = "INSERT INTO {t} (k) VALUES (10), (11)"
+
+pytestmark = pytest.mark.usefixtures("only_26")
+
+
+@pytest.fixture
+def node(engine, start_node, store_name):
+    return start_node(engine, store_name, implicit_transactions="true")
+
+
+class Job:
+    def __init__(self, engine, node, definition, columns="k UInt32", source="VALUES (1), (2), (4)"):
+        self.engine, self.node, self.source, self.id = engine, node, source, new_name()
+        self.table = engine.make(new_name(), columns, definition)
+        self.create = f"CREATE TABLE {self.table} ({columns}) {definition}"
+
+    def run(self, **settings):
+        return ask(self.node.url, body=f"INSERT INTO {self.table} (k) {self.source}", query_id=self.id, **settings)
+
+    def then(self, *statements):
+        for statement in statements:
+            self.engine.query(statement.replace("{t}", self.table), settings={"mutations_sync": 2})
+        return self
+
+    def keys(self):
+        return [int(key) for (key,) in self.engine.rows(f"SELECT k FROM {self.table} WHERE k < 10 ORDER BY k")]
+
+    def stores(self, keys=(1, 2, 4), **settings):
+        assert self.run(**settings).ok().headers.get("X-Chxa-Replay") != "true"
+        self.repeats(keys, **settings)
+
+    def repeats(self, keys=(1, 2, 4), **settings):
+        assert self.run(**settings).ok().headers["X-Chxa-Replay"] == "true"
+        assert self.keys() == list(keys)
+
+    def is_refused(self, words="neither a retry nor a new run", **settings):
+        before, reply = self.keys(), self.run(**settings)
+        assert reply.status == 409 and words in reply.body.decode(), reply
+        assert self.keys() == before
+        assert not Client(self.node.url).list(unfinished=1).ok()["transactions"]
+
+
+def test_truncate_and_load(engine, node):
+    job = Job(engine, node, PLAIN)
+    for _ in range(3):
+        job.stores()
+        job.then("TRUNCATE TABLE {t}")
+    job.source = "VALUES (1), (2), (6)"
+    job.is_refused("another INSERT had the query id")
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+@KINDS
+def test_each_way_to_remove_the_rows(engine, node, definition):
+    job = Job(engine, node, definition)
+    job.stores()
+    for steps in (
+        ["TRUNCATE TABLE {t}"],
+        [OTHERS, MERGE, "TRUNCATE TABLE {t}", OTHERS, "INSERT INTO {t} (k) VALUES (12), (13)", MERGE],
+        ["ALTER TABLE {t} DROP PARTITION 0", "ALTER TABLE {t} DROP PARTITION 1"],
+        ["DELETE FROM {t} WHERE 1"],
+        [OTHERS, MERGE, "DELETE FROM {t} WHERE k < 10"],
+        [MERGE, "ALTER TABLE {t} DELETE WHERE k < 10"],
+        ["DROP TABLE {t} SYNC", job.create],
+        ["DROP TABLE {t} SYNC", job.create, OTHERS],
+        ["DROP TABLE {t} SYNC", job.create, OTHERS, "INSERT INTO {t} (k) VALUES (12), (13)", MERGE],
+    ):
+        job.then(*steps).stores()
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+@KINDS
+def test_rows_that_are_left(engine, node, definition):
+    job = Job(engine, node, definition, "k UInt32, v UInt8")
+    job.stores()
+    for step in OTHERS, MERGE, "DELETE FROM {t} WHERE k = 10", "ALTER TABLE {t} DELETE WHERE k = 11":
+        job.then(step).repeats()
+    job.then("DELETE FROM {t} WHERE k = 2").is_refused()
+    job.then("TRUNCATE TABLE {t}").stores()
+    job.then("ALTER TABLE {t} DROP PARTITION 0").is_refused()
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+@KINDS
+def test_long_after_merges_and_a_restart(engine, node, definition):
+    eager = "old_parts_lifetime = 0, cleanup_delay_period = 1, max_cleanup_delay_period = 1"
+    job = Job(engine, node, f"{definition} SETTINGS {eager}, cleanup_delay_period_random_add = 0")
+    job.stores()
+    job.then(OTHERS, MERGE)
+    old = f"SELECT count() FROM system.parts WHERE database || '.' || table = '{job.table}' AND NOT active"
+    until(lambda: engine.value(old) == "0", seconds=60)
+    node.stop()
+    node.start()
+    job.repeats()
+    job.then("DELETE FROM {t} WHERE k < 10").stores()
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+def test_rows_that_differ_in_each_run(engine, node):
+    job = Job(engine, node, PLAIN, "k UInt32, id UUID DEFAULT generateUUIDv4()")
+    job.stores()
+    job.then(OTHERS, "DELETE FROM {t} WHERE k = 10").repeats()
+    job.then("DELETE FROM {t} WHERE k < 10").stores()
+    job.then(MERGE, "DELETE FROM {t} WHERE k = 11").is_refused()
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+def test_a_select_whose_source_has_changed(engine, node):
+    source = engine.make("source", "k UInt32", PLAIN)
+    job = Job(engine, node, PLAIN, source=f"SELECT k FROM {source}")
+    job.run().ok()
+    job.then(f"INSERT INTO {source} VALUES (1)").stores([1])
+    job.then(f"INSERT INTO {source} VALUES (2)").repeats([1])
+    job.then("TRUNCATE TABLE {t}").stores([1, 2])
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+def test_rows_that_a_merge_has_cancelled(engine, node):
+    columns = "k UInt32, sign Int8 DEFAULT -1"
+    job = Job(engine, node, "ENGINE = CollapsingMergeTree(sign) ORDER BY k", columns, "VALUES (1)")
+    job.then("INSERT INTO {t} VALUES (1, 1)").run().ok()
+    job.then(MERGE).repeats([])
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+def test_views_and_tokens(engine, node):
+    job, seen = Job(engine, node, PLAIN), engine.make("seen", "k UInt32", PLAIN)
+    job.then(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {seen} AS SELECT k FROM {{t}}").stores()
+    job.then("TRUNCATE TABLE {t}").is_refused()
+    job.then(f"TRUNCATE TABLE {seen}").stores()
+    assert engine.count(seen) == 3
+
+    job = Job(engine, node, REPLICATED)
+    for _ in range(2):
+        job.then("TRUNCATE TABLE {t}").stores(insert_deduplication_token="a")
+    job.then("ALTER TABLE {t} DROP PARTITION 0").is_refused(insert_deduplication_token="a")
+
+
+@pytest.mark.slow
+def test_at_other_nodes(start_shards):
+    shards = start_shards(2, 2, implicit_transactions="true")
+    shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    local = shards.table("t_local")
+
+    def run(at, table=local):
+        return ask(shards.nodes[at].url, body=f"INSERT INTO {table} VALUES (1), (2), (3), (4)", query_id=table)
+
+    def counts():
+        shards.query_all(f"SYSTEM SYNC REPLICA {local}")
+        return shards.counts("t_local")
+
+    shards.query_all(f"SYSTEM STOP FETCHES {local}")
+    for at in range(4):
+        until(lambda at=at: run(at).status == 200)
+    shards.query_all(f"SYSTEM START FETCHES {local}")
+    assert counts() == [4, 4, 0, 0]
+    shards.query_all(f"TRUNCATE TABLE {local} SETTINGS alter_sync = 2")
+    for at in 1, 0:
+        until(lambda at=at: run(at).status == 200)
+    assert counts() == [4, 4, 0, 0]
+
+    run(0, shards.table("t")).ok()
+    shards.query_all(f"TRUNCATE TABLE {local} SETTINGS alter_sync = 2")
+    assert run(0, shards.table("t")).status == 409
