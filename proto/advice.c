@@ -483,6 +483,13 @@ static void advise_finished(FILE *why, FILE *next, const json_t *record)
               next);
         return;
     }
+    if (chxa_has_cause(record, CAUSE_ALTER_MISSED)) {
+        fputs(reason, why);
+        fputs("some of its rows are in the table as they were before the ALTER. Unless that was "
+              "mended since, drop their parts, and restore the rows that this lists:\nchxa fsck",
+              next);
+        return;
+    }
     bool is_unknown = strcmp(heuristic, "hazard") == 0;
     fprintf(why, "heuristic end (%s): %s. %s", heuristic,
             is_unknown ? "rows may be missing" : "an operator gave rows up", reason);

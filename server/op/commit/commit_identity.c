@@ -107,6 +107,7 @@ static bool is_another(const struct commit *commit, const char *staged, const ch
 
 #define RECREATED "was created again after its parts were attached"
 #define RENAMED   "had a column renamed while these parts were being attached"
+#define ALTERED   "was altered while these parts were being attached"
 #define UNPROVEN  "may have been restored, or lost parts, after these parts were attached"
 
 /* The outcome names only the first table of each cause. */
@@ -120,7 +121,9 @@ static void tell_hazard(struct commit *commit, const struct chxa_target *target,
     commit->outcome_causes |= cause;
     *reason = mem_printf("hazard: %s.%s %s, and may lack their %s. The parts are kept in lost/%s%s",
                          target->database, target->table, what,
-                         cause == CAUSE_COLUMN_RENAMED ? "values in it" : "rows",
+                         cause == CAUSE_COLUMN_RENAMED ? "values in it"
+                         : cause == CAUSE_ALTER_MISSED ? "rows in its new form"
+                                                       : "rows",
                          before ? "; " : "", before ? before : "");
     free(before);
 }
@@ -142,6 +145,13 @@ void commit_tell_renamed(struct commit *commit, const struct chxa_target *target
     log_error("hazard: a table " RENAMED ": they move to lost/", "xid=%s table=\"%s.%s\"",
               commit->op.xid, target->database, target->table);
     tell_hazard(commit, target, RENAMED, CAUSE_COLUMN_RENAMED);
+}
+
+void commit_tell_missed(struct commit *commit, const struct chxa_target *target)
+{
+    log_error("hazard: a table " ALTERED ": they move to lost/", "xid=%s table=\"%s.%s\"",
+              commit->op.xid, target->database, target->table);
+    tell_hazard(commit, target, ALTERED, CAUSE_ALTER_MISSED);
 }
 
 /* seen: NULL if nothing can be proven. */

@@ -189,6 +189,8 @@ void commit_suspect_tables(struct commit *commit);
 void commit_identify_tables(struct commit *commit);
 /* Makes the outcome say that a RENAME COLUMN has missed parts of the table. */
 void commit_tell_renamed(struct commit *commit, const struct chxa_target *target);
+/* The same for another ALTER that rewrites parts. */
+void commit_tell_missed(struct commit *commit, const struct chxa_target *target);
 
 /* ---- commit_note.c ---- */
 
@@ -197,8 +199,8 @@ void commit_note_outcome(const struct commit *commit, struct chxa_record *record
 
 /* ---- commit_renamed.c ---- */
 
-/* False if the table never had a column renamed. Otherwise it gives up the parts that a rename has
- * missed, and goes on with commit_identify_tables. */
+/* False if the table fits its parts, and never had a column renamed. Otherwise it gives up the parts
+ * that an ALTER has missed, and goes on with commit_identify_tables. */
 bool commit_checks_renames(struct commit *commit, struct commit_table *table,
                            const struct ch_table *now);
 

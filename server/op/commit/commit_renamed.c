@@ -1,24 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A part of the commit step "record": finds the parts that a RENAME COLUMN has overtaken.
+ * A part of the commit step "record": finds the parts that an ALTER has overtaken.
  *
  * ClickHouse has no ATTACH on a condition, so a rename can come between our last check and the ATTACH.
  * A rename is a mutation of the parts below its block number. A later part keeps the old name, and
  * reads as if it lacked the column. A replica that catches up renames it there too, unless its
  * partition is newer than the mutation.
  *
+ * Any other ALTER that rewrites parts misses them in the same way. One that rewrites none leaves
+ * them as if they had come before it.
+ *
  * Such parts are given up as in commit_identity.c, so lost/ keeps their values.
  */
 #include "op/commit/commit_private.h"
 
 #include "ch/ch_ask.h"
+#include "op/txn/txn_writes.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #define NS_PER_MS 1000000U
 
-/* A row for each rename and partition. A plain table has the one partition "". */
-enum { ALTER, PARTITION, BLOCK, CREATED_S };
+/* A row for each mutation and partition. A plain table has the one partition "". */
+enum { ALTER, PARTITION, BLOCK, CREATED_S, IS_RENAME };
 
 /* For a part whose folder is gone, only the time can tell. */
 static bool may_be_later(const struct commit *commit, const struct commit_part *part,
@@ -60,6 +65,7 @@ static void renames_listed(void *arg, const struct ch_answer *answer)
     }
     json_t *staged = json_loads(table->target->schema, 0, NULL);
     size_t n_before = commit->n_lost;
+    bool by_rename = false;
     for (size_t i = 0; i < ch_row_count(rows); i++) {
         const char *alter = ch_text(rows, i, ALTER);
         if (json_object_get(json_object_get(staged, "alters"), alter) ||
@@ -67,12 +73,16 @@ static void renames_listed(void *arg, const struct ch_answer *answer)
             continue;
         for (size_t j = 0; j < table->n_parts; j++)
             if (table->parts[j].fate == FATE_SURE &&
-                !has_got(commit, &table->parts[j], alter, rows))
+                !has_got(commit, &table->parts[j], alter, rows)) {
                 commit_lose(commit, &table->parts[j]);
+                by_rename |= ch_number(rows, i, IS_RENAME) != 0;
+            }
     }
     json_decref(staged);
-    if (commit->n_lost > n_before)
+    if (by_rename)
         commit_tell_renamed(commit, table->target);
+    else if (commit->n_lost > n_before)
+        commit_tell_missed(commit, table->target);
     commit_identify_tables(commit);
 }
 
@@ -82,14 +92,24 @@ bool commit_checks_renames(struct commit *commit, struct commit_table *table,
     json_t *schema = json_loads(now->schema, 0, NULL);
     bool has_renames = json_object_size(json_object_get(schema, "alters")) > 0;
     json_decref(schema);
-    if (!has_renames || table->target->schema == NULL)
+    struct error error = {0};
+    bool fits = txn_check_schema(commit->op.txn, table->target, now, &error) == 0;
+    error_clear(&error);
+    if ((fits && !has_renames) || table->target->schema == NULL)
         return false;
+    char since_s[sizeof "4294967295"];
+    snprintf(since_s, sizeof since_s, "%u",
+             fits ? UINT32_MAX : (uint32_t)(commit->op.txn->record.created_ms / 1000));
     commit->renamed = table;
-    ch_select_tables(commit->op.coord->client, CH_JSON_ROWS("ttnn"), renames_listed, commit,
-                     "SELECT concat(command, ', ', mutation_id), id, number, toUInt32(create_time)"
-                     " FROM system.mutations LEFT ARRAY JOIN `block_numbers.partition_id` AS id,"
-                     " `block_numbers.number` AS number WHERE database = %q AND table = %q"
-                     " AND match(command, '^[(]?RENAME COLUMN ')",
-                     now->database, now->table);
+    ch_select_tables(
+        commit->op.coord->client, CH_JSON_ROWS("ttnnn"), renames_listed, commit,
+        "SELECT concat(command, ', ', mutation_id), id, number, toUInt32(create_time) AS created,"
+        " match(command, '^[(]?RENAME COLUMN ') AS renames"
+        " FROM system.mutations LEFT ARRAY JOIN `block_numbers.partition_id` AS id,"
+        " `block_numbers.number` AS number WHERE database = %q AND table = %q"
+        " AND (renames OR created >= %s AND match(command, '^[(]?(MODIFY COLUMN|MATERIALIZE "
+        "TTL|DROP (COLUMN|INDEX|PROJECTION))'))"
+        " ORDER BY renames DESC, mutation_id, command",
+        now->database, now->table, since_s);
     return true;
 }

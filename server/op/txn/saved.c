@@ -113,7 +113,7 @@ bool saved_has_parts(const char *root, const char *name)
 bool saved_has_orphans(const struct chxa_record *ended)
 {
     return chxa_record_has_cause(ended, CAUSE_TABLE_RECREATED | CAUSE_PARTS_UNPROVEN |
-                                            CAUSE_COLUMN_RENAMED);
+                                            CAUSE_COLUMN_RENAMED | CAUSE_ALTER_MISSED);
 }
 
 /* The journal calls the parts attached, but their table is gone. Only a commit that is recorded

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A commit whose rows a RENAME COLUMN has missed is no success, and keeps their values."""
+"""A commit whose rows an ALTER has missed is no success, and keeps their values."""
 
 import pytest
 
@@ -47,6 +47,41 @@ def test_the_outcome_tells_whether_values_are_missing(engine, start_node, xid, k
         operator.follows(restored, "If they are missing", status=3)
         operator.follows(restored, "convert the rows")
         assert [engine.value(f"SELECT groupArray(b) FROM {each} WHERE a > 0") for each in (table, later)] == ["[7]"] * 2
+    proxy.close()
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("kind", ["MergeTree", REPLICATED], ids=["plain", "replicated"])
+@pytest.mark.parametrize(
+    ("change", "when", "misses"),
+    [
+        ("MODIFY COLUMN b String", "before", True),
+        ("MODIFY COLUMN b String", "after", False),
+        ("DROP COLUMN b", "before", True),
+        ("MODIFY COLUMN b DEFAULT 9", "before", False),
+    ],
+)
+def test_another_alter_that_has_missed_the_parts(engine, start_node, xid, kind, change, when, misses):
+    table, later = make(engine, "t", kind), make(engine, "later")
+    alter = f"ALTER TABLE {table} {change} SETTINGS alter_sync = 2, mutations_sync = 2"
+    words = b"later` ATTACH PART" if when == "after" else b"ATTACH PART"
+    proxy = Proxy(engine.server.http_port, words, lambda: engine.query(alter), lose=when == "after")
+    node = start_node(engine, "sqlite", clickhouse=proxy.url)
+    client = Client(node.url)
+    client.begin(xid).ok(201)
+    for each in table, later:
+        client.write(xid, f"INSERT INTO {each} FORMAT TSV", b"3\t7\n").ok()
+    record = client.commit(xid).ok()
+    assert (record["heuristic"], record["causes"]) == (("hazard", ["alter_missed"]) if misses else (None, []))
+    if misses:
+        operator = Operator(node.url)
+        operator.reads(xid, "drop their parts")
+        part = engine.value(f"SELECT _part FROM {table} WHERE a = 3")
+        engine.query(f"ALTER TABLE {table} DROP PART '{part}'")
+        restored = operator.restores(client, xid)
+        operator.follows(restored, "If they are missing", status=3)
+        operator.follows(restored, "convert the rows")
+    assert engine.rows(f"SELECT * FROM {table} WHERE a = 3") == [["3"] if "DROP" in change else ["3", "7"]]
     proxy.close()
 
 
