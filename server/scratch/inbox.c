@@ -257,6 +257,19 @@ void inbox_put_create(const struct ch_table *table, const struct ch_caps *caps,
     buf_clear(&columns);
 }
 
+bool inbox_put_guard(const struct ch_table *table, const struct ch_caps *caps,
+                     const struct scratch *inbox, struct buf *sql)
+{
+    if (table->n_disks == 0 || table->old_syntax || strcmp(table->engine, "MergeTree") == 0 ||
+        !ch_params_find(caps->fill_params.items, caps->fill_params.n, CAPS_FILL_SETTING))
+        return false;
+    sql_put(sql,
+            "ALTER TABLE %t ADD CONSTRAINT IF NOT EXISTS " INBOX_GUARD
+            " CHECK getSetting(%q) = " CAPS_FILL_VALUE,
+            inbox->database, inbox->name, CAPS_FILL_SETTING);
+    return true;
+}
+
 /* ---- taking rows out ---- */
 
 /* Over HTTP, Native has each aggregate state in its oldest version. Old servers have no others. */

@@ -44,6 +44,15 @@ void inbox_columns_copy(const struct inbox_columns *columns, struct inbox_column
 bool inbox_columns_equal(const struct inbox_columns *a, const struct inbox_columns *b);
 bool inbox_columns_have(const struct inbox_columns *columns, const char *name);
 
+/* ---- a full inbox ---- */
+
+#define INBOX_GUARD "only_chxad_inserts_here"
+
+/* Appends an ALTER that adds the constraint INBOX_GUARD, which fails any INSERT without
+ * caps->fill_params. False if the count of rows shows such an INSERT, or the server is too old. */
+bool inbox_put_guard(const struct ch_table *table, const struct ch_caps *caps,
+                     const struct scratch *inbox, struct buf *sql);
+
 /* ---- a plain inbox ---- */
 
 /* Appends its CREATE TABLE. */

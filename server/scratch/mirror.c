@@ -11,6 +11,7 @@
  */
 #include "scratch/mirror.h"
 
+#include "base/log.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
@@ -36,6 +37,7 @@ struct statement {
     const char *database;           /* where short names are looked up: the original's; or NULL */
     const struct view *view;        /* the view that it copies, or NULL */
     const struct ch_table *granted; /* the table that it checks our grant for, or NULL */
+    bool is_optional;               /* ClickHouse may refuse any ALTER of an old definition */
 };
 
 struct making {
@@ -190,6 +192,11 @@ static void add_table(struct making *making, size_t i)
     if (table->old_syntax) {
         sql_put(&sql, "SYSTEM STOP MERGES %t", copy->database, copy->name);
         add_statement(making, &sql, NULL);
+    }
+    if (making->params.is_inbox && inbox_put_guard(table, making->params.caps, copy, &sql)) {
+        struct statement *guard = add_statement(making, &sql, NULL);
+        guard->database = table->database;
+        guard->is_optional = true;
     }
 }
 
@@ -633,6 +640,11 @@ static void answered(void *arg, const struct ch_answer *answer)
     if (answer->code && !rejected) {
         making_end(making, answer->error->code, answer->error, NULL);
         return;
+    }
+    if (rejected && making->statements[making->at].is_optional) {
+        log_warn("cannot keep other INSERTs out of an inbox", "inbox=%s error=\"%s\"", params->name,
+                 error_message(answer->error));
+        rejected = false;
     }
     if (!rejected) {
         error_clear(&making->refusal);

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "ch/ch_bytes.h"
 #include "proto/member.h"
+#include "proto/text.h"
 #include "scratch/outbox.h"
 #include "sql/sql.h"
 #include "sql/sql_same.h"
@@ -168,7 +169,8 @@ static char *list_beyond_columns(const char *create, bool keeps_rows)
         for (size_t i = 0; i < (keeps_rows ? sizeof kinds / sizeof kinds[0] : 1); i++)
             if (strncmp(at, kinds[i], strlen(kinds[i])) == 0)
                 from = at;
-        if (from && strncmp(at, IMPLICIT_INDEX, strlen(IMPLICIT_INDEX)) != 0)
+        if (from && strncmp(at, IMPLICIT_INDEX, strlen(IMPLICIT_INDEX)) != 0 &&
+            !chxa_has_prefix(at, "CONSTRAINT " INBOX_GUARD " "))
             buf_printf(&text, "%.*s; ", (int)(next - from), from);
     }
     char *beyond = mem_strdup(buf_str(&text));

@@ -371,6 +371,7 @@ static void entry_make(struct entry *entry, mirror_cb *done)
         .graph = entry->graph,
         .database = entry->home ? entry->home : pool->database,
         .listed = entry->listed.n ? &entry->listed : NULL,
+        .is_inbox = entry->home != NULL,
         .name = entry->name,
         .fsync = pool->config.fsync,
         .running = &entry->request,

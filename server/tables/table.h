@@ -13,6 +13,10 @@
 #include "tables/cluster.h"
 #include "tables/table_stamp.h"
 
+/* One of fill_params. It has no effect on an inbox, and only tells our statements from others. */
+#define CAPS_FILL_SETTING "insert_keeper_fault_injection_seed"
+#define CAPS_FILL_VALUE   "1667790945"
+
 struct ch_caps {
     char *version;          /* for the log and the answers, and to notice an upgrade */
     char *default_database; /* for the node's account */

@@ -132,7 +132,7 @@ static const struct ch_param inbox_read_settings[] = {
 static const struct ch_param fill_settings[] = {
     {"parts_to_delay_insert", "0"},          {"parts_to_throw_insert", "0"},
     {"implicit_transaction", "0"},           {"input_format_connection_handling", "0"},
-    {"input_format_max_block_wait_ms", "0"},
+    {"input_format_max_block_wait_ms", "0"}, {CAPS_FILL_SETTING, CAPS_FILL_VALUE},
 };
 
 static const struct ch_param unlimited_settings[] = {{"max_partitions_per_insert_block", "0"}};

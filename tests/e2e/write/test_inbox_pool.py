@@ -50,6 +50,16 @@ def test_rows_of_others_stay_out(engine, node, table, write, xid):
     wait_for_no_inbox(engine)
 
 
+def test_an_inbox_that_combines_rows_takes_no_others(engine, node):
+    """Its count of rows could not show them."""
+    table = engine.make("t", "k UInt32, n UInt32, CONSTRAINT small CHECK n < 9", "ENGINE = SummingMergeTree ORDER BY k")
+    for k in 1, 2:
+        insert("writes", engine, node, f"INSERT INTO {table} SELECT {k}, 1 FROM numbers(3)", user="ann").ok()
+        stray = insert("direct", engine, node, f"INSERT INTO {the_inbox(engine)} SELECT 7, 7", user="ann")
+        refused(stray, "only_chxad_inserts_here")
+    assert engine.rows(f"SELECT * FROM {table} ORDER BY k") == [["1", "3"], ["2", "3"]]
+
+
 @pytest.mark.slow
 def test_a_failed_or_large_write_drops_its_inbox(engine, table, write):
     refused(write("(k) SELECT throwIf(number = 2500000) FROM numbers(3000000)"), "Code: 395")
