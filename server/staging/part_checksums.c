@@ -120,6 +120,7 @@ static bool parse(struct part_checksums *checksums)
         file->hash = read_hash(&reading);
         const char *compressed = read_bytes(&reading, 1);
         if (compressed && *compressed) {
+            file->is_compressed = true;
             file->plain_bytes = read_varint(&reading);
             file->plain_hash = read_hash(&reading);
         }
@@ -282,7 +283,8 @@ static int file_compare(const void *left, const void *right)
     return order ? order : (a->name_len > b->name_len) - (a->name_len < b->name_len);
 }
 
-void part_checksums_total(const struct part_checksums *checksums, char ret_hex[PART_HASH_BYTES + 1])
+static void hash_files(const struct part_checksums *checksums, bool is_plain,
+                       char ret_hex[PART_HASH_BYTES + 1])
 {
     size_t n = checksums->n_files;
     struct part_checksum *files = mem_array(n + 1, sizeof *files);
@@ -290,14 +292,26 @@ void part_checksums_total(const struct part_checksums *checksums, char ret_hex[P
     memcpy(files, checksums->files, n * sizeof *files);
     qsort(files, n, sizeof *files, file_compare);
     for (size_t i = 0; i < n; i++) {
+        if (is_plain && !files[i].is_compressed)
+            continue;
         put_word(&all, files[i].name_len);
         buf_append(&all, files[i].name, files[i].name_len);
-        put_hash(&all, files[i].hash);
+        put_hash(&all, is_plain ? files[i].plain_hash : files[i].hash);
     }
     struct city_hash total = sip_hash_128(buf_str(&all), all.len);
     snprintf(ret_hex, PART_HASH_BYTES + 1, "%016" PRIx64 "%016" PRIx64, total.high, total.low);
     buf_clear(&all);
     free(files);
+}
+
+void part_checksums_total(const struct part_checksums *checksums, char ret_hex[PART_HASH_BYTES + 1])
+{
+    hash_files(checksums, false, ret_hex);
+}
+
+void part_checksums_plain(const struct part_checksums *checksums, char ret_hex[PART_HASH_BYTES + 1])
+{
+    hash_files(checksums, true, ret_hex);
 }
 
 bool part_checksums_are_of(const struct part_checksums *checksums,

@@ -33,6 +33,7 @@ struct part_checksum {
     struct city_hash hash;
     uint64_t plain_bytes; /* uncompressed size; 0: the file is not compressed */
     struct city_hash plain_hash;
+    bool is_compressed; /* also if it is empty */
 };
 
 struct part_checksums {
@@ -73,6 +74,9 @@ void part_checksums_add(const struct part_checksums *checksums, const char *name
 
 /* ClickHouse's hash of a whole part: system.parts.hash_of_all_files. */
 void part_checksums_total(const struct part_checksums *checksums,
+                          char ret_hex[PART_HASH_BYTES + 1]);
+/* system.parts.uncompressed_hash_of_compressed_files, which a mark does not change. */
+void part_checksums_plain(const struct part_checksums *checksums,
                           char ret_hex[PART_HASH_BYTES + 1]);
 /* True if this is the list of the projection that has that entry in its part's list. */
 bool part_checksums_are_of(const struct part_checksums *checksums,

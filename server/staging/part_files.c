@@ -215,6 +215,9 @@ static int identify(int dir, struct chxa_part *part)
         part_checksums_total(&checksums, hex);
         hex[CHXA_IDENTITY_DIGITS] = '\0';
         part->identity = strtoull(hex, NULL, 16);
+        part_checksums_plain(&checksums, hex);
+        hex[CHXA_IDENTITY_DIGITS] = '\0';
+        part->plain_hash = strtoull(hex, NULL, 16);
         part->content = part_checksums_values(&checksums);
     }
     part_checksums_clear(&checksums);

@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "proto/text.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
@@ -17,6 +18,17 @@ struct load {
     table_window_cb *done;
     void *arg;
 };
+
+bool table_window_has_passed(const struct table_window *window,
+                             const struct window_partition *partition, uint64_t block,
+                             uint64_t written_s)
+{
+    bool is_replicated = chxa_has_prefix(window->engine, "Replicated");
+    /* A replicated table numbers the blocks of each partition. */
+    uint64_t last = is_replicated ? partition->last_block : window->last_block;
+    return last > block && (last - block >= window->blocks ||
+                            (is_replicated && partition->newest_s > written_s + window->seconds));
+}
 
 /* The table's own value of a setting, or else the server's. */
 static void put_setting(struct buf *sql, const char *name, const char *defaults)

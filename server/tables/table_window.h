@@ -29,6 +29,11 @@ struct table_window {
     size_t n_partitions;
 };
 
+/* True if later INSERTs have pushed a block of that partition out of the window. */
+bool table_window_has_passed(const struct table_window *window,
+                             const struct window_partition *partition, uint64_t block,
+                             uint64_t written_s);
+
 /* The window is valid during the call. Errors as in ch_ask.h. */
 typedef void table_window_cb(void *arg, int code, struct error *error,
                              const struct table_window *window);

@@ -200,10 +200,8 @@ static enum dedup_verdict judge_partition(const struct table_window *window, con
     if (noted == NULL)
         return has_old_part ? DEDUP_DROPS : DEDUP_UNKNOWN;
     uint64_t block = (uint64_t)json_integer_value(noted);
-    /* A replicated table numbers the blocks of each partition. */
-    uint64_t last = is_replicated ? partition->last_block : window->last_block;
-    if (partition->first_block > block || (last > block && last - block >= window->blocks) ||
-        (is_replicated && last > block && partition->newest_s > committed_s + window->seconds))
+    if (partition->first_block > block ||
+        table_window_has_passed(window, partition, block, committed_s))
         return DEDUP_STORES;
     /* After a restart, a plain table may give out the numbers of dropped blocks again. */
     return is_replicated || has_old_part || window->started_s <= committed_s ? DEDUP_DROPS

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "op/session/outcome.h"
 #include "op/session/session_state.h"
+#include "op/session/twins.h"
 #include "record/record_branch.h"
 #include "tables/table_window.h"
 
@@ -30,7 +31,7 @@ struct once {
     json_t *parts;     /* dedup_list_parts */
     const char *doubt; /* why an equal batch cannot be dropped; or NULL */
     bool is_sharded;   /* then the table is that of this node's shard, or NULL */
-    bool is_repeat;
+    bool is_repeat, has_twins;
     coord_cb *done;
     void *arg;
 };
@@ -96,13 +97,16 @@ static void once_fail(struct once *once, const char *cause)
 static void once_refuse(struct once *once, const char *cause)
 {
     struct error error = {0};
-    error_set(
-        &error, CHXA_E_TARGET_UNSUPPORTED,
-        "this INSERT looks like a repeat of transaction %s, which was committed. chxad cannot "
-        "tell whether ClickHouse would drop all of it, because %s. Nothing was inserted. To "
-        "store the rows again, set insert_deduplicate = 0, or deduplicate_insert = 'disable' "
-        "if ClickHouse has that setting",
-        once->committed.xid, cause);
+    char *earlier = once->has_twins
+                        ? mem_strdup("an earlier one")
+                        : mem_printf("transaction %s, which was committed", once->committed.xid);
+    error_set(&error, CHXA_E_TARGET_UNSUPPORTED,
+              "this INSERT looks like a repeat of %s. chxad cannot "
+              "tell whether ClickHouse would drop all of it, because %s. Nothing was inserted. To "
+              "store the rows again, set insert_deduplicate = 0, or deduplicate_insert = 'disable' "
+              "if ClickHouse has that setting",
+              earlier, cause);
+    free(earlier);
     once_end(once,
              &(struct coord_reply){.code = error.code, .error = &error, .record = &once->own});
     error_clear(&error);
@@ -177,12 +181,34 @@ static void claimed(void *arg, const struct coord_reply *reply)
         commit(once->coord, once->caller, once->own.xid, committed, once);
 }
 
-static void claim(struct once *once)
+static void begin_claim(struct once *once)
 {
     char *meta = claim_meta(once, NULL);
     const struct coord_begin params = {.caller = once->caller, .meta = meta, .options.copies = 1};
     coord_begin(once->coord, once->claim, &params, claimed, once);
     free(meta);
+}
+
+static void twins_found(void *arg, int code, struct error *error, bool found)
+{
+    struct once *once = arg;
+    once->has_twins = found;
+    if (code)
+        once_fail(once, error_message(error));
+    else if (found)
+        once_refuse(once, "the table has an equal part from another batch, another user or a "
+                          "direct INSERT");
+    else
+        begin_claim(once);
+}
+
+/* ClickHouse knows a view's parts by the INSERT behind them, and not by their values. */
+static void claim(struct once *once)
+{
+    if (once->table && once->needed_scope == DEDUP_TABLE)
+        twins_find(once->coord, once->own.xid, once->database, once->table, twins_found, once);
+    else
+        begin_claim(once);
 }
 
 static void claim_forgotten(void *arg, const struct coord_reply *reply)

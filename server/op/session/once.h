@@ -12,6 +12,7 @@
  *   after the decision      a commit. It waits for that, and is dropped.
  *
  * A batch is dropped only if its table still has the earlier rows. In doubt, it is refused.
+ * So is a batch without a claim if the table has one of its parts (twins.h).
  *
  * Threads: the loop's.
  */

@@ -126,6 +126,28 @@ def test_rows_that_a_delete_has_spared_are_not_doubled(engine, node, definition)
 
 
 @pytest.mark.slow
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("definition", [WINDOW, f"{REPLICATED} SETTINGS min_bytes_for_wide_part = 0"], ids=["window", "wide"])
+def test_a_part_that_another_insert_has_left_is_not_doubled(engine, node, definition):
+    send = over_http(node.url)
+    for first, again in (over_http(engine.server.url), "(1), (2)"), (send, "(2), (3)"):
+        table = engine.make(new_name(), "k UInt32, s Array(Nullable(String))", definition)
+        first(table, [1, 2])
+        for step in "SELECT 1", f"OPTIMIZE TABLE {table} FINAL":
+            engine.query(step)
+            assert is_refused(node, f"INSERT INTO {table} (k) VALUES {again}"), (again, step)
+        send(table, [2, 4])  # equal rows in another part are no repeat
+        assert engine.count(table) == 4
+    for removal in "TRUNCATE TABLE {}", "DELETE FROM {} WHERE k = 2":
+        table = engine.make(new_name(), "k UInt32", definition)
+        over_http(engine.server.url)(table, [2])
+        engine.query(removal.format(table))
+        send(table, [2])
+        assert engine.count(table) == 1
+    assert not Client(node.url).list(unfinished=1).ok()["transactions"]
+
+
+@pytest.mark.slow
 def test_a_spared_row_that_was_updated(engine, node):
     table = engine.make("t", "k UInt32, v UInt8", REPLICATED)
     over_http(node.url)(table, [2, 4])
