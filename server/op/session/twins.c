@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_version.h"
 #include "op/session/part_fate.h"
 #include "op/session/rows_left.h"
 #include "op/txn/txn_writes.h"
@@ -30,6 +31,7 @@ struct search {
     const char *xid, *database, *table;
     json_t *staged; /* "<hash> <partition id>" of each staged part, as keys */
     json_t *twins;
+    bool needs_all; /* ClickHouse would drop all of the parts, or none */
     twins_cb *done;
     void *arg;
 };
@@ -97,9 +99,11 @@ static void parts_listed(void *arg, const struct ch_answer *answer)
     const json_t *rows = answer->rows;
     const char **partitions = mem_array(ch_row_count(rows) + 1, sizeof *partitions);
     size_t n = 0;
+    json_t *matched = json_object();
     for (size_t i = 0; i < ch_row_count(rows); i++) {
         char *key = mem_printf("%s %s", ch_text(rows, i, PLAIN_HASH), ch_text(rows, i, PARTITION));
         if (json_object_get(search->staged, key)) {
+            json_object_set_new(matched, key, json_true());
             partitions[n++] = ch_text(rows, i, PARTITION);
             json_array_append_new(search->twins,
                                   json_pack("[s, s, I, I]", ch_text(rows, i, PARTITION),
@@ -109,7 +113,9 @@ static void parts_listed(void *arg, const struct ch_answer *answer)
         }
         free(key);
     }
-    if (n)
+    bool has_all = json_object_size(matched) == json_object_size(search->staged);
+    json_decref(matched);
+    if (n && (has_all || !search->needs_all))
         table_window_load(search->coord->client, &search->coord->caps, search->database,
                           search->table, partitions, n, window_read, search);
     else
@@ -117,12 +123,24 @@ static void parts_listed(void *arg, const struct ch_answer *answer)
     free(partitions);
 }
 
+/* A block gives each partition one part. */
+static bool is_one_block(const struct chxa_part *parts, size_t n_parts)
+{
+    json_t *partitions = json_object();
+    for (size_t i = 0; i < n_parts; i++)
+        json_object_set_new(partitions, parts[i].partition_id, json_true());
+    bool is_one = json_object_size(partitions) == n_parts;
+    json_decref(partitions);
+    return is_one;
+}
+
 void twins_find(struct coord *coord, const char *xid, const char *database, const char *table,
                 twins_cb *done, void *arg)
 {
     const struct txn *txn = txn_find(coord, xid);
     struct search *search = mem_alloc(sizeof *search);
-    *search = (struct search){coord, xid, database, table, json_object(), json_array(), done, arg};
+    *search =
+        (struct search){coord, xid, database, table, json_object(), json_array(), false, done, arg};
     struct chxa_target target = {.database = mem_strdup(database), .table = mem_strdup(table)};
     size_t n_parts = 0;
     struct chxa_part *parts = txn ? record_parts(&txn->record, &target, &n_parts) : NULL;
@@ -134,6 +152,8 @@ void twins_find(struct coord *coord, const char *xid, const char *database, cons
         buf_printf(&hashes, ", '%.*s'", (int)CHXA_IDENTITY_DIGITS, key);
         free(key);
     }
+    search->needs_all =
+        ch_version_compare(coord->caps.version, "26.7") >= 0 && is_one_block(parts, n_parts);
     free(parts);
     free(target.database);
     free(target.table);

@@ -2,6 +2,7 @@
  *
  * Looks in a table for the *twins* of staged parts: parts with the same values that an earlier INSERT
  * has left, through us or not. ClickHouse deduplicates each part, so it may drop those that have one.
+ * 26.7 compares whole blocks instead, so there each part of a block must have one.
  *
  * It finds a twin only while system.parts lists it: after a merge, for old_parts_lifetime.
  *
