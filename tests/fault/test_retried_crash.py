@@ -14,14 +14,15 @@ from sql_session import keys
 
 @pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["25.8"])
-def test_killed_before_and_within_each_step(engine, home):
+@pytest.mark.parametrize("reruns", [False, True], ids=["batches", "one query id"])
+def test_killed_before_and_within_each_step(engine, home, reruns):
     table = engine.make("t", "k UInt32", "ENGINE = ReplicatedMergeTree('/retried/{database}', 'r') ORDER BY k")
     life = Life(home, f"sqlite:{home}/chxa.db", engine, implicit_transactions="true", implicit_deduplication="true")
-    sent = []
+    sent, named = [], {"query_id": "job"} if reruns else {}
 
     def is_answered():
         try:
-            reply = ask(life.server.url, body=f"INSERT INTO {table} VALUES ({sent[-1]})")
+            reply = ask(life.server.url, body=f"INSERT INTO {table} VALUES ({sent[-1]})", **named)
         except (OSError, http.client.HTTPException):
             life.buried()
             return False
@@ -30,13 +31,17 @@ def test_killed_before_and_within_each_step(engine, home):
     def ship(fault):
         renew_time_limit()
         life.arm(fault)
+        if reruns:
+            engine.query(f"TRUNCATE TABLE {table}")
+            sent.clear()
         sent.append(len(sent))
         until(is_answered, life.server.log_tail)
         life.settle()
         assert keys(engine, table) == sent, f"{fault}\n{life.server.log_tail(40)}"
 
     try:
-        ship("")
+        for _ in range(1 + reruns):
+            ship("")
         faults = [
             f"{place}:crash:{nth + 1}"
             for place, count in life.visits().items()
