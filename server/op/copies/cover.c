@@ -17,6 +17,7 @@
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
+#include "tables/table_order.h"
 
 #include <stdlib.h>
 
@@ -96,6 +97,7 @@ static void take_table(struct cover_table *table, const struct chxa_record *reco
                                          .n_roots = target->n_roots};
     for (size_t i = 0; i < target->n_roots; i++)
         table->target.roots[i] = mem_strdup(target->roots[i]);
+    table->is_ordered = table->n_parts && table_order_matters(target->schema);
     table->parts = mem_array(table->n_parts, sizeof *table->parts);
     for (size_t i = 0; i < table->n_parts; i++) {
         table->parts[i].part = parts[i];
@@ -561,6 +563,11 @@ static bool has_losses(const struct pass *pass, const struct replica_view *view)
     return view->lost != (is_restored(pass, view) ? 0 : noted_number(pass, "lost"));
 }
 
+static bool may_follow_prepare(const struct pass *pass, uint64_t zxid)
+{
+    return zxid > (current(pass)->restored ? 0 : noted_number(pass, "ids"));
+}
+
 static bool is_same_replica(const struct replica_view *a, const struct replica_view *b)
 {
     return a->table_born == b->table_born && a->table_born_s == b->table_born_s &&
@@ -581,7 +588,7 @@ static void take_view(struct pass *pass, const struct replica_view *view)
     table->viewed = true;
     table->restored = is_restored(pass, view);
     table->losses = has_losses(pass, view);
-    table->mutated = view->mutated > (table->restored ? 0 : noted_number(pass, "ids"));
+    table->mutated = may_follow_prepare(pass, view->mutated);
     /* A member of ZooKeeper that is behind may not know the replica yet. */
     table->dropped = view->born != noted_number(pass, "born") &&
                      (table->restored || view->replicas_changed > noted_number(pass, "born"));
@@ -788,6 +795,7 @@ static void proofs_known(void *arg, int code, struct error *error,
     if (has_failed(pass, code, error))
         return;
     table->moves = replica_proof_awaits_moves(seen);
+    table->mutated = table->mutated || may_follow_prepare(pass, replica_proof_patched(seen));
     for (size_t i = 0; i < table->n_parts; i++) {
         struct cover_part *part = &table->parts[i];
         if (!cover_lacks(part))

@@ -14,7 +14,9 @@
  * All that a proof rests on was seen while the table, this replica and lost_part_count stayed the
  * same. An inactive part proves nothing: ClickHouse may have refused it. An empty queue only shows that
  * waiting is of no use. The part is then attached anew if an empty one has taken its place. It waits
- * for a person otherwise, and also after a mutation, which would not apply to the new part.
+ * for a person otherwise, and also where its new block number could change the table's rows: after a
+ * mutation, which would not apply to it, and in an engine that goes by the order of the parts. There,
+ * no look for later parts would do, because an INSERT can come before the ATTACH.
  *
  * While the source cannot serve a fetch, the parts are offered: clones wait in detached/, and
  * ClickHouse takes those that were published. That cannot double a row. But a replica that takes an

@@ -44,6 +44,7 @@ struct cover_table {
     struct chxa_target target;
     struct cover_part *parts;
     size_t n_parts;
+    bool is_ordered; /* tables/table_order.h */
     bool may_have_offers;
     uint64_t verify_ms; /* monotonic: when offered parts are read again */
     /* The lists had none of its open parts at these counts. */

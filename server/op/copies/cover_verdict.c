@@ -19,6 +19,9 @@
 #define AFTER_MUTATION                                                                             \
     "If you let chxad attach its rows again, repeat each DELETE and UPDATE since the commit for "  \
     "them. "
+#define AFTER_NEWER_ROWS                                                                           \
+    "If you let chxad attach its rows again, they come after all rows that the table has got "     \
+    "since, and its engine goes by that order: check the keys that have newer rows afterwards. "
 
 size_t cover_count(const struct cover_table *table, enum standing standing)
 {
@@ -63,7 +66,7 @@ void cover_take_proofs(struct cover_table *table)
         else if (holds || (part->dropped && part->standing == STANDING_FETCHED))
             take_drop(table, part);
         else if (part->standing == STANDING_FETCHED && part->replaced && part->folder == NULL &&
-                 !table->mutated)
+                 !table->mutated && !table->is_ordered)
             part->standing = STANDING_EMPTIED;
     }
     cover_set_standing(table, STANDING_FETCHED, STANDING_UNKNOWN);
@@ -225,13 +228,13 @@ static bool awaits_person(struct cover *cover)
     staging_dir_name(cover->xid, name);
     give(cover, COVER_STUCK,
          mem_printf("hazard: it is no longer known whether %s.%s has %zu parts; the first is %s "
-                    "(%llu rows). %s%sLook for its rows in the table, and add a line to the file "
+                    "(%llu rows). %s%s%sLook for its rows in the table, and add a line to the file "
                     "%s/chxa/%s/journal. If they are there: 'done %llu ;'. If not: 'anew %llu ;'",
                     table->target.database, table->target.table,
                     cover_count(table, STANDING_UNKNOWN), first->part.name,
                     (unsigned long long)first->part.rows, why_unknown(table, first),
-                    table->mutated ? AFTER_MUTATION : "", table->target.roots[first->part.disk],
-                    name, number, number));
+                    table->mutated ? AFTER_MUTATION : "", table->is_ordered ? AFTER_NEWER_ROWS : "",
+                    table->target.roots[first->part.disk], name, number, number));
     return true;
 }
 

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "proto/member.h"
+#include "proto/text.h"
 #include "sql/sql.h"
 #include "staging/part_files.h"
 
@@ -20,6 +21,7 @@
 /* The level in the name of a range, which stands for all earlier parts of a partition. */
 #define RANGE_LEVEL  "_999999999"
 #define AWAITS_MOVES "moves"
+#define PATCHED      "patched "
 
 enum list { LIST_ACTIVE, LIST_REGISTERED, LIST_DROPS, LIST_COUNT };
 enum { COLUMN_NAME, COLUMN_HASHES, COLUMN_REPLICA };
@@ -148,6 +150,17 @@ bool replica_proof_awaits_moves(const struct replica_parts_seen *seen)
     return false;
 }
 
+uint64_t replica_proof_patched(const struct replica_parts_seen *seen)
+{
+    const json_t *rows = seen->lists[LIST_DROPS].rows;
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const char *text = member_at(json_array_get(rows, i), COLUMN_NAME);
+        if (chxa_has_prefix(text, PATCHED))
+            return strtoull(text + strlen(PATCHED), NULL, 10);
+    }
+    return 0;
+}
+
 bool replica_proof_matches(const struct replica_parts_seen *seen, const char *source,
                            const char *partition_id)
 {
@@ -245,6 +258,9 @@ static void put_drops(const struct question *question, struct buf *sql)
     buf_puts(sql,
              " UNION ALL SELECT '" AWAITS_MOVES "' FROM system.replicas"
              " WHERE queue_size > inserts_in_queue + merges_in_queue + part_mutations_in_queue");
+    buf_puts(sql, " UNION ALL SELECT concat('" PATCHED "', toString(max(pzxid)))");
+    put_from(replica, replica->path, "block_numbers", sql);
+    buf_puts(sql, " AND name LIKE 'patch-%'");
 }
 
 static void read_entries(json_t *rows, struct entries *list)

@@ -51,6 +51,9 @@ enum replica_proof replica_proof_of(const struct replica_parts_seen *seen, const
 /* Pure. True if some table of this server may still have to get parts by a MOVE or REPLACE PARTITION.
  * The rows of a dropped part may be among them. Known only with `thorough`. */
 bool replica_proof_awaits_moves(const struct replica_parts_seen *seen);
+/* Pure. The zxid of the last UPDATE or DELETE that has made a patch part, and so no mutation; or 0.
+ * Known only with `thorough`. */
+uint64_t replica_proof_patched(const struct replica_parts_seen *seen);
 /* Pure. For a part that the replica `source` has published, and whose name ZooKeeper has forgotten.
  * Its rows are then in one of that replica's merged parts. True if this replica has them all. */
 bool replica_proof_matches(const struct replica_parts_seen *seen, const char *source,

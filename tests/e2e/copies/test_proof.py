@@ -196,10 +196,20 @@ def test_rows_that_were_moved_keep_their_copy_until_they_arrive(pair, owner_is_l
         assert (other.engine.count(final), other.engine.count(pair.table)) == (ROWS, 0)
 
 
-def test_deleted_rows_do_not_come_back_unasked(pair):  # noqa: F811
+DELETES = {
+    "mutation": "ALTER TABLE {} DELETE WHERE k < 5 SETTINGS mutations_sync = 1",
+    "patch": "DELETE FROM {} WHERE k < 5 SETTINGS lightweight_delete_mode = 'lightweight_update_force'",
+}
+
+
+@pytest.mark.parametrize("way", DELETES)
+def test_deleted_rows_do_not_come_back_unasked(pair, way):  # noqa: F811
     owner, other = pair[0], pair[1]
+    if way == "patch":
+        settings = "enable_block_number_column = 1, enable_block_offset_column = 1"
+        pair.shards.query_all(f"ALTER TABLE {pair.table} MODIFY SETTING {settings}")
     committed_alone(pair)
-    owner.engine.query(f"ALTER TABLE {pair.table} DELETE WHERE k < 5 SETTINGS mutations_sync = 1")
+    owner.engine.query(DELETES[way].format(pair.table))
     other.node.bury()
     owner.lose()
     owner.drop_replica()
@@ -209,6 +219,34 @@ def test_deleted_rows_do_not_come_back_unasked(pair):  # noqa: F811
     other.node.wait_up()
     until(lambda: "repeat each DELETE" in (other.client.get("x")["reason"] or ""), lambda: other.client.get("x"))
     assert other.engine.count(pair.table) == 0
+
+
+@pytest.mark.parametrize(("engine", "final"), [("Replacing", "1\t-1"), ("Collapsing", "")])
+def test_lost_rows_do_not_overtake_newer_ones_unasked(start_machines, engine, final):
+    owner, other = machines = start_machines(1, 2, commit_retry_ms=100)
+    shards, sign = machines.shards, ", s" if engine == "Collapsing" else ""
+    table, path = shards.table("t"), f"/ordered/{shards.home.name}"
+    shards.query_all(
+        f"CREATE TABLE {table} (k UInt64, s Int8) "
+        f"ENGINE = Replicated{engine}MergeTree('{path}', '{{replica}}'{sign}) ORDER BY k"
+    )
+    owner.engine.query(f"SYSTEM STOP REPLICATED SENDS {table}")
+    owner.client.prepared("x", table, b"1\t1\n", copies=2)
+    owner.client.commit("x").ok()
+    other.node.bury()
+    owner.lose()
+    owner.drop_replica()
+    other.engine.query(f"INSERT INTO {table} VALUES (1, -1)")
+    until(lambda: number_at(other, "sum(lost_part_count)", "replicas"), seconds=200, pause=0.5)
+    other.node.spawn()
+    other.node.wait_up()
+    until(lambda: "goes by that order" in (other.client.get("x")["reason"] or ""), lambda: other.client.get("x"))
+    assert other.engine.value(f"SELECT * FROM {table} FINAL") == final
+    say_anew(other)
+    until(lambda: other.engine.value(f"SELECT * FROM {table} FINAL") == "1\t1")
+    if engine == "Replacing":
+        other.engine.query(f"INSERT INTO {table} SETTINGS insert_deduplicate = 0 VALUES (1, -1)")
+        assert other.engine.value(f"SELECT * FROM {table} FINAL") == final
 
 
 def test_a_copy_whose_tables_are_created_again_everywhere_moves_to_lost(pair):  # noqa: F811
