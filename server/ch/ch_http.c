@@ -92,6 +92,7 @@ struct ch_request {
     uint64_t started_us;
     bool is_call; /* see ch_call */
     bool is_health_check;
+    bool limits_retries;
     struct ch_shape shape;
 
     CURL *easy;
@@ -148,6 +149,7 @@ struct ch_client {
     size_t n_handles;      /* open libuv handles: both timers and the watches */
     char *url;             /* scheme://host:port/? and the parameters that are always sent */
     struct buf overrides;  /* more parameters, see ch_client_override */
+    bool limits_retries;   /* see ch_client_limit_retries */
     size_t shared_bytes;   /* the start of them that uploads get */
     struct curl_slist *query_headers, *upload_headers;
     char *ca_file, *certificate_file, *key_file; /* or NULL */
@@ -341,6 +343,28 @@ bool ch_refuses_login(int ch_code)
     return ch_code_is(ch_code, CH_KIND_LOGIN);
 }
 
+/* The same number also stands for ZooKeeper's answers, such as a missing right. */
+static bool is_cut_from_keeper(int ch_code, const char *text)
+{
+    return ch_code == CH_KEEPER_EXCEPTION &&
+           (strstr(text, "Connection loss") || strstr(text, "Session expired") ||
+            strstr(text, "Operation timeout") || strstr(text, "connecting to ZooKeeper"));
+}
+
+/* If the answer is to be JSON, ClickHouse puts its exception into an empty result. */
+static int fail_with_exception(struct ch_request *request, int ch_code, const char *text)
+{
+    json_t *result = request->shape.is_json ? json_loads(text, 0, NULL) : NULL;
+    const char *inner = json_string_value(json_object_get(result, "exception"));
+    text = inner ? inner : text;
+    int code = request->limits_retries && is_cut_from_keeper(ch_code, text)
+                   ? CHXA_E_CLICKHOUSE_UNAVAILABLE
+                   : CHXA_E_CLICKHOUSE_REJECTED;
+    error_set(&request->error, code, "%.*s", (int)ch_response_trimmed(text), text);
+    json_decref(result);
+    return code;
+}
+
 static int classify(struct ch_request *request, CURLcode result)
 {
     struct ch_response *response = &request->response;
@@ -362,8 +386,7 @@ static int classify(struct ch_request *request, CURLcode result)
                              "ClickHouse refuses chxad's own account: check clickhouse_user and "
                              "clickhouse_password_file. %.*s",
                              (int)ch_response_trimmed(text), text);
-        return error_set(error, CHXA_E_CLICKHOUSE_REJECTED, "%.*s", (int)ch_response_trimmed(text),
-                         text);
+        return fail_with_exception(request, number, text);
     }
     text = buf_str(&response->body);
     if (status >= 300 && status < 500)
@@ -897,6 +920,10 @@ static bool set_url(struct ch_request *request, const struct ch_statement *state
                    is_clients ? client->shared_bytes : client->overrides.len);
     if (statement->query_id)
         fits = put_param(&url, "query_id", statement->query_id);
+    request->limits_retries =
+        client->limits_retries && statement->n_account == 0 && statement->shape.columns;
+    if (request->limits_retries)
+        fits = fits && put_param(&url, CH_READ_RETRIES, CH_READ_RETRIES_MAX);
     for (size_t i = 0; i < statement->n_params; i++)
         fits = fits && put_param(&url, statement->params[i].name, statement->params[i].value);
     if (request->end == FAULT_REFUSED)
@@ -1533,6 +1560,11 @@ void ch_client_override(struct ch_client *client, const struct ch_param *setting
         if (i < n_shared)
             client->shared_bytes = client->overrides.len;
     }
+}
+
+void ch_client_limit_retries(struct ch_client *client, bool limits)
+{
+    client->limits_retries = limits;
 }
 
 uv_loop_t *ch_client_loop(const struct ch_client *client)

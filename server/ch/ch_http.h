@@ -88,6 +88,13 @@ void ch_client_close(struct ch_client *client, void (*on_closed)(void *arg), voi
 void ch_client_override(struct ch_client *client, const struct ch_param *settings, size_t n,
                         size_t n_shared);
 
+/* Without its ZooKeeper, ClickHouse retries a read of system.zookeeper for over two minutes, by the
+ * setting that INSERTs have for that. No copy can take over meanwhile. With `limits`, the account's
+ * queries for rows get 1.5 seconds of retries, and then CLICKHOUSE_UNAVAILABLE. */
+#define CH_READ_RETRIES     "insert_keeper_max_retries"
+#define CH_READ_RETRIES_MAX "4"
+void ch_client_limit_retries(struct ch_client *client, bool limits);
+
 struct ch_answer {
     int code;         /* 0 or an error above */
     int http_status;  /* 0 when there was no response */

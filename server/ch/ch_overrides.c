@@ -11,6 +11,7 @@
 #include "sql/no_effect.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 static const struct ch_param fixed[] = {
     /* These could drop rows without an error. */
@@ -48,10 +49,11 @@ static const struct ch_param fixed[] = {
     {"max_result_bytes", "0"},
     {"show_table_uuid_in_table_create_query_if_not_nil", "0"},
     {"output_format_parallel_formatting", "0"},
+    {CH_READ_RETRIES, CH_READ_RETRIES_MAX}, /* only for reads */
 };
 
 #define N_FIXED    (sizeof fixed / sizeof fixed[0])
-#define N_OPTIONAL 11u
+#define N_OPTIONAL 12u
 
 /* Overridden whatever their value, because the profile may change while the node runs. */
 #define ALWAYS                                                                                     \
@@ -99,11 +101,15 @@ static bool is_shared(const char *name)
 static void give_to_client(const struct search *search)
 {
     struct ch_param *sorted = mem_array(search->params.n, sizeof *sorted);
-    size_t n_shared = 0, first_other = search->params.n;
-    for (size_t i = 0; i < search->params.n; i++)
-        sorted[is_shared(search->params.items[i].name) ? n_shared++ : --first_other] =
-            search->params.items[i];
-    ch_client_override(search->client, sorted, search->params.n, n_shared);
+    bool limits_retries = ch_params_find(search->params.items, search->params.n, CH_READ_RETRIES);
+    size_t n = search->params.n - limits_retries, n_shared = 0, first_other = n;
+    for (size_t i = 0; i < search->params.n; i++) {
+        const struct ch_param *param = &search->params.items[i];
+        if (strcmp(param->name, CH_READ_RETRIES) != 0)
+            sorted[is_shared(param->name) ? n_shared++ : --first_other] = *param;
+    }
+    ch_client_override(search->client, sorted, n, n_shared);
+    ch_client_limit_retries(search->client, limits_retries);
     free(sorted);
 }
 
@@ -152,5 +158,6 @@ void ch_overrides_find(struct ch_client *client, ch_profile_cb *done, void *arg)
     *search = (struct search){.client = client, .done = done, .arg = arg};
     ch_params_add_all(&search->params, fixed, N_FIXED);
     ch_client_override(client, NULL, 0, 0); /* from an earlier probe, maybe of another version */
+    ch_client_limit_retries(client, false);
     ch_profile_try(client, &search->params, N_FIXED - N_OPTIONAL, fixed_tried, search);
 }

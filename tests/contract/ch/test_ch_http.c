@@ -189,6 +189,19 @@ START_TEST(strings_are_quoted)
 
 /* ---- statements ---- */
 
+START_TEST(an_exception_is_taken_out_of_its_json)
+{
+    struct lab_answer answer = {0};
+    const struct ch_statement statement = {
+        .sql = "SELECT toString(throwIf(number = 0)) FROM numbers(1)", .shape = CH_JSON_ROWS("t")};
+    lab_waiting = true;
+    ch_query(lab_client, &statement, lab_answered, &answer);
+    lab_wait();
+    ck_assert_int_eq(answer.code, CHXA_E_CLICKHOUSE_REJECTED);
+    ck_assert_msg(strncmp(answer.message, "Code: 395", 9) == 0, "%s", answer.message);
+    lab_answer_clear(&answer);
+}
+
 START_TEST(exceptions_are_rejections)
 {
     static const struct {
@@ -359,7 +372,8 @@ int main(void)
     lab_require();
     signal(SIGPIPE, SIG_IGN);
     return suite_main(60, setup, lab_teardown, {names_are_quoted, ROWS(names)},
-                      {strings_are_quoted, 1}, {exceptions_are_rejections, 1}, {many_at_once, 1},
+                      {strings_are_quoted, 1}, {exceptions_are_rejections, 1},
+                      {an_exception_is_taken_out_of_its_json, 1}, {many_at_once, 1},
                       {cancelled_upload_leaves_no_query, 1}, {upload_in_pieces, 1},
                       {upload_of_a_query_without_rows, 1}, {bad_row_in_a_long_body, 1},
                       {long_body_needs_no_memory, 1});

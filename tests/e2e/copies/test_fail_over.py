@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from rest import until
+from rest import Client, until
 from sickness import sick
 from takeover import engine_name, pair  # noqa: F401
 
@@ -82,6 +82,20 @@ def test_one_with_writes_is_rolled_back(pair):  # noqa: F811
             assert "write them again" in move(second, xid).fails("WRONG_STATE").error["message"]
     until(lambda: not pair.machines.shards.staged())
     pair.has_once(0)
+
+
+@pytest.mark.slow
+def test_prepared_rows_leave_a_server_without_zookeeper(pair):  # noqa: F811
+    """Left to itself, ClickHouse retries each read of its ZooKeeper for longer than this test waits."""
+    table, first = pair.make(), pair.gone.client
+    first.prepared("x", table, b"0\n", copies=2)
+    with sick(pair.gone, "without ZooKeeper", table):
+        assert final(lambda: first.commit("x", wait_ms=1000)).ok()["picked"] == "unsent"
+        pair.has_once(1)
+        stranger = Client(pair.gone.node.url, headers={"X-ClickHouse-User": "admin"})
+        stranger.begin("new").ok(201)
+        stranger.write("new", f"INSERT INTO {table} FORMAT TSV", b"2\n").fails("CLICKHOUSE_UNAVAILABLE")
+    until(lambda: pair.gone.engine.count(table) == 1)
 
 
 @pytest.mark.slow

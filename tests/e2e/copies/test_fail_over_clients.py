@@ -92,7 +92,7 @@ def test_xa_and_a_sink(pair, start_writer, sickness, forward):  # noqa: F811
     pair.has_once(40, "key")
 
 
-@pytest.mark.parametrize("sickness", SICKNESSES)
+@pytest.mark.parametrize("sickness", [*SICKNESSES, "without ZooKeeper"])
 def test_a_load_keeps_its_id(pair, sickness):  # noqa: F811
     table, tool = pair.make(), Tool(*pair.urls)
     load = ("load", "--format", "TSV", "--copies", 2, "--copies-min", 1)
