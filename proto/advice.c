@@ -840,7 +840,7 @@ char *advice_given_up(const json_t *records)
     struct saying text = {0};
     int64_t rows = 0;
     size_t i, n = 0;
-    bool away = false, unsure = false;
+    bool away = false, unsure = false, copied = false;
     json_t *nodes = json_object();
     const json_t *record;
     const char *name;
@@ -853,6 +853,7 @@ char *advice_given_up(const json_t *records)
         n++;
         rows += lost;
         away = away || abandoned;
+        copied = copied || (abandoned && *advice_copies_node(record));
         unsure = unsure || strcmp(member_text(record, "heuristic"), "hazard") == 0;
         json_object_set_new(nodes, member_text(record, "owner"), json_true());
     }
@@ -875,6 +876,10 @@ char *advice_given_up(const json_t *records)
                 "chxa fsck names their folders, chxa restore makes them transactions again, and "
                 "chxa commit publishes those",
                 away ? ", when that node is back" : "");
+        if (copied)
+            fputs(". If they have a copy, you need not wait for that node: the copy moves to lost/ "
+                  "on its own node, and can be restored instead",
+                  out);
     }
     json_decref(nodes);
     return n ? said(&text) : NULL;

@@ -440,7 +440,9 @@ void store_abandon(struct store *store, const struct chxa_record *record, store_
     op->version = record->version;
     if (code == 0)
         code = op_take_record(op, record, false);
-    if (code == 0 && store_state_unfinished(op->state) && op->state != CHXA_COMMITTING)
+    bool is_commit =
+        op->state == CHXA_COMMITTING || (op->state == CHXA_PREPARED && record->blocked);
+    if (code == 0 && store_state_unfinished(op->state) && !is_commit)
         code = CHXA_E_INVALID_RECORD;
     op_start(op, code);
 }

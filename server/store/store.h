@@ -138,9 +138,10 @@ void store_cas(struct store *store, const struct chxa_record *record, const char
 char *store_summary(const struct store *store, const struct chxa_record *record,
                     const struct chxa_record *whole);
 
-/* Ends or decides a transaction whose owner is gone: like store_cas, with a record that is finished
- * or Committing. The same atomic change proves that nobody holds the owner's lock, and raises the owner's epoch to fence a process
- * that was only suspended. OWNER_ALIVE: the lock is held, possibly by this node. */
+/* Ends, decides or blocks a transaction whose owner is gone: like store_cas, with a record that is
+ * finished, Committing, or Prepared and blocked. The same atomic change proves that nobody holds the
+ * owner's lock, and raises the owner's epoch to fence a process that was only suspended.
+ * OWNER_ALIVE: the lock is held, possibly by this node. */
 void store_abandon(struct store *store, const struct chxa_record *record, store_result_cb *done,
                    void *arg);
 

@@ -146,7 +146,7 @@ static struct chxa_record *change_to(struct stand_in *stand_in, enum chxa_state 
     }
     if (decides && stand_in->reason)
         chxa_record_give_reason(next, stand_in->reason, 0);
-    if (decides)
+    if (decides && stand_in->event != TXN_FINISH)
         record_ender(next, stand_in->caller);
     return next;
 }
@@ -397,23 +397,45 @@ static bool awaits(struct stand_in *stand_in, const struct branch_request *reque
     return stand_in->is_sent;
 }
 
-static bool finds_table_changed(const struct branch_round *round)
+static bool finds_table_changed(const struct branch_round *round, bool at_copy)
 {
     for (size_t i = 0; i < round->n_replies; i++)
-        if (round->replies[i].is_copy && round->replies[i].error.code == CHXA_E_SCHEMA_CHANGED)
+        if ((round->replies[i].is_copy || !at_copy) &&
+            round->replies[i].error.code == CHXA_E_SCHEMA_CHANGED)
             return true;
     return false;
 }
 
+static bool has_reason(const struct chxa_record *record, const char *reason)
+{
+    return record->reason && strncmp(record->reason, reason, SAME_BYTES) == 0;
+}
+
+/* A changed table waits for a person, so the record says that, as its owner would have it. The sweep
+ * then tries again. */
 static void refuse_commit(struct stand_in *stand_in, int code)
 {
+    const struct chxa_record *record = &stand_in->record;
     char *whom = branch_round_explain(stand_in->round);
-    op_fail(&stand_in->op, code, "node %s cannot commit, and nobody can stand in for it now: %s%s",
-            stand_in->record.owner, whom,
-            finds_table_changed(stand_in->round)
-                ? ". Undo that change, or start the node again. Or abandon the transaction: chxa "
-                  "fsck then says how to restore its copy, whose rows can be converted"
-                : "");
+    char *reason = mem_printf(
+        "node %s cannot commit, and nobody can stand in for it now: %s%s", record->owner, whom,
+        finds_table_changed(stand_in->round, true)
+            ? ". Undo that change, or start the node again. Or abandon the transaction: chxa "
+              "fsck then says how to restore its copy, whose rows can be converted"
+            : "");
+    bool blocks = code == CHXA_E_BLOCKED && finds_table_changed(stand_in->round, false) &&
+                  record->copies && record->parent == NULL && !is_own(stand_in);
+    if (blocks && !stand_in->has_blocked && !(record->blocked && has_reason(record, reason))) {
+        struct chxa_record *next = change_to(stand_in, CHXA_PREPARED);
+        next->blocked = true;
+        if (stand_in->quorum > next->quorum)
+            next->quorum = stand_in->quorum;
+        chxa_record_set_reason(next, (struct chxa_reason){reason, record->causes});
+        op_goto(&stand_in->op, stand_in_record);
+    } else {
+        op_fail(&stand_in->op, code, "%s", reason);
+    }
+    free(reason);
     free(whom);
 }
 
@@ -479,9 +501,7 @@ static void end_unfinished(struct stand_in *stand_in, bool blocked)
     const struct chxa_record *record = &stand_in->record;
     char *whom = branch_round_explain(stand_in->round);
     unsigned causes = branch_round_causes(stand_in->round);
-    bool is_stored =
-        blocked == record->blocked &&
-        (!blocked || (record->reason && strncmp(record->reason, whom, SAME_BYTES) == 0));
+    bool is_stored = blocked == record->blocked && (!blocked || has_reason(record, whom));
     free(stand_in->waiting);
     stand_in->waiting = mem_printf("waiting for %s", whom);
     stand_in->waiting_causes = causes;

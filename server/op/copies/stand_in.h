@@ -8,7 +8,8 @@
  *   Initialized, Prepared or Aborting,         records Aborted. With copies, any request for an
  *   on a rollback                              Initialized one does that
  *   Prepared, on a commit                      asks the copy and the branches; records Committing,
- *                                              and picks the copy
+ *                                              and picks the copy. If a table has changed, it
+ *                                              records that the commit is blocked
  *   Committing                                 waits for the copy and the branches; picks the copy
  *                                              if that says so; records Committed
  *

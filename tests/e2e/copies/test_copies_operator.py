@@ -104,12 +104,34 @@ def test_the_copy_of_a_lost_owner_can_be_converted_after_an_alter(pair):  # noqa
     assert "abandon the transaction" in other.client.commit("x").fails("BLOCKED").error["message"]
 
     chxa = Tool(other.node.url)
-    chxa("abandon", "x", "--reason", "lost", "--force")
+    (listed,) = chxa.json("list")["transactions"]
+    assert listed["blocked"] and "abandon the transaction" in listed["why"], listed
+    done = chxa("abandon", "x", "--reason", "lost", "--force")
+    assert "the copy moves to lost/" in done.out + done.err
     until(lambda: any(f"restore --force t-{copy}" in finding["mend"] for finding in findings(other)))
     chxa("restore", "--force", f"t-{copy}", "--node", "n2")
     other.client.commit(f"{copy}:restored").fails("BLOCKED")
     chxa("resolve", f"{copy}:restored", "--convert")
     assert pair.seen(1) == (ROWS,) * 3
+
+
+@pytest.mark.parametrize("cure", ["the change is undone", "the owner returns"])
+def test_a_commit_that_is_blocked_at_a_stand_in_continues_by_itself(pair, cure):  # noqa: F811
+    other, away = pair[1], pair.shards.table("away")
+    pair.prepared("x")
+    pair.prepared("y", ROWS)
+    pair.unlock(0)
+    other.engine.query(f"RENAME TABLE {pair.table} TO {away}")
+    for xid in "xy":
+        other.client.commit(xid).fails("BLOCKED")
+    other.client.rollback("y").ok()
+    if cure == "the owner returns":
+        pair[0].start()
+    else:
+        other.engine.query(f"RENAME TABLE {away} TO {pair.table}")
+    until(lambda: other.client.get("x")["state"] == "Committed", lambda: other.client.get("x"))
+    assert not other.client.get("x")["blocked"]
+    pair.has(ROWS, 0 if cure == "the owner returns" else 1)
 
 
 def test_a_copy_without_table_and_owner_is_set_aside_when_that_is_retired(pair):  # noqa: F811
