@@ -2,6 +2,7 @@
 """libchxa, chxa load and Python leave a node that cannot write. Java's clients are in java/test_fail_over_java.py."""
 
 import pickle
+import re
 import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
@@ -31,7 +32,7 @@ def lines(first, count=10):
 
 def is_clean(pair):  # noqa: F811
     until(lambda: pair.survivor.client.list(unfinished=1).ok()["transactions"] == [])
-    until(lambda: not pair.machines.shards.staged(), pair.machines.shards.staged)
+    until(lambda: set(pair.machines.shards.staged()) <= {"lost"}, pair.machines.shards.staged)
     Tool(*pair.urls)("fsck")
 
 
@@ -88,6 +89,10 @@ def test_xa_and_a_sink(pair, start_writer, sickness, forward):  # noqa: F811
         assert tm("prepare", "written", "b", "0") == ("XA_RBINTEGRITY" if sickness == "missing" else "XA_RBROLLBACK")
         work(tm, table, "again", 0, 10)
         tm.ok("commit", "again", "b", "TMONEPHASE")
+        if sickness == "read-only":  # its replica is dropped, so the owner sets the checkpoint's parts aside
+            lost = until(lambda: [path for path in pair.gone.engine.staged() if re.fullmatch("lost/[^/]+", path)])
+            pair.has_once(40, "key")
+            Tool(*pair.urls)("clear", *(path.removeprefix("lost/") for path in lost), "--node", "n1", "--force")
     is_clean(pair)
     pair.has_once(40, "key")
 
