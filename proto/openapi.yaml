@@ -541,6 +541,37 @@ paths:
         "202": {$ref: "#/components/responses/Pending"}
         default: {$ref: "#/components/responses/Failed"}
 
+  /v1/branches/{xid}/judge:
+    parameters:
+      - {$ref: "#/components/parameters/Xid"}
+    post:
+      tags: [branches]
+      operationId: judgeRows
+      summary: A node asks whether this one's ClickHouse still has the rows of a committed branch or root; operators only
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [created_ms]
+              properties:
+                created_ms: {type: integer, description: That of the transaction.}
+                note: {type: object, description: "Where its parts went, if its meta does not say so."}
+                repeat: {type: string, description: An open transaction at this node that has staged the same INSERT.}
+      responses:
+        "200":
+          description: Nothing has changed. server/op/session/rerun.h explains the verdicts.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [verdict]
+                properties:
+                  verdict: {type: string, enum: [retry, new, split, unstaged, unseen]}
+        default: {$ref: "#/components/responses/Failed"}
+
   /v1/replicas:
     post:
       tags: [branches]

@@ -4,6 +4,8 @@
  * and a holder's node of the one that has its copy (op/copies/copies.h).
  */
 #include "api/api_private.h"
+#include "api/implicit_rerun.h"
+#include "op/session/rerun.h"
 #include "op/shards/cluster_rules.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
@@ -71,6 +73,7 @@ void api_branch_begin(struct api_call *call)
         .quorum = (uint64_t)member_number(call->body, "quorum"),
         .checkpointed = member_true(call->body, "checkpointed"),
     };
+    begin.meta = copy_of ? NULL : implicit_rerun_branch_meta(begin.parent);
     const char *wrong = check_begin(call, &begin);
     if (wrong)
         api_answer_error(call, CHXA_E_INVALID_REQUEST, "%s", wrong);
@@ -108,6 +111,36 @@ void api_branch_look(struct api_call *call)
     (token ? coord_look_copy : coord_look)(call->api->coord, call->xid, call->wait_ms, answered,
                                            call);
     free(token);
+}
+
+static void rows_judged(void *arg, int code, struct error *error, enum rerun_verdict verdict)
+{
+    if (code)
+        api_answer_error(arg, code, "%s", error_message(error));
+    else
+        api_answer_json(arg, 200, json_pack("{s:s}", "verdict", rerun_verdict_name(verdict)));
+}
+
+static void judged_read(void *arg, const struct coord_reply *reply)
+{
+    struct api_call *call = arg;
+    const struct rerun_question question = {
+        .record = reply->record,
+        .note = json_object_get(call->body, "note"),
+        .repeat = json_string_value(json_object_get(call->body, "repeat"))};
+    if (reply->code)
+        answered(call, reply);
+    else if (reply->record->state != CHXA_COMMITTED ||
+             reply->record->created_ms != member_number(call->body, "created_ms"))
+        api_answer_error(call, CHXA_E_WRONG_STATE,
+                         "%s is not a committed transaction with this created_ms", call->xid);
+    else
+        rerun_judge_here(call->api->coord, &question, rows_judged, call);
+}
+
+void api_branch_judge(struct api_call *call)
+{
+    coord_get(call->api->coord, call->xid, judged_read, call);
 }
 
 static void replicas_known(void *arg, const struct coord_reply *reply)

@@ -4,9 +4,11 @@
  */
 #include "api/implicit_rerun.h"
 
+#include "api/implicit_token.h"
 #include "base/mem.h"
 #include "op/session/rerun.h"
 #include "proto/member.h"
+#include "record/record_branch.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -16,6 +18,15 @@
 void implicit_rerun_clear(struct implicit_rerun *rerun)
 {
     chxa_record_clear(&rerun->earlier);
+}
+
+/* The begin of a branch cannot ask for it, because a node of 0.3.0 would refuse the field. */
+const char *implicit_rerun_branch_meta(const char *root)
+{
+    bool is_implicit = chxa_has_prefix(root, IMPLICIT_PREFIX) ||
+                       chxa_has_prefix(root, RERUN_PREFIX) ||
+                       chxa_has_prefix(root, IMPLICIT_TOKEN_PREFIX);
+    return is_implicit ? rerun_meta : NULL;
 }
 
 static struct coord *coord_of(const struct implicit_rerun *rerun)
@@ -215,7 +226,8 @@ static void earlier_read(void *arg, const struct coord_reply *reply)
         return;
     }
     const struct chxa_write *insert = insert_in(rerun, reply->record);
-    if (insert == NULL || (reply->record->total_parts == 0 && !rerun->in->taken.head.reads)) {
+    bool has_rows = reply->record->total_parts || chxa_record_is_root(reply->record);
+    if (insert == NULL || (!has_rows && !rerun->in->taken.head.reads)) {
         end(rerun, &(struct error){0});
         return;
     }

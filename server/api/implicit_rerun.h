@@ -19,6 +19,9 @@
 
 #include "api/write_request.h"
 
+/* Begins the xid that a query id names. */
+#define IMPLICIT_PREFIX "insert:"
+
 /* The message for another INSERT; it takes the query id and the xid. */
 #define IMPLICIT_ID_REUSED                                                                         \
     "another INSERT had the query id %s (transaction %s); nothing of this one was inserted: give " \
@@ -38,6 +41,9 @@ struct implicit_rerun {
     void *arg;
 };
 void implicit_rerun_clear(struct implicit_rerun *rerun);
+
+/* The meta for the begin of a branch of this root, or NULL. */
+const char *implicit_rerun_branch_meta(const char *root);
 
 /* Takes the record that a begin has found. True if done will be called; without an error,
  * rerun->xid is then the transaction to write in. The reply has no record. */

@@ -239,7 +239,7 @@ static void target_read(void *arg, int code, struct error *error, const struct t
     hash_text(hash, search->params->head.table);
     hash_text(hash, write_params_setting(search->params, call, INSERT_TOKEN));
     hash_final(hash, digest);
-    snprintf(search->token->xid, sizeof search->token->xid, "token:%s", digest);
+    snprintf(search->token->xid, sizeof search->token->xid, IMPLICIT_TOKEN_PREFIX "%s", digest);
     if (search->query_xid)
         search->token->meta = mem_printf("\"%s\"", search->query_xid);
     coord_get(call->api->coord, search->token->xid, earlier_read, search);

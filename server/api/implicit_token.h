@@ -13,6 +13,7 @@
 
 #include "api/write_params.h"
 
+#define IMPLICIT_TOKEN_PREFIX "token:"
 /* The write id in a token's transaction. */
 #define IMPLICIT_TOKEN_WRITE "token"
 

@@ -7,6 +7,7 @@ import days
 import old_data
 import released
 import stored
+from clickhouse_http import ask
 from node import Node
 from old_data import begun, keys
 from rest import until
@@ -210,6 +211,17 @@ def test_a_shard_whose_older_node_has_no_proxy_takes_writes(engine_name, store_n
     until(lambda: shards.client.write("x", statement, b"1\n").code != "MEMBER_UNAVAILABLE")
     shards.client.commit("x").ok()
     assert shards.counts("ev_local") == [0, 1]
+
+
+def test_a_retry_beside_a_node_that_judges_no_rows(engine_name, store_name, start_shards):
+    shards = start_shards(implicit_transactions="true")
+    restart_as(shards.nodes[1], "78173cc")
+    insert = f"INSERT INTO {shards.make('ev', 'k UInt32')} VALUES (1), (2)"
+    for name, nodes in ("by-new", shards.nodes), ("by-old", shards.nodes[::-1]):
+        until(lambda url=nodes[0].url, name=name: ask(url, body=insert, query_id=name).status == 200)
+        for node in nodes:
+            assert ask(node.url, body=insert, query_id=name).ok().headers["X-Chxa-Replay"] == "true"
+    assert shards.counts("ev_local") == [2, 2]
 
 
 @pytest.mark.parametrize("revisions", [("7470137", None), (None, "7470137")], ids=["old-owner", "old-member"])

@@ -15,7 +15,7 @@
 /* Applies to a proxied request and to its answer. */
 #define HEADERS_MAX 256U
 /* The id of an implicit transaction, from its query id. */
-#define IMPLICIT_XID "insert:%s"
+#define IMPLICIT_XID IMPLICIT_PREFIX "%s"
 
 enum proxy_state { PROXY_SNIFFING, PROXY_WAITING, PROXY_WRITING, PROXY_FORWARDING };
 

@@ -30,7 +30,8 @@ struct judging {
     struct walk walk;
     const char *repeat;
     bool is_ours;
-    bool seen[RERUN_UNSTAGED + 1]; /* the verdicts on the tables so far */
+    bool has_copy; /* so its tables are replicas, even if a stand-in has left no note */
+    bool seen[RERUN_N_VERDICTS]; /* the verdicts on the tables so far */
     /* Of the current table */
     json_t *parts;
     struct fate_question question;
@@ -52,6 +53,25 @@ int rerun_refuse(const char *xid, struct error *error)
         xid);
 }
 
+int rerun_wait(const char *cause, struct error *error)
+{
+    return error_set(error, CHXA_E_BUSY,
+                     "an INSERT with this query id was committed before, and chxad cannot tell yet "
+                     "whether its rows are still there: try again. %s",
+                     cause);
+}
+
+enum rerun_verdict rerun_sum(const bool seen[RERUN_N_VERDICTS])
+{
+    if (seen[RERUN_UNSEEN])
+        return RERUN_UNSEEN;
+    if (seen[RERUN_SPLIT] || (seen[RERUN_NEW] && seen[RERUN_RETRY]))
+        return RERUN_SPLIT;
+    if (seen[RERUN_UNSTAGED])
+        return RERUN_UNSTAGED;
+    return seen[RERUN_RETRY] ? RERUN_RETRY : RERUN_NEW;
+}
+
 static const struct filled *current(const struct judging *judging)
 {
     return &judging->walk.filled[judging->walk.at];
@@ -59,13 +79,7 @@ static const struct filled *current(const struct judging *judging)
 
 static void judging_end(struct judging *judging, int code, struct error *error)
 {
-    const bool *seen = judging->seen;
-    enum rerun_verdict verdict = seen[RERUN_RETRY] ? RERUN_RETRY : RERUN_NEW;
-    if (seen[RERUN_SPLIT] || (seen[RERUN_NEW] && seen[RERUN_RETRY]))
-        verdict = RERUN_SPLIT;
-    else if (seen[RERUN_UNSTAGED])
-        verdict = RERUN_UNSTAGED;
-    judging->done(judging->arg, code, error, verdict);
+    judging->done(judging->arg, code, error, rerun_sum(judging->seen));
     walk_clear(&judging->walk);
     json_decref(judging->parts);
     free(judging);
@@ -74,11 +88,7 @@ static void judging_end(struct judging *judging, int code, struct error *error)
 static void judging_wait(struct judging *judging, const char *cause)
 {
     struct error error = {0};
-    error_set(&error, CHXA_E_BUSY,
-              "an INSERT with this query id was committed before, and chxad cannot tell yet "
-              "whether its rows are still there: try again. %s",
-              cause);
-    judging_end(judging, error.code, &error);
+    judging_end(judging, rerun_wait(cause, &error), &error);
     error_clear(&error);
 }
 
@@ -88,7 +98,7 @@ static void table_judged(struct judging *judging, enum rerun_verdict verdict)
 {
     judging->seen[verdict] = true;
     judging->walk.at++;
-    if (!walk_on(&judging->walk, window_read))
+    if (verdict == RERUN_UNSEEN || !walk_on(&judging->walk, window_read))
         judging_end(judging, 0, NULL);
 }
 
@@ -271,38 +281,39 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         return;
     const json_t *noted = walk_noted(&judging->walk);
     const char *identity = member_text(noted, "identity");
-    bool is_replica = *window->path && strcmp(window->path, member_text(noted, "path")) == 0;
+    bool is_replica =
+        *window->path &&
+        (noted ? strcmp(window->path, member_text(noted, "path")) == 0 : judging->has_copy);
     judging->is_another = judging->is_ours && judging->walk.coord->caps.has_uuid && *identity &&
                           window->identity && strcmp(identity, window->identity) != 0;
     if (!judging->is_ours && !is_replica)
-        table_judged(judging, RERUN_RETRY);
+        table_judged(judging, RERUN_UNSEEN);
     else if (window->engine == NULL || (judging->is_another && !is_replica))
         table_judged(judging, RERUN_NEW);
     else
         ask_about_parts(judging, window);
 }
 
-void rerun_judge(struct coord *coord, const struct rerun_question *question, rerun_cb *done,
-                 void *arg)
+void rerun_judge_here(struct coord *coord, const struct rerun_question *question, rerun_cb *done,
+                      void *arg)
 {
     const struct chxa_record *record = question->record;
     json_t *meta = record->meta ? json_loads(record->meta, 0, NULL) : NULL;
-    json_t *elsewhere = chxa_branches_elsewhere(record);
+    json_t *copy = chxa_copy_read(record);
     json_t *note = question->note ? question->note : json_object_get(meta, COMMIT_NOTE_KEY);
     struct judging *judging = mem_alloc(sizeof *judging);
     *judging = (struct judging){
         .walk = {.coord = coord, .note = json_incref(note)},
         .repeat = question->repeat,
         .is_ours = strcmp(record->owner, coord->config->node) == 0 && record->picked == NULL,
+        .has_copy = strcmp(member_text(copy, "node"), coord->config->node) == 0,
         .done = done,
         .arg = arg,
     };
     walk_begin(&judging->walk, record);
     bool has_oddity = record->heuristic || record->converted_to;
-    judging->seen[RERUN_RETRY] =
-        has_oddity || json_array_size(elsewhere) ||
-        (judging->walk.n_filled == 0 && (record->overwrites || record->total_parts));
-    json_decref(elsewhere);
+    judging->seen[RERUN_RETRY] = has_oddity || judging->walk.n_filled == 0;
+    json_decref(copy);
     json_decref(meta);
     if (has_oddity || !walk_on(&judging->walk, window_read))
         judging_end(judging, 0, NULL);

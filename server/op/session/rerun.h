@@ -4,6 +4,7 @@
  * gone. Unlike dedup.h, it does not ask whether the table deduplicates.
  *
  * Only proof makes it a new run. Where no drop and no DELETE has left a trace, it is a retry.
+ * Rows that this node's server cannot see are judged by a node that sees them (rerun_nodes.c).
  *
  * Threads: the loop's. The callback may be called at once.
  */
@@ -20,6 +21,8 @@ enum rerun_verdict {
     RERUN_NEW,
     RERUN_SPLIT, /* some of the rows are gone, or may be after a DELETE, and others may be left */
     RERUN_UNSTAGED, /* after a DELETE, only the rows can tell: stage them, and ask again */
+    RERUN_UNSEEN,   /* only from rerun_judge_here: this server lacks one of the tables */
+    RERUN_N_VERDICTS
 };
 
 struct rerun_question {
@@ -33,6 +36,15 @@ typedef void rerun_cb(void *arg, int code, struct error *error, enum rerun_verdi
 void rerun_judge(struct coord *coord, const struct rerun_question *question, rerun_cb *done,
                  void *arg);
 
+/* The same for one root or branch, without asking other nodes. */
+void rerun_judge_here(struct coord *coord, const struct rerun_question *question, rerun_cb *done,
+                      void *arg);
+const char *rerun_verdict_name(enum rerun_verdict verdict);
+/* The verdict on all rows, from those that some of them have got. */
+enum rerun_verdict rerun_sum(const bool seen[RERUN_N_VERDICTS]);
+
+/* Sets BUSY. */
+int rerun_wait(const char *cause, struct error *error);
 /* Sets WRITE_ID_REUSED for RERUN_SPLIT. xid: the earlier transaction. */
 int rerun_refuse(const char *xid, struct error *error);
 

@@ -180,6 +180,65 @@ def test_at_other_nodes(start_shards):
         until(lambda at=at: run(at).status == 200)
     assert counts() == [4, 4, 0, 0]
 
-    run(0, shards.table("t")).ok()
+    spread = shards.table("t")
+    run(0, spread).ok()
+    assert counts() == [6, 6, 2, 2]
+    shards.nodes[0].stop()  # its replica's node answers for it
+    until(lambda: run(2, spread).status == 200)
+    assert counts() == [6, 6, 2, 2]
     shards.query_all(f"TRUNCATE TABLE {local} SETTINGS alter_sync = 2")
-    assert run(0, shards.table("t")).status == 409
+    until(lambda: run(2, spread).status == 200)
+    assert counts() == [2, 2, 2, 2]
+
+
+class Spread:
+    """A job on two shards. Even keys go to the first."""
+
+    def __init__(self, shards, table, keys, **settings):
+        self.shards, self.settings = shards, {"query_id": new_name(), **settings}
+        self.insert = f"INSERT INTO {shards.table(table)} VALUES " + ", ".join(f"({key})" for key in keys)
+        shards.query_all("TRUNCATE TABLE {db}.t_local")
+
+    def gives(self, at, status, counts):
+        reply = ask(self.shards.nodes[at].url, body=self.insert, **self.settings)
+        assert (reply.status, self.shards.counts("t_local")) == (status, counts), reply
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("kind", ["MergeTree", "ReplicatedMergeTree"])
+def test_rows_on_other_shards(start_shards, kind):
+    shards = start_shards(implicit_transactions="true")
+    shards.make("t", "k UInt32", engine=kind)
+    local, there = shards.table("t_local"), shards.engines[1]
+    for keys, counts in ([1, 3], [0, 2]), ([1, 2, 3], [1, 2]):
+        job = Spread(shards, "t", keys)
+        for removal in "TRUNCATE TABLE {db}.t_local", "DELETE FROM {db}.t_local WHERE 1", "SELECT 1":
+            for at in 0, 0, 1:
+                job.gives(at, 200, counts)
+            shards.query_all(removal)
+        there.query(f"INSERT INTO {local} VALUES (5), (7)")
+        there.query(f"OPTIMIZE TABLE {local} FINAL")
+        there.query(f"DELETE FROM {local} WHERE k = 5")
+        job.gives(0, 200, [counts[0], 3])
+        there.query(f"DELETE FROM {local} WHERE k = 1")
+        job.gives(0, 409, [counts[0], 2])
+    there.query(f"TRUNCATE TABLE {local}")
+    job.gives(0, 409, [1, 0])
+
+    job = Spread(shards, "t", [1], insert_deduplication_token="a")
+    for _ in range(2):
+        there.query(f"TRUNCATE TABLE {local}")
+        job.gives(0, 200, [0, 1])
+        job.gives(0, 200, [0, 1])
+
+    job = Spread(shards, "t_local", [1])
+    job.gives(1, 200, [0, 1])
+    job.gives(0, 200, [0, 1])
+    there.query(f"TRUNCATE TABLE {local}")
+    shards.nodes[1].stop()
+    job.gives(0, 503, [0, 0])
+    shards.nodes[1].start()
+    until(lambda: ask(shards.nodes[0].url, body=job.insert, **job.settings).status == 200)
+    job.gives(1, 200, [1, 0])
+    assert not shards.client.list(unfinished=1).ok()["transactions"]
