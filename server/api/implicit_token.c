@@ -267,9 +267,11 @@ static const char *setting_of(const void *arg, const char *name)
     return write_params_setting(search->params, search->call, name);
 }
 
-static void scope_found(void *arg, int code, struct error *error, enum dedup_scope scope)
+static void scope_found(void *arg, int code, struct error *error, enum dedup_scope scope,
+                        bool is_async)
 {
     struct search *search = arg;
+    (void)is_async;
     search->scope = scope;
     if (scope == DEDUP_NOWHERE)
         search_end(search, code, error);

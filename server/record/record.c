@@ -385,7 +385,7 @@ static bool is_good(const struct field *field, const void *object)
         return is_hash(value);
     case KIND_NUMBER: /* must fit the integers of jansson and other readers */
     case KIND_TIME:
-        return *(const uint64_t *)value <= INT64_MAX;
+        return *(const uint64_t *)value <= INT64_MAX || (field->stored == NEVER && !field->shown);
     case KIND_DISK:
     case KIND_FLAG:
     case KIND_CAUSES:

@@ -263,7 +263,7 @@ static void take(struct sip_state *s, uint64_t word)
     s->a ^= word;
 }
 
-static struct city_hash sip_hash_128(const char *from, size_t len)
+struct city_hash part_sip_hash(const char *from, size_t len)
 {
     struct sip_state s = {0x736f6d6570736575, 0x646f72616e646f6d, 0x6c7967656e657261,
                           0x7465646279746573};
@@ -283,14 +283,44 @@ static int file_compare(const void *left, const void *right)
     return order ? order : (a->name_len > b->name_len) - (a->name_len < b->name_len);
 }
 
+static struct part_checksum *sorted_files(const struct part_checksums *checksums)
+{
+    size_t n = checksums->n_files;
+    struct part_checksum *files = mem_array(n + 1, sizeof *files);
+    memcpy(files, checksums->files, n * sizeof *files);
+    qsort(files, n, sizeof *files, file_compare);
+    return files;
+}
+
+static bool has_values(const struct part_checksum *file)
+{
+    return file->name_len > 4 && memcmp(file->name + file->name_len - 4, ".bin", 4) == 0;
+}
+
+struct city_hash part_checksums_block_id(const struct part_checksums *checksums)
+{
+    struct part_checksum *files = sorted_files(checksums);
+    struct buf all = {0};
+    for (size_t i = 0; i < checksums->n_files; i++) {
+        if (!has_values(&files[i]))
+            continue;
+        put_word(&all, files[i].name_len);
+        buf_append(&all, files[i].name, files[i].name_len);
+        put_word(&all, files[i].plain_bytes);
+        put_hash(&all, files[i].plain_hash);
+    }
+    struct city_hash id = part_sip_hash(buf_str(&all), all.len);
+    buf_clear(&all);
+    free(files);
+    return id;
+}
+
 static void hash_files(const struct part_checksums *checksums, bool is_plain,
                        char ret_hex[PART_HASH_BYTES + 1])
 {
     size_t n = checksums->n_files;
-    struct part_checksum *files = mem_array(n + 1, sizeof *files);
+    struct part_checksum *files = sorted_files(checksums);
     struct buf all = {0};
-    memcpy(files, checksums->files, n * sizeof *files);
-    qsort(files, n, sizeof *files, file_compare);
     for (size_t i = 0; i < n; i++) {
         if (is_plain && !files[i].is_compressed)
             continue;
@@ -298,7 +328,7 @@ static void hash_files(const struct part_checksums *checksums, bool is_plain,
         buf_append(&all, files[i].name, files[i].name_len);
         put_hash(&all, is_plain ? files[i].plain_hash : files[i].hash);
     }
-    struct city_hash total = sip_hash_128(buf_str(&all), all.len);
+    struct city_hash total = part_sip_hash(buf_str(&all), all.len);
     snprintf(ret_hex, PART_HASH_BYTES + 1, "%016" PRIx64 "%016" PRIx64, total.high, total.low);
     buf_clear(&all);
     free(files);
@@ -330,8 +360,8 @@ uint64_t part_checksums_values(const struct part_checksums *checksums)
     for (size_t i = 0; i < checksums->n_files; i++) {
         const struct part_checksum *file = &checksums->files[i];
         const struct city_hash both[] = {sum, file->plain_bytes ? file->plain_hash : file->hash};
-        if (file->name_len > 4 && memcmp(file->name + file->name_len - 4, ".bin", 4) == 0)
-            sum = sip_hash_128((const char *)both, sizeof both);
+        if (has_values(file))
+            sum = part_sip_hash((const char *)both, sizeof both);
     }
     return sum.low >> 2 | 1;
 }

@@ -84,5 +84,9 @@ bool part_checksums_are_of(const struct part_checksums *checksums,
 
 /* A hash of the columns' values, without indexes, projections and TTL. It is never 0. */
 uint64_t part_checksums_values(const struct part_checksums *checksums);
+/* The hash in the block id that ClickHouse before 26.7 gives the part in an INSERT without a token. */
+struct city_hash part_checksums_block_id(const struct part_checksums *checksums);
+/* ClickHouse's sipHash128. */
+struct city_hash part_sip_hash(const char *from, size_t len);
 
 #endif

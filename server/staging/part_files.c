@@ -219,6 +219,9 @@ static int identify(int dir, struct chxa_part *part)
         hex[CHXA_IDENTITY_DIGITS] = '\0';
         part->plain_hash = strtoull(hex, NULL, 16);
         part->content = part_checksums_values(&checksums);
+        struct city_hash block_id = part_checksums_block_id(&checksums);
+        part->block_id_low = block_id.low;
+        part->block_id_high = block_id.high;
     }
     part_checksums_clear(&checksums);
     buf_clear(&raw);

@@ -81,7 +81,10 @@ static void profile_told(void *arg, int code, struct error *error,
     if (code == 0 && deduplicates(&scoping->insert, profile))
         scope =
             has_value(&scoping->insert, profile, views, "1 true") ? DEDUP_VIEWS_TOO : DEDUP_TABLE;
-    scoping->done(scoping->arg, code, error, scope);
+    bool is_async = code == 0 && scoping->insert.head->source != INSERT_SELECT &&
+                    has_value(&scoping->insert, profile, "async_insert", "1 true") &&
+                    has_value(&scoping->insert, profile, "async_insert_deduplicate", "1 true");
+    scoping->done(scoping->arg, code, error, scope, is_async);
     free(scoping);
 }
 

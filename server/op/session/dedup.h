@@ -30,7 +30,9 @@ struct dedup_insert {
 
 /* Where the INSERT's settings allow deduplication. */
 enum dedup_scope { DEDUP_NOWHERE, DEDUP_TABLE, DEDUP_VIEWS_TOO };
-typedef void dedup_scope_cb(void *arg, int code, struct error *error, enum dedup_scope scope);
+/* is_async: with async_insert and async_insert_deduplicate. */
+typedef void dedup_scope_cb(void *arg, int code, struct error *error, enum dedup_scope scope,
+                            bool is_async);
 void dedup_find_scope(struct coord *coord, const struct dedup_insert *insert, dedup_scope_cb *done,
                       void *arg);
 

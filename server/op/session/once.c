@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "op/session/block_ids.h"
 #include "op/session/outcome.h"
 #include "op/session/session_state.h"
 #include "op/session/twins.h"
@@ -21,6 +22,7 @@ struct once {
     struct access_caller *caller;
     struct chxa_record own, committed; /* without their writes; the second has the rows */
     char *database, *table;            /* the first that has got rows */
+    struct chxa_totals totals;
     struct hash *rows;
     char sent[HASH_HEX_BYTES + 1]; /* of the statement and its data */
     json_int_t viewed;             /* the rows of its views */
@@ -31,12 +33,16 @@ struct once {
     json_t *parts;     /* dedup_list_parts */
     const char *doubt; /* why an equal batch cannot be dropped; or NULL */
     bool is_sharded;   /* then the table is that of this node's shard, or NULL */
+    bool is_alone;     /* its success promises no more than the rows of that table */
     bool is_repeat, has_twins;
+    char *token; /* or NULL. With one, only the block ids count: there is no claim */
+    bool is_async;
+    uint64_t window;
     coord_cb *done;
     void *arg;
 };
 
-static coord_cb claim_read;
+static coord_cb claim_read, dropped;
 
 static const char *user_of(const struct chxa_record *record)
 {
@@ -80,6 +86,7 @@ static void once_end(void *arg, const struct coord_reply *reply)
     free(once->database);
     free(once->table);
     free(once->claim);
+    free(once->token);
     free(once);
 }
 
@@ -202,11 +209,51 @@ static void twins_found(void *arg, int code, struct error *error, bool found)
         begin_claim(once);
 }
 
+/* The direct INSERT has no transaction, so the answer is made of the repeat's own. */
+static void drop_as_directly(struct once *once)
+{
+    chxa_record_clear(&once->committed);
+    chxa_record_copy(&once->own, &once->committed);
+    once->committed.total_rows = once->totals.rows;
+    once->committed.total_bytes = once->totals.bytes;
+    once->is_repeat = true;
+    finish(once, once->own.xid, TXN_ROLLBACK, NULL, dropped);
+}
+
+static void ids_found(void *arg, int code, struct error *error, enum block_ids found)
+{
+    struct once *once = arg;
+    once->has_twins = found != IDS_NONE;
+    if (code)
+        once_fail(once, error_message(error));
+    else if (found == IDS_ALL && once->is_alone)
+        drop_as_directly(once);
+    else if (found == IDS_ALL)
+        once_refuse(once,
+                    "the table has its rows from a direct INSERT, but its views, other shards "
+                    "or other replicas may not");
+    else if (found == IDS_SOME)
+        once_refuse(once, once->token ? "a direct INSERT had its token, but the table may not have "
+                                        "all of its rows"
+                                      : "the table has some of its rows from a direct INSERT");
+    else if (once->token)
+        commit(once->coord, once->caller, once->own.xid, once_end, once);
+    else
+        twins_find(once->coord, once->own.xid, once->database, once->table, twins_found, once);
+}
+
+static void find_ids(struct once *once)
+{
+    const struct block_ids_question question = {once->own.xid, once->database, once->table,
+                                                once->token,   once->is_async, once->window};
+    block_ids_find(once->coord, &question, ids_found, once);
+}
+
 /* ClickHouse knows a view's parts by the INSERT behind them, and not by their values. */
 static void claim(struct once *once)
 {
     if (once->table && once->needed_scope == DEDUP_TABLE)
-        twins_find(once->coord, once->own.xid, once->database, once->table, twins_found, once);
+        find_ids(once);
     else
         begin_claim(once);
 }
@@ -229,7 +276,7 @@ static void dropped(void *arg, const struct coord_reply *reply)
     struct once *once = arg;
     (void)reply;
     log_info("a repeated INSERT is not stored again", "xid=%s earlier=%s", once->own.xid,
-             once->committed.xid);
+             once->has_twins ? "direct" : once->committed.xid);
     coord_forget(once->coord, once->caller, once->own.xid, succeed, once);
 }
 
@@ -362,19 +409,24 @@ static void find_claim(struct once *once, const struct table_window *window)
 static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct once *once = arg;
+    once->window = window->blocks;
     if (code)
         once_fail(once, error_message(error));
     else if (window->blocks == 0)
         commit(once->coord, once->caller, once->own.xid, once_end, once);
+    else if (once->token)
+        find_ids(once);
     else
         find_claim(once, window);
 }
 
-static void scope_found(void *arg, int code, struct error *error, enum dedup_scope scope)
+static void scope_found(void *arg, int code, struct error *error, enum dedup_scope scope,
+                        bool is_async)
 {
     struct once *once = arg;
     struct coord *coord = once->coord;
     once->scope = scope;
+    once->is_async = is_async;
     if (code)
         once_fail(once, error_message(error));
     else if (scope < once->needed_scope)
@@ -469,12 +521,14 @@ void once_commit(struct coord *coord, const struct dedup_insert *insert, struct 
 {
     const char *token = insert->setting(insert->arg, INSERT_TOKEN);
     const struct chxa_write *filled = first_filled(record);
-    if (sent == NULL || record->state != CHXA_INITIALIZED || filled == NULL || (token && *token)) {
+    const struct chxa_write *stored = filled && filled->n_parts == 0 ? own_share(record) : filled;
+    bool has_token = token && *token;
+    if (record->state != CHXA_INITIALIZED || filled == NULL ||
+        (has_token ? stored == NULL || stored->view : sent == NULL)) {
         hash_free(sent);
         commit(coord, insert->caller, record->xid, done, arg);
         return;
     }
-    const struct chxa_write *stored = filled->n_parts ? filled : own_share(record);
     struct once *once = mem_alloc(sizeof *once);
     *once = (struct once){
         .coord = coord,
@@ -484,15 +538,23 @@ void once_commit(struct coord *coord, const struct dedup_insert *insert, struct 
         .parts = dedup_list_parts(record),
         .doubt = doubt_about(insert, filled),
         .is_sharded = filled->n_parts == 0,
+        .is_alone = record->n_writes == 1 && filled->n_parts && !filled->shares &&
+                    filled->quorum <= 1 && record->quorum <= 1,
+        .token = has_token ? mem_strdup(token) : NULL,
+        .totals = chxa_record_totals(record),
         .viewed = sum_of_views(record),
         .selects = insert->head->source == INSERT_SELECT,
         .needed_scope = filled->view ? DEDUP_VIEWS_TOO : DEDUP_TABLE,
         .done = done,
         .arg = arg,
     };
-    hash_text(sent, filled->query_hash);
-    hash_final(sent, once->sent);
-    once->rows = hash_rows(record, filled, once->sent);
+    if (has_token) {
+        hash_free(sent);
+    } else {
+        hash_text(sent, filled->query_hash);
+        hash_final(sent, once->sent);
+        once->rows = hash_rows(record, filled, once->sent);
+    }
     chxa_record_copy(record, &once->own);
     dedup_find_scope(coord, insert, scope_found, once);
 }

@@ -14,6 +14,9 @@
  * A batch is dropped only if its table still has the earlier rows. In doubt, it is refused.
  * So is a batch without a claim if the table has one of its parts (twins.h).
  *
+ * The repeat of a direct INSERT is dropped if its block ids prove that (block_ids.h). An INSERT with a
+ * token gets only this check, also without implicit_deduplication.
+ *
  * Threads: the loop's.
  */
 #ifndef CHXA_OP_SESSION_ONCE_H

@@ -97,6 +97,11 @@ def test_deleted_rows_are_stored_again(engine, node, definition):
         assert counts(engine, send, definition, [[4], [2], [6], delete, [2], [2]]) == [1, 2, 3, 2, 3, 3], delete
 
 
+def hashes_blocks(engine):
+    """ClickHouse's block ids are then not those of the parts."""
+    return engine.value("SELECT toUInt8(splitByChar('.', version())[1])") >= "26"
+
+
 def is_refused(node, statement):
     reply = ask(node.url, body=statement)
     return reply.status == 422 and b"looks like a repeat" in reply.body
@@ -131,7 +136,7 @@ def test_rows_that_a_delete_has_spared_are_not_doubled(engine, node, definition)
 @pytest.mark.parametrize("definition", [WINDOW, WIDE], ids=["window", "wide"])
 def test_a_part_that_another_insert_has_left_is_not_doubled(engine, node, definition):
     send = over_http(node.url)
-    cases = [(over_http(engine.server.url), "(1), (2)")]
+    cases = [(over_http(engine.server.url), "(1), (2)" if hashes_blocks(engine) else "(2), (3)")]
     if counts(engine, over_http(engine.server.url), definition, [[1, 2], [2, 3]]) == [2, 3]:
         cases.append((send, "(2), (3)"))
     else:
@@ -151,6 +156,81 @@ def test_a_part_that_another_insert_has_left_is_not_doubled(engine, node, defini
         send(table, [2])
         assert engine.count(table) == 1
     assert not Client(node.url).list(unfinished=1).ok()["transactions"]
+
+
+def forget_old_parts(engine, table):
+    engine.query(f"OPTIMIZE TABLE {table} FINAL")
+    old = f"SELECT count() FROM system.parts WHERE database || '.' || table = '{table.replace('`', '')}' AND NOT active"
+    until(lambda: engine.value(old) == "0", seconds=60)
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("definition", [f"{WINDOW}0", WIDE], ids=["window", "wide"])
+def test_long_after_a_direct_first_try(engine, node, definition):
+    if hashes_blocks(engine):
+        pytest.skip("a part does not tell its block id")
+    table = engine.make("t", "k UInt32, s Array(Nullable(String)), e String", definition + EAGER)
+    for keys in A, B:
+        over_http(engine.server.url)(table, keys)
+    forget_old_parts(engine, table)
+    for send in senders(engine, node):
+        send(table, A)
+        assert engine.count(table) == 5
+    assert '"written_rows":"3"' in over_http(node.url)(table, A).headers["X-ClickHouse-Summary"]
+    assert is_refused(node, f"INSERT INTO {table} (k) VALUES (2), (7)")
+    engine.query(f"DELETE FROM {table} WHERE k = 1")
+    assert is_refused(node, f"INSERT INTO {table} (k) VALUES (1), (2), (3)")
+    engine.query(f"DELETE FROM {table} WHERE k < 4")
+    over_http(node.url)(table, A)
+    assert engine.count(table) == 5
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} {PLAIN} AS SELECT k FROM {table}")
+    assert is_refused(node, f"INSERT INTO {table} (k) VALUES (4), (5)")
+    assert not Client(node.url).list(unfinished=1).ok()["transactions"]
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("definition", [WINDOW, REPLICATED], ids=["window", "replicated"])
+def test_a_token_whose_first_try_went_directly(engine, start_native, definition):  # noqa: F811
+    node = start_native(implicit_transactions="true")
+    directly, send = over_http(engine.server.url), over_http(node.url)
+    for keys, settings in (A, {}), (A, {"async_insert": 1, "async_insert_deduplicate": 1}), (range(1600000), {}):
+        found, settings["insert_deduplication_token"] = [], "it's_a"
+        for again in directly, send:
+            table = engine.make(new_name(), "k UInt32", definition)
+            directly(table, keys, **settings)
+            again(table, keys, **settings)
+            found.append(engine.count(table))
+        assert found == [len(keys)] * 2, settings
+        engine.query(f"TRUNCATE TABLE {table}")
+        send(table, A, **settings)
+        assert engine.count(table) == 3
+    table = engine.make("t", "k UInt32", definition)
+    directly(table, [2], insert_deduplication_token="a")
+    for rows in "(4)", "(2), (3)":
+        assert is_refused(node, f"INSERT INTO {table} SETTINGS insert_deduplication_token = 'a' VALUES {rows}")
+    send(table, [2], insert_deduplication_token="b")
+    assert engine.count(table) == 2
+    if definition == WINDOW:
+        for key in range(11, 21):
+            directly(table, [key])
+        send(table, [2], insert_deduplication_token="a")
+        assert engine.count(table) == 13
+    assert not Client(node.url).list(unfinished=1).ok()["transactions"]
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+def test_a_direct_first_try_that_this_replica_lacks(engine, node):
+    replicas = TwoReplicas(engine)
+    settings = {"insert_deduplication_token": "a"} if hashes_blocks(engine) else {}
+    ask(engine.server.url, body=ROW, query=INSERT.format(replicas.here), **settings).ok()
+    assert ask(node.url, body=ROW, query=INSERT.format(replicas.there), **settings).status == 503
+    replicas.fetch()
+    engine.query(f"SYSTEM SYNC REPLICA {replicas.there}")
+    ask(node.url, body=ROW, query=INSERT.format(replicas.there), **settings).ok()
+    assert engine.count(replicas.there) == 1
 
 
 @pytest.mark.slow

@@ -1,0 +1,201 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See block_ids.h. Each question is asked only if the one before has found something:
+ *
+ *   the ids ──> the fate of their parts ──> after a DELETE, or for a token, the rows
+ *
+ * The functions stand in the reverse order of their calls.
+ */
+#include "op/session/block_ids.h"
+
+#include "base/mem.h"
+#include "ch/ch_version.h"
+#include "op/session/part_fate.h"
+#include "op/session/rows_left.h"
+#include "op/txn/txn_writes.h"
+#include "proto/member.h"
+#include "staging/part_checksums.h"
+#include "staging/part_files.h"
+#include "tables/table_ids.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define ASKED_MAX    4000U /* their ids must fit into a query */
+#define TOKEN_BLOCKS 256U  /* 26.7 hashes the number of the last block that it has joined */
+#define ENDING       "%llu_%llu"
+
+struct search {
+    struct coord *coord;
+    struct block_ids_question question;
+    json_t *endings; /* as keys */
+    json_t *wanted;  /* as keys: the id of each part; with a token, its partition */
+    json_t *known;   /* the earlier parts, as in part_fate.h */
+    bool knows_all, is_behind;
+    block_ids_cb *done;
+    void *arg;
+};
+
+static void search_end(struct search *search, int code, struct error *error, enum block_ids found)
+{
+    search->done(search->arg, code, error, found);
+    json_decref(search->endings);
+    json_decref(search->wanted);
+    json_decref(search->known);
+    free(search);
+}
+
+/* ClickHouse knows a token even after a DELETE. */
+static void rows_found(void *arg, int code, struct error *error, enum rows_left left)
+{
+    struct search *search = arg;
+    struct error behind = {0};
+    if (code || left == LEFT_ALL)
+        search_end(search, code, error, search->knows_all ? IDS_ALL : IDS_SOME);
+    else if (search->is_behind)
+        search_end(search, error_set(&behind, CHXA_E_BUSY, "This replica may not have them yet"),
+                   &behind, IDS_SOME);
+    else
+        search_end(search, 0, NULL,
+                   left == LEFT_NONE && !search->question.token ? IDS_NONE : IDS_SOME);
+    error_clear(&behind);
+}
+
+static void find_rows(struct search *search)
+{
+    const struct block_ids_question *question = &search->question;
+    rows_left_find(search->coord, question->xid, question->database, question->table, rows_found,
+                   search);
+}
+
+/* A DROP PART removes the id. So a merge hides nothing here, and FATE_UNKNOWN is as good as kept. */
+static void fate_found(void *arg, int code, struct error *error, enum part_fate fate)
+{
+    if (code == 0 && fate == FATE_THINNED)
+        find_rows(arg);
+    else if (fate == FATE_DROPPED || fate == FATE_SPLIT)
+        rows_found(arg, code, error, fate == FATE_DROPPED ? LEFT_NONE : LEFT_SOME);
+    else
+        rows_found(arg, code, error, LEFT_ALL);
+}
+
+static void ids_found(void *arg, int code, struct error *error, json_t *ids, bool is_behind)
+{
+    struct search *search = arg;
+    const struct block_ids_question *question = &search->question;
+    json_t *matched = json_object(), *part;
+    const char *id;
+    json_object_foreach (ids, id, part) {
+        char *partition = mem_strndup(id, strcspn(id, "_"));
+        const char *key = question->token ? partition : id;
+        struct part_name name;
+        if (json_object_get(search->wanted, key)) {
+            json_t *known = json_pack("[s, s]", partition, "");
+            if (part_name_parse(json_string_value(part), false, &name))
+                json_array_append_new(known, json_integer((json_int_t)name.min_block));
+            json_array_append_new(search->known, known);
+            json_object_set_new(matched, key, json_true());
+        }
+        free(partition);
+    }
+    search->knows_all = json_object_size(matched) == json_object_size(search->wanted);
+    search->is_behind = is_behind;
+    json_decref(matched);
+    const struct fate_question fates = {
+        .database = question->database, .table = question->table, .parts = search->known};
+    if (code || json_array_size(search->known) == 0)
+        search_end(search, code, error, IDS_NONE);
+    else if (question->token) /* the first try may have stored only its first blocks */
+        find_rows(search);
+    else
+        part_fate_find(search->coord->client, &fates, fate_found, search);
+}
+
+static bool hashes_blocks(const struct coord *coord)
+{
+    return ch_version_compare(coord->caps.version, "26.7") >= 0;
+}
+
+/* Takes the ending. */
+static void add_ending(struct search *search, char *ending)
+{
+    json_object_set_new_nocheck(search->endings, ending, json_true());
+    free(ending);
+}
+
+static void add_token(struct search *search)
+{
+    const char *source = hashes_blocks(search->coord) ? "source-id-empty:" : "";
+    for (unsigned i = 0; i < TOKEN_BLOCKS; i++) {
+        char *text =
+            mem_printf("user-token-%s:%ssource-number-%u", search->question.token, source, i);
+        struct city_hash hash = part_sip_hash(text, strlen(text));
+        add_ending(search,
+                   mem_printf(ENDING, (unsigned long long)hash.low, (unsigned long long)hash.high));
+        free(text);
+    }
+}
+
+static void add_part(struct search *search, const struct chxa_part *part)
+{
+    if (search->question.token) {
+        json_object_set_new(search->wanted, part->partition_id, json_true());
+        return;
+    }
+    unsigned long long low = part->block_id_low, high = part->block_id_high;
+    char *id = mem_printf("%s_" ENDING, part->partition_id, low, high);
+    json_object_set_new(search->wanted, id, json_true());
+    if (json_object_size(search->endings) < ASKED_MAX)
+        add_ending(search, mem_printf(ENDING, low, high));
+    free(id);
+}
+
+/* Before 26.7, a replicated table has other ids for asynchronous INSERTs, with the token as it is. */
+static void table_loaded(void *arg, int code, struct error *error, struct ch_table *table)
+{
+    struct search *search = arg;
+    struct coord *coord = search->coord;
+    const struct txn *txn = txn_find(coord, search->question.xid);
+    if (code || txn == NULL) {
+        search_end(search, code, error, IDS_NONE);
+        return;
+    }
+    struct ids_question question = {.table = table,
+                                    .endings = search->endings,
+                                    .folder =
+                                        hashes_blocks(coord) ? "deduplication_hashes" : "blocks",
+                                    .window = search->question.window};
+    const struct chxa_target target = {.database = table->database, .table = table->table};
+    size_t n_parts = 0;
+    struct chxa_part *parts = record_parts(&txn->record, &target, &n_parts);
+    for (size_t i = 0; i < n_parts; i++)
+        add_part(search, &parts[i]);
+    free(parts);
+    if (search->question.token && search->question.is_async && table->replicated &&
+        !hashes_blocks(coord)) {
+        question.folder = "async_blocks";
+        add_ending(search, mem_strdup(search->question.token));
+    } else if (search->question.token) {
+        add_token(search);
+    }
+    table_ids_find(coord->client, &coord->caps, &question, ids_found, search);
+}
+
+void block_ids_find(struct coord *coord, const struct block_ids_question *question,
+                    block_ids_cb *done, void *arg)
+{
+    if (question->token == NULL && hashes_blocks(coord)) {
+        done(arg, 0, NULL, IDS_NONE);
+        return;
+    }
+    struct search *search = mem_alloc(sizeof *search);
+    *search = (struct search){.coord = coord,
+                              .question = *question,
+                              .endings = json_object(),
+                              .wanted = json_object(),
+                              .known = json_array(),
+                              .done = done,
+                              .arg = arg};
+    table_cache_load(coord->tables, &coord->caps, TABLE_KNOWN, question->database, question->table,
+                     NULL, table_loaded, search);
+}

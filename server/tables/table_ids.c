@@ -1,0 +1,206 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See table_ids.h. The log is deduplication_logs/deduplication_log_<number>.txt in the table's folder
+ * on its first disk. Each line has 1 (added) or 2 (dropped), a part and an id, with tabs between them.
+ */
+#include "tables/table_ids.h"
+
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "proto/text.h"
+#include "sql/sql.h"
+#include "staging/part_dirs.h"
+#include "tables/replica.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define LOG_FOLDER "deduplication_logs"
+#define LOG_PREFIX "deduplication_log_"
+
+struct lookup {
+    struct ch_client *client;
+    struct ids_question question; /* without its table */
+    json_t *ids;
+    struct replica *replica;
+    char **paths; /* of a plain table */
+    size_t n_paths;
+    uv_work_t work;
+    struct error error;
+    table_ids_cb *done;
+    void *arg;
+};
+
+static void lookup_end(struct lookup *lookup, int code, struct error *error, bool is_behind)
+{
+    lookup->done(lookup->arg, code, error, lookup->ids, is_behind);
+    json_decref(lookup->ids);
+    if (lookup->replica)
+        replica_free(lookup->replica);
+    mem_free_texts(lookup->paths, lookup->n_paths);
+    error_clear(&lookup->error);
+    free(lookup);
+}
+
+/* ---- a plain table ---- */
+
+struct log_numbers {
+    uint64_t first, last;
+};
+
+static int note_number(void *arg, int dir, const struct dirent64 *entry)
+{
+    struct log_numbers *numbers = arg;
+    (void)dir;
+    if (!chxa_has_prefix(entry->d_name, LOG_PREFIX))
+        return 0;
+    uint64_t number = strtoull(entry->d_name + strlen(LOG_PREFIX), NULL, 10);
+    numbers->first = number < numbers->first ? number : numbers->first;
+    numbers->last = number > numbers->last ? number : numbers->last;
+    return 0;
+}
+
+/* kept: the ids in the window, the oldest first. A last line without its end is being written. */
+static void replay(const struct ids_question *question, char *text, json_t *kept)
+{
+    for (char *end; (end = strchr(text, '\n')) != NULL; text = end + 1) {
+        *end = '\0';
+        char *part = strchr(text, '\t'), *id = strrchr(text, '\t');
+        const char *ending = id ? strchr(id, '_') : NULL;
+        if (part == id || ending == NULL)
+            continue;
+        *id++ = '\0';
+        if (*text == '2')
+            json_object_del(kept, id);
+        else if (json_object_get(question->endings, ending + 1))
+            json_object_set_new(kept, id, json_string(part + 1));
+        else
+            json_object_set_new(kept, id, json_null());
+        if (json_object_size(kept) > question->window)
+            json_object_del(kept, json_object_iter_key(json_object_iter(kept)));
+    }
+}
+
+/* ClickHouse may remove the oldest file meanwhile. */
+static int read_log(const struct ids_question *question, const char *path, json_t *kept)
+{
+    struct log_numbers numbers = {UINT64_MAX, 0};
+    int dir = dirs_open_below(path, LOG_FOLDER);
+    if (dir < 0)
+        return dir == -ENOENT ? 0 : dir;
+    int listed = dirs_open_below(path, LOG_FOLDER);
+    int result = listed < 0 ? listed : dirs_each(listed, note_number, &numbers);
+    for (uint64_t number = numbers.first; result == 0 && number <= numbers.last; number++) {
+        char *name = mem_printf(LOG_PREFIX "%llu.txt", (unsigned long long)number);
+        struct buf content = {0};
+        result = dirs_read_file(dir, name, 0, &content);
+        result = result == -ENOENT ? 0 : result;
+        char *text = buf_take(&content);
+        replay(question, text, kept);
+        free(text);
+        free(name);
+    }
+    dirs_close(&dir);
+    return result;
+}
+
+static void read_logs(uv_work_t *work)
+{
+    struct lookup *lookup = work->data;
+    json_t *kept = json_object(), *part;
+    const char *id;
+    for (size_t i = 0; i < lookup->n_paths && lookup->error.code == 0; i++)
+        dirs_failed(&lookup->error, read_log(&lookup->question, lookup->paths[i], kept), "read",
+                    lookup->paths[i], LOG_FOLDER);
+    json_object_foreach (kept, id, part)
+        if (json_is_string(part))
+            json_object_set(lookup->ids, id, part);
+    json_decref(kept);
+}
+
+static void logs_read(uv_work_t *work, int status)
+{
+    struct lookup *lookup = work->data;
+    if (status != 0)
+        error_set(&lookup->error, CHXA_E_CANCELLED, "the node is stopping");
+    lookup_end(lookup, lookup->error.code, &lookup->error, false);
+}
+
+/* ---- a replicated table ---- */
+
+static void ask_zookeeper(struct lookup *lookup, const char *columns, struct ch_shape shape,
+                          ch_answer_cb *done)
+{
+    char *path = mem_printf("%s/%s", lookup->replica->path, lookup->question.folder);
+    struct buf sql = {0};
+    const char *ending;
+    json_t *unused;
+    buf_printf(&sql, "SELECT %s", columns);
+    replica_put_from(lookup->replica->zookeeper, path, &sql);
+    buf_puts(&sql, " AND substring(name, position(name, '_') + 1) IN (''");
+    json_object_foreach (lookup->question.endings, ending, unused)
+        sql_put(&sql, ", %q", ending);
+    buf_puts(&sql, ")");
+    ch_select_tables(lookup->client, shape, done, lookup, "%b", &sql);
+    free(path);
+}
+
+static void queue_read(void *arg, const struct ch_answer *answer)
+{
+    lookup_end(arg, answer->code, answer->error,
+               answer->code == 0 && ch_number(answer->rows, 0, 0) != 0);
+}
+
+static void parts_read(void *arg, const struct ch_answer *answer)
+{
+    struct lookup *lookup = arg;
+    for (size_t i = 0; i < ch_row_count(answer->rows); i++)
+        json_object_set_new_nocheck(lookup->ids, ch_text(answer->rows, i, 0),
+                                    json_string(ch_text(answer->rows, i, 1)));
+    if (answer->code)
+        lookup_end(lookup, answer->code, answer->error, false);
+    else
+        ch_select_tables(lookup->client, CH_ROW("n"), queue_read, lookup,
+                         "SELECT countIf(queue_size > 0 OR log_max_index >= greatest(log_pointer,"
+                         " 1)) FROM system.replicas WHERE database = %q AND table = %q",
+                         lookup->replica->database, lookup->replica->table);
+}
+
+/* The names alone may cost ClickHouse less than their values. */
+static void names_counted(void *arg, const struct ch_answer *answer)
+{
+    if (answer->code || ch_number(answer->rows, 0, 0) == 0)
+        lookup_end(arg, answer->code, answer->error, false);
+    else
+        ask_zookeeper(arg, "name, value", CH_ROWS("tt"), parts_read);
+}
+
+static void replica_loaded(void *arg, int code, struct error *error, struct replica *replica)
+{
+    struct lookup *lookup = arg;
+    lookup->replica = code ? NULL : replica;
+    if (code)
+        lookup_end(lookup, code, error, false);
+    else
+        ask_zookeeper(lookup, "count()", CH_ROW("n"), names_counted);
+}
+
+void table_ids_find(struct ch_client *client, const struct ch_caps *caps,
+                    const struct ids_question *question, table_ids_cb *done, void *arg)
+{
+    const struct ch_table *table = question->table;
+    struct lookup *lookup = mem_alloc(sizeof *lookup);
+    *lookup = (struct lookup){
+        .client = client, .question = *question, .ids = json_object(), .done = done, .arg = arg};
+    lookup->question.table = NULL;
+    if (table->replicated) {
+        replica_load(client, caps, table->database, table->table, replica_loaded, lookup);
+        return;
+    }
+    lookup->paths = mem_array(table->n_disks + 1, sizeof *lookup->paths);
+    for (size_t i = 0; i < table->n_disks; i++)
+        lookup->paths[lookup->n_paths++] = mem_strdup(table->disks[i].table_path);
+    lookup->work.data = lookup;
+    uv_queue_work(ch_client_loop(client), &lookup->work, read_logs, logs_read);
+}

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Looks up the *block ids* by which a table knows earlier INSERTs: "<partition id>_<ending>". A
+ * replicated table has them in ZooKeeper, and a plain one in its deduplication log.
+ *
+ * Threads: the loop's. The log is read by a worker.
+ */
+#ifndef CHXA_TABLES_TABLE_IDS_H
+#define CHXA_TABLES_TABLE_IDS_H
+
+#include "tables/table.h"
+
+#include <jansson.h>
+
+struct ids_question {
+    const struct ch_table *table;
+    json_t *endings;    /* as keys */
+    const char *folder; /* a replicated table's, in ZooKeeper; a literal */
+    uint64_t window;    /* the number of ids that a plain table keeps */
+};
+
+/* ids: {id: the name of the part that it made}, valid during the call.
+ * is_behind: with ids, this replica has work left, so it may lack those parts.
+ * Errors: as in ch_ask.h; IO_FAILED. */
+typedef void table_ids_cb(void *arg, int code, struct error *error, json_t *ids, bool is_behind);
+/* The endings must not change until done. */
+void table_ids_find(struct ch_client *client, const struct ch_caps *caps,
+                    const struct ids_question *question, table_ids_cb *done, void *arg);
+
+#endif
