@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "op/session/dedup.h"
 #include "op/session/rerun.h"
+#include "record/record_branch.h"
 #include "tables/table_window.h"
 
 #include <stdlib.h>
@@ -90,6 +91,7 @@ struct search {
     bool is_plain;             /* the target keeps its rows itself */
     struct chxa_record record; /* of the token's earlier INSERT, without its writes */
     json_t *note;
+    enum dedup_verdict verdict; /* on this node's tables */
     access_cb *done;
     void *arg;
 };
@@ -121,22 +123,15 @@ static void read_again(void *arg, const struct coord_reply *reply)
         forgotten(search, reply);
 }
 
-static void judged(void *arg, int code, struct error *cause, enum dedup_verdict verdict,
-                   bool is_unpartitioned)
+static void obey(struct search *search, enum dedup_verdict verdict)
 {
-    struct search *search = arg;
     const struct chxa_record *record = &search->record;
     struct error error = {0};
-    if (code) {
-        search_end(search, code, cause);
-        return;
-    }
     switch (verdict) {
     case DEDUP_STORES:
         coord_get(search->call->api->coord, search->token->xid, read_again, search);
         return;
     case DEDUP_DROPS:
-        search->token->drops_any = search->is_plain && is_unpartitioned;
         break;
     case DEDUP_LAGS:
         error_set(&error, CHXA_E_BUSY,
@@ -155,6 +150,41 @@ static void judged(void *arg, int code, struct error *cause, enum dedup_verdict 
     }
     search_end(search, error.code, &error);
     error_clear(&error);
+}
+
+static void shards_judged(void *arg, int code, struct error *cause, enum rerun_verdict verdict)
+{
+    struct search *search = arg;
+    if (code)
+        search_end(search, code, cause);
+    else
+        obey(search, verdict == RERUN_SPLIT ? DEDUP_UNKNOWN : search->verdict);
+}
+
+static void root_read(void *arg, const struct coord_reply *reply)
+{
+    struct search *search = arg;
+    const struct rerun_question question = {.record = reply->record, .note = search->note};
+    if (reply->code || reply->record->created_ms != search->record.created_ms)
+        forgotten(search, reply);
+    else
+        rerun_judge(search->call->api->coord, &question, shards_judged, search);
+}
+
+/* Each shard has its own window, so a drop on only some of them makes only those forget the token. */
+static void judged(void *arg, int code, struct error *cause, enum dedup_verdict verdict,
+                   bool is_unpartitioned, bool has_window)
+{
+    struct search *search = arg;
+    search->verdict = verdict;
+    search->token->drops_any = verdict == DEDUP_DROPS && search->is_plain && is_unpartitioned;
+    if (code)
+        search_end(search, code, cause);
+    else if (has_window && chxa_record_is_root(&search->record) &&
+             (verdict == DEDUP_DROPS || verdict == DEDUP_STORES))
+        coord_get(search->call->api->coord, search->token->xid, root_read, search);
+    else
+        obey(search, verdict);
 }
 
 static void retry_judged(void *arg, int code, struct error *cause, enum rerun_verdict verdict)

@@ -180,7 +180,8 @@ struct judging {
     enum dedup_scope scope;
     json_t *parts;
     const char *repeat;
-    bool is_ours;                 /* this node and replica have got the commit */
+    bool is_ours; /* this node and replica have got the commit */
+    bool has_window;
     bool may_lag;                 /* the current table's replica */
     enum dedup_verdict by_blocks; /* of the current table */
     enum dedup_verdict verdict;   /* of all tables so far */
@@ -245,7 +246,8 @@ static void judging_end(struct judging *judging, int code, struct error *error)
 {
     const struct filled *first = judging->walk.filled;
     judging->done(judging->arg, code, error, judging->verdict,
-                  first->n_partitions && strcmp(first->partitions[0], "all") == 0);
+                  first->n_partitions && strcmp(first->partitions[0], "all") == 0,
+                  judging->has_window);
     walk_clear(&judging->walk);
     json_decref(judging->parts);
     free(judging);
@@ -309,6 +311,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         judging_end(judging, code, error);
         return;
     }
+    judging->has_window |= window->blocks != 0;
     judging->is_ours &= !is_other_replica(walk, window);
     judging->may_lag = !judging->is_ours && window->queued;
     enum dedup_verdict verdict = judge_table(judging, window);

@@ -59,9 +59,9 @@ struct dedup_question {
     const char *repeat; /* with `parts`: the open transaction with equal rows; lives until done */
     const char *database, *table; /* the name that its first table has here and now; or NULL */
 };
-/* is_unpartitioned: the first table is. */
+/* is_unpartitioned: the first table is. has_window: one of the tables deduplicates. */
 typedef void dedup_verdict_cb(void *arg, int code, struct error *error, enum dedup_verdict verdict,
-                              bool is_unpartitioned);
+                              bool is_unpartitioned, bool has_window);
 /* The question is copied. */
 void dedup_judge(struct coord *coord, const struct dedup_question *question, dedup_verdict_cb *done,
                  void *arg);

@@ -290,10 +290,10 @@ static bool is_new_to_views(const struct once *once)
 }
 
 static void judged(void *arg, int code, struct error *error, enum dedup_verdict verdict,
-                   bool is_unpartitioned)
+                   bool is_unpartitioned, bool has_window)
 {
     struct once *once = arg;
-    (void)is_unpartitioned;
+    (void)is_unpartitioned, (void)has_window;
     once->is_repeat = verdict == DEDUP_DROPS;
     if (code || verdict == DEDUP_LAGS)
         once_fail(once, code ? error_message(error) : "This replica may not have its rows yet");

@@ -55,10 +55,11 @@ int rerun_refuse(const char *xid, struct error *error)
 
 int rerun_wait(const char *cause, struct error *error)
 {
-    return error_set(error, CHXA_E_BUSY,
-                     "an INSERT with this query id was committed before, and chxad cannot tell yet "
-                     "whether its rows are still there: try again. %s",
-                     cause);
+    return error_set(
+        error, CHXA_E_BUSY,
+        "an INSERT with this query id or token was committed before, and chxad cannot tell yet "
+        "whether its rows are still there: try again. %s",
+        cause);
 }
 
 enum rerun_verdict rerun_sum(const bool seen[RERUN_N_VERDICTS])

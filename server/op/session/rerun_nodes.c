@@ -196,11 +196,9 @@ static void judge(struct round *round, const struct chxa_record *record, json_t 
 static void branch_read(void *arg, const struct coord_reply *reply)
 {
     struct round *round = arg;
-    if (reply->code == CHXA_E_TXN_NOT_FOUND)
-        judged(round, RERUN_RETRY);
-    else if (reply->code)
+    if (reply->code && reply->code != CHXA_E_TXN_NOT_FOUND)
         round_wait(round, error_message(reply->error));
-    else if (reply->record->state != CHXA_COMMITTED)
+    else if (reply->code || reply->record->state != CHXA_COMMITTED)
         judged(round, RERUN_RETRY);
     else
         judge(round, reply->record, NULL);

@@ -242,3 +242,36 @@ def test_rows_on_other_shards(start_shards, kind):
     until(lambda: ask(shards.nodes[0].url, body=job.insert, **job.settings).status == 200)
     job.gives(1, 200, [1, 0])
     assert not shards.client.list(unfinished=1).ok()["transactions"]
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+def test_a_token_that_only_some_shards_have_forgotten(start_shards):
+    shards = start_shards(implicit_transactions="true")
+    shards.make("t", "k UInt32", "ORDER BY k SETTINGS non_replicated_deduplication_window = 9")
+    job = Spread(shards, "t", [1, 2], insert_deduplication_token="a")
+    del job.settings["query_id"]
+    for emptied, left in (0, [0, 1]), (1, [1, 0]):
+        job.gives(0, 200, [1, 1])
+        job.gives(0, 200, [1, 1])
+        shards.engines[emptied].query(f"TRUNCATE TABLE {shards.table('t_local')}")
+        job.gives(0, 409, left)
+        shards.query_all("TRUNCATE TABLE {db}.t_local")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name", ["25.8"])
+def test_after_a_stand_in_has_committed(start_machines):
+    owner, other = machines = start_machines(implicit_transactions="true")
+    machines.shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    table = machines.shards.table("t_local")
+    insert = f"INSERT INTO {table} FORMAT TSV"
+    owner.client.begin("insert:job", copies=2).ok(201)  # an implicit one that its node did not finish
+    owner.client.write("insert:job", insert, b"1\n", write_id="job").ok()
+    owner.client.prepare("insert:job").ok()
+    owner.crash()
+    until(lambda: other.client.commit("insert:job", wait_ms=5000).status == 200, seconds=150)
+    for step in "SELECT 1", f"TRUNCATE TABLE {table}", "SELECT 1":
+        other.engine.query(step)
+        until(lambda: ask(other.node.url, body=b"1\n", query=insert, query_id="job").status == 200)
+        assert other.engine.count(table) == 1
