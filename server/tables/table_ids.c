@@ -129,23 +129,6 @@ static void logs_read(uv_work_t *work, int status)
 
 /* ---- a replicated table ---- */
 
-static void ask_zookeeper(struct lookup *lookup, const char *columns, struct ch_shape shape,
-                          ch_answer_cb *done)
-{
-    char *path = mem_printf("%s/%s", lookup->replica->path, lookup->question.folder);
-    struct buf sql = {0};
-    const char *ending;
-    json_t *unused;
-    buf_printf(&sql, "SELECT %s", columns);
-    replica_put_from(lookup->replica->zookeeper, path, &sql);
-    buf_puts(&sql, " AND substring(name, position(name, '_') + 1) IN (''");
-    json_object_foreach (lookup->question.endings, ending, unused)
-        sql_put(&sql, ", %q", ending);
-    buf_puts(&sql, ")");
-    ch_select_tables(lookup->client, shape, done, lookup, "%b", &sql);
-    free(path);
-}
-
 static void queue_read(void *arg, const struct ch_answer *answer)
 {
     lookup_end(arg, answer->code, answer->error,
@@ -158,7 +141,7 @@ static void parts_read(void *arg, const struct ch_answer *answer)
     for (size_t i = 0; i < ch_row_count(answer->rows); i++)
         json_object_set_new_nocheck(lookup->ids, ch_text(answer->rows, i, 0),
                                     json_string(ch_text(answer->rows, i, 1)));
-    if (answer->code)
+    if (answer->code || json_object_size(lookup->ids) == 0)
         lookup_end(lookup, answer->code, answer->error, false);
     else
         ch_select_tables(lookup->client, CH_ROW("n"), queue_read, lookup,
@@ -167,23 +150,27 @@ static void parts_read(void *arg, const struct ch_answer *answer)
                          lookup->replica->database, lookup->replica->table);
 }
 
-/* The names alone may cost ClickHouse less than their values. */
-static void names_counted(void *arg, const struct ch_answer *answer)
-{
-    if (answer->code || ch_number(answer->rows, 0, 0) == 0)
-        lookup_end(arg, answer->code, answer->error, false);
-    else
-        ask_zookeeper(arg, "name, value", CH_ROWS("tt"), parts_read);
-}
-
+/* ClickHouse reads each znode of the folder, whatever the condition and the columns are. */
 static void replica_loaded(void *arg, int code, struct error *error, struct replica *replica)
 {
     struct lookup *lookup = arg;
-    lookup->replica = code ? NULL : replica;
-    if (code)
+    if (code) {
         lookup_end(lookup, code, error, false);
-    else
-        ask_zookeeper(lookup, "count()", CH_ROW("n"), names_counted);
+        return;
+    }
+    lookup->replica = replica;
+    char *path = mem_printf("%s/%s", replica->path, lookup->question.folder);
+    struct buf sql = {0};
+    const char *ending;
+    json_t *unused;
+    buf_puts(&sql, "SELECT name, value");
+    replica_put_from(replica->zookeeper, path, &sql);
+    buf_puts(&sql, " AND substring(name, position(name, '_') + 1) IN (''");
+    json_object_foreach (lookup->question.endings, ending, unused)
+        sql_put(&sql, ", %q", ending);
+    buf_puts(&sql, ")");
+    ch_select_tables(lookup->client, CH_ROWS("tt"), parts_read, lookup, "%b", &sql);
+    free(path);
 }
 
 void table_ids_find(struct ch_client *client, const struct ch_caps *caps,
