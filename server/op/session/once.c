@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "op/session/block_ids.h"
 #include "op/session/outcome.h"
+#include "op/session/rerun.h"
 #include "op/session/session_state.h"
 #include "op/session/twins.h"
 #include "record/record_branch.h"
@@ -310,6 +311,27 @@ static void judged(void *arg, int code, struct error *error, enum dedup_verdict 
         claim_anew(once);
 }
 
+/* We see no window of another shard, so only the end of all its rows frees a batch. */
+static void shards_judged(void *arg, int code, struct error *error, enum rerun_verdict verdict)
+{
+    struct once *once = arg;
+    if (code)
+        once_fail(once, error_message(error));
+    else if (verdict == RERUN_NEW)
+        claim_anew(once);
+    else
+        once_refuse(once, once->doubt);
+}
+
+static void judge_shards(struct once *once, const struct chxa_record *earlier)
+{
+    const struct rerun_question question = {
+        .record = earlier,
+        .note = earlier->meta ? NULL : json_object_get(once->earlier, "note"),
+        .repeat = once->own.xid};
+    rerun_judge(once->coord, &question, shards_judged, once);
+}
+
 static bool is_earlier(const struct once *once, const struct chxa_record *record)
 {
     return record->created_ms == json_integer_value(json_object_get(once->earlier, "created_ms")) &&
@@ -344,7 +366,7 @@ static void earlier_read(void *arg, const struct coord_reply *reply)
                                                 .parts = json_object_get(once->earlier, "parts")};
         chxa_record_copy(record, &once->committed);
         if (once->is_sharded)
-            once_refuse(once, once->doubt);
+            judge_shards(once, record);
         else
             dedup_judge(once->coord, &question, judged, once);
     }

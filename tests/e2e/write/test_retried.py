@@ -326,6 +326,21 @@ def test_a_repeat_into_a_distributed_table_is_refused(start_shards):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("removal", ["TRUNCATE TABLE {db}.t_local", "DELETE FROM {db}.t_local WHERE 1", "swap"])
+def test_a_distributed_table_takes_a_batch_again_when_its_rows_are_gone(start_shards, removal):
+    shards = start_shards(2, 1, **ONCE)
+    for name in "t", "fresh":
+        shards.make(name, "k UInt32", engine="ReplicatedMergeTree")
+    insert = f"INSERT INTO {shards.table('t')} VALUES (1), (2)"
+    ask(shards.nodes[0].url, body=insert).ok()
+    shards.query_all("EXCHANGE TABLES {db}.t_local AND {db}.fresh_local" if removal == "swap" else removal)
+    ask(shards.nodes[0].url, body=insert).ok()
+    assert shards.counts("t_local") == [1, 1]
+    shards.engines[1].query(f"TRUNCATE TABLE {shards.table('t_local')}")
+    assert is_refused(shards.nodes[0], insert)
+
+
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_views_defaults_and_twins(engine, node):
     send, seen = over_http(node.url), engine.make("seen", "k UInt32", REPLICATED)
