@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See twins.h. Each question is asked only if the one before has left a twin:
+ * See twins.h. After the first two, each question is asked only if the one before has left a twin:
  *
- *   equal parts ──> the window ──> their fate ──> after a DELETE, their rows
+ *   parts to fetch ──> equal parts ──> the window ──> their fate ──> after a DELETE, their rows
  *
  * The functions stand in the reverse order of their calls.
  */
@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_version.h"
+#include "op/copies/replica_proof.h"
 #include "op/session/part_fate.h"
 #include "op/session/rows_left.h"
 #include "op/txn/txn_writes.h"
@@ -34,6 +35,7 @@ struct search {
     bool needs_all; /* ClickHouse would drop all of the parts, or none */
     twins_cb *done;
     void *arg;
+    struct replica *replica; /* or NULL */
 };
 
 static void search_end(struct search *search, int code, struct error *error, bool found)
@@ -41,6 +43,8 @@ static void search_end(struct search *search, int code, struct error *error, boo
     search->done(search->arg, code, error, found);
     json_decref(search->staged);
     json_decref(search->twins);
+    if (search->replica)
+        replica_free(search->replica);
     free(search);
 }
 
@@ -123,6 +127,83 @@ static void parts_listed(void *arg, const struct ch_answer *answer)
     free(partitions);
 }
 
+static void list_parts(struct search *search)
+{
+    struct buf sql = {0};
+    const char *key;
+    json_t *unused;
+    buf_printf(&sql,
+               "SELECT partition_id, substring(hash_of_all_files, 1, %u), min_block_number,"
+               " toUInt32(modification_time), substring(uncompressed_hash_of_compressed_files, 1,"
+               " %u) AS plain FROM system.parts WHERE plain IN (''",
+               CHXA_IDENTITY_DIGITS, CHXA_IDENTITY_DIGITS);
+    json_object_foreach (search->staged, key, unused)
+        buf_printf(&sql, ", '%.*s'", (int)CHXA_IDENTITY_DIGITS, key);
+    sql_put(&sql,
+            ") AND level = 0 AND data_version = min_block_number AND database = %q AND table = %q",
+            search->database, search->table);
+    ch_select_tables(search->coord->client, CH_ROWS("ttnnt"), parts_listed, search, "%b", &sql);
+}
+
+/* ---- a replica that is behind ---- */
+
+static const char *partition_of(const char *key)
+{
+    return key + CHXA_IDENTITY_DIGITS + 1;
+}
+
+static void replicas_read(void *arg, int code, struct error *error,
+                          const struct replica_parts_seen *seen)
+{
+    struct search *search = arg;
+    struct error behind = {0};
+    const char *key;
+    json_t *unused;
+    json_object_foreach (search->staged, key, unused) {
+        char *hash = mem_strndup(key, CHXA_IDENTITY_DIGITS);
+        if (code == 0 && replica_proof_awaits_part(seen, hash, partition_of(key))) {
+            code = error_set(&behind, CHXA_E_BUSY, "This replica has yet to fetch an equal part");
+            error = &behind;
+        }
+        free(hash);
+    }
+    if (code)
+        search_end(search, code, error, false);
+    else
+        list_parts(search);
+    error_clear(&behind);
+}
+
+static void replica_loaded(void *arg, int code, struct error *error, struct replica *replica)
+{
+    struct search *search = arg;
+    if (code) {
+        search_end(search, code, error, false);
+        return;
+    }
+    json_t *partitions = json_object(), *unused;
+    const char *key;
+    json_object_foreach (search->staged, key, unused)
+        json_object_set_new(partitions, partition_of(key), json_true());
+    search->replica = replica;
+    replica_proof_load(search->coord->client, replica, partitions, true, replicas_read, search);
+    json_decref(partitions);
+}
+
+static void lag_read(void *arg, const struct ch_answer *answer)
+{
+    struct search *search = arg;
+    if (answer->code)
+        search_end(search, answer->code, answer->error, false);
+    else if (ch_number(answer->rows, 0, 0) && json_object_size(search->staged))
+        replica_load(search->coord->client, &search->coord->caps, search->database, search->table,
+                     replica_loaded, search);
+    else
+        list_parts(search);
+}
+
+/* ---- the start ---- */
+
 /* A block gives each partition one part. */
 static bool is_one_block(const struct chxa_part *parts, size_t n_parts)
 {
@@ -139,17 +220,15 @@ void twins_find(struct coord *coord, const char *xid, const char *database, cons
 {
     const struct txn *txn = txn_find(coord, xid);
     struct search *search = mem_alloc(sizeof *search);
-    *search =
-        (struct search){coord, xid, database, table, json_object(), json_array(), false, done, arg};
+    *search = (struct search){coord,        xid,   database, table, json_object(),
+                              json_array(), false, done,     arg,   NULL};
     struct chxa_target target = {.database = mem_strdup(database), .table = mem_strdup(table)};
     size_t n_parts = 0;
     struct chxa_part *parts = txn ? record_parts(&txn->record, &target, &n_parts) : NULL;
-    struct buf hashes = {0};
     for (size_t i = 0; i < n_parts && i < ASKED_MAX; i++) {
         char *key = mem_printf("%0*llx %s", (int)CHXA_IDENTITY_DIGITS,
                                (unsigned long long)parts[i].plain_hash, parts[i].partition_id);
         json_object_set_new(search->staged, key, json_true());
-        buf_printf(&hashes, ", '%.*s'", (int)CHXA_IDENTITY_DIGITS, key);
         free(key);
     }
     search->needs_all =
@@ -157,14 +236,8 @@ void twins_find(struct coord *coord, const char *xid, const char *database, cons
     free(parts);
     free(target.database);
     free(target.table);
-    struct buf sql = {0};
-    buf_printf(&sql,
-               "SELECT partition_id, substring(hash_of_all_files, 1, %u), min_block_number,"
-               " toUInt32(modification_time), substring(uncompressed_hash_of_compressed_files, 1,"
-               " %u) AS plain FROM system.parts WHERE plain IN (''%s) AND level = 0"
-               " AND data_version = min_block_number",
-               CHXA_IDENTITY_DIGITS, CHXA_IDENTITY_DIGITS, buf_str(&hashes));
-    sql_put(&sql, " AND database = %q AND table = %q", database, table);
-    buf_clear(&hashes);
-    ch_select_tables(coord->client, CH_ROWS("ttnnt"), parts_listed, search, "%b", &sql);
+    ch_select_tables(coord->client, CH_ROW("n"), lag_read, search,
+                     "SELECT countIf(inserts_in_queue > 0 OR log_max_index >= greatest(log_pointer,"
+                     " 1)) FROM system.replicas WHERE database = %q AND table = %q",
+                     database, table);
 }

@@ -4,7 +4,8 @@
  * has left, through us or not. ClickHouse deduplicates each part, so it may drop those that have one.
  * 26.7 compares whole blocks instead, so there each part of a block must have one.
  *
- * It finds a twin only while system.parts lists it: after a merge, for old_parts_lifetime.
+ * It finds a twin only while system.parts lists it: after a merge, for old_parts_lifetime. While
+ * the replica has yet to fetch one, the answer is BUSY.
  *
  * Threads: the loop's. The callback may be called at once.
  */

@@ -234,6 +234,20 @@ def test_a_direct_first_try_that_this_replica_lacks(engine, node):
 
 
 @pytest.mark.slow
+@pytest.mark.both_pairs
+def test_an_overlap_with_a_part_that_this_replica_lacks(engine, node):
+    replicas = TwoReplicas(engine)
+    insert = INSERT.format(replicas.there)
+    ask(node.url, body=ROW + b"2024-02-01,2\n", query=INSERT.format(replicas.here)).ok()
+    assert ask(node.url, body=ROW, query=insert).status == 503
+    ask(node.url, body=b"2024-01-01,3\n", query=insert).ok()
+    replicas.fetch()
+    engine.query(f"SYSTEM SYNC REPLICA {replicas.there}")
+    assert ask(node.url, body=ROW, query=insert).status == 422
+    assert engine.count(replicas.there) == 3
+
+
+@pytest.mark.slow
 def test_a_spared_row_that_was_updated(engine, node):
     table = engine.make("t", "k UInt32, v UInt8", REPLICATED)
     over_http(node.url)(table, [2, 4])
