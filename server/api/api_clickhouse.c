@@ -203,7 +203,7 @@ static void let_in(void *arg, int code, struct error *refusal)
                                   : sql_turn_batches(&proxy->sql) ? SESSION_BATCHED
                                                                   : SESSION_BOUND);
     if (*proxy->xid && !proxy->sql.is_bound) {
-        relay_or(proxy->call, proxy->xid, serve_here, proxy_served_elsewhere);
+        relay_statement_or(proxy->call, proxy->xid, serve_here, proxy_served_elsewhere);
     } else if (proxy->implicit && *proxy->write_id) { /* an earlier try may have begun it */
         char *xid = mem_printf(IMPLICIT_XID, proxy->write_id);
         relay_or(proxy->call, xid, serve_here, proxy_served_elsewhere);

@@ -25,9 +25,10 @@ struct relay {
     const struct buf *body; /* NULL: it is unread */
     struct ch_request *sent;
     struct relay_watch *watch;
-    bool reading; /* the client's body has not ended */
-    int status;   /* of the owner's answer; 0: none yet */
-    int aborted;  /* why the client's body failed, or 0 */
+    bool reading;      /* the client's body has not ended */
+    int status;        /* of the owner's answer; 0: none yet */
+    int aborted;       /* why the client's body failed, or 0 */
+    bool may_be_bound; /* see relay_statement_or */
 };
 
 static void relay_free(struct relay *relay)
@@ -255,6 +256,14 @@ static void session_known(void *arg, int code, struct error *error)
         stay_here(relay);
 }
 
+/* A session stays bound to an aborted transaction, and only the owner can take its ROLLBACK. */
+static bool needs_owner(const struct relay *relay, const struct chxa_record *record,
+                        const char *session_id)
+{
+    return chxa_state_kind(record->state) != CHXA_KIND_FINAL ||
+           (relay->may_be_bound && session_id && record->state == CHXA_ABORTED);
+}
+
 static void record_read(void *arg, const struct coord_reply *reply)
 {
     struct relay *relay = arg;
@@ -264,7 +273,7 @@ static void record_read(void *arg, const struct coord_reply *reply)
         .id = http_request_param(call->request, "session_id"),
         .timeout = http_request_param(call->request, "session_timeout"),
     };
-    if (reply->code || chxa_state_kind(record->state) == CHXA_KIND_FINAL ||
+    if (reply->code || !needs_owner(relay, record, name.id) ||
         strcmp(record->owner, call->api->config->node) == 0) {
         stay_here(relay);
         return;
@@ -276,6 +285,19 @@ static void record_read(void *arg, const struct coord_reply *reply)
         session_known(relay, 0, NULL);
 }
 
+static void find_owner(struct relay wanted, const char *xid)
+{
+    struct api_call *call = wanted.call;
+    if (!relay_is_allowed(call) || coord_not_ready(call->api->coord) || !chxa_xid_valid(xid)) {
+        wanted.here(call);
+        return;
+    }
+    struct relay *relay = mem_alloc(sizeof *relay);
+    *relay = wanted;
+    relay->xid = mem_strdup(xid);
+    coord_get(call->api->coord, xid, record_read, relay);
+}
+
 void relay_or(struct api_call *call, const char *xid, api_handler *here, api_handler *leave)
 {
     relay_read_or(call, xid, NULL, here, leave);
@@ -284,12 +306,12 @@ void relay_or(struct api_call *call, const char *xid, api_handler *here, api_han
 void relay_read_or(struct api_call *call, const char *xid, const struct buf *body,
                    api_handler *here, api_handler *leave)
 {
-    if (!relay_is_allowed(call) || coord_not_ready(call->api->coord) || !chxa_xid_valid(xid)) {
-        here(call);
-        return;
-    }
-    struct relay *relay = mem_alloc(sizeof *relay);
-    *relay = (struct relay){
-        .call = call, .here = here, .leave = leave, .xid = mem_strdup(xid), .body = body};
-    coord_get(call->api->coord, xid, record_read, relay);
+    find_owner((struct relay){.call = call, .here = here, .leave = leave, .body = body}, xid);
+}
+
+void relay_statement_or(struct api_call *call, const char *xid, api_handler *here,
+                        api_handler *leave)
+{
+    find_owner((struct relay){.call = call, .here = here, .leave = leave, .may_be_bound = true},
+               xid);
 }

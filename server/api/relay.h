@@ -21,6 +21,9 @@ void relay_or(struct api_call *call, const char *xid, api_handler *here, api_han
 /* The same for a call whose whole body has been read. The body must live until it is answered. */
 void relay_read_or(struct api_call *call, const char *xid, const struct buf *body,
                    api_handler *here, api_handler *leave);
+/* Like relay_or, for a statement whose session may be bound to xid at the owner. */
+void relay_statement_or(struct api_call *call, const char *xid, api_handler *here,
+                        api_handler *leave);
 /* Answers a request that met NOT_OWNER here: the owner is down, or has only just begun the
  * transaction. record may be NULL. */
 void relay_answer_missed(struct api_call *call, const char *xid, const struct chxa_record *record);

@@ -186,6 +186,13 @@ def test_behind_a_balancer(start_pair, engine_name):
     ask(nodes[1].url, query="SET chxa_rollback = 'gone'").ok()
     assert (keys(engines[0], table), here.state) == ([1], "Aborted")
 
+    here.begin("named")
+    named = Session(nodes[1], **here.parameters, chxa_txn="named")
+    assert named.run(insert(table, 4)).status == 200 != named.send(f"INSERT INTO {table} VALUES (").status
+    named.run("ROLLBACK")  # reaches the owner, though the transaction is Aborted
+    here.begin().run(insert(table, 5), "COMMIT")
+    assert keys(engines[0], table) == [1, 5]
+
 
 @pytest.fixture
 def engine_of_its_own(lab, engine_name, home):
