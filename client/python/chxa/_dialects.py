@@ -2,33 +2,33 @@
 """What differs among SQLAlchemy's dialects for ClickHouse.
 
 Each function gives a DB-API connection a session of its own, in which chxad refuses an INSERT outside a transaction.
-It returns a function that sends one statement there.
 """
 
 import uuid
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NamedTuple
 
-Send = Callable[[str], object]
+
+class Link(NamedTuple):
+    send: Callable[[str], object]  # one statement, in that session
+    parameters: dict[str, str] | None = None  # of each request's URL; None on the native port
 
 
 def _http_settings() -> dict[str, str]:
     return {"session_id": f"chxa-{uuid.uuid4()}", "chxa_txn_required": "1"}
 
 
-def _adopt_connect(connection: Any) -> Send:
+def _adopt_connect(connection: Any) -> Link:
     connection.client.params.update(_http_settings())
-    send: Send = connection.client.command
-    return send
+    return Link(connection.client.command, connection.client.params)
 
 
-def _adopt_http(connection: Any) -> Send:
+def _adopt_http(connection: Any) -> Link:
     connection.transport.ch_settings.update(_http_settings())
-    send: Send = connection.transport.raw
-    return send
+    return Link(connection.transport.raw, connection.transport.ch_settings)
 
 
-def _adopt_native(connection: Any) -> Send:
+def _adopt_native(connection: Any) -> Link:
     """This dialect hangs up whenever a cursor is closed, and not when its connection is."""
     client, make_cursor = connection.transport, connection.cursor
 
@@ -48,7 +48,7 @@ def _adopt_native(connection: Any) -> Send:
 
     client.settings["chxa_txn_required"] = 1
     connection.cursor, connection.close = cursor, client.disconnect
-    return send
+    return Link(send)
 
 
 ADOPTERS = {

@@ -20,7 +20,7 @@ from typing import Any
 
 from sqlalchemy import Engine, event, exc, pool
 
-from ._dialects import ADOPTERS, Send
+from ._dialects import ADOPTERS, Link
 
 __all__ = ["enable"]
 
@@ -63,10 +63,16 @@ def _is_pandas_failing() -> bool:
 
 
 class _Session:
-    """The transaction of one DB-API connection. It begins at the first INSERT, so reads cost no record."""
+    """The transaction of one DB-API connection. It begins at the first INSERT, so reads cost no record.
 
-    def __init__(self, send: Send) -> None:
-        self.send = send
+    Over HTTP, each statement after the BEGIN names the transaction. So it reaches the right node behind a load
+    balancer, and can never join an earlier transaction whose ROLLBACK went to another node.
+    """
+
+    def __init__(self, link: Link) -> None:
+        self.send = link.send
+        self._parameters = link.parameters
+        self._is_named = False
         self.pid = os.getpid()
         self._is_running = False
         self.autocommits = self.usually_autocommits = False
@@ -76,6 +82,19 @@ class _Session:
     def _forget(self) -> None:
         self.is_open = self.has_failed = False
         self.xid = None
+        self._stop_naming()
+
+    def _begin(self) -> None:
+        self.xid = f"sqlalchemy:{uuid.uuid4()}"
+        self.send(f"BEGIN TRANSACTION '{self.xid}'")
+        if self._parameters is not None:
+            self._parameters["chxa_txn"] = self.xid
+            self._is_named = True
+
+    def _stop_naming(self) -> None:
+        if self._parameters is not None and self._is_named:
+            del self._parameters["chxa_txn"]
+        self._is_named = False
 
     def _check_whole(self) -> None:
         """chxad does not learn of an INSERT that fails within the driver."""
@@ -113,8 +132,7 @@ class _Session:
         self.is_open |= kind in (_Kind.INSERT, _Kind.BEGIN)  # even a refused BEGIN needs its ROLLBACK
         try:
             if begins:
-                self.xid = f"sqlalchemy:{uuid.uuid4()}"
-                self.send(f"BEGIN TRANSACTION '{self.xid}'")
+                self._begin()
             yield
             if begins and self.autocommits:
                 self.commit()
@@ -152,7 +170,13 @@ class _Session:
 
     def reset(self) -> None:
         """Also ends what the driver's own client has begun. If it fails, chxad refuses the session's next BEGIN."""
-        self._forget()
+        try:
+            if self._is_named:
+                with contextlib.suppress(Exception):  # a session that is free already refuses the name
+                    self.send("ROLLBACK")
+                    return
+        finally:
+            self._forget()
         self.send("ROLLBACK")
 
     def abandon(self) -> None:
@@ -191,7 +215,7 @@ def _take_over(connection: Any, session: _Session) -> None:
 class _Hooks:
     """Takes the place of some methods of one engine's dialect, and listens to its pool."""
 
-    def __init__(self, dialect: Any, adopt: Callable[[Any], Send]) -> None:
+    def __init__(self, dialect: Any, adopt: Callable[[Any], Link]) -> None:
         self._adopt = adopt
         dialect.do_commit = lambda connection: self._session(connection).commit()
         dialect.do_rollback = lambda connection: self._session(connection).rollback()

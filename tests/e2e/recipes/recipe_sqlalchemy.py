@@ -7,8 +7,9 @@ import sys
 
 import pytest
 
+from balancer import Balancer
 from recipes import LosingRelay, environment, start_kitchen  # noqa: F401
-from rest import Client, at_once, until
+from rest import Client, at_once, split_url, until
 from servers import ROOT
 
 sys.path[:0] = [str(next(environment().glob("lib/*/site-packages"))), str(ROOT / "client" / "python")]
@@ -250,3 +251,34 @@ def test_a_session_of_the_orm(shop):
 def test_another_database():
     with pytest.raises(ValueError, match="not sqlite"):
         enable(sqlalchemy.create_engine("sqlite://"))
+
+
+@pytest.mark.parametrize("engine_name", ["25.8"])
+@pytest.mark.parametrize("dialect", ["clickhousedb", "clickhouse+http"])
+def test_behind_a_balancer_that_keeps_no_session(start_shards, dialect):
+    shards = start_shards(n_shards=1, n_replicas=2, forward="true", implicit_transactions="true")
+    shards.make("orders", f"id Int64, CONSTRAINT lucky CHECK id != {BAD}", "ORDER BY id", "id")
+    balancer = Balancer(shards.nodes)
+    engine = enable(sqlalchemy.create_engine(f"{dialect}://default:@127.0.0.1:{split_url(balancer.url)[1]}/{shards.database}"))
+
+    @sqlalchemy.event.listens_for(engine, "connect")
+    def next_node_for_each_request(connection, _record):
+        headers = connection.client.headers if dialect == "clickhousedb" else connection.transport.headers
+        headers["Connection"] = "close"
+
+    for key in range(4):
+        with pytest.raises(KeyError), engine.begin() as connection:
+            add(connection, -1)
+            raise KeyError
+        with pytest.raises(Exception, match="lucky"), engine.begin() as connection:
+            add(connection, -2)
+            add(connection, BAD)
+        with engine.begin() as connection:
+            add(connection, key)
+            add(connection, key + 10)
+        with engine.connect() as connection:  # so that the next round begins at another node
+            connection.exec_driver_sql("SELECT 1")
+    balancer.close()
+    stored = " ".join(shards.query_all("SELECT id FROM {db}.orders_local")).split()
+    assert sorted(map(int, stored)) == [0, 1, 2, 3, 10, 11, 12, 13]
+    until(lambda: [client.metrics("bound_sessions") for client in shards.clients] == [[0], [0]])
