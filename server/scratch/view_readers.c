@@ -159,9 +159,10 @@ static const char *check_policies(const struct view_writer *writer, const struct
             error_set(
                 error, CHXA_E_TARGET_HAS_VIEWS,
                 "the materialized view %s.%s could get other rows than in a direct INSERT, because "
-                "of the row policy %s. There it reads %s%s, and in a transaction it reads a "
-                "scratch table in place of its source, as chxad's account %s. Exempt both from the "
-                "policy, give the view a DEFINER who is exempt, or write with views=skip",
+                "of the row policy %s. There it reads %s%s, and in a transaction as chxad's "
+                "account %s. A policy on the view's source must not limit the first: give the view "
+                "a DEFINER who is exempt. On a table that the view joins, both need the same "
+                "filter, or none, and it must not ask who the user is. Or write with views=skip",
                 view->database, view->name, policy,
                 *reader->name ? "as user " : "with SQL SECURITY NONE", reader->name,
                 writer->account);

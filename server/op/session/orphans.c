@@ -87,8 +87,8 @@ int sql_orphans_check(const struct coord *coord, const struct access_caller *cal
               "a connection of user %s from %s has ended between its BEGIN and its COMMIT. "
               "This INSERT may belong to that transaction, so nothing was inserted. Send "
               "ROLLBACK first on the connection that inserts. To free all connections, send "
-              "SET chxa_rollback = '%s', or wait for idle_timeout_ms",
-              caller->login, caller->address, id);
+              "SET chxa_rollback = '%s' to node %s, or wait for idle_timeout_ms",
+              caller->login, caller->address, id, coord->config->node);
     free(id);
     return error->code;
 }
