@@ -906,6 +906,23 @@ paths:
               schema: {type: object, required: [freed, kept], properties: {freed: {type: integer}, kept: {type: integer}}}
         default: {$ref: "#/components/responses/Failed"}
 
+  /v1/sessions/news:
+    post:
+      tags: [branches]
+      operationId: tellSessionNews
+      summary: A node tells what a client does there, which may have a session here; operators only
+      description: server/op/session/session.h explains the events. An `insert` gets WRONG_STATE if this node would refuse it.
+      parameters:
+        - {name: event, in: query, required: true, description: What the client does., schema: {type: string, enum: [moved, begin, insert]}}
+        - {name: key, in: query, description: The session that has moved., schema: {type: string}}
+        - {name: login, in: query, description: The user of a native connection., schema: {type: string}}
+        - {name: address, in: query, description: Where that connection comes from., schema: {type: string}}
+      responses:
+        "200":
+          description: The statement may go on.
+          content: {application/json: {schema: {type: object}}}
+        default: {$ref: "#/components/responses/Failed"}
+
   /healthz:
     get:
       tags: [health]

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * /v1/sessions: operators list and free the node's sessions that are bound to a transaction in SQL.
+ * Other nodes tell it what the clients of those sessions do there.
  */
 #include "api/api_private.h"
 #include "op/session/session.h"
@@ -37,4 +38,18 @@ void api_free_sessions(struct api_call *call)
                          "name the sessions by their login, or by a key");
     else
         sql_sessions_free(call->api->coord, &choice, freed, call);
+}
+
+void api_session_news(struct api_call *call)
+{
+    const struct sql_news news = {.event = http_request_param(call->request, "event"),
+                                  .key = http_request_param(call->request, "key"),
+                                  .login = http_request_param(call->request, "login"),
+                                  .address = http_request_param(call->request, "address")};
+    struct error error = {0};
+    if (sql_news_take(call->api->coord, &news, &error))
+        api_answer_error(call, error.code, "%s", error_message(&error));
+    else
+        api_answer_json(call, 200, json_object());
+    error_clear(&error);
 }

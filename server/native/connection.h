@@ -73,6 +73,7 @@ struct connection {
     /* Whether the INSERTs since the BEGIN would be refused on a new connection */
     enum { INSERTS_NONE, INSERTS_GUARDED, INSERTS_UNGUARDED } inserts;
     uint64_t n_disowned; /* for sql_orphans_check */
+    bool is_cleared; /* of the orphans at other nodes: there were none, or it has disowned them */
     /* A read in a transaction keeps its turn, which holds off the idle time-out. We do not see its end,
      * but ClickHouse sends progress until then. */
     struct sql_turn read;

@@ -246,8 +246,9 @@ static int check_implicit(const struct native_statement *statement, struct error
     if (statement->txn != TXN_IMPLICIT)
         return 0;
     if (!has_token && statement->options.own.write_id == NULL)
-        return sql_orphans_check(node_of(statement)->coord, statement->caller,
-                                 statement->connection->n_disowned, error);
+        return sql_orphans_check(node_of(statement)->coord, statement->caller->login,
+                                 statement->caller->address, statement->connection->n_disowned,
+                                 error);
     /* A repeat would get another transaction, and store the rows again. */
     return error_set(error, CHXA_E_SETTING_REFUSED,
                      "on the native port, an implicit transaction takes no %s: name a transaction "
@@ -360,7 +361,28 @@ static void session_known(struct native_statement *statement)
     error_clear(&error);
 }
 
+static void nodes_asked(void *arg, const struct error *refusal)
+{
+    struct native_statement *statement = arg;
+    statement->connection->is_cleared = refusal == NULL;
+    if (refusal)
+        statement_fail(statement, refusal);
+    else
+        session_known(statement);
+}
+
+/* The client may have lost its transaction at another node. */
+static void ask_nodes(struct native_statement *statement)
+{
+    const struct sql_news news = {.event = SQL_NEWS_INSERT,
+                                  .login = statement->caller->login,
+                                  .address = statement->caller->address};
+    if (sql_news_tell(node_of(statement)->coord, &news, nodes_asked, statement))
+        session_known(statement);
+}
+
 void insert_start(struct native_statement *statement)
 {
-    look_start(statement, session_known);
+    bool asks = statement->txn == TXN_IMPLICIT && !statement->connection->is_cleared;
+    look_start(statement, asks ? ask_nodes : session_known);
 }

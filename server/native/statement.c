@@ -177,10 +177,12 @@ static void ruled(void *arg, const struct sql_reply *reply)
         leave(statement);
     } else {
         struct coord *coord = statement->connection->port->node.coord;
-        if (statement->verb == VERB_BEGIN || statement->verb == VERB_ROLLBACK)
+        if (statement->verb == VERB_BEGIN || statement->verb == VERB_ROLLBACK) {
             statement->connection->n_disowned = sql_orphans_count(coord);
+            statement->connection->is_cleared = true;
+        }
         if (statement->verb == VERB_BEGIN)
-            sql_orphans_free_refused(coord, statement->caller);
+            sql_orphans_free_refused(coord, statement->caller->login, statement->caller->address);
         statement_end(statement);
     }
 }

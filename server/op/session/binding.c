@@ -144,6 +144,23 @@ bool binding_touch(struct coord *coord, const struct binding *binding)
     return txn != NULL;
 }
 
+static void ignored(void *arg, const struct coord_reply *reply)
+{
+    (void)arg, (void)reply; /* after a failure, the idle time-out ends the transaction */
+}
+
+void binding_abort(struct coord *coord, struct binding *binding, const char *reason)
+{
+    const struct txn *txn = binding_txn(coord, binding);
+    if (txn && sql_rules_close(binding->state, txn->record.state)) {
+        if (binding->state == SQL_OPEN && binding->n_writes)
+            rollback_warn_unasked(&txn->record, reason);
+        binding_set_state(coord, binding, SQL_FAILED);
+        coord_rollback(coord, NULL, txn_xid(txn), reason, false, coord->config->wait_ms_default,
+                       ignored, NULL);
+    }
+}
+
 /* ---- turns ---- */
 
 void sql_turn_open(struct sql_turn *turn, struct coord *coord, const struct access_caller *caller,

@@ -5,7 +5,6 @@
 #include "op/session/session_state.h"
 
 #include "base/mem.h"
-#include "op/commit/commit.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -33,38 +32,25 @@ void sql_session_lose(struct coord *coord, const struct access_caller *caller,
     sql_turn_leave(&turn);
 }
 
-static void ignored(void *arg, const struct coord_reply *reply)
-{
-    (void)arg, (void)reply; /* after a failure, the idle time-out ends the transaction */
-}
-
 void sql_session_close(struct coord *coord, const struct access_caller *caller,
                        const char *session_id)
 {
-    static const char reason[] = "its connection was closed before the COMMIT";
     if (coord->stopping) /* the marker stays, so the next process rolls back */
         return;
     struct sql_turn turn;
     sql_turn_open(&turn, coord, caller, session_id);
     sql_turn_take(&turn);
     struct binding *binding = turn.has_lock ? turn.binding : NULL;
-    const struct txn *txn = binding ? binding_txn(coord, binding) : NULL;
-    if (txn && sql_rules_close(binding->state, txn->record.state)) {
-        if (binding->state == SQL_OPEN && binding->n_writes)
-            rollback_warn_unasked(&txn->record, reason);
-        binding_set_state(coord, binding, SQL_FAILED);
-        coord_rollback(coord, NULL, txn_xid(txn), reason, false, coord->config->wait_ms_default,
-                       ignored, NULL);
-    }
+    if (binding)
+        binding_abort(coord, binding, "its connection was closed before the COMMIT");
     sql_turn_leave(&turn);
     if (binding && !binding->is_orphan)
         binding_expire(coord, binding, NULL, NULL);
 }
 
-static bool is_of(const struct binding *binding, const struct access_caller *caller)
+static bool is_of(const struct binding *binding, const char *login, const char *address)
 {
-    return strcmp(binding->user, caller->login) == 0 &&
-           strcmp(binding->address, caller->address) == 0;
+    return strcmp(binding->user, login) == 0 && strcmp(binding->address, address) == 0;
 }
 
 /* A refused BEGIN has left no transaction, so its orphan gets an id that none has. */
@@ -73,12 +59,12 @@ static char *orphan_id(const struct binding *binding)
     return binding->xid ? mem_strdup(binding->xid) : mem_printf("refused:%.16s", binding->key);
 }
 
-int sql_orphans_check(const struct coord *coord, const struct access_caller *caller,
+int sql_orphans_check(const struct coord *coord, const char *login, const char *address,
                       uint64_t n_disowned, struct error *error)
 {
     const struct binding *binding;
     LIST_FOREACH (binding, &coord->sessions->orphans, orphan_link)
-        if (binding->orphan_number > n_disowned && is_of(binding, caller))
+        if (binding->orphan_number > n_disowned && is_of(binding, login, address))
             break;
     if (binding == NULL)
         return 0;
@@ -88,7 +74,7 @@ int sql_orphans_check(const struct coord *coord, const struct access_caller *cal
               "This INSERT may belong to that transaction, so nothing was inserted. Send "
               "ROLLBACK first on the connection that inserts. To free all connections, send "
               "SET chxa_rollback = '%s' to node %s, or wait for idle_timeout_ms",
-              caller->login, caller->address, id, coord->config->node);
+              login, address, id, coord->config->node);
     free(id);
     return error->code;
 }
@@ -113,7 +99,7 @@ bool sql_orphan_free(struct coord *coord, const struct access_caller *caller, co
         char *own = orphan_id(binding);
         bool is_named = strcmp(own, id) == 0;
         free(own);
-        if (is_named && is_of(binding, caller))
+        if (is_named && is_of(binding, caller->login, caller->address))
             break;
     }
     if (binding == NULL)
@@ -123,12 +109,12 @@ bool sql_orphan_free(struct coord *coord, const struct access_caller *caller, co
     return was_refused;
 }
 
-void sql_orphans_free_refused(struct coord *coord, const struct access_caller *caller)
+void sql_orphans_free_refused(struct coord *coord, const char *login, const char *address)
 {
     struct binding *binding, *next;
     for (binding = LIST_FIRST(&coord->sessions->orphans); binding; binding = next) {
         next = LIST_NEXT(binding, orphan_link);
-        if (binding->state == SQL_REFUSED && is_of(binding, caller))
+        if (binding->state == SQL_REFUSED && is_of(binding, login, address))
             release(coord, binding);
     }
 }

@@ -95,13 +95,38 @@ void sql_session_close(struct coord *coord, const struct access_caller *caller,
 /* The orphans that there have been. */
 uint64_t sql_orphans_count(const struct coord *coord);
 /* WRONG_STATE: the caller may be the client of an orphan after the first n_disowned. */
-int sql_orphans_check(const struct coord *coord, const struct access_caller *caller,
+int sql_orphans_check(const struct coord *coord, const char *login, const char *address,
                       uint64_t n_disowned, struct error *error);
 /* Frees the caller's orphan with the id in that error, if there is one. True if it had no transaction, so that
  * nothing is left to roll back. */
 bool sql_orphan_free(struct coord *coord, const struct access_caller *caller, const char *id);
 /* A BEGIN has succeeded. It counts as the retry of the caller's refused ones, whose clients got an error. */
-void sql_orphans_free_refused(struct coord *coord, const struct access_caller *caller);
+void sql_orphans_free_refused(struct coord *coord, const char *login, const char *address);
+
+/* ---- other nodes ----
+ *
+ * With forward = true, a balancer may send a client to any node. So before a statement that depends on
+ * what that client has left elsewhere, the node tells the other live nodes, and waits briefly.
+ */
+
+/* Over HTTP, a session that has no transaction at the sender gets a BEGIN or a ROLLBACK. What it has
+ * here takes only statements that name it, and is rolled back if an INSERT has not. */
+#define SQL_NEWS_MOVED "moved"
+/* A native connection begins: see sql_orphans_free_refused. */
+#define SQL_NEWS_BEGIN "begin"
+/* A native connection has its first implicit INSERT: see sql_orphans_check. */
+#define SQL_NEWS_INSERT "insert"
+
+struct sql_news {
+    const char *event;
+    const char *key;             /* of a session over HTTP */
+    const char *login, *address; /* of a native connection */
+};
+/* refusal: that of a node, or NULL. A node that does not answer is only a warning. */
+typedef void sql_told_cb(void *arg, const struct error *refusal);
+/* Returns true, without calling done, if there is nobody to tell. The news is copied. */
+bool sql_news_tell(struct coord *coord, const struct sql_news *news, sql_told_cb *done, void *arg);
+int sql_news_take(struct coord *coord, const struct sql_news *news, struct error *error);
 
 /* ---- for operators ---- */
 

@@ -20,6 +20,8 @@ struct binding {
     char *root;        /* of the disk that may have its marker; or NULL */
     bool is_newer;     /* the format of that marker is */
     bool is_locked;    /* a statement runs */
+    bool has_unnamed;  /* an INSERT has joined its transaction without naming it */
+    bool has_moved;    /* since its BEGIN: see SQL_NEWS_MOVED */
     /* As its last BEGIN has told, or its marker; each may be NULL */
     char *user, *session_id;
     char *address;  /* only of a native connection */
@@ -60,6 +62,8 @@ void binding_set_state(struct coord *coord, struct binding *binding, enum sql_st
 struct txn *binding_txn(struct coord *coord, const struct binding *binding);
 /* Resets the idle time of the binding's transaction. False if that is not open. */
 bool binding_touch(struct coord *coord, const struct binding *binding);
+/* Fails the session and rolls back its transaction, unless that is prepared or got its COMMIT. */
+void binding_abort(struct coord *coord, struct binding *binding, const char *reason);
 /* Frees a bound session without a turn. done may be NULL. */
 void binding_expire(struct coord *coord, struct binding *binding, void (*done)(void *arg),
                     void *arg);

@@ -93,7 +93,7 @@ static struct sql_ruling decide_free(enum sql_state state, const struct sql_fact
 {
     enum txn_verb verb = facts->verb;
     if (verb == VERB_COMMIT && state == SQL_COMMITTED && !facts->is_malformed &&
-        !facts->names_other)
+        !facts->names_other && !facts->has_moved)
         return act(state, SQL_ANSWER);
     if (!txn_verb_controls(verb) || facts->is_clickhouses)
         return act(SQL_FREE, SQL_PASS);
@@ -164,9 +164,10 @@ static struct sql_ruling decide_inside(enum sql_state state, const struct sql_fa
 {
     enum txn_verb verb = facts->verb;
     bool is_open = state == SQL_OPEN && facts->record == CHXA_INITIALIZED;
-    if (verb == VERB_BEGIN) {
+    if (verb == VERB_BEGIN || (facts->has_moved && (verb == VERB_INSERT || verb == VERB_COMMIT))) {
         /* The COMMIT of the new script must not get the answer for the old one. */
-        struct sql_ruling ruling = fail(state, facts, facts->is_unread ? SQL_CAUSE : SQL_NESTED);
+        enum sql_refusal refusal = verb == VERB_BEGIN ? SQL_NESTED : SQL_MOVED;
+        struct sql_ruling ruling = fail(state, facts, facts->is_unread ? SQL_CAUSE : refusal);
         ruling.state = SQL_FAILED;
         return ruling;
     }

@@ -42,9 +42,10 @@ struct sql_facts {
     bool has_failed; /* the statement has met an error outside of these rules; any verb */
     bool is_second;  /* another statement of the session was running when it came */
     bool has_session;
-    bool names_own;      /* the id in the statement is that of the session's transaction */
-    bool names_other;    /* a header or parameter names another transaction */
-    bool may_stray;      /* a later INSERT could miss the session, and go straight into its table */
+    bool names_own;   /* the id in the statement is that of the session's transaction */
+    bool names_other; /* a header or parameter names another transaction */
+    bool has_moved; /* the session has begun or rolled back elsewhere, and nothing names its own */
+    bool may_stray; /* a later INSERT could miss the session, and go straight into its table */
     bool is_clickhouses; /* ClickHouse's own transactions are on, and the statement may be theirs */
     bool has_changed;    /* the session has, unseen, so an INSERT may have meant something else */
     /* The state of the transaction that sql_rules_subject names. UNKNOWN: there is none. */
@@ -77,6 +78,7 @@ enum sql_refusal {
     SQL_OTHER_ID,
     SQL_NOT_PREPARED,
     SQL_CHANGED,
+    SQL_MOVED,
 };
 
 struct sql_ruling {

@@ -46,12 +46,14 @@ struct statement {
     void *arg;
 };
 
-static op_step_run statement_ask, statement_read, statement_reserve, statement_begin, statement_end,
-    statement_mark;
+static op_step_run statement_ask, statement_tell, statement_read, statement_reserve,
+    statement_begin, statement_end, statement_mark;
 
 static const struct op_step statement_steps[] = {
     /* once: find out if ClickHouse has transactions of its own */
     {"ask", statement_ask, STEP_READS, FOR_SQL},
+    /* BEGIN, ROLLBACK: tell the other nodes; nothing changes here */
+    {"tell", statement_tell, STEP_READS, FOR_SQL},
     /* read the transaction's state, and apply the rules */
     {"read", statement_read, STEP_READS, FOR_SQL},
     /* BEGIN: write a marker without a transaction */
@@ -88,6 +90,7 @@ static struct sql_facts facts_of(const struct sql_turn *turn, const struct sql_r
         .names_other = request->named && strcmp(request->named, meant) != 0 &&
                        (turn->binding || !turn->is_bound),
         .has_changed = request->has_changed,
+        .has_moved = turn->binding && turn->binding->has_moved && request->named == NULL,
         .may_stray =
             request->is_implicit || (turn->coord->config->forward && !request->requires_txn),
     };
@@ -168,6 +171,8 @@ static void follow(struct statement *statement, struct sql_ruling ruling)
     if (statement->turn->has_lock ||
         (binding && binding->state == SQL_OPEN && ruling.state == SQL_FAILED))
         binding_set_state(statement->op.coord, binding, ruling.state);
+    if (binding && ruling.action == SQL_STAGE && statement->named == NULL)
+        binding->has_unnamed = true;
     if (ruling.action == SQL_BEGIN)
         op_goto(&statement->op, statement_reserve);
     else if (ruling.action > SQL_BEGIN)
@@ -206,6 +211,41 @@ static void statement_ask(struct op *op)
         op->coord->sessions->clickhouses_own == OWN_UNKNOWN)
         ch_run(op->coord->client, NULL, asked, op, ASK_OWN);
     else
+        op_next(op);
+}
+
+/* ---- tell ---- */
+
+static struct sql_news news_of(const struct statement *statement)
+{
+    const struct sql_request *request = &statement->request;
+    const struct sql_facts *facts = &statement->facts;
+    const struct sql_turn *turn = statement->turn;
+    bool is_here = sql_rules_subject(state_of(turn), facts->verb) == SQL_ABOUT_OWN;
+    bool begins = facts->verb == VERB_BEGIN && !facts->may_stray && !is_here;
+    bool rolls_back = facts->verb == VERB_ROLLBACK && (!is_here || facts->has_moved);
+    if (!turn->has_lock || statement->op.error.code || facts->is_malformed || facts->names_other ||
+        (may_be_clickhouses(statement) && turn->coord->sessions->clickhouses_own == OWN_ON))
+        return (struct sql_news){0};
+    if (request->session_id && (begins || rolls_back))
+        return (struct sql_news){.event = SQL_NEWS_MOVED, .key = turn->key};
+    if (begins && turn->coord->config->implicit_transactions)
+        return (struct sql_news){.event = SQL_NEWS_BEGIN,
+                                 .login = request->caller->login,
+                                 .address = request->caller->address};
+    return (struct sql_news){0};
+}
+
+static void told(void *arg, const struct error *refusal)
+{
+    (void)refusal; /* only an INSERT can get one */
+    op_next(arg);
+}
+
+static void statement_tell(struct op *op)
+{
+    const struct sql_news news = news_of((struct statement *)op);
+    if (news.event == NULL || sql_news_tell(op->coord, &news, told, op))
         op_next(op);
 }
 
@@ -337,6 +377,7 @@ static void begun(void *arg, const struct coord_reply *reply)
         mem_replace(&binding->xid, statement->xid);
         statement->created_ms = binding->created_ms = reply->record->created_ms;
         binding->n_writes = 0;
+        binding->has_unnamed = binding->has_moved = false;
     }
     conclude(statement, statement->op.error.code ? SQL_NOT_DONE : SQL_DONE, record);
 }
@@ -506,6 +547,10 @@ static const struct {
                                           "fixed at the begin: use BEGIN TRANSACTION 'id'"},
     [SQL_NOT_PREPARED] = {CHXA_E_WRONG_STATE, "no prepared transaction has this id"},
     [SQL_CHANGED] = {CHXA_E_SETTING_REFUSED, SESSION_CHANGED_DIRECTLY},
+    [SQL_MOVED] = {CHXA_E_WRONG_STATE,
+                   "the session has got a BEGIN or a ROLLBACK at another node since its BEGIN at "
+                   "this one: keep a session at one node, or name the transaction with chxa_txn "
+                   "in each statement"},
 };
 
 #define RECONNECTS                                                                                 \

@@ -62,6 +62,31 @@ def test_a_rollback_frees_only_its_own_connection(engine, node, table):
     assert keys(engine, table) == [0, 1]
 
 
+def test_a_client_that_comes_back_at_another_node(start_pair, start_node, engine_name):
+    engines, stopped = start_pair(engine_name)
+    engine, tables, nodes = engines[1], [each.make("t", COLUMNS, DEFINITION) for each in engines], []
+    for each, node, name in zip(engines, stopped, ("n1", "n2")):
+        node.stop()
+        native = {"native_listen": "127.0.0.1:0", "clickhouse_native": f"127.0.0.1:{each.server.tcp_port}"}
+        nodes.append(start_node(each, "zookeeper", name, implicit_transactions="true", forward="true", **native))
+    begun(engines[0], nodes[0], 1).execute("COMMIT")  # only the BEGIN has the setting
+    refusal(begun(engines[0], nodes[0], 90), "SELECT nothing")
+    session, other = driver(port_of(nodes[1]), engine), driver(port_of(nodes[1]), engine)
+    assert LOST in refusal(session, INSERT, [(91,)]).message
+    session.execute("ROLLBACK")
+    session.execute(INSERT, [(2,)])
+    way_out = re.search("(SET chxa_rollback = '.*') to node n1", refusal(other, INSERT, [(92,)]).message)[1]
+    driver(port_of(nodes[0]), engines[0]).execute(way_out)
+    other.execute(INSERT, [(3,)])
+
+    refusal(driver(port_of(nodes[0]), engines[0]), "BEGIN")
+    fresh = driver(port_of(nodes[1]), engine)
+    assert LOST in refusal(fresh, INSERT, [(93,)]).message
+    begun(engine, nodes[1], 4).execute("COMMIT")  # the retry of the refused BEGIN
+    fresh.execute(INSERT, [(5,)])
+    assert [keys(*each) for each in zip(engines, tables)] == [[1], [2, 3, 4, 5]]
+
+
 def test_a_careful_client_holds_up_nobody(engine, node, table):
     careful = driver(port_of(node), engine, settings=REQUIRED)
     careful.execute("BEGIN")

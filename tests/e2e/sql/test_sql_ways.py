@@ -194,6 +194,37 @@ def test_behind_a_balancer(start_pair, engine_name):
     assert keys(engines[0], table) == [1, 5]
 
 
+def test_a_session_that_moves_leaves_nothing_to_join(start_pair, engine_name):
+    engines, nodes = start_pair(engine_name, forward="true")
+    table = engines[0].make("t", COLUMNS, DEFINITION)
+    here = Session(nodes[0], chxa_txn_required=1)
+    there = Session(nodes[1], **here.parameters)
+    here.begin("known").run("PREPARE TRANSACTION 'known'")
+    until(lambda: there.send("COMMIT PREPARED 'known'").status == 200)  # when the node knows its peer
+
+    for moves in (["ROLLBACK", "BEGIN"], ["BEGIN"], ["ROLLBACK"]):
+        here.begin().run(insert(table, 90))
+        there.run(*moves)
+        here.fails(insert(table, 91), "at another node")
+        here.fails("COMMIT", "Abort")
+        here.run("ROLLBACK")
+        there.run("ROLLBACK")
+
+    careless = Session(nodes[0], session_id=here.parameters["session_id"])
+    here.begin()
+    careless.run(insert(table, 1), "COMMIT")  # only the BEGIN has the setting
+    there.begin()
+    here.fails("COMMIT", "no transaction")  # it is no repeat of the last one
+    there.run("ROLLBACK")
+
+    here.begin("named")
+    named = Session(nodes[0], **here.parameters, chxa_txn="named")
+    named.run(insert(table, 2))
+    there.begin()
+    named.run(insert(table, 3), "COMMIT")
+    assert keys(engines[0], table) == [1, 2, 3]
+
+
 @pytest.fixture
 def engine_of_its_own(lab, engine_name, home):
     server = servers.clickhouse(engine_name, home / "clickhouse", lab.zookeeper, ordinary=False)
