@@ -4,7 +4,7 @@
  * and a holder's node of the one that has its copy (op/copies/copies.h).
  */
 #include "api/api_private.h"
-#include "api/implicit_rerun.h"
+#include "api/clickhouse/implicit_rerun.h"
 #include "op/session/rerun.h"
 #include "op/shards/cluster_rules.h"
 #include "proto/member.h"

@@ -8,7 +8,7 @@
  *   begin ──> write ──> commit ──> answered
  *     │          └──failed──> rollback ──> answered with the write's error
  *     └──Committed before, by the same query id──> compare ──> answered again, or refused
- *                 └──its rows are gone──> begin another (api/implicit_rerun.h)
+ *                 └──its rows are gone──> begin another (implicit_rerun.h)
  */
 #include "api/clickhouse/proxy.h"
 

@@ -6,8 +6,8 @@
 #ifndef CHXA_API_CLICKHOUSE_PROXY_H
 #define CHXA_API_CLICKHOUSE_PROXY_H
 
-#include "api/implicit_rerun.h"
-#include "api/implicit_token.h"
+#include "api/clickhouse/implicit_rerun.h"
+#include "api/clickhouse/implicit_token.h"
 #include "api/write_request.h"
 #include "callers/named_query.h"
 #include "op/session/session.h"

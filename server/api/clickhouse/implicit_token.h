@@ -8,8 +8,8 @@
  *
  * Threads: the loop's.
  */
-#ifndef CHXA_API_IMPLICIT_TOKEN_H
-#define CHXA_API_IMPLICIT_TOKEN_H
+#ifndef CHXA_API_CLICKHOUSE_IMPLICIT_TOKEN_H
+#define CHXA_API_CLICKHOUSE_IMPLICIT_TOKEN_H
 
 #include "api/write_params.h"
 

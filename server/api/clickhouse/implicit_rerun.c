@@ -2,9 +2,9 @@
  *
  * See implicit_rerun.h.
  */
-#include "api/implicit_rerun.h"
+#include "api/clickhouse/implicit_rerun.h"
 
-#include "api/implicit_token.h"
+#include "api/clickhouse/implicit_token.h"
 #include "base/mem.h"
 #include "op/session/rerun.h"
 #include "proto/member.h"

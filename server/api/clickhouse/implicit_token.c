@@ -2,7 +2,7 @@
  *
  * See implicit_token.h.
  */
-#include "api/implicit_token.h"
+#include "api/clickhouse/implicit_token.h"
 
 #include "base/log.h"
 #include "base/mem.h"

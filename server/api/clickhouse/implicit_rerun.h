@@ -14,8 +14,8 @@
  *
  * Threads: the loop's. A callback may be called at once.
  */
-#ifndef CHXA_API_IMPLICIT_RERUN_H
-#define CHXA_API_IMPLICIT_RERUN_H
+#ifndef CHXA_API_CLICKHOUSE_IMPLICIT_RERUN_H
+#define CHXA_API_CLICKHOUSE_IMPLICIT_RERUN_H
 
 #include "api/write_request.h"
 
