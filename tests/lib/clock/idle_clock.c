@@ -33,6 +33,7 @@
 #define DECADES_S   INT64_C(1000000000)
 
 static _Atomic int64_t idle_ns; /* 0: the machine's clock applies */
+static atomic_bool has_started; /* the thread that moves the clock */
 
 static int64_t ns_of(const struct timespec *time)
 {
@@ -93,6 +94,7 @@ static bool others_sleep(DIR *tasks)
 
 static void *tick(void *tasks)
 {
+    atomic_store(&has_started, true);
     for (bool were_idle = false;;) {
         int64_t began_ns = machine_ns();
         machine_sleep(TICK_NS);
@@ -126,6 +128,9 @@ void idle_clock_start(void)
         abort();
     pthread_detach(thread);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
+    /* A thread that starts takes AddressSanitizer's locks, and a fork would inherit them. */
+    while (!atomic_load(&has_started))
+        machine_sleep(CREEP_NS);
 }
 
 /* ---- in the place of the C library's ---- */
