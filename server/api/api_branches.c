@@ -5,6 +5,7 @@
  */
 #include "api/api_private.h"
 #include "api/clickhouse/implicit_rerun.h"
+#include "op/session/overlap.h"
 #include "op/session/rerun.h"
 #include "op/shards/cluster_rules.h"
 #include "proto/member.h"
@@ -141,6 +142,30 @@ static void judged_read(void *arg, const struct coord_reply *reply)
 void api_branch_judge(struct api_call *call)
 {
     coord_get(call->api->coord, call->xid, judged_read, call);
+}
+
+static void overlap_found(void *arg, int code, const struct error *error, enum overlap found)
+{
+    if (code)
+        api_answer_error(arg, code, "%s", error_message(error));
+    else
+        api_answer_json(arg, 200, json_pack("{s:s}", "found", overlap_name(found)));
+}
+
+static void overlap_read(void *arg, const struct coord_reply *reply)
+{
+    struct api_call *call = arg;
+    if (reply->code)
+        answered(call, reply);
+    else if (reply->record->state != CHXA_INITIALIZED)
+        api_answer_error(call, CHXA_E_WRONG_STATE, "%s is not an open branch", call->xid);
+    else
+        overlap_answer(call->api->coord, call->xid, call->body, overlap_found, call);
+}
+
+void api_branch_overlap(struct api_call *call)
+{
+    coord_get(call->api->coord, call->xid, overlap_read, call);
 }
 
 static void replicas_known(void *arg, const struct coord_reply *reply)

@@ -227,6 +227,7 @@ static void begin_implicit(struct native_statement *statement)
 {
     struct coord *coord = node_of(statement)->coord;
     const struct coord_begin params = {.options = statement->options.own.begin,
+                                       .meta = once_meta(node_of(statement)->config),
                                        .caller = statement->caller};
     char *made = coord_op_id(coord);
     snprintf(statement->xid, sizeof statement->xid, "insert:%s", made);

@@ -46,7 +46,7 @@ def test_killed_before_and_within_each_step(engine, home, reruns):
             f"{place}:crash:{nth + 1}"
             for place, count in life.visits().items()
             if place.startswith(("begin.", "commit.", "write.record")) and place.endswith((":before", ":sent"))
-            for nth in range(min(count, 2))
+            for nth in range(min(count, 3))  # its own, its claim's, its part's
         ]
         for fault in faults:
             ship(fault)

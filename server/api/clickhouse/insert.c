@@ -262,8 +262,9 @@ static void begun(void *arg, const struct coord_reply *reply)
 
 static void begin_implicit(struct proxy *proxy)
 {
+    const char *meta = *proxy->token.xid ? proxy->token.meta : once_meta(proxy->api->config);
     const struct coord_begin params = {.caller = proxy->call->caller,
-                                       .meta = is_named(proxy) ? rerun_meta : proxy->token.meta,
+                                       .meta = is_named(proxy) ? rerun_meta : meta,
                                        .options = proxy->in.options.begin};
     coord_begin(proxy->api->coord, proxy->xid, &params, begun, proxy);
 }

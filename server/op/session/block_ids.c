@@ -14,6 +14,7 @@
 #include "op/session/rows_left.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
+#include "scratch/view_graph.h"
 #include "staging/part_checksums.h"
 #include "staging/part_files.h"
 #include "tables/table_ids.h"
@@ -123,16 +124,64 @@ static void add_ending(struct search *search, char *ending)
     free(ending);
 }
 
-static void add_token(struct search *search)
+/* views: what the views on the way add to the text. */
+static void add_token(struct search *search, const char *views)
 {
     const char *source = hashes_blocks(search->coord) ? "source-id-empty:" : "";
-    for (unsigned i = 0; i < TOKEN_BLOCKS; i++) {
-        char *text =
-            mem_printf("user-token-%s:%ssource-number-%u", search->question.token, source, i);
+    for (unsigned i = 0; i < TOKEN_BLOCKS && json_object_size(search->endings) < ASKED_MAX; i++) {
+        char *text = mem_printf("user-token-%s:%ssource-number-%u%s", search->question.token,
+                                source, i, views);
         struct city_hash hash = part_sip_hash(text, strlen(text));
         add_ending(search,
                    mem_printf(ENDING, (unsigned long long)hash.low, (unsigned long long)hash.high));
         free(text);
+    }
+}
+
+static bool is_named(const struct ch_table *table, const char *database, const char *name)
+{
+    return strcmp(table->database, database) == 0 && strcmp(table->table, name) == 0;
+}
+
+/* Returns for each table of the graph the texts of all ways to it. A view comes after its source. */
+static json_t *list_ways(const struct view_graph *graph, bool by_uuid)
+{
+    json_t *ways = json_pack("[[s]]", "");
+    for (size_t i = 1; i < graph->n_tables; i++)
+        json_array_append_new(ways, json_array());
+    for (const struct view *view = graph->views; view < graph->views + graph->n_views; view++) {
+        char *id =
+            by_uuid ? mem_strdup(view->identity) : mem_printf("%s.%s", view->database, view->name);
+        json_t *behind = json_array_get(ways, view->target);
+        for (size_t i = 0; i < graph->n_tables; i++) {
+            if (i == view->target ||
+                !is_named(&graph->tables[i], view->from_database, view->from_table))
+                continue;
+            const json_t *before = json_array_get(ways, i);
+            for (size_t j = 0; j < json_array_size(before) && j < ASKED_MAX / TOKEN_BLOCKS; j++) {
+                char *way = mem_printf("%s:view-id-%s:view-block-0", member_at(before, j), id);
+                json_array_append_new(behind, json_string_nocheck(way));
+                free(way);
+            }
+        }
+        free(id);
+    }
+    return ways;
+}
+
+/* ClickHouse names a view by its UUID if it has that at hand. */
+static void add_token_of_views(struct search *search, const struct txn_target *source)
+{
+    const struct view_graph *graph = source ? source->graph : NULL;
+    for (int by_uuid = 0; graph && by_uuid <= 1; by_uuid++) {
+        json_t *ways = list_ways(graph, by_uuid);
+        for (size_t i = 1; i < graph->n_tables; i++) {
+            const json_t *own = json_array_get(ways, i);
+            if (is_named(&graph->tables[i], search->question.database, search->question.table))
+                for (size_t j = 0; j < json_array_size(own); j++)
+                    add_token(search, member_at(own, j));
+        }
+        json_decref(ways);
     }
 }
 
@@ -155,7 +204,7 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
 {
     struct search *search = arg;
     struct coord *coord = search->coord;
-    const struct txn *txn = txn_find(coord, search->question.xid);
+    struct txn *txn = txn_find(coord, search->question.xid);
     if (code || txn == NULL) {
         search_end(search, code, error, IDS_NONE);
         return;
@@ -171,12 +220,14 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
     for (size_t i = 0; i < n_parts; i++)
         add_part(search, &parts[i]);
     free(parts);
-    if (search->question.token && search->question.is_async && table->replicated &&
-        !hashes_blocks(coord)) {
+    if (search->question.source) {
+        add_token_of_views(search, txn_find_target(txn, search->question.source));
+    } else if (search->question.token && search->question.is_async && table->replicated &&
+               !hashes_blocks(coord)) {
         question.folder = "async_blocks";
         add_ending(search, mem_strdup(search->question.token));
     } else if (search->question.token) {
-        add_token(search);
+        add_token(search, "");
     }
     table_ids_find(coord->client, &coord->caps, &question, ids_found, search);
 }

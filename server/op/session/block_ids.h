@@ -4,7 +4,7 @@
  * block ids that the batch would get there, and look for them in its table (tables/table_ids.h).
  *
  *   the INSERT has   ClickHouse hashes
- *   a token          the token, and the number of a block
+ *   a token          the token, and the number of a block; behind views, also their names or UUIDs
  *   none             before 26.7: the checksums of the part's columns
  *   none             26.7: the block in the order in which it was sent. A part no longer tells that
  *
@@ -23,13 +23,14 @@ enum block_ids {
     IDS_SOME,
 };
 
-/* The texts live until done. */
+/* What it points to lives until done. */
 struct block_ids_question {
     const char *xid; /* the open transaction that this process has staged the parts in */
     const char *database, *table;
-    const char *token; /* or NULL */
-    bool is_async;     /* as in dedup_scope_cb */
-    uint64_t window;   /* table_window.blocks */
+    const struct chxa_target *source; /* with a token: the table whose views fill it; or NULL */
+    const char *token;                /* or NULL */
+    bool is_async;                    /* as in dedup_scope_cb */
+    uint64_t window;                  /* table_window.blocks */
 };
 
 /* An error is worth a retry. */

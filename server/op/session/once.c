@@ -6,11 +6,11 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "op/session/block_ids.h"
 #include "op/session/outcome.h"
+#include "op/session/overlap.h"
+#include "op/session/part_claims.h"
 #include "op/session/rerun.h"
 #include "op/session/session_state.h"
-#include "op/session/twins.h"
 #include "record/record_branch.h"
 #include "tables/table_window.h"
 
@@ -35,10 +35,11 @@ struct once {
     const char *doubt; /* why an equal batch cannot be dropped; or NULL */
     bool is_sharded;   /* then the table is that of this node's shard, or NULL */
     bool is_alone;     /* its success promises no more than the rows of that table */
-    bool is_repeat, has_twins;
-    char *token; /* or NULL. With one, only the block ids count: there is no claim */
+    bool is_repeat;
+    enum overlap overlap;
+    char *unanswered; /* why that is not known; or NULL */
+    char *token;      /* or NULL. With one, only the overlap counts: there is no claim */
     bool is_async;
-    uint64_t window;
     coord_cb *done;
     void *arg;
 };
@@ -88,6 +89,7 @@ static void once_end(void *arg, const struct coord_reply *reply)
     free(once->table);
     free(once->claim);
     free(once->token);
+    free(once->unanswered);
     free(once);
 }
 
@@ -105,8 +107,8 @@ static void once_fail(struct once *once, const char *cause)
 static void once_refuse(struct once *once, const char *cause)
 {
     struct error error = {0};
-    char *earlier = once->has_twins
-                        ? mem_strdup("an earlier one")
+    char *earlier = once->overlap != OVERLAP_NONE
+                        ? mem_strdup(once->overlap == OVERLAP_ITSELF ? "itself" : "an earlier one")
                         : mem_printf("transaction %s, which was committed", once->committed.xid);
     error_set(&error, CHXA_E_TARGET_UNSUPPORTED,
               "this INSERT looks like a repeat of %s. chxad cannot "
@@ -182,34 +184,6 @@ static void commit(struct coord *coord, struct access_caller *caller, const char
                         arg);
 }
 
-static void claimed(void *arg, const struct coord_reply *reply)
-{
-    struct once *once = arg;
-    if (!has_failed(once, reply))
-        commit(once->coord, once->caller, once->own.xid, committed, once);
-}
-
-static void begin_claim(struct once *once)
-{
-    char *meta = claim_meta(once, NULL);
-    const struct coord_begin params = {.caller = once->caller, .meta = meta, .options.copies = 1};
-    coord_begin(once->coord, once->claim, &params, claimed, once);
-    free(meta);
-}
-
-static void twins_found(void *arg, int code, struct error *error, bool found)
-{
-    struct once *once = arg;
-    once->has_twins = found;
-    if (code)
-        once_fail(once, error_message(error));
-    else if (found)
-        once_refuse(once, "the table has an equal part from another batch, another user or a "
-                          "direct INSERT");
-    else
-        begin_claim(once);
-}
-
 /* The direct INSERT has no transaction, so the answer is made of the repeat's own. */
 static void drop_as_directly(struct once *once)
 {
@@ -221,42 +195,62 @@ static void drop_as_directly(struct once *once)
     finish(once, once->own.xid, TXN_ROLLBACK, NULL, dropped);
 }
 
-static void ids_found(void *arg, int code, struct error *error, enum block_ids found)
+/* Its claim stays, and names a transaction that was not committed. */
+static void store_nothing(void *arg, const struct coord_reply *claim_ended)
 {
     struct once *once = arg;
-    once->has_twins = found != IDS_NONE;
-    if (code)
-        once_fail(once, error_message(error));
-    else if (found == IDS_ALL && once->is_alone)
+    (void)claim_ended;
+    if (once->unanswered)
+        once_fail(once, once->unanswered);
+    else if (once->overlap == OVERLAP_ALL && once->is_alone)
         drop_as_directly(once);
-    else if (found == IDS_ALL)
-        once_refuse(once,
-                    "the table has its rows from a direct INSERT, but its views, other shards "
-                    "or other replicas may not");
-    else if (found == IDS_SOME)
+    else if (once->overlap == OVERLAP_ALL)
+        once_refuse(once, "a table has its rows from a direct INSERT, but its views, other shards "
+                          "or other replicas may not");
+    else if (once->overlap == OVERLAP_SOME)
         once_refuse(once, once->token ? "a direct INSERT had its token, but the table may not have "
                                         "all of its rows"
                                       : "the table has some of its rows from a direct INSERT");
-    else if (once->token)
-        commit(once->coord, once->caller, once->own.xid, once_end, once);
+    else if (once->overlap == OVERLAP_ITSELF)
+        once_refuse(once, "its rows make several equal parts, of which ClickHouse keeps one");
     else
-        twins_find(once->coord, once->own.xid, once->database, once->table, twins_found, once);
+        once_refuse(once, "the table has an equal part from another batch, another user or a "
+                          "direct INSERT");
 }
 
-static void find_ids(struct once *once)
+static void overlap_found(void *arg, int code, const struct error *error, enum overlap found)
 {
-    const struct block_ids_question question = {once->own.xid, once->database, once->table,
-                                                once->token,   once->is_async, once->window};
-    block_ids_find(once->coord, &question, ids_found, once);
+    struct once *once = arg;
+    once->overlap = found;
+    once->unanswered = code ? mem_strdup(error_message(error)) : NULL;
+    if (code == 0 && found == OVERLAP_NONE)
+        commit(once->coord, once->caller, once->own.xid, once->claim ? committed : once_end, once);
+    else if (once->claim)
+        finish(once, once->claim, TXN_COMMIT, NULL, store_nothing);
+    else
+        store_nothing(once, NULL);
 }
 
-/* ClickHouse knows a view's parts by the INSERT behind them, and not by their values. */
+static void find_overlap(struct once *once)
+{
+    const struct overlap_question question = {once->own.xid, once->token, once->is_async,
+                                              once->scope == DEDUP_VIEWS_TOO};
+    overlap_find(once->coord, &question, overlap_found, once);
+}
+
+static void claimed(void *arg, const struct coord_reply *reply)
+{
+    if (!has_failed(arg, reply))
+        find_overlap(arg);
+}
+
+/* It comes before the claims of its parts, so the repeat after a crash rolls their claimant back. */
 static void claim(struct once *once)
 {
-    if (once->table && once->needed_scope == DEDUP_TABLE)
-        find_ids(once);
-    else
-        begin_claim(once);
+    char *meta = claim_meta(once, NULL);
+    const struct coord_begin params = {.caller = once->caller, .meta = meta, .options.copies = 1};
+    coord_begin(once->coord, once->claim, &params, claimed, once);
+    free(meta);
 }
 
 static void claim_forgotten(void *arg, const struct coord_reply *reply)
@@ -277,7 +271,7 @@ static void dropped(void *arg, const struct coord_reply *reply)
     struct once *once = arg;
     (void)reply;
     log_info("a repeated INSERT is not stored again", "xid=%s earlier=%s", once->own.xid,
-             once->has_twins ? "direct" : once->committed.xid);
+             once->overlap == OVERLAP_ALL ? "direct" : once->committed.xid);
     coord_forget(once->coord, once->caller, once->own.xid, succeed, once);
 }
 
@@ -401,25 +395,13 @@ static void claim_read(void *arg, const struct coord_reply *reply)
 
 /* ---- whether the table deduplicates ---- */
 
-/* A table keeps its window under another name: after a RENAME, or at another replica. */
-static void hash_table(const struct once *once, const struct table_window *window)
-{
-    hash_text(once->rows, window->path);
-    if (*window->path)
-        return;
-    hash_text(once->rows, once->coord->config->node);
-    hash_text(once->rows, window->identity);
-    if (window->identity[strspn(window->identity, "0-")] == '\0') { /* it has no UUID */
-        hash_text(once->rows, once->database);
-        hash_text(once->rows, once->table);
-    }
-}
-
 static void find_claim(struct once *once, const struct table_window *window)
 {
     char digest[HASH_HEX_BYTES + 1];
-    if (window && !once->is_sharded)
-        hash_table(once, window);
+    if (window && !once->is_sharded) {
+        part_claims_window_name(once->coord, window, once->database, once->table, digest);
+        hash_text(once->rows, digest);
+    }
     hash_final(once->rows, digest);
     once->rows = NULL;
     once->claim = mem_printf("rows:%s", digest);
@@ -431,13 +413,12 @@ static void find_claim(struct once *once, const struct table_window *window)
 static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct once *once = arg;
-    once->window = window->blocks;
     if (code)
         once_fail(once, error_message(error));
+    else if (window->blocks == 0 && once->is_sharded)
+        find_overlap(once);
     else if (window->blocks == 0)
         commit(once->coord, once->caller, once->own.xid, once_end, once);
-    else if (once->token)
-        find_ids(once);
     else
         find_claim(once, window);
 }
@@ -453,6 +434,8 @@ static void scope_found(void *arg, int code, struct error *error, enum dedup_sco
         once_fail(once, error_message(error));
     else if (scope < once->needed_scope)
         commit(coord, once->caller, once->own.xid, once_end, once);
+    else if (once->token)
+        find_overlap(once);
     else if (once->table == NULL)
         find_claim(once, NULL);
     else
@@ -538,6 +521,12 @@ struct hash *once_hash_new(const struct config *config)
     return config->implicit_deduplication ? hash_new() : NULL;
 }
 
+/* The claims of its parts need their block numbers. */
+const char *once_meta(const struct config *config)
+{
+    return config->implicit_deduplication ? rerun_meta : NULL;
+}
+
 void once_commit(struct coord *coord, const struct dedup_insert *insert, struct hash *sent,
                  const struct chxa_record *record, coord_cb *done, void *arg)
 {
@@ -545,8 +534,7 @@ void once_commit(struct coord *coord, const struct dedup_insert *insert, struct 
     const struct chxa_write *filled = first_filled(record);
     const struct chxa_write *stored = filled && filled->n_parts == 0 ? own_share(record) : filled;
     bool has_token = token && *token;
-    if (record->state != CHXA_INITIALIZED || filled == NULL ||
-        (has_token ? stored == NULL || stored->view : sent == NULL)) {
+    if (record->state != CHXA_INITIALIZED || filled == NULL || (!has_token && sent == NULL)) {
         hash_free(sent);
         commit(coord, insert->caller, record->xid, done, arg);
         return;

@@ -12,10 +12,10 @@
  *   after the decision      a commit. It waits for that, and is dropped.
  *
  * A batch is dropped only if its table still has the earlier rows. In doubt, it is refused.
- * So is a batch without a claim if the table has one of its parts (twins.h).
  *
- * The repeat of a direct INSERT is dropped if its block ids prove that (block_ids.h). An INSERT with a
- * token gets only this check, also without implicit_deduplication.
+ * Any other batch is refused if ClickHouse may drop one of its parts, or dropped if it is proven to
+ * repeat a direct INSERT (overlap.h). An INSERT with a token gets only this check, also without
+ * implicit_deduplication.
  *
  * Threads: the loop's.
  */
@@ -27,6 +27,9 @@
 
 /* Returns a hash for the INSERT's bytes, or NULL if none is needed. The caller frees it. */
 struct hash *once_hash_new(const struct config *config);
+
+/* Returns the meta for the begin of an implicit transaction that has no other, or NULL. */
+const char *once_meta(const struct config *config);
 
 /* sent: that hash, which is taken.
  * record: as the reply to its only write has it. What the insert borrows must live until done.

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See twins.h. After the first two, each question is asked only if the one before has left a twin:
+ * See twins.h. The last two questions are asked only if the one before has left a twin:
  *
- *   parts to fetch ──> equal parts ──> the window ──> their fate ──> after a DELETE, their rows
+ *   parts to fetch ──> equal parts ──> the window ──> claims ──> their fate ──> their rows
  *
  * The functions stand in the reverse order of their calls.
  */
@@ -12,6 +12,7 @@
 #include "ch/ch_ask.h"
 #include "ch/ch_version.h"
 #include "op/copies/replica_proof.h"
+#include "op/session/part_claims.h"
 #include "op/session/part_fate.h"
 #include "op/session/rows_left.h"
 #include "op/txn/txn_writes.h"
@@ -30,37 +31,77 @@ enum { PARTITION, IDENTITY, BLOCK, WRITTEN_S, PLAIN_HASH };
 struct search {
     struct coord *coord;
     const char *xid, *database, *table;
-    json_t *staged; /* "<hash> <partition id>" of each staged part, as keys */
+    json_t *staged;  /* "<hash> <partition id>" of each staged part, as keys */
+    json_t *matched; /* those that have a twin */
     json_t *twins;
     bool needs_all; /* ClickHouse would drop all of the parts, or none */
+    struct part_claims *claims;
+    bool has_claimed;  /* only a claim tells of one of the twins */
+    bool may_lag;      /* … and this replica may have yet to fetch it */
+    bool is_undecided; /* the commit of a twin is */
     twins_cb *done;
     void *arg;
-    struct replica *replica; /* or NULL */
+    struct replica *replica; /* NULL: it has no parts to fetch */
 };
 
-static void search_end(struct search *search, int code, struct error *error, bool found)
+static const char *partition_of(const char *key)
+{
+    return key + CHXA_IDENTITY_DIGITS + 1;
+}
+
+static void search_end(struct search *search, int code, const struct error *error, enum twins found)
 {
     search->done(search->arg, code, error, found);
+    if (search->claims)
+        part_claims_free(search->claims);
     json_decref(search->staged);
+    json_decref(search->matched);
     json_decref(search->twins);
     if (search->replica)
         replica_free(search->replica);
     free(search);
 }
 
-static void rows_found(void *arg, int code, struct error *error, enum rows_left left)
+static void search_wait(struct search *search, const char *cause)
 {
-    search_end(arg, code, error, left != LEFT_NONE);
+    struct error error = {0};
+    search_end(search, error_set(&error, CHXA_E_BUSY, "%s", cause), &error, TWINS_NONE);
+    error_clear(&error);
 }
 
+static void claims_taken(void *arg, int code, const struct error *error)
+{
+    search_end(arg, code, error, TWINS_NONE);
+}
+
+/* The table has no rows of the twins. */
+static void none_left(struct search *search)
+{
+    if (search->may_lag)
+        search_wait(search, "This replica may have yet to fetch an equal part");
+    else
+        part_claims_take(search->claims, claims_taken, search);
+}
+
+static void rows_found(void *arg, int code, struct error *error, enum rows_left left)
+{
+    if (code || left != LEFT_NONE)
+        search_end(arg, code, error, TWINS_STORED);
+    else
+        none_left(arg);
+}
+
+/* Another part may have the block of a claim by now, so only the rows tell. */
 static void fate_found(void *arg, int code, struct error *error, enum part_fate fate)
 {
     struct search *search = arg;
-    if (code == 0 && fate == FATE_THINNED)
+    if (code == 0 && fate == FATE_DROPPED)
+        none_left(search);
+    else if (code == 0 && (fate == FATE_THINNED || search->has_claimed))
         rows_left_find(search->coord, search->xid, search->database, search->table, rows_found,
                        search);
     else
-        search_end(search, code, error, fate != FATE_DROPPED);
+        search_end(search, code, error, TWINS_STORED);
 }
 
 static uint64_t number_at(const json_t *twin, size_t i)
@@ -68,13 +109,14 @@ static uint64_t number_at(const json_t *twin, size_t i)
     return (uint64_t)json_integer_value(json_array_get(twin, i));
 }
 
-static bool is_remembered(const struct table_window *window, const json_t *twin)
+/* NULL: the twin's partition has no rows here. */
+static const struct window_partition *partition_in(const struct table_window *window,
+                                                   const json_t *twin)
 {
     for (size_t i = 0; i < window->n_partitions; i++)
         if (strcmp(window->partitions[i].id, member_at(twin, PARTITION)) == 0)
-            return !table_window_has_passed(window, &window->partitions[i], number_at(twin, BLOCK),
-                                            number_at(twin, WRITTEN_S));
-    return false;
+            return &window->partitions[i];
+    return NULL;
 }
 
 static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
@@ -84,47 +126,85 @@ static void window_read(void *arg, int code, struct error *error, const struct t
                                      .table = search->table,
                                      .parts = search->twins,
                                      .since_s = UINT32_MAX};
+    bool have_all_passed = true;
     for (size_t i = json_array_size(search->twins); i-- > 0;) {
-        const json_t *twin = json_array_get(search->twins, i);
-        if (code || window->engine == NULL || !is_remembered(window, twin))
+        json_t *twin = json_array_get(search->twins, i);
+        const struct window_partition *partition =
+            window->engine ? partition_in(window, twin) : NULL;
+        uint64_t block = number_at(twin, BLOCK), written_s = number_at(twin, WRITTEN_S);
+        bool has_passed = partition && table_window_has_passed(window, partition, block, written_s);
+        have_all_passed &= has_passed;
+        if (block == INT64_MAX)
+            json_array_set_new(twin, BLOCK, json_null());
+        if (partition == NULL || has_passed)
             json_array_remove(search->twins, i);
-        else if (number_at(twin, WRITTEN_S) < question.since_s)
-            question.since_s = number_at(twin, WRITTEN_S);
+        else if (written_s < question.since_s)
+            question.since_s = written_s;
     }
-    if (json_array_size(search->twins))
+    search->may_lag &= !have_all_passed;
+    if (code)
+        search_end(search, code, error, TWINS_NONE);
+    else if (json_array_size(search->twins))
         part_fate_find(search->coord->client, &question, fate_found, search);
     else
-        search_end(search, code, error, false);
+        none_left(search);
+}
+
+static void add_twin(struct search *search, const char *key, const char *identity, uint64_t block,
+                     uint64_t written_s)
+{
+    json_object_set_new(search->matched, key, json_true());
+    json_array_append_new(search->twins, json_pack("[s, s, I, I]", partition_of(key), identity,
+                                                   (json_int_t)block, (json_int_t)written_s));
+}
+
+static void claim_found(void *arg, const char *key, const struct part_claimed *claimed)
+{
+    struct search *search = arg;
+    search->is_undecided |= claimed->is_undecided;
+    if (json_object_get(search->matched, key))
+        return;
+    search->has_claimed = true;
+    search->may_lag |= search->replica && !claimed->is_ours;
+    add_twin(search, key, "", claimed->block, claimed->written_s);
+}
+
+static void claims_read(void *arg, int code, const struct error *error)
+{
+    struct search *search = arg;
+    size_t n = json_array_size(search->twins);
+    bool has_all = json_object_size(search->matched) == json_object_size(search->staged);
+    if (code) {
+        search_end(search, code, error, TWINS_NONE);
+    } else if (n == 0 || (search->needs_all && !has_all)) {
+        part_claims_take(search->claims, claims_taken, search);
+    } else if (search->is_undecided) {
+        search_wait(search, "Another INSERT is storing an equal part");
+    } else {
+        const char **partitions = mem_array(n, sizeof *partitions);
+        for (size_t i = 0; i < n; i++)
+            partitions[i] = member_at(json_array_get(search->twins, i), PARTITION);
+        table_window_load(search->coord->client, &search->coord->caps, search->database,
+                          search->table, partitions, n, window_read, search);
+        free(partitions);
+    }
 }
 
 static void parts_listed(void *arg, const struct ch_answer *answer)
 {
     struct search *search = arg;
     const json_t *rows = answer->rows;
-    const char **partitions = mem_array(ch_row_count(rows) + 1, sizeof *partitions);
-    size_t n = 0;
-    json_t *matched = json_object();
     for (size_t i = 0; i < ch_row_count(rows); i++) {
         char *key = mem_printf("%s %s", ch_text(rows, i, PLAIN_HASH), ch_text(rows, i, PARTITION));
-        if (json_object_get(search->staged, key)) {
-            json_object_set_new(matched, key, json_true());
-            partitions[n++] = ch_text(rows, i, PARTITION);
-            json_array_append_new(search->twins,
-                                  json_pack("[s, s, I, I]", ch_text(rows, i, PARTITION),
-                                            ch_text(rows, i, IDENTITY),
-                                            (json_int_t)ch_number(rows, i, BLOCK),
-                                            (json_int_t)ch_number(rows, i, WRITTEN_S)));
-        }
+        if (json_object_get(search->staged, key))
+            add_twin(search, key, ch_text(rows, i, IDENTITY), ch_number(rows, i, BLOCK),
+                     ch_number(rows, i, WRITTEN_S));
         free(key);
     }
-    bool has_all = json_object_size(matched) == json_object_size(search->staged);
-    json_decref(matched);
-    if (n && (has_all || !search->needs_all))
-        table_window_load(search->coord->client, &search->coord->caps, search->database,
-                          search->table, partitions, n, window_read, search);
+    if (answer->code)
+        search_end(search, answer->code, answer->error, TWINS_NONE);
     else
-        search_end(search, answer->code, answer->error, false);
-    free(partitions);
+        part_claims_read(search->claims, claim_found, claims_read, search);
 }
 
 static void list_parts(struct search *search)
@@ -147,11 +227,6 @@ static void list_parts(struct search *search)
 
 /* ---- a replica that is behind ---- */
 
-static const char *partition_of(const char *key)
-{
-    return key + CHXA_IDENTITY_DIGITS + 1;
-}
-
 static void replicas_read(void *arg, int code, struct error *error,
                           const struct replica_parts_seen *seen)
 {
@@ -168,7 +243,7 @@ static void replicas_read(void *arg, int code, struct error *error,
         free(hash);
     }
     if (code)
-        search_end(search, code, error, false);
+        search_end(search, code, error, TWINS_NONE);
     else
         list_parts(search);
     error_clear(&behind);
@@ -178,7 +253,7 @@ static void replica_loaded(void *arg, int code, struct error *error, struct repl
 {
     struct search *search = arg;
     if (code) {
-        search_end(search, code, error, false);
+        search_end(search, code, error, TWINS_NONE);
         return;
     }
     json_t *partitions = json_object(), *unused;
@@ -194,7 +269,7 @@ static void lag_read(void *arg, const struct ch_answer *answer)
 {
     struct search *search = arg;
     if (answer->code)
-        search_end(search, answer->code, answer->error, false);
+        search_end(search, answer->code, answer->error, TWINS_NONE);
     else if (ch_number(answer->rows, 0, 0) && json_object_size(search->staged))
         replica_load(search->coord->client, &search->coord->caps, search->database, search->table,
                      replica_loaded, search);
@@ -215,29 +290,41 @@ static bool is_one_block(const struct chxa_part *parts, size_t n_parts)
     return is_one;
 }
 
-void twins_find(struct coord *coord, const char *xid, const char *database, const char *table,
-                twins_cb *done, void *arg)
+void twins_find(struct coord *coord, const struct twins_question *question, twins_cb *done,
+                void *arg)
 {
-    const struct txn *txn = txn_find(coord, xid);
+    const struct txn *txn = txn_find(coord, question->xid);
+    const struct chxa_target *target = question->target;
     struct search *search = mem_alloc(sizeof *search);
-    *search = (struct search){coord,        xid,   database, table, json_object(),
-                              json_array(), false, done,     arg,   NULL};
-    struct chxa_target target = {.database = mem_strdup(database), .table = mem_strdup(table)};
-    size_t n_parts = 0;
-    struct chxa_part *parts = txn ? record_parts(&txn->record, &target, &n_parts) : NULL;
-    for (size_t i = 0; i < n_parts && i < ASKED_MAX; i++) {
-        char *key = mem_printf("%0*llx %s", (int)CHXA_IDENTITY_DIGITS,
-                               (unsigned long long)parts[i].plain_hash, parts[i].partition_id);
+    *search = (struct search){.coord = coord,
+                              .xid = question->xid,
+                              .database = target->database,
+                              .table = target->table,
+                              .staged = json_object(),
+                              .matched = json_object(),
+                              .twins = json_array(),
+                              .done = done,
+                              .arg = arg};
+    size_t n_parts = 0, n_asked = 0;
+    struct chxa_part *parts = txn ? record_parts(&txn->record, target, &n_parts) : NULL;
+    for (; n_asked < n_parts && n_asked < ASKED_MAX; n_asked++) {
+        char *key =
+            mem_printf("%0*llx %s", (int)CHXA_IDENTITY_DIGITS,
+                       (unsigned long long)parts[n_asked].plain_hash, parts[n_asked].partition_id);
         json_object_set_new(search->staged, key, json_true());
         free(key);
     }
-    search->needs_all =
-        ch_version_compare(coord->caps.version, "26.7") >= 0 && is_one_block(parts, n_parts);
+    bool hashes_blocks = ch_version_compare(coord->caps.version, "26.7") >= 0;
+    search->needs_all = hashes_blocks && is_one_block(parts, n_parts);
     free(parts);
-    free(target.database);
-    free(target.table);
+    if (n_parts == 0 || (!hashes_blocks && json_object_size(search->staged) < n_asked)) {
+        search_end(search, 0, NULL, n_parts ? TWINS_STAGED : TWINS_NONE);
+        return;
+    }
+    search->claims =
+        part_claims_new(coord, &txn->record, question->window_name, target, search->staged);
     ch_select_tables(coord->client, CH_ROW("n"), lag_read, search,
                      "SELECT countIf(inserts_in_queue > 0 OR log_max_index >= greatest(log_pointer,"
                      " 1)) FROM system.replicas WHERE database = %q AND table = %q",
-                     database, table);
+                     target->database, target->table);
 }

@@ -4,8 +4,9 @@
  * has left, through us or not. ClickHouse deduplicates each part, so it may drop those that have one.
  * 26.7 compares whole blocks instead, so there each part of a block must have one.
  *
- * It finds a twin only while system.parts lists it: after a merge, for old_parts_lifetime. While
- * the replica has yet to fetch one, the answer is BUSY.
+ * system.parts lists a twin for old_parts_lifetime after its merge. After that, only its claim tells
+ * (part_claims.h). So if there is no twin, the staged parts are claimed. While the replica has yet to
+ * fetch a twin, or its commit is undecided, the answer is BUSY.
  *
  * Threads: the loop's. The callback may be called at once.
  */
@@ -14,11 +15,22 @@
 
 #include "op/coord.h"
 
-/* found: a twin may be in the deduplication window, and some of its rows may be left.
- * An error is worth a retry. */
-typedef void twins_cb(void *arg, int code, struct error *error, bool found);
-/* xid: the open transaction that this process has staged the parts in. The texts live until done. */
-void twins_find(struct coord *coord, const char *xid, const char *database, const char *table,
-                twins_cb *done, void *arg);
+enum twins {
+    TWINS_NONE,
+    TWINS_STORED, /* one may be in the deduplication window, and some of its rows may be left */
+    TWINS_STAGED, /* before 26.7: the staged parts have one among themselves */
+};
+
+/* What it points to lives until done. */
+struct twins_question {
+    const char *xid; /* the open transaction that this process has staged the parts in */
+    const struct chxa_target *target;
+    const char *window_name; /* part_claims_window_name */
+};
+
+/* An error is worth a retry. */
+typedef void twins_cb(void *arg, int code, const struct error *error, enum twins found);
+void twins_find(struct coord *coord, const struct twins_question *question, twins_cb *done,
+                void *arg);
 
 #endif

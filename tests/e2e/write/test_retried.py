@@ -222,6 +222,83 @@ def test_a_token_whose_first_try_went_directly(engine, start_native, definition)
 
 @pytest.mark.slow
 @pytest.mark.both_pairs
+@pytest.mark.parametrize("definition", [f"{WINDOW}0", WIDE], ids=["window", "wide"])
+def test_an_overlap_long_after_the_merge(engine, node, definition):
+    table = engine.make("t", "k UInt32", definition + EAGER)
+    for send, keys in zip(senders(engine, node), ([1, 2], [13, 14]), strict=True):
+        send(table, keys)
+    forget_old_parts(engine, table)
+    for rows in "(2)", "(14)":
+        assert is_refused(node, f"INSERT INTO {table} VALUES {rows}")
+    assert is_refused(node, f"INSERT INTO {table} VALUES (2), (3)") != hashes_blocks(engine)
+    engine.query(f"ALTER TABLE {table} DROP PARTITION 0")
+    over_http(node.url)(table, [20])
+    over_http(node.url)(table, [14])
+    engine.query(f"DELETE FROM {table} WHERE k = 1")
+    over_http(node.url)(table, [1])
+    assert engine.value(f"SELECT arraySort(groupArray(k)) FROM {table} WHERE k != 3") == "[1,13,14,20]"
+    assert not Client(node.url).list(unfinished=1).ok()["transactions"]
+
+
+@pytest.mark.slow
+def test_an_overlap_that_has_left_the_window(engine, node):
+    table, send = engine.make("t", "k UInt32", WINDOW + EAGER), over_http(node.url)
+    for keys in [1, 2], [4], [6], [8], [10], [12]:
+        send(table, keys)
+    forget_old_parts(engine, table)
+    send(table, [2])
+    assert engine.count(table) == 8
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+def test_equal_parts_within_one_insert(engine, node):
+    table = engine.make("t", "k UInt32", REPLICATED)
+    refused = is_refused(node, f"INSERT INTO {table} FORMAT TSV\n" + "2\n" * 3400000)
+    assert (refused, engine.count(table)) == ((False, 3400000) if hashes_blocks(engine) else (True, 0))
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("source", ["ENGINE = Null", PLAIN], ids=["null", "plain"])
+def test_a_direct_token_that_only_a_view_knows(engine, start_native, source):  # noqa: F811
+    node = start_native(implicit_transactions="true")
+    first, middle = engine.make("first", "k UInt32", source), engine.make("middle", "k UInt32", "ENGINE = Null")
+    last = engine.make("last", "k UInt32", REPLICATED)
+    for before, behind in (first, middle), (middle, last):
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table(new_name())} TO {behind} AS SELECT k FROM {before}")
+    insert = (
+        f"INSERT INTO {first} SETTINGS deduplicate_blocks_in_dependent_materialized_views = 1,"
+        " insert_deduplication_token = '{}' VALUES (1), (2)"
+    )
+    for _ in range(2):
+        ask(engine.server.url, body=insert.format("a")).ok()
+    assert is_refused(node, insert.format("a"))
+    assert engine.count(last) == 2
+    ask(node.url, body=insert.format("b")).ok()
+    assert engine.count(last) == 4
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("token", ["", "it's_ä"], ids=["rows", "token"])
+def test_a_first_try_that_only_another_shard_knows(start_shards, token):
+    shards = start_shards(2, 1, **ONCE)
+    shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    table, first, settings = shards.table("t"), shards.engines[0], {"insert_deduplication_token": token}
+    if token or not hashes_blocks(first):
+        over_http(first.server.url)(table, [1], distributed_foreground_insert=1, **settings)
+    else:
+        over_http(shards.nodes[1].url)(shards.table("t_local"), [1])
+    assert shards.counts("t_local") == [0, 1]
+    for rows in "(1)", "(1), (2)":
+        reply = ask(shards.nodes[0].url, body=f"INSERT INTO {table} VALUES {rows}", **settings)
+        assert (reply.status, b"looks like a repeat" in reply.body) == (422, True), reply.body
+    over_http(shards.nodes[0].url)(table, [2, 3], insert_deduplication_token=token * 2)
+    assert shards.counts("t_local") == [1, 2]
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
 def test_a_direct_first_try_that_this_replica_lacks(engine, node):
     replicas = TwoReplicas(engine)
     settings = {"insert_deduplication_token": "a"} if hashes_blocks(engine) else {}

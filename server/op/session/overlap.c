@@ -1,0 +1,141 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See overlap.h. The functions stand in the reverse order of their calls.
+ */
+#include "op/session/overlap.h"
+
+#include "base/mem.h"
+#include "op/session/block_ids.h"
+#include "op/session/part_claims.h"
+#include "op/session/twins.h"
+#include "op/txn/txn.h"
+#include "tables/table_window.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* The table of an entry. */
+struct place {
+    struct chxa_target target; /* only its names */
+    size_t source;             /* the place that its INSERT or share went to; maybe itself */
+    bool has_parts, has_window;
+};
+
+struct search {
+    struct coord *coord;
+    struct overlap_question question;
+    struct place *places;
+    size_t n_places, at;
+    char window_name[HASH_HEX_BYTES + 1]; /* of that place */
+    overlap_cb *done;
+    void *arg;
+};
+
+static void look_at(struct search *search, size_t at);
+
+static void search_end(struct search *search, int code, const struct error *error,
+                       enum overlap found)
+{
+    search->done(search->arg, code, error, found);
+    for (size_t i = 0; i < search->n_places; i++)
+        chxa_target_clear(&search->places[i].target);
+    free(search->places);
+    free(search);
+}
+
+static void twins_found(void *arg, int code, const struct error *error, enum twins found)
+{
+    struct search *search = arg;
+    if (code || found != TWINS_NONE)
+        search_end(search, code, error, found == TWINS_STAGED ? OVERLAP_ITSELF : OVERLAP_TWIN);
+    else
+        look_at(search, search->at + 1);
+}
+
+static void ids_found(void *arg, int code, struct error *error, enum block_ids found)
+{
+    struct search *search = arg;
+    const struct twins_question question = {
+        search->question.xid, &search->places[search->at].target, search->window_name};
+    if (code || found != IDS_NONE)
+        search_end(search, code, error, found == IDS_ALL ? OVERLAP_ALL : OVERLAP_SOME);
+    else if (search->question.token)
+        look_at(search, search->at + 1);
+    else
+        twins_find(search->coord, &question, twins_found, search);
+}
+
+static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
+{
+    struct search *search = arg;
+    struct place *place = &search->places[search->at];
+    const struct block_ids_question question = {
+        .xid = search->question.xid,
+        .database = place->target.database,
+        .table = place->target.table,
+        .source = place->source == search->at ? NULL : &search->places[place->source].target,
+        .token = search->question.token,
+        .is_async = search->question.is_async,
+        .window = window->blocks};
+    place->has_window = code == 0 && window->blocks;
+    if (place->has_window)
+        part_claims_window_name(search->coord, window, question.database, question.table,
+                                search->window_name);
+    if (code)
+        search_end(search, code, error, OVERLAP_NONE);
+    else if (place->has_window)
+        block_ids_find(search->coord, &question, ids_found, search);
+    else
+        look_at(search, search->at + 1);
+}
+
+/* Without a token, ClickHouse knows a view's parts by the block behind them, as it was sent. */
+static bool is_worth_a_look(const struct search *search, size_t at)
+{
+    const struct place *place = &search->places[at];
+    return place->has_parts &&
+           (place->source == at || (search->question.token && search->question.with_views &&
+                                    !search->places[place->source].has_window));
+}
+
+static void look_at(struct search *search, size_t at)
+{
+    while (at < search->n_places && !is_worth_a_look(search, at))
+        at++;
+    search->at = at;
+    if (at == search->n_places)
+        search_end(search, 0, NULL, OVERLAP_NONE);
+    else
+        table_window_load(search->coord->client, &search->coord->caps,
+                          search->places[at].target.database, search->places[at].target.table, NULL,
+                          0, window_read, search);
+}
+
+/* A share that a view has made is an INSERT of its own at the shard. */
+static void list_places(struct search *search, const struct chxa_record *record)
+{
+    size_t source = 0;
+    search->places = mem_array(record->n_writes + 1, sizeof *search->places);
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *write = &record->writes[i];
+        if (strcmp(write->write_id, record->writes[source].write_id) != 0)
+            source = i;
+        search->places[search->n_places++] =
+            (struct place){.target = {.database = mem_strdup(write->target.database),
+                                      .table = mem_strdup(write->target.table)},
+                           .source = source,
+                           .has_parts = write->n_parts && write->parts[0].content &&
+                                        (write->view == NULL || search->question.with_views)};
+    }
+}
+
+void overlap_find_here(struct coord *coord, const struct overlap_question *question,
+                       overlap_cb *done, void *arg)
+{
+    const struct txn *txn = txn_find(coord, question->xid);
+    struct search *search = mem_alloc(sizeof *search);
+    *search = (struct search){.coord = coord, .question = *question, .done = done, .arg = arg};
+    if (txn)
+        list_places(search, &txn->record);
+    look_at(search, 0);
+}

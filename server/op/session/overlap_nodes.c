@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See overlap.h. The root's node looks first, and then asks the nodes of its branches one by one.
+ * A token may have any bytes, so it travels in hex.
+ */
+#include "op/session/overlap.h"
+
+#include "base/mem.h"
+#include "op/shards/peers.h"
+#include "op/txn/txn.h"
+#include "proto/member.h"
+#include "record/record_branch.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* As nodes send them. */
+static const char *const names[OVERLAP_N_KINDS] = {
+    [OVERLAP_NONE] = "none", [OVERLAP_ALL] = "all",       [OVERLAP_SOME] = "some",
+    [OVERLAP_TWIN] = "twin", [OVERLAP_ITSELF] = "itself",
+};
+
+const char *overlap_name(enum overlap found)
+{
+    return names[found];
+}
+
+/* ---- the root's node ---- */
+
+struct round {
+    struct coord *coord;
+    json_t *branches, *body;
+    size_t n_asked;
+    overlap_cb *done;
+    void *arg;
+};
+
+static peer_answer_cb answered;
+
+static void looked(void *arg, int code, const struct error *error, enum overlap found)
+{
+    struct round *round = arg;
+    const json_t *branch = json_array_get(round->branches, round->n_asked++);
+    if (code || found != OVERLAP_NONE || branch == NULL) {
+        round->done(round->arg, code, error, found);
+        json_decref(round->branches);
+        json_decref(round->body);
+        free(round);
+        return;
+    }
+    char *path = mem_printf("/v1/branches/%s/overlap", member_text(branch, "xid"));
+    const struct peer_request request = {.node = member_text(branch, "node"),
+                                         .method = "POST",
+                                         .path = path,
+                                         .body = round->body,
+                                         .timeout_ms = round->coord->config->clickhouse_timeout_ms};
+    peers_ask(round->coord->peers, &request, answered, round);
+    free(path);
+}
+
+/* A node of 0.3.0 has no such route, and stores what it gets. A later one may know more kinds. */
+static void answered(void *arg, const struct peer_answer *answer)
+{
+    enum overlap found = answer->code ? OVERLAP_NONE : OVERLAP_SOME;
+    for (int i = 0; answer->code == 0 && i < OVERLAP_N_KINDS; i++)
+        if (strcmp(member_text(answer->body, "found"), names[i]) == 0)
+            found = (enum overlap)i;
+    looked(arg, answer->code == CHXA_E_ROUTE_NOT_FOUND ? 0 : answer->code, answer->error, found);
+}
+
+void overlap_find(struct coord *coord, const struct overlap_question *question, overlap_cb *done,
+                  void *arg)
+{
+    const struct txn *txn = txn_find(coord, question->xid);
+    struct buf token = {0};
+    for (const char *at = question->token; at && *at; at++)
+        buf_printf(&token, "%02x", (unsigned char)*at);
+    struct round *round = mem_alloc(sizeof *round);
+    *round = (struct round){
+        .coord = coord,
+        .branches = txn ? chxa_branches_elsewhere(&txn->record) : NULL,
+        .body = mem_made(json_pack("{s:s, s:b, s:b}", "token", buf_str(&token), "async",
+                                   question->is_async, "views", question->with_views)),
+        .done = done,
+        .arg = arg,
+    };
+    buf_clear(&token);
+    overlap_find_here(coord, question, looked, round);
+}
+
+/* ---- a branch's node ---- */
+
+struct asked {
+    char *token;
+    overlap_cb *done;
+    void *arg;
+};
+
+static void asked_end(void *arg, int code, const struct error *error, enum overlap found)
+{
+    struct asked *asked = arg;
+    asked->done(asked->arg, code, error, found);
+    free(asked->token);
+    free(asked);
+}
+
+void overlap_answer(struct coord *coord, const char *xid, const json_t *body, overlap_cb *done,
+                    void *arg)
+{
+    const char *hex = member_text(body, "token");
+    struct asked *asked = mem_alloc(sizeof *asked);
+    *asked = (struct asked){mem_array(strlen(hex) / 2 + 1, 1), done, arg};
+    for (char *at = asked->token; hex[0] && hex[1]; hex += 2)
+        *at++ = (char)(chxa_hex_value(hex[0]) * 16 + chxa_hex_value(hex[1]));
+    const struct overlap_question question = {.xid = xid,
+                                              .token = *asked->token ? asked->token : NULL,
+                                              .is_async = member_true(body, "async"),
+                                              .with_views = member_true(body, "views")};
+    overlap_find_here(coord, &question, asked_end, asked);
+}
