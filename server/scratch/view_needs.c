@@ -55,6 +55,7 @@ static void add_reads(struct listing *listing, struct view_need need,
         need.table = read->table;
         if (read->right && read->table && view_read_applies(read, listing->writer->current) &&
             (read->database ? !is_open(read) : read->right == VIEW_SOURCE) &&
+            (!read->is_looked_up || listing->writer->checks_join_get) &&
             (!need.is_writer || is_joined_table(read)))
             add(listing, need);
     }

@@ -242,11 +242,12 @@ static bool add_proxied(struct search *search, const struct proxy *proxy,
     return is_read;
 }
 
-/* The lexer stands at the first argument of dictGet or its like. False: that is no name. */
-static bool add_dictionary(struct search *search, struct insert_lexer *lexer, struct way way)
+/* The lexer stands at the first argument of dictGet, joinGet or their like. False: that is no name. */
+static bool add_looked_up(struct search *search, struct insert_lexer *lexer, struct way way,
+                          enum view_right right)
 {
     char *name = take_argument(lexer, &(bool){false});
-    way.right = way.right ? VIEW_DICT_GET : VIEW_NO_RIGHT;
+    way.right = way.right ? right : VIEW_NO_RIGHT;
     way.is_unread = true;
     if (name)
         add_path(search, name, way);
@@ -269,7 +270,11 @@ static void add_named(struct search *search, const char *text, struct way way)
             free(database);
             free(table);
         } else if (take_char(&ahead, '(')) {
-            if (chxa_has_prefix(text + token.begin, "dict") && add_dictionary(search, &ahead, way))
+            enum view_right right = chxa_has_prefix(text + token.begin, "dict") ? VIEW_DICT_GET
+                                    : chxa_has_prefix(text + token.begin, "joinGet")
+                                        ? VIEW_SELECT
+                                        : VIEW_NO_RIGHT;
+            if (right && add_looked_up(search, &ahead, way, right))
                 lexer = ahead;
             for (size_t i = 0; i < sizeof proxies / sizeof *proxies; i++)
                 if (token_is_word(&lexer, &token, proxies[i].name) &&
@@ -389,6 +394,14 @@ static void look_into(struct search *search, size_t at, const char *create)
     free(own);
 }
 
+static bool has_engine(const char *create, const char *name)
+{
+    char *engine = table_engine_of(create);
+    bool has = engine && chxa_has_prefix(engine, name) && strchr("( ", engine[strlen(name)]);
+    free(engine);
+    return has;
+}
+
 struct view_reads view_reads_find(const char *select, const char *from_database,
                                   const char *from_table, const struct view_catalog *catalog)
 {
@@ -406,7 +419,8 @@ struct view_reads view_reads_find(const char *select, const char *from_database,
         read->is_plain_view = chxa_has_prefix(create, "CREATE VIEW ");
         read->is_source = read->is_direct && is_same(read->database, from_database) &&
                           is_same(read->table, from_table);
-        if (*create == '\0')
+        read->is_looked_up = read->is_unread && has_engine(create, "Join");
+        if (*create == '\0' || has_engine(create, "Set")) /* IN takes a Set without a grant */
             read->right = VIEW_NO_RIGHT;
         if (!read->is_source && (!read->is_unread || read->is_dictionary))
             look_into(&search, i, create);

@@ -27,9 +27,10 @@ struct view_read {
     bool is_missing;       /* the names are no table's, as with an alias and its column */
     bool is_on_all_shards; /* it is replicated, and its path does not tell the shards apart */
     bool is_dictionary, is_plain_view;
-    bool is_direct;  /* the SELECT itself names the table */
-    bool is_source;  /* … and so gets the new rows in its place */
-    bool knows_user; /* an ALIAS column of the table may ask who the user is */
+    bool is_looked_up; /* it is a Join table, and only joinGet asks it */
+    bool is_direct;    /* the SELECT itself names the table */
+    bool is_source;    /* … and so gets the new rows in its place */
+    bool knows_user;   /* an ALIAS column of the table may ask who the user is */
 };
 
 struct view_reads {

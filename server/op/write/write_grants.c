@@ -15,6 +15,7 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
+#include "ch/ch_version.h"
 #include "op/write/write_state.h"
 #include "proto/member.h"
 #include "scratch/policy_files.h"
@@ -256,7 +257,9 @@ void write_check_grants(struct coord_write *write, const char *user)
     const struct view_writer writer = {.graph = write->graph,
                                        .account = account,
                                        .user = {.name = user ? user : account},
-                                       .current = write_current_database(write)};
+                                       .current = write_current_database(write),
+                                       .checks_join_get =
+                                           ch_version_compare(coord->caps.version, "26.7") >= 0};
     struct audit audit = {.write = write};
     if (coord->caps.has_parallel_quorum) /* as in view_rules_exist */
         audit.needs = view_needs_list(&writer);

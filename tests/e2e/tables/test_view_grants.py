@@ -3,7 +3,8 @@
 
 import pytest
 
-from callers import PLAIN, insert, refused, user
+import versions
+from callers import PLAIN, insert, refused, taken, user
 from tenants import ALL, BEHIND_DORA, BOSS, DORAS, OLD_HABITS, ROWS, engine_name, fixture_tenants, view  # noqa: F401
 
 DICTIONARY = (
@@ -137,3 +138,30 @@ def test_a_definer_on_a_shard(start_shards):
     refused(insert("writes", far, shards.nodes[0], statement, ROWS, user="ann"), "dora, who lacks the grant SELECT")
     far.query(f"GRANT SELECT ON {far.table('t_local')} TO dora", settings={"user": "boss"})
     insert("writes", far, shards.nodes[0], statement, ROWS, user="ann").ok()
+
+
+@pytest.mark.slow
+@pytest.mark.own_account
+@pytest.mark.parametrize("engine_name", [versions.WHOLE, versions.USUAL])
+def test_join_and_set_tables(start_shards, engine_name):
+    """25.8 demands no grant for them; 26.7 does for joinGet."""
+    shards = start_shards(n_shards=1, users=user("ann", ["INSERT ON *.*", "SELECT ON dbj.ev", "SELECT ON dbj.seen"]))
+    engine = shards.engines[0]
+    for statement in (
+        "CREATE DATABASE dbj",
+        f"CREATE TABLE dbj.ev (k UInt8) {PLAIN}",
+        f"CREATE TABLE dbj.seen (k UInt8, n UInt8) {PLAIN}",
+        "CREATE TABLE dbj.j ENGINE = Join(ANY, LEFT, k) AS SELECT 1 AS k, 1 AS n",
+        "CREATE TABLE dbj.s ENGINE = Set AS SELECT 1 AS k",
+    ):
+        engine.query(statement)
+    for asked in "joinGet('dbj.j', 'n', k)", "ifNull(joinGetOrNull(dbj.j, 'n', k), 0)", "k IN dbj.s":
+        for security in "", "DEFINER = ann":
+            engine.query(f"CREATE MATERIALIZED VIEW dbj.v TO dbj.seen {security} AS SELECT k, {asked} AS n FROM dbj.ev")
+            lacks = engine_name == "26.7" and "joinGet" in asked
+            for way in "direct", "writes":
+                reply = insert(way, engine, shards.nodes[0], "INSERT INTO dbj.ev FORMAT TSV", ROWS, user="ann")
+                assert refused(reply, "the grant SELECT", "dbj.j") if lacks else reply.ok()
+                assert taken(engine, "dbj.seen") == ([] if lacks else [b"1\t1", b"2\t0", b"3\t0"])
+            engine.query("DROP VIEW dbj.v")
+    engine.query("DROP DATABASE dbj")
