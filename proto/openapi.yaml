@@ -604,10 +604,18 @@ paths:
         default: {$ref: "#/components/responses/Failed"}
 
   /v1/policies:
-    get:
+    post:
       tags: [branches]
       operationId: listPolicies
       summary: A node asks for the row policies of this one's ClickHouse; operators only
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                reads: {type: string, description: "The tables that a view reads there, as in a FROM, and names that may be their columns."}
       responses:
         "200":
           description: Rows of system.row_policies and, if there are any, what they refer to. See server/scratch/view_rules.h.
@@ -615,9 +623,12 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [policies]
                 properties:
-                  policies: {type: array, items: {type: array}}
+                  asks:
+                    type: object
+                    description: What is read asks for the `user` or the `roles`. With `alias`, a named table has such a column.
+                    additionalProperties: {type: boolean}
+                  policies: {type: array, items: {type: array}, description: Missing if the account may not see them.}
                   roles: {type: array, items: {type: array}}
                   functions: {type: array, items: {type: array}}
                   views: {type: array, items: {type: array}}

@@ -170,5 +170,5 @@ static void policies_known(void *arg, int code, struct error *error, json_t *pol
 
 void api_policies(struct api_call *call)
 {
-    cluster_rules_tell(call->api->coord, policies_known, call);
+    cluster_rules_tell(call->api->coord, member_text(call->body, "reads"), policies_known, call);
 }

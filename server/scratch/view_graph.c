@@ -48,6 +48,7 @@ struct graph_load {
     json_t *patterns; /* [database or null, pattern] of names to ask for */
     size_t n_patterns_asked;
     view_graph_ask_cb *ask_far; /* or NULL */
+    char *traced;               /* the SELECT of view_graph_trace, or NULL */
     bool skips_views;
     struct slot *slots;
     size_t n_loading;
@@ -124,6 +125,7 @@ static void load_end(struct graph_load *load)
     ch_table_clear(&load->root);
     error_clear(&load->error);
     free(load->slots);
+    free(load->traced);
     free(load);
 }
 
@@ -205,7 +207,7 @@ static char *find_reached(struct graph_load *load, const struct view *view)
     buf_puts(&text, view->definition + view->select);
     for (const struct view_read *read = view->reads.items; read < view->reads.items + view->reads.n;
          read++)
-        if (read->is_plain_view && !read->is_unread)
+        if ((read->is_plain_view || read->knows_user) && !read->is_unread)
             sql_put(&text, " %t", read->database, read->table);
     char *reached = view_text_reached(buf_str(&text), find_or_want, load);
     buf_clear(&text);
@@ -406,6 +408,16 @@ static int view_hidden(struct graph_load *load, const char *database, const char
     return 0;
 }
 
+static int trace(struct graph_load *load)
+{
+    struct view *view = load->graph->views = mem_alloc(sizeof *view);
+    load->graph->n_views = 1;
+    view->definition = mem_strdup(load->traced);
+    view->reads = find_reads(load, load->traced, NULL, NULL);
+    view->reached = find_reached(load, view);
+    return 0;
+}
+
 /* Builds the graph from the INSERT's table with the definitions so far. Adds the missing ones to
  * `wanted`. */
 static int walk(struct graph_load *load)
@@ -414,6 +426,8 @@ static int walk(struct graph_load *load)
     view_graph_release(load->graph);
     load->graph = mem_alloc(sizeof *load->graph);
     load->graph->holders = 1;
+    if (load->traced)
+        return trace(load);
     ensure_table(load->graph, load->root.database, load->root.table);
     for (size_t i = 0; !load->skips_views && source_at(load, i, &database, &name); i++) {
         const json_t *source = find_definition(load, database, name);
@@ -703,7 +717,7 @@ static void step(struct graph_load *load)
         load_end(load);
     else if (load->n_wanted || load->n_patterns_asked < json_array_size(load->patterns))
         ask(load);
-    else if (load->ask_far)
+    else if (load->ask_far || load->traced)
         load_end(load);
     else
         load_secrets(load);
@@ -738,6 +752,16 @@ void view_graph_survey(view_graph_ask_cb *ask_far, const struct ch_caps *caps, c
     load->skips_views = skips_views;
     load->root = (struct ch_table){.database = mem_strdup(database), .table = mem_strdup(table)};
     step(load);
+}
+
+void view_graph_trace(struct ch_client *client, const struct ch_caps *caps, const char *select,
+                      view_graph_cb *done, void *arg)
+{
+    struct graph_load *load = load_new(caps, done, arg);
+    load->client = client;
+    load->traced = mem_strdup(select);
+    walk(load);
+    ask(load); /* even for nothing, so that the callback comes on a later turn */
 }
 
 void view_graph_load(struct ch_client *client, struct table_cache *tables,

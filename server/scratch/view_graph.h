@@ -88,6 +88,10 @@ typedef void view_graph_ask_cb(void *arg, const char *sql, struct ch_shape shape
 void view_graph_survey(view_graph_ask_cb *ask_far, const struct ch_caps *caps, const char *database,
                        const char *table, bool skips_views, view_graph_cb *done, void *arg);
 
+/* Finds what a SELECT reads. The graph has no table, and one view with only `reads` and `reached`. */
+void view_graph_trace(struct ch_client *client, const struct ch_caps *caps, const char *select,
+                      view_graph_cb *done, void *arg);
+
 /* Sets TARGET_HAS_VIEWS. The message is "… the materialized view a.b, ", followed by `why` ("whose
  * …") and `more`. */
 int view_refuse(struct error *error, const struct ch_table *table, const char *database,

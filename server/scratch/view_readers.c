@@ -257,6 +257,29 @@ static void check_hidden(const struct view_writer *writer, const struct view *vi
     buf_clear(&grant);
 }
 
+/* ---- who asks ---- */
+
+/* op/write/write_settings.c checks this server's definitions. */
+static void check_far_askers(const struct view_writer *writer, const struct view *view,
+                             struct error *error)
+{
+    bool is_account = is_user(&writer->user, writer->account), has_definer = false;
+    for (size_t i = 0; i < writer->graph->n_views; i++)
+        has_definer = has_definer || writer->graph->views[i].definer;
+    for (size_t i = 0; error->code == 0 && i < view->reads.n; i++) {
+        const struct view_read *read = &view->reads.items[i];
+        const char *key =
+            !is_account && far_with(writer->rules, read, "asks_user") ? "asks_user" : "asks_roles";
+        const json_t *server = far_with(writer->rules, read, key);
+        if (server && (!is_account || has_definer) && view_read_gets_rows(read, writer->current))
+            error_set(error, CHXA_E_TARGET_HAS_VIEWS,
+                      "the materialized view %s.%s reads a view or an ALIAS column on %s that asks "
+                      "who the user is, and would see chxad's account: let it read a stored column "
+                      "instead, or write with views=skip",
+                      view->database, view->name, member_text(server, key));
+    }
+}
+
 /* ---- the checks ---- */
 
 int view_readers_check(const struct view_writer *writer, struct error *error)
@@ -273,6 +296,7 @@ int view_readers_check(const struct view_writer *writer, struct error *error)
                  !check_policies(writer, view, &(struct view_user){.name = view->definer}, error) &&
                  !is_user(&writer->user, view->definer))
             check_settings(writer, view, error);
+        check_far_askers(writer, view, error);
     }
     return error->code;
 }

@@ -33,6 +33,8 @@ enum view_rules_part {
      * `has_addresses` of a struct view_read, and one of these:
      *   policies, roles, functions, views  the first four parts, of one server
      *   untold        the address of a server that reads as ours does, and whose rules are unknown
+     *   asks_user     the address of a server where what is read has currentUser() or its like
+     *   asks_roles    the same for roles and profiles, if they are those of our reader
      *   is_elsewhere  no address is our server's, so remote() reads as its own user */
     RULES_FAR,
     RULES_PARTS,

@@ -26,6 +26,7 @@ from tenants import (
     fixture_tenants,  # noqa: F401
     view,
 )
+from tool import Tool
 
 REFRESHED = (
     "CREATE MATERIALIZED VIEW r REFRESH EVERY 1 YEAR APPEND TO cust EMPTY DEFINER = dora"
@@ -331,3 +332,52 @@ def test_a_shard_that_reads_as_the_user_and_has_no_node(start_shards):
     shards.nodes[1].stop()
     refused(write("writes"), "MEMBER_UNAVAILABLE", "whose row policies may show")
     assert seen() == []
+
+
+ASKS = "VIEW {far} AS SELECT 1 AS k, currentUser() AS u"
+ROLES = "VIEW {far} AS SELECT 1 AS k, toString(length(currentRoles())) AS u"
+ALIAS = f"TABLE {{far}} (k UInt8, u String ALIAS currentUser()) {PLAIN} AS SELECT 1"
+UNUSED = f"TABLE {{far}} (k UInt8, u String, who String ALIAS currentUser()) {PLAIN} AS SELECT 1, 'x'"
+REMOTE = "remote('{there}', {far})"
+# What is read, the value in a direct INSERT, whether a write is refused, and what the other server has.
+ASKERS = {
+    "Distributed": ("{near}", "ann", True, ASKS),
+    "cluster()": ("cluster('last', {far})", "ann", True, ASKS),
+    "view()": ("cluster('last', view(SELECT * FROM {far}))", "ann", True, ASKS),
+    "nested": ("{near}", "ann", True, ASKS.replace("far", "deep"), "VIEW {far} AS SELECT * FROM {deep}"),
+    "ALIAS": ("{near}", "ann", True, ALIAS),
+    "ALIAS behind remote()": (REMOTE, "ann", True, ALIAS),
+    "roles with a secret": ("cluster('hush', {far})", "0", True, ROLES),
+    "roles without one": ("{near}", "0", False, ROLES),
+    "remote()": (REMOTE, "default", False, ASKS),
+    "an unused ALIAS": ("{near}", "x", False, UNUSED),
+    "another view": ("{near}", "x", False, ASKS.replace("far", "deep"), "VIEW {far} AS SELECT 1 AS k, 'x' AS u"),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.own_account
+@pytest.mark.parametrize("case", ASKERS)
+def test_another_server_asks_who_the_user_is(start_shards, case):
+    read, value, differs, *definitions = ASKERS[case]
+    shards = start_shards(users=user("ann"))
+    here, there = shards.engines
+    names = {name: shards.table(name) for name in ("near", "far", "deep")}
+    shards.clickhouses.define(cluster_xml("hush", [[there.server]]).replace("<hush>", "<hush><secret>s</secret>"))
+    for definition in definitions:
+        there.query(f"CREATE {definition.format(**names)}")
+    if case == "view()":  # this server must be able to describe it
+        here.query(f"CREATE VIEW {names['far']} AS SELECT 1 AS k, '' AS u")
+    here.make("near", "k UInt8, u String", f"ENGINE = Distributed(last, {shards.database}, far)")
+    table, seen = here.make("ev", "k UInt8", PLAIN), here.make("seen", "u String", "ENGINE = MergeTree ORDER BY u")
+    joined = f"(SELECT k, u FROM {read.format(there=there.server.address, **names)})"
+    select = f"SELECT u FROM {table} AS e JOIN {joined} AS c ON e.k = c.k"
+    here.query(f"CREATE MATERIALIZED VIEW {here.table('v')} TO {seen} AS {select}")
+    for name in "ann", "default":
+        for way in "direct", "writes":
+            reply = insert(way, here, shards.nodes[0], f"INSERT INTO {table} FORMAT TSV", ROWS, user=name)
+            is_refused = differs and (way, name) == ("writes", "ann")
+            assert refused(reply, "asks who the user is", there.server.address) if is_refused else reply.ok()
+            assert taken(here, seen) == ([] if is_refused else [value.replace("ann", name).encode()])
+    report = Tool(shards.nodes[0].url).json("doctor", f"{shards.database}.ev", "--user", "ann", exit=7 * differs)
+    assert ("asks who the user is" in str(report)) == differs
