@@ -209,6 +209,10 @@ paths:
           in: query
           description: The materialized view that made a share's rows.
           schema: {type: string}
+        - name: share_user
+          in: query
+          description: The cluster's own user, as whom a direct INSERT runs on this shard.
+          schema: {type: string}
         - name: share_batched
           in: query
           description: The share comes from a batch, so `parts_per_partition_max` does not refuse it.
@@ -754,6 +758,10 @@ paths:
           in: query
           description: For nodes only. The number of Distributed tables that lead to this one.
           schema: {type: integer, minimum: 0, maximum: 5, default: 0}
+        - name: share_user
+          in: query
+          description: For nodes only. As for a write.
+          schema: {type: string}
       responses:
         "200":
           description: The check, whatever it has found.

@@ -45,6 +45,7 @@ void api_doctor_table(struct api_call *call)
         api_answer_error(call, CHXA_E_INVALID_REQUEST, "give the parameters database and table");
     } else if (api_param_number(call, "hop", 0, COORD_HOPS_MAX, &hop)) {
         request.hop = (unsigned)hop;
+        request.share_user = name_param(call, "share_user");
         doctor_table(&request);
     }
 }

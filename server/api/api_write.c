@@ -60,6 +60,7 @@ static int read_share(const struct http_request *request, struct coord_share *sh
                                   .n_replicas = (size_t)n_copies,
                                   .types = fingerprint,
                                   .view = view,
+                                  .user = http_request_param(request, "share_user"),
                                   .batched = http_request_param(request, "share_batched") != NULL};
     return 0;
 }
@@ -80,7 +81,7 @@ static void session_known(void *arg, int code, struct error *error)
 void api_write(struct api_call *call)
 {
     static const char own[] = "write_id views overwrite sink epoch share_hop share_copies "
-                              "share_types share_view share_batched";
+                              "share_types share_view share_user share_batched";
     struct http_request *request = call->request;
     const char *query = http_request_param(request, "query");
     const char *xid = http_request_header(request, "X-Chxa-Transaction");

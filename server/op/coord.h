@@ -293,6 +293,7 @@ struct coord_share {
     size_t n_replicas; /* cluster_shard_n_replicas of the shard */
     uint64_t types;    /* outbox_types of the last of them */
     const char *view;  /* the materialized view that made the rows, or NULL */
+    const char *user;  /* the cluster's own, as whom a direct INSERT runs here; or NULL */
     bool batched;      /* the client has its answer already */
 };
 

@@ -187,25 +187,47 @@ static void check_share(const struct view_writer *writer, struct error *error)
             check_policies(writer, NULL, &(struct view_user){.name = member_at(row, 0)}, error);
 }
 
-/* ---- definers ---- */
+/* ---- the settings of another user ---- */
 
-static void check_settings(const struct view_writer *writer, const struct view *view,
-                           struct error *error)
+/* They hold for the whole chain of `first`, whose texts this appends. Returns as view_definer_differs. */
+static char *setting_of_chain(const struct view_writer *writer, const struct view *first,
+                              const char *user, struct buf *text)
 {
-    struct view_chain chain = view_readers_chain(writer->graph, view, true);
-    struct buf text = {0};
+    struct view_chain chain = view_readers_chain(writer->graph, first, true);
     bool is_whole = true;
     for (size_t i = 0; i < chain.n; i++) {
         const struct view *behind = chain.views[i];
         const struct ch_table *target = &writer->graph->tables[behind->target];
-        buf_printf(&text, "%s\n%s\n%s\n", behind->definition + behind->select, behind->reached,
+        buf_printf(text, "%s\n%s\n%s\n", behind->definition + behind->select, behind->reached,
                    target->schema);
         is_whole = is_whole && target->route == NULL;
     }
+    free(chain.views);
+    return *user ? view_definer_differs(writer, user, is_whole ? buf_str(text) : NULL) : NULL;
+}
+
+static void check_cluster_user(const struct view_writer *writer, struct error *error)
+{
+    const struct view *view = writer->graph->views;
+    struct buf text = {0};
+    char *setting = setting_of_chain(writer, NULL, writer->cluster_user, &text);
+    if (setting)
+        error_set(
+            error, CHXA_E_TARGET_HAS_VIEWS,
+            "in a direct INSERT, the materialized views of %s.%s run as the cluster's user %s, "
+            "whose value of the setting %s would not apply in a transaction: give the write "
+            "the same value, remove it from that user's profile, or write with views=skip",
+            view->from_database, view->from_table, writer->cluster_user, setting);
+    free(setting);
+    buf_clear(&text);
+}
+
+static void check_settings(const struct view_writer *writer, const struct view *view,
+                           struct error *error)
+{
+    struct buf text = {0};
+    char *setting = setting_of_chain(writer, view, view->definer, &text);
     const char *select = buf_str(&text);
-    char *setting = *view->definer
-                        ? view_definer_differs(writer, view->definer, is_whole ? select : NULL)
-                        : NULL;
     if (setting)
         error_set(error, CHXA_E_TARGET_HAS_VIEWS,
                   "the materialized view %s.%s has the DEFINER %s, whose value of the setting %s "
@@ -220,7 +242,6 @@ static void check_settings(const struct view_writer *writer, const struct view *
                   view->database, view->name);
     free(setting);
     buf_clear(&text);
-    free(chain.views);
 }
 
 /* ---- rules that the account may not see ---- */
@@ -288,6 +309,8 @@ int view_readers_check(const struct view_writer *writer, struct error *error)
     bool is_hidden = json_is_true(json_array_get(writer->rules, RULES_ARE_HIDDEN));
     if (!is_hidden && !check_policies(writer, NULL, &writer->user, error) && writer->is_share)
         check_share(writer, error);
+    if (!is_hidden && error->code == 0 && writer->cluster_user)
+        check_cluster_user(writer, error);
     for (size_t i = 0; error->code == 0 && i < graph->n_views; i++) {
         const struct view *view = &graph->views[i];
         if (is_hidden)

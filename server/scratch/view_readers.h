@@ -19,10 +19,11 @@ struct view_writer {
     const json_t *rules;
     const char *account; /* the node's */
     struct view_user user;
-    const char *current;  /* the INSERT's database; NULL: any */
-    bool is_share;        /* or a batch: the roles that the user chose are not known */
-    bool is_remote;       /* … and a direct INSERT would have sent it from another server */
-    bool checks_join_get; /* the server demands SELECT on the table of a joinGet */
+    const char *current;      /* the INSERT's database; NULL: any */
+    bool is_share;            /* or a batch: the roles that the user chose are not known */
+    bool is_remote;           /* … and a direct INSERT would have sent it from another server */
+    const char *cluster_user; /* the cluster's own, with whose settings it would run; or NULL */
+    bool checks_join_get;     /* the server demands SELECT on the table of a joinGet */
     /* Returns the value that the write or its caller's profile gives a setting, or NULL. */
     const char *(*setting)(const void *arg, const char *name);
     const void *arg;

@@ -40,7 +40,7 @@ struct rules_load {
     void *arg;
     json_t *rules;
     size_t part; /* that is being asked for */
-    bool is_hidden;
+    bool wants_settings, is_hidden;
     uv_work_t work;
     struct policy_files files;
 };
@@ -123,21 +123,21 @@ static bool has_any_filter(const struct rules_load *load)
 
 static bool is_needed(const struct rules_load *load)
 {
-    bool has_definer = false;
+    bool needs_settings = load->wants_settings;
     for (size_t i = 0; i < load->graph->n_views; i++)
-        has_definer = has_definer || load->graph->views[i].definer;
+        needs_settings = needs_settings || load->graph->views[i].definer;
     switch (load->part) {
     case RULES_POLICIES:
         return true;
     case RULES_ROLES:
-        return has_definer || has_any_filter(load);
+        return needs_settings || has_any_filter(load);
     case RULES_FUNCTIONS:
     case RULES_PLAIN_VIEWS:
         return has_filter(load, "(") || has_filter(load, " IN ");
     case RULES_CLUSTER_USERS:
         return has_any_filter(load);
     default:
-        return has_definer;
+        return needs_settings;
     }
 }
 
@@ -210,11 +210,12 @@ static void answered(void *arg, const struct ch_answer *answer)
 }
 
 void view_rules_load(struct ch_client *client, struct view_graph *graph, json_t *far,
-                     view_rules_cb *done, void *arg)
+                     bool wants_settings, view_rules_cb *done, void *arg)
 {
     struct rules_load *load = mem_alloc(sizeof *load);
     *load = (struct rules_load){.client = client,
                                 .graph = view_graph_hold(graph),
+                                .wants_settings = wants_settings,
                                 .done = done,
                                 .arg = arg,
                                 .rules = mem_made(json_array())};

@@ -60,10 +60,11 @@ enum {
 /* False if there is nothing to load: no views, or a server without such rules. */
 bool view_rules_exist(const struct ch_caps *caps, const struct view_graph *graph);
 
-/* far: for RULES_FAR, or NULL. The callback owns the rules. Errors as in ch_ask.h. */
+/* far: for RULES_FAR, or NULL. wants_settings: even if no view has a definer. The callback owns the
+ * rules. Errors as in ch_ask.h. */
 typedef void view_rules_cb(void *arg, int code, struct error *error, json_t *rules);
 void view_rules_load(struct ch_client *client, struct view_graph *graph, json_t *far,
-                     view_rules_cb *done, void *arg);
+                     bool wants_settings, view_rules_cb *done, void *arg);
 
 /* Asks for the rows of one part. */
 void view_rules_ask(struct ch_client *client, enum view_rules_part part, ch_answer_cb *done,

@@ -30,7 +30,8 @@ struct route_load {
 
 /* ---- the route ---- */
 
-/* The numbers that begin a line of shards_text. The address follows them. */
+/* The numbers that begin a line of shards_text. The address follows them, and perhaps a tab and the
+ * user. */
 enum field { FIELD_SHARD, FIELD_WEIGHT, FIELD_REPLICATION, FIELD_LOCAL, N_FIELDS };
 
 void cluster_put_shards(const struct cluster_route *route, struct buf *sql)
@@ -40,7 +41,8 @@ void cluster_put_shards(const struct cluster_route *route, struct buf *sql)
     sql_put(sql,
             "(SELECT arrayStringConcat(groupArray(concat(toString(shard_num), ' ',"
             " toString(shard_weight), ' ', %s, ' ', toString(is_local), ' ', host_name, ':',"
-            " toString(port))), '\\n') FROM system.clusters WHERE cluster = %q)",
+            " toString(port), if(user = 'default', '', concat('\\t', user)))), '\\n')"
+            " FROM system.clusters WHERE cluster = %q)",
             route->tells_replication ? "if(internal_replication, '0', '1')" : "'2'",
             route->cluster);
 }
@@ -60,8 +62,11 @@ static void add_replica(struct cluster_route *route, char *line)
     }
     struct cluster_shard *shard = &route->shards[route->n_shards - 1];
     shard->replicas = mem_grow(shard->replicas, shard->n_replicas, sizeof *shard->replicas);
-    shard->replicas[shard->n_replicas++] = (struct cluster_replica){
-        .address = mem_strdup(line + strspn(line, " ")), .is_local = fields[FIELD_LOCAL] != 0};
+    const char *address = strsep(&line, "\t");
+    shard->replicas[shard->n_replicas++] =
+        (struct cluster_replica){.address = mem_strdup(address + strspn(address, " ")),
+                                 .user = mem_strdup(line),
+                                 .is_local = fields[FIELD_LOCAL] != 0};
 }
 
 static void read_shards(struct cluster_route *route, const char *text)
@@ -97,8 +102,10 @@ void cluster_route_free(struct cluster_route *route)
     if (route == NULL)
         return;
     for (size_t i = 0; i < route->n_shards; i++) {
-        for (size_t j = 0; j < route->shards[i].n_replicas; j++)
+        for (size_t j = 0; j < route->shards[i].n_replicas; j++) {
             free(route->shards[i].replicas[j].address);
+            free(route->shards[i].replicas[j].user);
+        }
         free(route->shards[i].replicas);
     }
     free(route->shards);
@@ -140,6 +147,16 @@ int cluster_shard_needs_all(const struct cluster_route *route, const struct clus
 
 /* ---- loading ---- */
 
+/* Records hold the fingerprint, and a user moves no row. */
+static char *without_users(const char *text)
+{
+    struct buf out = {0};
+    for (const char *tab; (tab = strchr(text, '\t')) != NULL; text = tab + strcspn(tab, "\n"))
+        buf_append(&out, text, (size_t)(tab - text));
+    buf_puts(&out, text);
+    return buf_take(&out);
+}
+
 static void load_end(struct route_load *load)
 {
     struct cluster_route *route = load->route;
@@ -148,10 +165,11 @@ static void load_end(struct route_load *load)
         route = NULL;
     } else {
         struct hash *hash = hash_new();
-        const char *texts[] = {route->cluster, route->database, route->table, route->key,
-                               route->shards_text};
+        char *shards = without_users(route->shards_text);
+        const char *texts[] = {route->cluster, route->database, route->table, route->key, shards};
         for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
             hash_text(hash, texts[i]);
+        free(shards);
         hash_update(hash, &route->key_bits, sizeof route->key_bits);
         route->fingerprint = mem_alloc(HASH_HEX_BYTES + 1);
         hash_final(hash, route->fingerprint);

@@ -12,6 +12,7 @@
 
 struct cluster_replica {
     char *address; /* host_name:port, as system.clusters shows them */
+    char *user;    /* with which other servers log in there; NULL: `default`, or a secret */
     bool is_local; /* this server. 18.16 says so of all replicas of this server's shard */
 };
 
@@ -39,7 +40,7 @@ struct cluster_route {
     size_t n_shards;
     bool tells_replication; /* system.clusters has internal_replication */
     char *shards_text;      /* ClickHouse's answer to cluster_put_shards */
-    char *fingerprint;      /* SHA-256 of all of the above */
+    char *fingerprint;      /* SHA-256 of all of the above, but for the users */
 };
 
 struct cluster_route *cluster_route_copy(const struct cluster_route *route); /* NULL gives NULL */

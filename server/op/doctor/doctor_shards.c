@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "op/shards/peers.h"
+#include "op/shards/share_member.h"
 #include "proto/member.h"
 
 #include <stdio.h>
@@ -141,14 +142,17 @@ static void ask_member(struct member *member, bool is_local)
     } else if (peers_choose(coord->peers, &member->address, 1, &member->node, &error)) {
         ch_call_refused(coord->client, &error, member_missing, member);
     } else {
-        const struct ch_param params[] = {
-            {"database", route->database}, {"table", route->table}, {"hop", hop}};
+        const char *user = member_user(coord, member->shard->shard, member->node);
+        const struct ch_param params[] = {{"database", route->database},
+                                          {"table", route->table},
+                                          {"hop", hop},
+                                          {"share_user", user}};
         const struct peer_request asked = {
             .node = member->node,
             .method = "POST",
             .path = "/v1/doctor/table",
             .params = params,
-            .n_params = sizeof params / sizeof params[0],
+            .n_params = sizeof params / sizeof params[0] - (user == NULL),
             .caller = request.caller,
             .timeout_ms = MEMBER_MS,
         };

@@ -328,7 +328,7 @@ static void check_readers(struct exam *exam)
 {
     struct coord *coord = exam->coord;
     if (view_rules_exist(&coord->caps, exam->graph))
-        cluster_rules_load(coord, exam->graph, rules_loaded, exam);
+        cluster_rules_load(coord, exam->graph, false, rules_loaded, exam);
     else
         exam_next(exam, NULL);
 }

@@ -189,6 +189,7 @@ static void begun(void *arg, const struct coord_reply *reply)
         .xid = trial->xid,
         .query = buf_str(&sql),
         .caller = request->caller,
+        .share.user = request->share_user,
         .is_trial = true,
         .flow = send_rows,
     };

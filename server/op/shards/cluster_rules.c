@@ -29,6 +29,7 @@ enum { NAMED, ADDRESS, CLUSTER, SHARD };
 struct inquiry {
     struct coord *coord;
     struct view_graph *graph;
+    bool wants_settings;
     json_t *servers; /* rows */
     size_t at;       /* of these rows; when telling, the part that is being read */
     json_t *told;    /* the shards of which a replica has, as keys */
@@ -115,7 +116,8 @@ static void all_asked(struct inquiry *inquiry)
     for (size_t i = 0; i < ch_row_count(inquiry->servers); i++)
         if (is_untold(inquiry, i) && has_secret(inquiry, i))
             note(inquiry, i, "untold");
-    view_rules_load(inquiry->coord->client, inquiry->graph, inquiry->found, inquiry_end, inquiry);
+    view_rules_load(inquiry->coord->client, inquiry->graph, inquiry->found, inquiry->wants_settings,
+                    inquiry_end, inquiry);
 }
 
 /* The literals stay here: they may be secrets. */
@@ -286,12 +288,13 @@ static void servers_listed(void *arg, const struct ch_answer *answer)
     " groupArray(host_name) FROM system.clusters WHERE NOT is_local AND port = tcpPort()),"        \
     " replaceRegexpOne(a, ':[0-9]+$', '')), splitByRegexp('[,|]', named))"
 
-void cluster_rules_load(struct coord *coord, struct view_graph *graph, view_rules_cb *done,
-                        void *arg)
+void cluster_rules_load(struct coord *coord, struct view_graph *graph, bool wants_settings,
+                        view_rules_cb *done, void *arg)
 {
     struct inquiry *inquiry = inquiry_new(coord, json_array(), done, arg);
     struct buf clusters = {0}, addresses = {0}, sql = {0};
     inquiry->graph = view_graph_hold(graph);
+    inquiry->wants_settings = wants_settings;
     inquiry->told = mem_made(json_object());
     for (const struct view *view = graph->views; view < graph->views + graph->n_views; view++)
         for (size_t i = 0; i < view->reads.n; i++) {

@@ -18,8 +18,9 @@
 #include "op/coord.h"
 #include "scratch/view_rules.h"
 
-void cluster_rules_load(struct coord *coord, struct view_graph *graph, view_rules_cb *done,
-                        void *arg);
+/* wants_settings: as for view_rules_load. */
+void cluster_rules_load(struct coord *coord, struct view_graph *graph, bool wants_settings,
+                        view_rules_cb *done, void *arg);
 /* The other side. In the place of the rules, done gets an entry of RULES_FAR for the node's own server.
  * reads: the tables that are read there, as in a FROM, and then the names that may be their columns. */
 void cluster_rules_tell(struct coord *coord, const char *reads, view_rules_cb *done, void *arg);

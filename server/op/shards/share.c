@@ -520,6 +520,7 @@ static void write_there(struct share *share, const struct coord_write_params *wr
         {"share_copies", copies},
         {"share_types", types},
         {"share_view", write->share.view},
+        {"share_user", write->share.user},
         {"share_batched", write->share.batched ? "1" : NULL},
     };
     struct ch_params params = {0};
@@ -574,6 +575,9 @@ static void share_send(struct op *op)
                   .n_replicas = cluster_shard_n_replicas(share->rows->shard),
                   .types = outbox_types(share->rows->table),
                   .view = share->rows->view,
+                  .user = is_own(share)
+                              ? origin->as_share.user
+                              : member_user(op->coord, share->rows->shard, share->attempt.node),
                   .batched = origin->as_share.batched},
         .flow = member_wants,
     };

@@ -77,6 +77,17 @@ int member_at_replica(struct coord *coord, const struct cluster_replica *replica
     return peers_choose(coord->peers, &address, 1, ret_node, error);
 }
 
+const char *member_user(struct coord *coord, const struct cluster_shard *shard, const char *node)
+{
+    const struct store_node *known = peers_find(coord->peers, node);
+    if (known == NULL || known->record_format < CHXA_RECORD_FORMAT_CAUSES)
+        return NULL;
+    for (size_t i = 0; i < shard->n_replicas; i++)
+        if (peers_stands_at(coord->peers, node, shard->replicas[i].address))
+            return shard->replicas[i].user;
+    return NULL;
+}
+
 static bool has_failed(struct peers *peers, const json_t *failed, const char *address)
 {
     json_t *nodes = (json_t *)(uintptr_t)failed; /* jansson iterates only over mutable objects */

@@ -172,6 +172,7 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->batches = params->batches;
     write->share = params->share;
     write->share.view = mem_strdup(params->share.view);
+    write->share.user = mem_strdup(params->share.user);
     write->is_trial = params->is_trial;
     write->parts = params->is_parts ? write_parts_new() : NULL;
     ch_params_add_all(&write->settings, params->settings, params->n_settings);
@@ -370,6 +371,7 @@ static void write_release(struct op *op)
     write_parts_free(op->coord, write->parts);
     write_values_free(write->values);
     mem_free_text(write->share.view);
+    mem_free_text(write->share.user);
     write_overwrite_clear(write);
     write_drop_kept(write);
     for (size_t i = 1; i < n_filled(write); i++)

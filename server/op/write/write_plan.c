@@ -244,7 +244,7 @@ static void load_rules(struct coord_write *write)
         write->rules = json_incref(target->rules);
         tables_known(write);
     } else {
-        cluster_rules_load(coord, write->graph, rules_loaded, write);
+        cluster_rules_load(coord, write->graph, write->share.user != NULL, rules_loaded, write);
     }
 }
 
@@ -316,6 +316,7 @@ static int check_readers(struct coord_write *write, const struct caller_profile 
                  caller ? caller->roles.n : 0},
         .is_share = write->share.hop > 0 || write->batches,
         .is_remote = write->share.hop > 0 && caller,
+        .cluster_user = write->share.user,
         .setting = setting_of,
         .arg = &(struct profiled_insert){insert_of(write), profile},
     };
@@ -348,7 +349,7 @@ bool write_reloads_rules(struct coord_write *write)
 {
     struct coord *coord = write->op.coord;
     if (write->has_old_rules)
-        cluster_rules_load(coord, write->graph, rules_reloaded, write);
+        cluster_rules_load(coord, write->graph, false, rules_reloaded, write);
     return write->has_old_rules;
 }
 

@@ -381,3 +381,44 @@ def test_another_server_asks_who_the_user_is(start_shards, case):
             assert taken(here, seen) == ([] if is_refused else [value.replace("ann", name).encode()])
     report = Tool(shards.nodes[0].url).json("doctor", f"{shards.database}.ev", "--user", "ann", exit=7 * differs)
     assert ("asks who the user is" in str(report)) == differs
+
+
+@pytest.mark.slow
+@pytest.mark.own_account
+def test_the_clusters_own_user(start_shards):
+    """Its settings change the rows. Its grants only make a direct INSERT fail."""
+    shards = start_shards(users=BOSS + user("ann"))
+    here, there = shards.engines
+
+    def run(*statements):
+        for statement in statements:
+            there.query(statement, settings={"user": "boss", "database": shards.database})
+
+    def gives(way, name, rows, **settings):
+        statement = f"INSERT INTO {shards.table(name)} FORMAT TSV"
+        reply = insert(way, here, shards.nodes[0], statement, ROWS, user="ann", insert_distributed_sync=1, **settings)
+        assert reply.status == 200 if rows else reply.status >= 400, reply
+        assert taken(there, shards.table("seen")) == rows
+        return reply
+
+    run("CREATE USER OR REPLACE link", "GRANT SELECT, INSERT ON *.* TO link")
+    shards.clickhouses.define(cluster_xml("own", [[there.server]]).replace("</port>", "</port><user>link</user>"))
+    shards.make("t", "k UInt8", cluster="own")
+    here.make("other", "k UInt8", f"ENGINE = Distributed(last, {shards.database}, t_local)")
+    run(
+        f"CREATE TABLE cust {PLAIN} AS SELECT toUInt8(number + 1) AS k, ['ann', 'bob'][k] AS tenant FROM numbers(2)",
+        f"CREATE TABLE seen (k UInt8, tenant Nullable(String)) {PLAIN}",
+        view(source="t_local"),
+        "ALTER USER link SETTINGS max_threads = 1",
+    )
+    gives("writes", "t", ALL)
+    run("ALTER USER link SETTINGS join_use_nulls = 1")
+    gives("direct", "t", NULLS)
+    refused(gives("writes", "t", []), "the cluster's user link", SETTING)
+    assert SETTING in str(Tool(shards.nodes[0].url).json("doctor", f"{shards.database}.t", "--user", "ann", exit=7))
+    for way in "direct", "writes":
+        gives(way, "t", NULLS, join_use_nulls=1)
+        gives(way, "other", ALL)
+    run("ALTER USER link SETTINGS NONE", "REVOKE SELECT ON cust FROM link")
+    refused(gives("direct", "t", []), "Code: 497")
+    gives("writes", "t", ALL)
