@@ -209,6 +209,10 @@ paths:
           in: query
           description: The materialized view that made a share's rows.
           schema: {type: string}
+        - name: share_user
+          in: query
+          description: The cluster's own user, as whom a direct INSERT runs on this shard.
+          schema: {type: string}
         - name: share_batched
           in: query
           description: The share comes from a batch, so `parts_per_partition_max` does not refuse it.
@@ -634,10 +638,18 @@ paths:
         default: {$ref: "#/components/responses/Failed"}
 
   /v1/policies:
-    get:
+    post:
       tags: [branches]
       operationId: listPolicies
       summary: A node asks for the row policies of this one's ClickHouse; operators only
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                reads: {type: string, description: "The tables that a view reads there, as in a FROM, and names that may be their columns."}
       responses:
         "200":
           description: Rows of system.row_policies and, if there are any, what they refer to. See server/scratch/view_rules.h.
@@ -645,9 +657,12 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [policies]
                 properties:
-                  policies: {type: array, items: {type: array}}
+                  asks:
+                    type: object
+                    description: What is read asks for the `user` or the `roles`. With `alias`, a named table has such a column.
+                    additionalProperties: {type: boolean}
+                  policies: {type: array, items: {type: array}, description: Missing if the account may not see them.}
                   roles: {type: array, items: {type: array}}
                   functions: {type: array, items: {type: array}}
                   views: {type: array, items: {type: array}}
@@ -773,6 +788,10 @@ paths:
           in: query
           description: For nodes only. The number of Distributed tables that lead to this one.
           schema: {type: integer, minimum: 0, maximum: 5, default: 0}
+        - name: share_user
+          in: query
+          description: For nodes only. As for a write.
+          schema: {type: string}
       responses:
         "200":
           description: The check, whatever it has found.
