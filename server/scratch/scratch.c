@@ -667,12 +667,19 @@ bool scratch_is_missing(const struct scratch *scratch, const struct ch_answer *a
 {
     if (answer->ch_code != CH_UNKNOWN_TABLE && answer->ch_code != CH_UNKNOWN_DATABASE)
         return false;
-    /* The missing table may be one that a SELECT reads. For a view's SELECT, the message names that
-     * table before the view, so ignore the rest. */
-    const char *text = error_message(answer->error), *view = strstr(text, "while pushing to view");
+    /* The missing table may be one that a SELECT reads. The message names it first. What follows
+     * may name a scratch table that exists. */
+    static const char *const after_name[] = {" in scope ", "Maybe you meant",
+                                             "while pushing to view"};
+    const char *text = error_message(answer->error), *end = text + strlen(text);
+    for (size_t i = 0; i < sizeof after_name / sizeof *after_name; i++) {
+        const char *found = strstr(text, after_name[i]);
+        if (found != NULL && found < end)
+            end = found;
+    }
     size_t len = strlen(scratch->database);
     for (const char *at = text; (at = strstr(at, scratch->database)) != NULL; at += len)
-        if ((view == NULL || at < view) && strchr(". `'", at[len]))
+        if (at < end && strchr(". `'", at[len]))
             return true;
     return false;
 }
