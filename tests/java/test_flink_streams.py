@@ -28,7 +28,8 @@ def streams(classes, flink):
 @pytest.mark.parametrize("version", [OLDEST, NEWEST])
 def test_one_node(streams, engine, node, version):
     streams([node], [engine], "encoderAndChangedType", "encoderAndHarmlessChanges", "encoderWithMistakes", "mapper",
-            "badRows", "lines", "manyBatches", "batchInterval", "whatCannotPass", version=version)
+            "mapperThatSkipsNames", "badRows", "lines", "manyBatches", "batchInterval", "whatCannotPass",
+            version=version)
     assert Client(node.url).list(unfinished=1).ok()["transactions"] == []
 
 

@@ -199,6 +199,17 @@ public final class Streams {
             select("count(), uniqExact(n), uniqExact(v), groupUniqArray((d, s)), countIf(late = [n])"));
     }
 
+    /** A name without a column is left out only as long as it has none. */
+    static void mapperThatSkipsNames() throws Exception {
+        ChxaSink.Builder<Long> sink = table("n Int64").setting("input_format_skip_unknown_fields", "1");
+        WISHES.put(5L, "ALTER TABLE $t ADD COLUMN late Int64");
+        run(numbers(10, false), sink.mapper((n, row) -> {
+            row.put("n", n);
+            row.put(n >= 5 ? "late" : "never", n);
+        }));
+        expect("10 35", select("count(), sum(late)"));
+    }
+
     /** One is out of range, one has no column, one cannot be parsed, and one is against a constraint. */
     static void badRows() throws Exception {
         ChxaSink.Builder<Long> sink = table("n UInt8, CONSTRAINT lucky CHECK n != 13")

@@ -5,6 +5,7 @@ import chxa.client.ClickHouseType;
 import chxa.client.Route;
 import chxa.client.TableSchema;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.regex.Matcher;
@@ -47,6 +48,10 @@ final class ChangeColumns {
                 key.add(name);
             }
         }
+    }
+
+    List<Object> names() {
+        return Arrays.asList(version, deleted, key);
     }
 
     private static String unquoted(String name) {

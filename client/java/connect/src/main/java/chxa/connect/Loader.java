@@ -176,7 +176,7 @@ final class Loader {
         }
 
         /** Afterwards, both the rows and the verdicts on bad records are known to be for the tables as they are. */
-        private void stage(BatchWriter writer) throws ChxaException {
+        private void stage(BatchWriter writer) throws IOException {
             String label = Long.toString(records.get(0).originalKafkaOffset());
             for (Batch<Integer> batch : batches.values()) {
                 if (goesOn || bad.isEmpty()) {
@@ -188,7 +188,15 @@ final class Loader {
             }
             writer.begin(label); // the position moves even without a row
             for (Table table : encoders.keySet()) {
+                if (options.skipsUnknownFields || !bad.isEmpty()) {
+                    writer.checkReplicas(table.wholeTable);
+                }
                 writer.checkTable(table.wholeTable);
+            }
+            for (Map.Entry<String, Table> used : byTopic.entrySet()) {
+                if (options.debezium && used.getValue() != null) {
+                    tables.checkLayout(used.getKey(), used.getValue(), writer);
+                }
             }
         }
 

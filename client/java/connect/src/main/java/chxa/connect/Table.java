@@ -23,6 +23,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.TreeSet;
+import java.util.concurrent.ConcurrentHashMap;
 import org.apache.kafka.connect.data.Field;
 import org.apache.kafka.connect.data.Schema;
 import org.apache.kafka.connect.data.Struct;
@@ -30,11 +31,13 @@ import org.apache.kafka.connect.errors.ConnectException;
 import org.apache.kafka.connect.errors.DataException;
 import org.apache.kafka.connect.sink.SinkRecord;
 
-/** A table of ClickHouse as it was read last, and how a record becomes one of its rows. Immutable. */
+/** A table of ClickHouse as it was read last, and how a record becomes one of its rows. Thread-safe. */
 final class Table {
     final TableSchema schema;
     /** Names no column, so that a check of it also notices an added one. */
     final Insert wholeTable;
+    /** Those that are known to suit its change events. Nodes may differ. */
+    final Set<String> checkedLayouts = ConcurrentHashMap.newKeySet();
     private final Options options;
     private final Map<String, ClickHouseType> columns;
     private final Insert fieldsInsert;
@@ -58,6 +61,11 @@ final class Table {
             : Insert.of(schema, List.of(), options.textFormat.format, parameters);
         values = new Values(options.exactNumbers);
         changeColumns = options.debezium ? new ChangeColumns(schema, route) : null;
+    }
+
+    /** Whether both have the same columns for a change event's version, its delete and its key. */
+    boolean marksChangesAs(Table other) {
+        return changeColumns.names().equals(other.changeColumns.names());
     }
 
     /** The statement that takes this record's row. */

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.connect;
 
+import chxa.client.BatchWriter;
 import chxa.client.ChxaClient;
 import chxa.client.ChxaException;
 import chxa.client.ErrorCode;
 import chxa.client.Route;
 import chxa.client.TableSchema;
+import java.io.IOException;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -43,14 +45,7 @@ final class Tables {
             return table;
         }
         try {
-            TableSchema schema = TableSchema.read(client, name.get(0), name.get(1));
-            Route route = options.debezium && schema.isDistributed() ? Route.read(client, schema) : null;
-            Table read = new Table(schema, route, options);
-            if (route != null) {
-                requireOneShardPerKey(route);
-            } else if (options.debezium && options.hasSeveralNodes) {
-                requireReplicas(read.schema);
-            }
+            Table read = read(name);
             table = known.putIfAbsent(name, read);
             return table == null ? read : table;
         } catch (ChxaException e) {
@@ -62,6 +57,34 @@ final class Tables {
             }
             return null;
         }
+    }
+
+    private Table read(List<String> name) throws ChxaException {
+        TableSchema schema = TableSchema.read(client, name.get(0), name.get(1));
+        Route route = options.debezium && schema.isDistributed() ? Route.read(client, schema) : null;
+        if (route != null) {
+            requireOneShardPerKey(route);
+        } else if (options.debezium && options.hasSeveralNodes) {
+            requireReplicas(schema);
+        }
+        return new Table(schema, route, options);
+    }
+
+    /**
+     * After change events were staged: a table that has got another engine, key or route must pass the checks again.
+     *
+     * @throws IOException if the rows must be made again
+     */
+    void checkLayout(String topic, Table table, BatchWriter writer) throws IOException {
+        String layout = writer.layout(table.schema);
+        if (table.checkedLayouts.contains(layout)) {
+            return;
+        }
+        if (!read(name(topic)).marksChangesAs(table)) {
+            forget(table);
+            throw new IOException("the engine or the key of " + table.schema.name() + " has changed");
+        }
+        table.checkedLayouts.add(layout);
     }
 
     /** It is read again when it is needed. */

@@ -155,6 +155,23 @@ public final class BatchWriter implements Closeable {
         insert.requireUnchanged(client.within(transaction), transaction == null ? null : transaction.ownerUrl());
     }
 
+    /**
+     * Fails with SCHEMA_CHANGED if the rows were made for a replica that has not carried out an ALTER yet. Call it
+     * before {@link #checkTable} if you leave out rows or values that did not fit: the newest columns may take them.
+     */
+    public void checkReplicas(Insert insert) throws ChxaException {
+        insert.requireNewest(client);
+    }
+
+    /**
+     * A text that changes with the table's engine, keys and shards, at the node of the open transaction. Updates and
+     * deletes depend on these, so ask after a write, and check the table again if the text is new. chxad itself notices
+     * a change that comes later.
+     */
+    public String layout(TableSchema table) throws ChxaException {
+        return table.layout(client.within(transaction), transaction == null ? null : transaction.ownerUrl());
+    }
+
     /** Rows that are too much for one INSERT go in halves. */
     private void stage(Batch<?> batch, int from, int to) throws ChxaException {
         if (from == to) {

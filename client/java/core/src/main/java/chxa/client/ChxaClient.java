@@ -504,7 +504,7 @@ public final class ChxaClient {
         // At "/", errors have ClickHouse's own form. 18.16 has no header for them.
         if (answer.header("X-ClickHouse-Exception-Code") != null || answer.status >= 300 && answer.body.startsWith("Code: ")) {
             String own = answer.header("X-Chxa-Error");
-            return new ChxaException(own == null ? ErrorCode.CLICKHOUSE_REJECTED : ErrorCode.of(own), answer.body.trim(), null, null);
+            return new ChxaException(own == null ? ErrorCode.CLICKHOUSE_REJECTED : ErrorCode.of(own), textOf(answer), null, null);
         }
         if (answer.status < 300) {
             return null;
@@ -518,6 +518,17 @@ public final class ChxaClient {
         Json error = record.object("error");
         return error.isEmpty() ? foreign(answer)
             : new ChxaException(ErrorCode.of(error.text("code")), error.text("code") + ": " + error.text("message"), record, null);
+    }
+
+    /** For FORMAT JSON, ClickHouse wraps its error into an empty result. */
+    private static String textOf(HttpExchange.Answer error) {
+        String text = error.body.trim();
+        try {
+            String wrapped = text.startsWith("{") ? Json.parse(text).text("exception") : null;
+            return wrapped == null ? text : wrapped;
+        } catch (IllegalArgumentException e) {
+            return text;
+        }
     }
 
     /** An error from a proxy, or from another server. A proxy's 5xx says nothing about what happened behind it, and may pass. */

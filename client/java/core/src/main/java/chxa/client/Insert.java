@@ -125,7 +125,20 @@ public final class Insert {
 
     /** Asks this node; null: any. */
     void requireUnchanged(ChxaClient client, String node) throws ChxaException {
-        String change = table == null ? null : changeIn(table.readAgain(client, node));
+        if (table != null) {
+            requireSameIn(table.readAgain(client, node));
+        }
+    }
+
+    /** Asks the replica that has the newest definition, if there are several. */
+    void requireNewest(ChxaClient client) throws ChxaException {
+        if (table != null && table.mayLag(client)) {
+            requireSameIn(table.readNewest(client));
+        }
+    }
+
+    private void requireSameIn(TableSchema now) throws ChxaException {
+        String change = changeIn(now);
         if (change != null) {
             throw new ChxaException(ErrorCode.SCHEMA_CHANGED, "SCHEMA_CHANGED: " + change, null, null);
         }

@@ -37,8 +37,7 @@ public final class Route {
      * @throws ChxaException TARGET_UNSUPPORTED if no node stands beside a server that has the shards' table
      */
     public static Route read(ChxaClient client, TableSchema table) throws ChxaException {
-        String insert = "INSERT INTO " + table.name() + " FORMAT Native";
-        String path = "/v1/target?query=" + URLEncoder.encode(insert, StandardCharsets.UTF_8);
+        String path = pathOf(table);
         List<Json> targets = new ArrayList<>(List.of(client.call(null, "GET", path, null)));
         client.askEach("GET", path, null).values().forEach(answer -> targets.add(Json.parse(answer)));
         boolean nodesAgree = targets.stream().map(Route::placement).distinct().count() == 1;
@@ -50,6 +49,17 @@ public final class Route {
         throw new ChxaException(ErrorCode.TARGET_UNSUPPORTED, "TARGET_UNSUPPORTED: none of these nodes has the table "
             + "that " + table.name() + " writes to, so its keys are unknown. Name a node of one of the shards",
             null, null);
+    }
+
+    private static String pathOf(TableSchema table) {
+        String insert = "INSERT INTO " + table.name() + " FORMAT Native";
+        return "/v1/target?query=" + URLEncoder.encode(insert, StandardCharsets.UTF_8);
+    }
+
+    /** The route and the shards' engine as one node has them, in a text that is only good for comparing. */
+    static String layout(ChxaClient client, TableSchema table, String node) throws ChxaException {
+        Json target = client.call(node, "GET", pathOf(table), null);
+        return placement(target) + " " + target.object("route").object("local").text("engine_full");
     }
 
     /** Servers may spell each other's addresses in their own ways, so those do not count. */

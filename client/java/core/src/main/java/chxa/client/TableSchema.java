@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.client;
 
+import java.net.URI;
 import java.util.Collections;
+import java.util.Comparator;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
@@ -14,6 +16,7 @@ import java.util.Set;
  */
 public final class TableSchema {
     private static final String DISTRIBUTED = "Distributed";
+    private static final int ACCESS_DENIED = 497;
 
     private final String name;
     private final Map<String, ClickHouseType> columns = new LinkedHashMap<>();
@@ -47,7 +50,7 @@ public final class TableSchema {
     /**
      * Asks any node's ClickHouse.
      *
-     * @throws ChxaException TARGET_NOT_FOUND; TARGET_UNSUPPORTED if it is neither a MergeTree nor Distributed
+     * @throws ChxaException TARGET_NOT_FOUND; TARGET_UNSUPPORTED if it is no MergeTree, Distributed or Null
      */
     public static TableSchema read(ChxaClient client, String database, String table) throws ChxaException {
         String name = ChxaClient.quote(database) + "." + ChxaClient.quote(table);
@@ -62,10 +65,10 @@ public final class TableSchema {
             throw notFound(name, null);
         }
         String engine = about.get(0).text("engine");
-        if (!engine.endsWith("MergeTree") && !engine.equals(DISTRIBUTED)) {
+        if (!engine.endsWith("MergeTree") && !engine.equals(DISTRIBUTED) && !engine.equals("Null")) {
             throw new ChxaException(ErrorCode.TARGET_UNSUPPORTED,
                 "TARGET_UNSUPPORTED: " + name + " has the engine " + engine
-                    + ". Write into a table of the MergeTree family, or into a Distributed one",
+                    + ". Write into a table of the MergeTree family, a Distributed one, or a Null table with views",
                 null, null);
         }
         return new TableSchema(name, rowsOf(described), about.get(0), new EarlyZones(client));
@@ -105,12 +108,65 @@ public final class TableSchema {
         return new TableSchema(name, rowsOf(describe(client, node, name)), about, earlyZones);
     }
 
+    /**
+     * The same table with its newest columns. A replica may not have carried out an ALTER yet. If it lacks columns or
+     * types for that reason, the client tries its node last for a while.
+     */
+    public TableSchema readNewest(ChxaClient client) throws ChxaException {
+        Map<URI, Long> versions = new HashMap<>();
+        if (mayLag(client)) {
+            client.queryEach("SELECT metadata_version" + fromSystemTables()).forEach((node, row) -> {
+                if (!row.isBlank()) {
+                    versions.put(node, Long.parseLong(row.strip()));
+                }
+            });
+        }
+        if (versions.values().stream().distinct().count() <= 1 || !mayBeReplicas(client)) {
+            return readAgain(client);
+        }
+        URI ahead = Collections.max(versions.keySet(), Comparator.comparing(versions::get));
+        TableSchema newest = readAgain(client, ahead.toString());
+        if (!newest.equals(this)) {
+            versions.keySet().stream().filter(node -> versions.get(node) < versions.get(ahead))
+                .forEach(node -> client.nodes.markDown(node, false));
+        }
+        return newest;
+    }
+
+    /** Whether one of the client's nodes may have an older definition than another. Older servers do not tell. */
+    boolean mayLag(ChxaClient client) {
+        return client.nodes.all().size() > 1 && engine().startsWith("Replicated") && isServerAtLeast(24, 8);
+    }
+
+    /** Only those count their ALTERs together. A user who may not compare them gets a yes. */
+    private boolean mayBeReplicas(ChxaClient client) throws ChxaException {
+        try {
+            return isSameAtAllNodes(client);
+        } catch (ChxaException e) {
+            if (e.clickHouseCode() != ACCESS_DENIED) {
+                throw e;
+            }
+            return true;
+        }
+    }
+
+    /** See {@link BatchWriter#layout}. */
+    String layout(ChxaClient client, String node) throws ChxaException {
+        String own = client.query(node, "SELECT engine_full" + fromSystemTables()).body;
+        return own.startsWith(DISTRIBUTED) ? own + Route.layout(client, this, node) : own;
+    }
+
+    private String fromSystemTables() {
+        return " FROM system.tables WHERE database = " + literal(about.text("database")) + " AND name = "
+            + literal(about.text("name"));
+    }
+
     /** Whether it is a replica of one table at all nodes. Those that do not answer or lack it are left out. */
     public boolean isSameAtAllNodes(ChxaClient client) throws ChxaException {
         String database = literal(about.text("database"));
         String table = literal(about.text("name"));
         String path = "SELECT (SELECT groupArray(zookeeper_path) FROM system.replicas WHERE database = " + database
-            + " AND table = " + table + ") FROM system.tables WHERE database = " + database + " AND name = " + table;
+            + " AND table = " + table + ")" + fromSystemTables();
         return engine().startsWith("Replicated")
             && client.queryEach(path).values().stream().filter(row -> !row.isEmpty()).distinct().count() <= 1;
     }

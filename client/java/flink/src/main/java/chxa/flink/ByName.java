@@ -5,9 +5,11 @@ import chxa.client.Batch;
 import chxa.client.Insert;
 import chxa.client.JsonRow;
 import chxa.client.TableSchema;
+import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 
 /**
  * Rows of a {@link RowMapper}.
@@ -32,6 +34,15 @@ final class ByName<T> implements TableEncoder<T> {
         JsonRow json = new JsonRow(table);
         Map<String, Object> fields = new LinkedHashMap<>();
         return new Bound<>() {
+            private Set<String> skipped = new HashSet<>();
+
+            @Override
+            public Set<String> takeSkippedNames() {
+                Set<String> names = skipped;
+                skipped = new HashSet<>();
+                return names;
+            }
+
             @Override
             public Insert insert() {
                 return insert;
@@ -42,10 +53,14 @@ final class ByName<T> implements TableEncoder<T> {
                 fields.clear();
                 mapper.map(record, fields);
                 for (String name : fields.keySet()) {
-                    if (!skipsUnknown && !table.accepts(name)) {
+                    if (table.accepts(name)) {
+                        continue;
+                    }
+                    if (!skipsUnknown) {
                         throw new IllegalArgumentException(
                             table.name() + " has no column " + name + " that an INSERT may name");
                     }
+                    skipped.add(name);
                 }
                 if (options.versionColumn != null) {
                     fields.put(options.versionColumn, version);

@@ -100,6 +100,7 @@ public final class ChxaSink<T>
         String tableName;
         private String[] columns = {};
         String versionColumn;
+        Updates updates; // null: the sink sends none
         String format = "RowBinary";
         private WriteMode writeMode = WriteMode.RANDOM;
         Duration deadline = Duration.ofMinutes(2);

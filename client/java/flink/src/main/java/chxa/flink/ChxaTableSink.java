@@ -3,14 +3,11 @@ package chxa.flink;
 
 import chxa.client.ChxaClient;
 import chxa.client.ChxaException;
-import chxa.client.Route;
 import chxa.client.RowBinary;
 import chxa.client.TableSchema;
 import java.time.Duration;
 import java.util.Arrays;
-import java.util.HashSet;
 import java.util.Set;
-import java.util.regex.Pattern;
 import java.util.stream.IntStream;
 import org.apache.flink.api.common.serialization.SerializationSchema;
 import org.apache.flink.table.api.ValidationException;
@@ -61,6 +58,7 @@ final class ChxaTableSink implements DynamicTableSink {
         int[] fields = writtenFields(context);
         if (format == null) {
             SqlRows rows = new SqlRows((RowType) rowType.getLogicalType(), fields, deletedColumn, nullIsDefault);
+            sink.updates = deletedColumn == null ? null : new Updates(primaryKey, deletedColumn);
             check(rows);
             sink.rows = rows;
         } else {
@@ -104,48 +102,14 @@ final class ChxaTableSink implements DynamicTableSink {
             client.sink(sink.sinkName + ".0"); // fails if the address is ClickHouse's, which knows the columns too
             client.requireOneCluster();
             TableSchema table = TableSchema.read(client, sink.databaseName, sink.tableName);
-            if (deletedColumn != null && table.isDistributed()) {
-                checkShards(Route.read(client, table));
-            } else if (deletedColumn != null) {
-                checkReplacing(table.engineFull(), table.sortingKey());
-                checkReplicas(client, table);
+            if (sink.updates != null) {
+                sink.updates.check(client, table, sink);
             }
             sink.bind(rows, table);
         } catch (ChxaException e) {
             throw new ValidationException("cannot read the columns of " + sink.table() + ": " + e.getMessage(), e);
         } catch (IllegalArgumentException e) {
             throw new ValidationException(e.getMessage());
-        }
-    }
-
-    /** ClickHouse replaces rows that are equal in ORDER BY; Flink updates those that are equal in the primary key. */
-    private void checkReplacing(String engineFull, String orderBy) {
-        String own = sink.versionColumn + ", " + deletedColumn;
-        String engine = engineFull.replace("`", "");
-        boolean replaces = engine.matches("(?s)\\w*ReplacingMergeTree\\(('.*', )?" + Pattern.quote(own) + "\\).*");
-        Set<String> sortingKey = new HashSet<>(Arrays.asList(orderBy.replace("`", "").split(", ")));
-        if (primaryKey.isEmpty() || !replaces || !primaryKey.equals(sortingKey)) {
-            throw new ValidationException("Updates of " + sink.table() + " need ENGINE = ReplacingMergeTree(" + own + ") and an ORDER BY "
-                + "of the columns that are the PRIMARY KEY here. The table has " + engine);
-        }
-    }
-
-    private void checkShards(Route route) {
-        checkReplacing(route.engineFull(), route.sortingKey());
-        String why = route.whyRowsPart();
-        if (why != null) {
-            throw new ValidationException("Old and deleted rows would stay on other servers than their updates: " + why);
-        }
-    }
-
-    /** A transaction goes to any node, whatever its keys are. A row can replace another one only within the same data. */
-    private void checkReplicas(ChxaClient client, TableSchema table) throws ChxaException {
-        if (sink.url.split(",").length == 1) {
-            return;
-        }
-        if (!table.isSameAtAllNodes(client)) {
-            throw new ValidationException("Updates of " + sink.table() + " at several nodes need replicas of one "
-                + "ReplicatedReplacingMergeTree: old and deleted rows would stay on the other servers. Or name only one node in url");
         }
     }
 

@@ -9,7 +9,9 @@ import chxa.client.ErrorCode;
 import chxa.client.TableSchema;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
+import java.util.HashSet;
 import java.util.List;
+import java.util.Set;
 import org.apache.flink.metrics.groups.SinkWriterMetricGroup;
 import org.apache.flink.runtime.execution.SuppressRestartsException;
 import org.slf4j.Logger;
@@ -36,6 +38,7 @@ final class RowBuffer<T> {
     private final ChxaClient client;
     private final SinkWriterMetricGroup metrics;
     private final int batchBytes;
+    private final Set<String> checkedLayouts = new HashSet<>(); // nodes may differ
     private TableSchema table; // null: it cannot be read
     private TableEncoder.Bound<T> encoder;
     private Batch<T> batch;
@@ -97,7 +100,7 @@ final class RowBuffer<T> {
 
     /** If so, the next {@link #followTable} reads it again. */
     boolean hasTableChanged() throws ChxaException {
-        boolean hasChanged = table != null && !table.isCurrent(client);
+        boolean hasChanged = table != null && !table.equals(table.readNewest(client));
         freshUntil = System.nanoTime() + (hasChanged ? 0 : FRESH_NANOS);
         return hasChanged;
     }
@@ -146,12 +149,43 @@ final class RowBuffer<T> {
     void send(BatchWriter writer, String label) throws IOException {
         List<Batch.Refusal<T>> refusals = writer.writeSkipping(batch, label,
             options.skipsBadRows ? Integer.MAX_VALUE : 0);
+        if (!refusals.isEmpty()) {
+            writer.checkReplicas(batch.insert());
+        }
         writer.checkTable(batch.insert());
+        checkSkippedNames();
+        checkLayout(writer);
         for (Batch.Refusal<T> refusal : refusals) {
             reject(refusal.tag(), refusal.error(), shown(refusal.row()));
         }
         metrics.getNumRecordsSendCounter().inc(batch.rows() - refusals.size());
         batch.clear();
+    }
+
+    /** A column that was added while the rows waited would have got its values from a direct INSERT. */
+    private void checkSkippedNames() throws IOException {
+        Set<String> skipped = encoder.takeSkippedNames();
+        TableSchema now = skipped.isEmpty() ? null : table.readNewest(client);
+        for (String name : skipped) {
+            if (now.accepts(name)) {
+                throw new IOException(table.name() + " has got the column " + name + ", and rows were made without "
+                    + "its values. A restart makes them again");
+            }
+        }
+    }
+
+    /** The table may have been replaced since the job was planned. The job restarts until it takes updates again. */
+    private void checkLayout(BatchWriter writer) throws IOException {
+        String layout = options.updates == null ? null : writer.layout(table);
+        if (layout == null || checkedLayouts.contains(layout)) {
+            return;
+        }
+        try {
+            options.updates.check(client, TableSchema.read(client, options.databaseName, options.tableName), options);
+        } catch (IllegalArgumentException e) {
+            throw new IOException(e.getMessage(), e);
+        }
+        checkedLayouts.add(layout);
     }
 
     /** The row for a message, if it is text. */

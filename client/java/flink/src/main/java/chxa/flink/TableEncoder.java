@@ -6,6 +6,7 @@ import chxa.client.Insert;
 import chxa.client.TableSchema;
 import java.io.IOException;
 import java.io.Serializable;
+import java.util.Set;
 import org.apache.flink.api.common.serialization.SerializationSchema;
 
 /**
@@ -29,6 +30,11 @@ interface TableEncoder<T> extends Serializable {
          * @throws IllegalArgumentException or ArithmeticException if a value of this record does not fit
          */
         void add(T record, long version, Batch<T> batch, T tag) throws IOException;
+
+        /** The names whose values were left out since the last call, because they have no column. */
+        default Set<String> takeSkippedNames() {
+            return Set.of();
+        }
     }
 
     /** Called once in each subtask. */
