@@ -66,8 +66,8 @@ struct compact {
 };
 
 static op_step_run compact_look, compact_carry, compact_compare, compact_time, compact_hold,
-    compact_count, compact_merge, compact_list, compact_link, compact_note, compact_clear,
-    compact_drop;
+    compact_count, compact_signs, compact_merge, compact_list, compact_link, compact_note,
+    compact_clear, compact_drop;
 
 static const struct op_step compact_steps[] = {
     /* check that the parts are staged */
@@ -82,6 +82,8 @@ static const struct op_step compact_steps[] = {
     {"hold", compact_hold, STEP_SENDS, FOR_COMPACT},
     /* check that it has all rows */
     {"count", compact_count, STEP_READS, FOR_COMPACT},
+    /* check the signs, if rows for a CollapsingMergeTree were staged uncombined */
+    {"signs", compact_signs, STEP_LEADS | STEP_READS, FOR_COMPACT},
     /* OPTIMIZE TABLE … FINAL */
     {"merge", compact_merge, STEP_SENDS, FOR_COMPACT},
     /* find the merged parts, and compare their rows */
@@ -259,7 +261,7 @@ static void compact_compare(struct op *op)
                      target->table, NULL, compared, op);
 }
 
-/* ---- time, hold, count, merge ---- */
+/* ---- time, hold, count, signs, merge ---- */
 
 static void timed(void *arg, const struct ch_answer *answer)
 {
@@ -302,6 +304,35 @@ static void counted(void *arg, const struct ch_answer *answer)
 static void compact_count(struct op *op)
 {
     carrier_count(op->coord, ((struct compact *)op)->carrier, counted, op);
+}
+
+static void signs_known(void *arg, const struct ch_answer *answer)
+{
+    if (answer->code == 0 && ch_number(answer->rows, 0, 0))
+        fail(arg, CHXA_E_CLICKHOUSE_REJECTED,
+             "the sign of a CollapsingMergeTree must be 1 or -1, and some rows have another. Roll "
+             "back, and write them again with a value for that column");
+    else
+        answered(arg, answer);
+}
+
+/* ClickHouse refuses a wrong sign only while it combines the rows of an INSERT. A merge keeps such
+ * a row, and FINAL hides it. */
+static void compact_signs(struct op *op)
+{
+    const struct compact *compact = (struct compact *)op;
+    char *engine = NULL;
+    char *sign = NULL;
+    if (table_engine_split(compact->table->engine_full, &engine, &sign) &&
+        strcmp(engine, "CollapsingMergeTree") == 0 &&
+        uncombined_in(&op->txn->record, compact->target))
+        ch_select_tables(op->coord->client, CH_ROW("n"), signs_known, op,
+                         "SELECT count() FROM %t WHERE %s NOT IN (1, -1)",
+                         op->coord->config->database, compact->carrier, sign);
+    else
+        op_next(op);
+    free(engine);
+    free(sign);
 }
 
 static void merged(void *arg, const struct ch_answer *answer)

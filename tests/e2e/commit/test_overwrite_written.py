@@ -5,6 +5,7 @@ import pytest
 
 from days import LAYOUT, appended, begin, deleter, insert, staged
 from native_clients import driver, port_of, start_native  # noqa: F401
+from servers import ClickHouseError
 from sql_session import Session
 
 pytestmark = pytest.mark.usefixtures("only_26")
@@ -42,6 +43,24 @@ def test_a_day_whose_rows_cancel_is_emptied(engine, client, kind):
     table = make(engine, kind=kind)
     client.commit(staged(client, table, "written", BODY)).ok()
     assert stored(engine, table) == REPLACED
+
+
+@pytest.mark.parametrize("kind", ["CollapsingMergeTree(v)", "ReplicatedCollapsingMergeTree('/signs/{}', 'r1', `v`)"])
+@pytest.mark.parametrize("behind_a_view", [False, True])
+@pytest.mark.sample(1)
+def test_a_wrong_sign_is_refused_as_in_a_direct_insert(engine, client, kind, behind_a_view):
+    table = signed = make(engine, kind=kind)
+    views = {}
+    if behind_a_view:
+        table, views = make(engine, "source"), {"views": "overwrite"}
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {signed} AS SELECT * FROM {table}")
+    old, xid = stored(engine, signed), begin(client)
+    with pytest.raises(ClickHouseError, match="must be 1 or -1"):
+        engine.query(f"INSERT INTO {signed} VALUES (1, 1, 1), (1, 2, 0)")
+    client.write(xid, insert(table), b"1\t1\t1\n1\t2\t0\n", overwrite="written", **views).ok()
+    assert "must be 1 or -1" in client.prepare(xid).fails("CLICKHOUSE_REJECTED").error["message"]
+    client.rollback(xid).ok()
+    assert stored(engine, signed) == stored(engine, table) == old
 
 
 @pytest.mark.slow
