@@ -98,8 +98,8 @@ def parameter(name: str, value: object) -> str:
     raise errors.Misuse(f"the parameter {name} is a {type(value).__name__}: give a text, a number, a date or a UUID")
 
 
-def native(client: HttpClient, table: str, data: Any, **options: Any) -> Rows | None:
-    """Python values or a DataFrame; None if there are no rows. Asks ClickHouse for the types of the columns."""
+def native(client: HttpClient, table: str, data: Any, **options: Any) -> Rows:
+    """Python values or a DataFrame. Asks ClickHouse for the types of the columns."""
     from clickhouse_connect.driver.exceptions import OperationalError
     from clickhouse_connect.driver.transform import NativeTransform
 
@@ -120,7 +120,7 @@ def native(client: HttpClient, table: str, data: Any, **options: Any) -> Rows | 
             yield chunk
 
     if context.empty:
-        return None
+        return Rows(context.table, context.column_names, None, chunks).without_rows()
     encoding, count = client.write_compression, context.row_count
     return Rows(context.table, context.column_names, None, chunks, encoding, compress=True, count=count)
 

@@ -42,6 +42,12 @@ def _overwrite_value(partitions: str | Iterable[str | int]) -> str:
     return ",".join(ids)
 
 
+def _overwrites(client: HttpClient, settings: Settings) -> bool:
+    """Such an insert empties partitions, so it must be sent even without rows."""
+    has_header = any(name.lower() == "x-chxa-overwrite" for name in client.headers)
+    return has_header or {**client.params, **(settings or {})}.get("chxa_overwrite") is not None
+
+
 class Writer:
     """The inserts take the arguments of clickhouse-connect's, and return the number of their rows.
 
@@ -71,7 +77,7 @@ class Writer:
         write_id: str | None = None,
     ) -> RowCount:
         """Stages rows of Python values."""
-        self._client()
+        client = self._client()
         rows = self._node.query_with(
             lambda client: _rows.native(
                 client,
@@ -83,9 +89,8 @@ class Writer:
                 column_oriented=column_oriented,
             )
         )
-        if rows is None:
-            return RowCount(0)
-        self._write(rows, settings, write_id)
+        if rows.count or _overwrites(client, settings):
+            self._write(rows, settings, write_id)
         return RowCount(rows.count or 0)
 
     def insert_df(

@@ -44,3 +44,21 @@ def test_the_daily_job_of_the_page(engine, node):
         with pytest.raises(errors.InvalidRequest):
             txn.overwrite("orders", "all")
     assert amounts() == [11]
+
+    with chxa.transaction(client, "no-rows") as txn:
+        assert txn.insert_df("orders", frame(christmas), settings={"chxa_overwrite": "20261225"}) == 0
+    assert amounts() == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("way", ["setting", "parameter", "header"])
+def test_an_overwriting_insert_without_rows_empties_the_day(engine, node, way):
+    table = engine.make("t", "day UInt8", "ENGINE = MergeTree PARTITION BY day ORDER BY day")
+    engine.query(f"INSERT INTO {table} VALUES (1), (2)")
+    client, settings = connect(node.url, engine, username="admin"), {}
+    places = {"setting": settings, "parameter": client.params, "header": client.headers}
+    places[way]["X-Chxa-Overwrite" if way == "header" else "chxa_overwrite"] = "1"
+    for _ in range(2):  # the second is a replay
+        with chxa.transaction(client, f"empty-{way}") as txn:
+            assert txn.insert("t", [], settings=settings) == 0
+    assert engine.rows(f"SELECT day FROM {table}") == [["2"]]
