@@ -260,6 +260,28 @@ def test_a_checkpoint_that_was_reset(spark, target, tmp_path, way, batches):
     target.has_exactly(100 * batches + 100)
 
 
+def test_foreach_batch_without_batch_id(spark, target, tmp_path):
+    """The name alone would make a replay of each later batch. For rows that are not the batch's, that is right."""
+
+    def run(load):
+        writer = stream_of(spark, tmp_path / "source").writeStream.foreachBatch(load).trigger(availableNow=True)
+        writer.option("checkpointLocation", str(tmp_path / "checkpoint")).start().awaitTermination()
+
+    def forgetful(rows, _):
+        target.save(spark.createDataFrame([(0, "row 0")], "n long, s string"), name="fixed-rows")
+        target.save(rows.rdd.map(tuple).toDF(rows.schema).distinct(), name="forgetful")
+
+    for first in 1, 101:
+        add_file(tmp_path / "source", first)
+    with fails("once:forgetful was committed by another micro-batch", "batch-id"):
+        run(forgetful)
+    with fails("once:forgetful was committed by another micro-batch"):
+        run(lambda rows, _: target.save(rows, name="forgetful"))
+    target.has_exactly(101)
+    run(lambda rows, number: target.save(rows, name="numbered", batch_id=number))
+    target.has_exactly(201)
+
+
 def test_refused_streams(spark, target, tmp_path):
     add_file(tmp_path / "source", 0)
     rows = stream_of(spark, tmp_path / "source")

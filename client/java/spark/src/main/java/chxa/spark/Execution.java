@@ -1,9 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.spark;
 
+import java.util.ArrayDeque;
 import java.util.ArrayList;
+import java.util.Deque;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
+import org.apache.spark.Dependency;
 import org.apache.spark.SparkContext;
 import org.apache.spark.sql.SparkSession;
 import org.apache.spark.sql.catalyst.expressions.Alias;
@@ -12,6 +17,7 @@ import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.Project;
 import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
 import org.apache.spark.sql.connector.write.Write;
+import org.apache.spark.sql.execution.LogicalRDD;
 import org.apache.spark.sql.execution.QueryExecution;
 import org.apache.spark.sql.execution.SQLExecution;
 import org.apache.spark.sql.internal.SQLConf;
@@ -84,11 +90,37 @@ final class Execution {
     static long batchTimeMs() {
         for (String id : List.of(OWN_ID, ROOT_ID)) {
             QueryExecution query = find(id);
-            if (query != null && query.getClass().getSimpleName().equals("IncrementalExecution")) {
+            if (isMicroBatch(query)) {
                 return (Long) get(get(query, "offsetSeqMetadata"), "batchTimestampMs");
             }
         }
         return 0;
+    }
+
+    private static boolean isMicroBatch(QueryExecution query) {
+        return query != null && query.getClass().getSimpleName().equals("IncrementalExecution");
+    }
+
+    /** Whether this write is within foreachBatch, and Spark computes its rows from those of the micro-batch. */
+    static boolean readsMicroBatch() {
+        QueryExecution write = find(OWN_ID);
+        QueryExecution batch = find(ROOT_ID);
+        if (write == null || !isMicroBatch(batch)) {
+            return false;
+        }
+        Deque<Object> sources = new ArrayDeque<>();
+        for (Object leaf : list(write.analyzed(), "collectLeaves")) {
+            if (leaf instanceof LogicalRDD) {
+                sources.add(((LogicalRDD) leaf).rdd());
+            }
+        }
+        for (Set<Object> seen = new HashSet<>(); !sources.isEmpty() && sources.peek() != batch.toRdd();) {
+            Object rdd = sources.remove();
+            if (seen.add(rdd)) {
+                list(rdd, "dependencies").forEach(parent -> sources.add(((Dependency<?>) parent).rdd()));
+            }
+        }
+        return !sources.isEmpty();
     }
 
     /** A stream runs in a copy of the session that started it. Returns that session; for any other, itself. */

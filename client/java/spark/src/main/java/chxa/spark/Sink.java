@@ -145,6 +145,10 @@ final class Sink {
     void requireRepeat(long batch, long lastBatch) {
         boolean isSame = batch == lastBatch
             && (batchTime.isEmpty() || lastBatchTime.isEmpty() || batchTime.equals(lastBatchTime));
+        if (!isSame && !isStream && !options.has("batch-id") && Execution.readsMicroBatch()) {
+            throw new IllegalStateException(name + " was committed by another micro-batch, so the rows of this one "
+                + "would be skipped. In foreachBatch, pass the batch's number as the option batch-id, with a new name");
+        }
         if (!isSame && (isStream || Execution.isAtBatch(options.batchId))) {
             throw new IllegalStateException(name + " has committed up to batch " + lastBatch + ", and this batch "
                 + batch + " is not a repeat of that one. The stream's checkpoint is new, was reset, or is an older "
