@@ -106,7 +106,7 @@ static void written(void *arg, const struct coord_reply *reply)
         once_commit(node->coord, &insert, sent, reply->record, committed, statement);
     } else {
         if (statement->txn == TXN_BOUND && !reply->replay)
-            sql_turn_staged(&statement->turn);
+            sql_turn_staged(&statement->turn, statement->options.own.overwrite != NULL);
         statement_end(statement);
     }
 }

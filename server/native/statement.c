@@ -224,6 +224,7 @@ static struct sql_request request_of(const struct native_statement *statement)
         .requires_txn = true, /* so a BEGIN is never for ClickHouse's own transactions */
         .options = statement->options.own.begin,
         .is_implicit = is_implicit(statement),
+        .overwrites = statement->options.own.overwrite != NULL,
     };
     txn_statement_read(sql.data, sql.len, true, &request.statement);
     if (request.statement.verb == VERB_OTHER)

@@ -22,6 +22,7 @@ void proxy_ask_ruling(struct api_call *call)
         .cause = proxy->cause.code ? &proxy->cause : NULL,
         .is_stranger = proxy->is_stranger,
         .has_changed = session_has_changed(call->caller),
+        .overwrites = proxy->in.options.overwrite != NULL,
     };
     proxy->is_ruled = sql_turn_run(&proxy->sql, &request, proxy_ruled, proxy);
     if (proxy->is_ruled)

@@ -233,8 +233,9 @@ void sql_turn_end_batches(const struct sql_turn *turn)
         batch_end(txn);
 }
 
-void sql_turn_staged(struct sql_turn *turn)
+void sql_turn_staged(struct sql_turn *turn, bool overwrites)
 {
+    turn->binding->owes_overwrite &= !overwrites;
     turn->binding->n_writes++;
 }
 

@@ -52,6 +52,7 @@ struct sql_request {
     const struct error *cause;
     bool is_stranger; /* the cause is that the login cannot be checked now */
     bool has_changed; /* see session_has_changed */
+    bool overwrites;  /* it has chxa_overwrite */
 };
 
 struct sql_reply {
@@ -71,7 +72,7 @@ bool sql_turn_batches(const struct sql_turn *turn);
 /* Lets ClickHouse finish those batches now, because a commit is about to follow. */
 void sql_turn_end_batches(const struct sql_turn *turn);
 /* After SQL_STAGE: the transaction has one more write. */
-void sql_turn_staged(struct sql_turn *turn);
+void sql_turn_staged(struct sql_turn *turn, bool overwrites);
 /* The request of a turn that was taken has failed, and was not a read. The reply has that error. */
 void sql_turn_fail(struct sql_turn *turn, const struct error *error, sql_cb *done, void *arg);
 

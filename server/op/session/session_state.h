@@ -16,12 +16,13 @@ struct binding {
     enum sql_state state;
     char *xid; /* NULL: it has no transaction */
     int64_t created_ms;
-    uint64_t n_writes; /* that were answered in this process */
-    char *root;        /* of the disk that may have its marker; or NULL */
-    bool is_newer;     /* the format of that marker is */
-    bool is_locked;    /* a statement runs */
-    bool has_unnamed;  /* an INSERT has joined its transaction without naming it */
-    bool has_moved;    /* since its BEGIN: see SQL_NEWS_MOVED */
+    uint64_t n_writes;   /* that were answered in this process */
+    char *root;          /* of the disk that may have its marker; or NULL */
+    bool is_newer;       /* the format of that marker is */
+    bool is_locked;      /* a statement runs */
+    bool has_unnamed;    /* an INSERT has joined its transaction without naming it */
+    bool has_moved;      /* since its BEGIN: see SQL_NEWS_MOVED */
+    bool owes_overwrite; /* its BEGIN had chxa_overwrite, and no INSERT so far */
     /* As its last BEGIN has told, or its marker; each may be NULL */
     char *user, *session_id;
     char *address;  /* only of a native connection */

@@ -144,6 +144,8 @@ static struct sql_ruling decide_promise(enum sql_state state, const struct sql_f
         return undo(SQL_FREE, record, SQL_NOT_OPEN);
     if (facts->has_changed && record == CHXA_INITIALIZED)
         return undo(SQL_FREE, record, SQL_CHANGED);
+    if (facts->only_appends && record == CHXA_INITIALIZED)
+        return undo(SQL_FREE, record, SQL_ONLY_APPENDS);
     if (action == SQL_PREPARE && !facts->names_own)
         return refuse(state, SQL_OTHER_ID);
     return act(asked, action);

@@ -48,6 +48,7 @@ struct sql_facts {
     bool may_stray; /* a later INSERT could miss the session, and go straight into its table */
     bool is_clickhouses; /* ClickHouse's own transactions are on, and the statement may be theirs */
     bool has_changed;    /* the session has, unseen, so an INSERT may have meant something else */
+    bool only_appends;   /* its BEGIN had chxa_overwrite, but none of its INSERTs */
     /* The state of the transaction that sql_rules_subject names. UNKNOWN: there is none. */
     enum chxa_state record;
     bool is_unread; /* the node cannot tell that state now, or cannot change it */
@@ -79,6 +80,7 @@ enum sql_refusal {
     SQL_NOT_PREPARED,
     SQL_CHANGED,
     SQL_MOVED,
+    SQL_ONLY_APPENDS,
 };
 
 struct sql_ruling {

@@ -90,6 +90,8 @@ static struct sql_facts facts_of(const struct sql_turn *turn, const struct sql_r
         .names_other = request->named && strcmp(request->named, meant) != 0 &&
                        (turn->binding || !turn->is_bound),
         .has_changed = request->has_changed,
+        .only_appends =
+            is_inside && turn->binding && turn->binding->owes_overwrite && turn->binding->n_writes,
         .has_moved = turn->binding && turn->binding->has_moved && request->named == NULL,
         .may_stray =
             request->is_implicit || (turn->coord->config->forward && !request->requires_txn),
@@ -377,6 +379,7 @@ static void begun(void *arg, const struct coord_reply *reply)
         mem_replace(&binding->xid, statement->xid);
         statement->created_ms = binding->created_ms = reply->record->created_ms;
         binding->n_writes = 0;
+        binding->owes_overwrite = statement->request.overwrites;
         binding->has_unnamed = binding->has_moved = false;
     }
     conclude(statement, statement->op.error.code ? SQL_NOT_DONE : SQL_DONE, record);
@@ -547,6 +550,9 @@ static const struct {
                                           "fixed at the begin: use BEGIN TRANSACTION 'id'"},
     [SQL_NOT_PREPARED] = {CHXA_E_WRONG_STATE, "no prepared transaction has this id"},
     [SQL_CHANGED] = {CHXA_E_SETTING_REFUSED, SESSION_CHANGED_DIRECTLY},
+    [SQL_ONLY_APPENDS] = {CHXA_E_INVALID_REQUEST,
+                          "the BEGIN had chxa_overwrite, but no INSERT, so the rows would be "
+                          "appended: give it to an INSERT of each table that is to be overwritten"},
     [SQL_MOVED] = {CHXA_E_WRONG_STATE,
                    "the session has got a BEGIN or a ROLLBACK at another node since its BEGIN at "
                    "this one: keep a session at one node, or name the transaction with chxa_txn "

@@ -7,6 +7,7 @@ import days
 from days import held, old
 from native_clients import PLAIN, driver, keys, node, port_of, refusal, run_script, start_native  # noqa: F401
 from rest import Client
+from sql_session import Session
 
 pytestmark = pytest.mark.slow
 
@@ -33,6 +34,27 @@ def test_a_script_replaces_days(engine, node, home):
     assert (result.returncode, result.stdout) == (0, "15\n"), result.stderr
     assert held(engine, table) == {(1, 1): 1, (2, 1): 5, (3, 1): 2, **old(4)}
     assert held(engine, log) == {(1, 1): 1, **old(1)}
+
+
+def test_an_overwrite_that_only_the_begin_has_is_refused(engine, node):
+    native, http = driver(port_of(node), engine, user="admin"), Session(node, user="admin", database=engine.database)
+    ways = {
+        "native": lambda statement, **settings: native.execute(statement, settings=settings),
+        "http": lambda statement, **settings: http.send(statement, **settings).ok(),
+    }
+    for name, run in ways.items():
+        table, insert = days.make(engine, name, days=(1,)), f"INSERT INTO {name} {{}} SELECT 1, 1, 0"
+        run("BEGIN TRANSACTION", chxa_overwrite="1")
+        run(insert.format(""))
+        with pytest.raises(Exception, match="the BEGIN had chxa_overwrite"):
+            run("COMMIT")
+        assert held(engine, table) == old(1)
+        for statement in "BEGIN TRANSACTION", "COMMIT", "BEGIN TRANSACTION", insert.format(""), "COMMIT":
+            run(statement, chxa_overwrite="1")
+        run("BEGIN TRANSACTION", chxa_overwrite="1")
+        run(insert.format("SETTINGS chxa_overwrite = '1'"))
+        run("COMMIT")
+        assert held(engine, table) == {(1, 1): 1}
 
 
 def test_views_and_empty_writes(engine, start_native):
