@@ -251,9 +251,8 @@ void inbox_put_create(const struct ch_table *table, const struct ch_caps *caps,
     put_columns(table, listed, &columns);
     sql_put(sql, "CREATE TABLE %t (", inbox->database, inbox->name);
     outbox_put_structure(buf_str(&columns), caps, sql);
-    sql_put(sql, ") ENGINE = MergeTree ORDER BY tuple() SETTINGS %s", caps->scratch_settings);
-    if (caps->has_disks) /* the server's default for new tables may be object storage */
-        buf_puts(sql, ", storage_policy = 'default'");
+    buf_puts(sql, ") ENGINE = MergeTree ORDER BY tuple()");
+    outbox_put_settings(caps, sql);
     buf_clear(&columns);
 }
 

@@ -98,6 +98,15 @@ void outbox_put_structure(const char *text, const struct ch_caps *caps, struct b
     buf_puts(sql, text + copied);
 }
 
+void outbox_put_settings(const struct ch_caps *caps, struct buf *sql)
+{
+    sql_put(sql, " SETTINGS %s", caps->scratch_settings);
+    if (*caps->dense_settings)
+        sql_put(sql, ", %s", caps->dense_settings);
+    if (caps->has_disks) /* the server's default for new tables may be object storage */
+        buf_puts(sql, ", storage_policy = 'default'");
+}
+
 void outbox_put_create(const struct ch_table *table, const struct ch_caps *caps,
                        const struct scratch *outbox, struct buf *sql)
 {
@@ -108,10 +117,9 @@ void outbox_put_create(const struct ch_table *table, const struct ch_caps *caps,
         buf_puts(sql, ", " OUTBOX_SHARD_COLUMN " UInt32 MATERIALIZED ");
         put_shard(table, sql);
     }
-    sql_put(sql, ") ENGINE = MergeTree%s ORDER BY tuple() SETTINGS %s",
-            splits ? " PARTITION BY " OUTBOX_SHARD_COLUMN : "", caps->scratch_settings);
-    if (caps->has_disks) /* the server's default for new tables may be object storage */
-        buf_puts(sql, ", storage_policy = 'default'");
+    sql_put(sql, ") ENGINE = MergeTree%s ORDER BY tuple()",
+            splits ? " PARTITION BY " OUTBOX_SHARD_COLUMN : "");
+    outbox_put_settings(caps, sql);
 }
 
 /* ---- taking rows out ---- */

@@ -70,6 +70,8 @@ int outbox_check_setting(const struct view_graph *graph, const char *name, const
 /* Appends a list of columns for a CREATE. A state's type names its version unless that is 0, but a
  * CREATE without one takes the newest. So this adds the 0. */
 void outbox_put_structure(const char *text, const struct ch_caps *caps, struct buf *sql);
+/* Appends the SETTINGS clause of a table whose rows are read again. */
+void outbox_put_settings(const struct ch_caps *caps, struct buf *sql);
 /* Appends the outbox's CREATE TABLE. */
 void outbox_put_create(const struct ch_table *table, const struct ch_caps *caps,
                        const struct scratch *outbox, struct buf *sql);

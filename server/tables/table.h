@@ -52,6 +52,7 @@ struct ch_caps {
     /* Our settings for scratch tables that this server knows: `name = value, …`, or "". */
     char *scratch_settings;
     char *merge_settings; /* the same, in addition, for a copy that merges parts for its target */
+    char *dense_settings; /* the same, in addition, for a table whose rows are read again */
     /* Settings for a scratch table's CREATE, so that no check refuses the target's definition. */
     struct ch_params create_params;
     struct ch_params drop_params;       /* for its DROP: at once, and whatever its size */

@@ -64,6 +64,11 @@ static const struct ch_param merge_settings[] = {
     {"clean_deleted_rows", "'Never'"},
 };
 
+/* For a table whose rows are read again. A sparse column would turn -0 into 0. */
+static const struct ch_param dense_settings[] = {
+    {"ratio_of_defaults_for_sparse_serialization", "1"},
+};
+
 /* A scratch table's CREATE may need any feature that its target uses. We enable all settings that
  * match this pattern, which also covers future servers. */
 #define CREATE_PATTERN                                                                             \
@@ -156,6 +161,7 @@ void ch_caps_clear(struct ch_caps *caps)
     free(caps->default_database);
     mem_free_texts(caps->roots, caps->n_roots);
     free(caps->scratch_settings);
+    free(caps->dense_settings);
     free(caps->merge_settings);
     ch_params_clear(&caps->create_params);
     ch_params_clear(&caps->drop_params);
@@ -194,6 +200,7 @@ static char *caps_sql(void)
              " WHERE name IN (");
     put_names(&sql, scratch_settings, COUNT(scratch_settings));
     put_names(&sql, merge_settings, COUNT(merge_settings));
+    put_names(&sql, dense_settings, COUNT(dense_settings));
     buf_puts(&sql, "'disk') UNION ALL SELECT 'on', name FROM system.settings"
                    " WHERE name IN ('check_referential_table_dependencies', 'insert_deduplicate')"
                    " AND value = '1'"
@@ -307,6 +314,7 @@ static void caps_read(const json_t *rows, struct ch_caps *caps)
     caps->has_dependencies = has_row(rows, "column tables", "loading_dependencies_database");
     caps->scratch_settings = settings_known(rows, scratch_settings, COUNT(scratch_settings));
     caps->merge_settings = settings_known(rows, merge_settings, COUNT(merge_settings));
+    caps->dense_settings = settings_known(rows, dense_settings, COUNT(dense_settings));
     add_kind(rows, "create", "1", &caps->create_params);
     add_known(rows, create_settings, COUNT(create_settings), &caps->create_params);
     add_known(rows, drop_settings, COUNT(drop_settings), &caps->drop_params);

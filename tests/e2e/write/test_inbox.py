@@ -185,6 +185,14 @@ def test_every_type_survives_the_copy(only_26, engine, node):
         assert [one for one in zip(types, *stored, strict=True) if one[1] != one[2]] == []
 
 
+def test_a_view_gets_a_negative_zero(only_26, engine, node):
+    """Among so many zeros, a sparse column would lose its sign."""
+    table, seen = with_view(engine, "t", "k UInt32, f Float64", "SELECT k, 1 / f < 0 AS n")
+    statement = f"INSERT INTO {table} SELECT number, if(number = 3, -0., 0.) FROM numbers(40)"
+    insert("writes", engine, node, statement, user="ann").ok()
+    assert engine.rows(f"SELECT k FROM {seen} WHERE n = 1") == [["3"]]
+
+
 @pytest.mark.slow
 def test_a_token(only_26, engine, node):
     table = engine.make("t", "k UInt64", f"{PLAIN} SETTINGS non_replicated_deduplication_window = 10")
