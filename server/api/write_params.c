@@ -137,6 +137,9 @@ static int read_settings(struct write_params *params, const struct api_call *cal
         bool applies;
         if (judge_setting(params, call->caller, &setting, &applies, error))
             return error->code;
+        /* Unlike a session's, this one is meant for the INSERT, whose views would get it. */
+        if (!applies && *setting.value && strcmp(name, "additional_result_filter") == 0)
+            call->caller->has_filters = true;
         bool is_own = own ? chxa_has_word(own, name, strncmp) : option_find(name) != NULL;
         bool selects = insert_setting_selects(name) && *setting.value;
         if (!(applies || selects || insert_setting_reads(name)) ||

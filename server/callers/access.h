@@ -59,7 +59,7 @@ struct access_caller {
     struct session_hold *hold; /* on its session, while its request runs (session.h); or NULL */
     struct named_query *query; /* likewise, its INSERT with a query id (named_query.h); or NULL */
     bool has_temporary_tables; /* in a session that its statement cannot run in */
-    bool has_filters;          /* additional_table_filters was left out, because it could read */
+    bool has_filters;          /* an additional_… filter was left out, because it could read */
     bool anonymous;            /* the request names no user */
     bool is_node;              /* the node's own account, with its default roles */
     bool is_operator;          /* false until checked */

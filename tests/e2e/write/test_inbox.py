@@ -254,6 +254,8 @@ def test_she_reads_only_what_she_can_read_directly(only_26, engine, node):
     for name, value in (("additional_result_filter", f"k < {hidden}"), ("additional_table_filters", filters)):
         reply = insert("writes", engine, node, f"INSERT INTO {viewed} SELECT 1", user="ann", **{name: value})
         refused(reply, "SETTING_REFUSED", name)
+        reply = insert("writes", engine, node, f"INSERT INTO {viewed} FORMAT TSV", b"1\n", user="ann", **{name: value})
+        refused(reply, "SETTING_REFUSED", name)
     assert engine.count(seen) == 4
     statement = f"INSERT INTO {plain} SELECT k FROM dbshared.mixed"
     refused(insert("writes", engine, node, statement, user="rob", role="loader"), "Code: 497")
