@@ -85,6 +85,7 @@ void view_graph_release(struct view_graph *graph)
         view_reads_clear(&view->reads);
         free(view->definer);
         free(view->identity);
+        json_decref(view->types);
     }
     for (size_t i = 0; i < graph->n_lookups; i++) {
         free(graph->lookups[i].name);

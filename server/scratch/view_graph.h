@@ -9,7 +9,7 @@
  * An Alias hands its rows to another table, and fires its own views, too. So the graph has it as a
  * table without rows, and a made-up view from it into the other table.
  *
- * Ownership: reference-counted (view_graph_hold). A graph never changes after its callback.
+ * Ownership: reference-counted (view_graph_hold). A graph never changes once it is shared.
  * Threads: the loop's. Callbacks on a later turn, exactly once.
  */
 #ifndef CHXA_CH_VIEW_GRAPH_H
@@ -17,6 +17,8 @@
 
 #include "sql/view_reads.h"
 #include "tables/table.h"
+
+#include <jansson.h>
 
 struct view {
     char *database, *name;
@@ -28,6 +30,7 @@ struct view {
     char *definer;  /* or VIEW_NOBODY, or NULL */
     char *identity; /* changes when the view is dropped and created again */
     size_t target;  /* index into graph->tables */
+    json_t *types;  /* of the SELECT's columns, by name; or NULL: see view_types.h */
 };
 
 /* A column's rule, or a constraint, that asks a dictionary. */

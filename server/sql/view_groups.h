@@ -4,14 +4,17 @@
  * would make of one. It errs towards "no". Pure; any thread.
  *
  * That holds if each column of the SELECT is in the table's key, or is one aggregate function that
- * the table's merges continue, and if the table computes no column of its own.
+ * the table's merges continue, and if the table computes no column of its own. The cast to
+ * a column's type comes before these merges, so it must not change what they give.
  */
 #ifndef CHXA_SQL_VIEW_GROUPS_H
 #define CHXA_SQL_VIEW_GROUPS_H
 
+#include <jansson.h>
 #include <stdbool.h>
 
-/* select: as ClickHouse prints it. schema: of the view's table (tables/schema/table_schema.h). */
-bool view_groups_merge(const char *select, const char *schema);
+/* select: as ClickHouse prints it. types: of its columns, by name; NULL: not known. schema: of the
+ * view's table (tables/schema/table_schema.h). */
+bool view_groups_merge(const char *select, const json_t *types, const char *schema);
 
 #endif

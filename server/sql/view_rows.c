@@ -13,18 +13,31 @@
 #include <string.h>
 #include <strings.h>
 
-/* ClickHouse prints keywords in capitals. An ANY, RIGHT or FULL join looks at all left rows. */
+/* ClickHouse prints keywords in capitals. An ANY, RIGHT or FULL join looks at all left rows.
+ * APPLY may name an aggregate function without calling it. */
 static const char keywords[] = "HAVING LIMIT OFFSET DISTINCT OVER UNION INTERSECT EXCEPT ORDER ANY "
-                               "RIGHT FULL PASTE ROLLUP CUBE GROUPING TOTALS";
+                               "RIGHT FULL PASTE ROLLUP CUBE GROUPING TOTALS APPLY";
 
 /* How the names of aggregate functions begin. A view may use them without GROUP BY. */
-static const char *const aggregates[] = {
-    "count",   "sum",       "avg",        "min",       "max",       "any",
-    "arg",     "uniq",      "quantile",   "median",    "group",     "topK",
-    "approx_", "stddev",    "var",        "corr",      "covar",     "skew",
-    "kurt",    "entropy",   "histogram",  "window",    "retention", "sequence",
-    "delta",   "first_val", "last_value", "array_agg", NULL,
-};
+static const char aggregates[] =
+    "analysisOf anova any approx_ arg array_agg array_concat_agg avg BIT_ boundingRatio "
+    "categorical contingency corr count covar cramersV delta distinct entropy estimateCompression "
+    "exponential first_val firstVal flameGraph group histogram intervalLength kolmogorov kurt "
+    "largestTriangle last_val lastVal lttb mannWhitney max meanZ median min nothing quantile "
+    "rankCorr retention sequence simpleLinear singleValue skew sparkbar std stochastic studentT "
+    "sum theilsU timeSeries topK uniq var welchT window";
+
+/* How the names of settings begin that cut or limit what a SELECT makes of its whole block. */
+static const char settings[] = "limit offset join_default_strictness additional_ max_rows_ "
+                               "max_bytes_to_ max_bytes_in_ max_result_";
+
+static bool begins_with_any(const char *name, const char *prefixes)
+{
+    for (size_t len; (len = strcspn(prefixes, " ")) > 0; prefixes += len + (prefixes[len] == ' '))
+        if (strncasecmp(name, prefixes, len) == 0)
+            return true;
+    return false;
+}
 
 static bool ends_with(const char *name, const char *suffix)
 {
@@ -37,15 +50,13 @@ static enum view_rows rows_of_function(const char *name)
     if (chxa_has_word("count countIf sum sumIf sumMap min max any anyLast", name, strncasecmp) ||
         ends_with(name, "State") || ends_with(name, "StateIf"))
         return VIEW_ROWS_GROUPS;
-    for (const char *const *prefix = aggregates; *prefix; prefix++)
-        if (strncasecmp(name, *prefix, strlen(*prefix)) == 0)
-            return VIEW_ROWS_DEPENDS;
-    return VIEW_ROWS_EACH;
+    return begins_with_any(name, aggregates) ? VIEW_ROWS_DEPENDS : VIEW_ROWS_EACH;
 }
 
-static enum view_rows rows_of_word(const char *word, bool is_called)
+static enum view_rows rows_of_word(const char *word, bool is_called, bool may_be_setting)
 {
-    if (chxa_has_word(keywords, word, strncmp))
+    if (chxa_has_word(keywords, word, strncmp) ||
+        (may_be_setting && begins_with_any(word, settings)))
         return VIEW_ROWS_DEPENDS;
     if (strcmp(word, "GROUP") == 0)
         return VIEW_ROWS_GROUPS;
@@ -56,6 +67,7 @@ enum view_rows view_rows_of(const char *select)
 {
     struct insert_lexer lexer = {.text = select, .len = strlen(select)};
     enum view_rows most = view_rows_sees_block(select) ? VIEW_ROWS_DEPENDS : VIEW_ROWS_EACH;
+    bool has_settings = false;
     while (most != VIEW_ROWS_DEPENDS) {
         struct token token = insert_lexer_next(&lexer);
         if (token.kind == TOKEN_END || token.kind == TOKEN_ERROR)
@@ -63,7 +75,8 @@ enum view_rows view_rows_of(const char *select)
         if (token.kind != TOKEN_WORD)
             continue;
         char *word = mem_strndup(select + token.begin, token.end - token.begin);
-        enum view_rows rows = rows_of_word(word, select[token.end] == '(');
+        enum view_rows rows = rows_of_word(word, select[token.end] == '(', has_settings);
+        has_settings = has_settings || strcmp(word, "SETTINGS") == 0;
         most = rows > most ? rows : most;
         free(word);
     }

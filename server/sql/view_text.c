@@ -150,6 +150,43 @@ bool view_text_has_name(const char *text, const char *name)
     return false;
 }
 
+/* How often the name stands alone: not as an alias, and not in a name with dots. */
+static size_t count_alone(const char *text, const char *name)
+{
+    struct insert_lexer lexer = {.text = text, .len = strlen(text)};
+    struct token before = {0};
+    size_t n = 0;
+    for (struct token token = insert_lexer_next(&lexer);
+         token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(&lexer)) {
+        const struct token next = insert_lexer_peek(&lexer);
+        n += token_names(&lexer, &token, name) && !token_is_word(&lexer, &before, "AS") &&
+             !token_is_char(&lexer, &before, '.') && !token_is_char(&lexer, &next, '.');
+        before = token;
+    }
+    return n;
+}
+
+bool view_text_repeats_query(const char *select)
+{
+    struct insert_lexer lexer = {.text = select, .len = strlen(select)};
+    bool repeats = false;
+    for (struct token token = insert_lexer_next(&lexer);
+         !repeats && token.kind != TOKEN_END && token.kind != TOKEN_ERROR;
+         token = insert_lexer_next(&lexer)) {
+        struct insert_lexer ahead = lexer;
+        if (!take_word(&ahead, "AS"))
+            continue;
+        take_word(&ahead, "MATERIALIZED");
+        const struct token opening = insert_lexer_next(&ahead);
+        if (!token_is_char(&ahead, &opening, '('))
+            continue;
+        char *name = token_name(&ahead, &token);
+        repeats = name == NULL || count_alone(select, name) > 2; /* its definition, and one use */
+        free(name);
+    }
+    return repeats;
+}
+
 /* True if "(name =" follows. */
 static bool has_parameters(struct insert_lexer lexer)
 {
@@ -177,6 +214,20 @@ static bool precedes_table(struct clause_walk *walk, const struct insert_lexer *
     uint64_t bit = UINT64_C(1) << walk->depth % 64;
     walk->in_from = begins ? walk->in_from | bit : ends ? walk->in_from & ~bit : walk->in_from;
     return begins || (token_is_char(lexer, token, ',') && (walk->in_from & bit));
+}
+
+bool view_text_joins(const char *select)
+{
+    struct insert_lexer lexer = {.text = select, .len = strlen(select)};
+    struct clause_walk walk = {0};
+    for (struct token token = insert_lexer_next(&lexer);
+         token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(&lexer)) {
+        if (precedes_table(&walk, &lexer, &token) && !token_is_word(&lexer, &token, "FROM"))
+            return true;
+        if (token_is_word(&lexer, &token, "ARRAY"))
+            take_word(&lexer, "JOIN");
+    }
+    return false;
 }
 
 void view_text_calls(const char *text, view_text_call_cb *found, void *arg)

@@ -27,6 +27,12 @@ bool view_text_move(const char *select, const char *database, const char *table,
 /* True if the text has this name, bare or quoted. */
 bool view_text_has_name(const char *text, const char *name);
 
+/* True if the SELECT may use one query of a WITH clause twice. */
+bool view_text_repeats_query(const char *select);
+
+/* True if the SELECT joins tables, also by a comma. ARRAY JOIN does not count. */
+bool view_text_joins(const char *select);
+
 /* Returns a table's create_table_query, or "". The text must outlive view_text_reached. */
 typedef const char *view_text_find_cb(void *arg, const char *database, const char *table);
 

@@ -57,18 +57,38 @@ bool batch_rules_meet(const struct view_graph *a, const struct view_graph *b)
     return false;
 }
 
-/* True if the view's table merges the groups of several INSERTs into those of one. */
+static bool feeds_views(const struct view_graph *graph, const struct view *view)
+{
+    for (size_t i = 0; i < graph->n_views; i++) {
+        const struct view *next = &graph->views[i];
+        if (is_named(&graph->tables[view->target], next->from_database, next->from_table) ||
+            (strcmp(next->from_database, view->database) == 0 &&
+             strcmp(next->from_table, view->name) == 0))
+            return true;
+    }
+    return false;
+}
+
+/* True if the view's table merges the groups of several INSERTs into those of one. A constraint or a
+ * further view would see the groups before they are merged. */
 static bool merges_groups(const struct view_graph *graph, const struct view *view)
 {
     const struct ch_table *table = &graph->tables[view->target];
-    for (size_t i = 0; i < graph->n_views; i++) {
-        const struct view *next = &graph->views[i];
-        if (is_named(table, next->from_database, next->from_table) ||
-            (strcmp(next->from_database, view->database) == 0 &&
-             strcmp(next->from_table, view->name) == 0))
-            return false; /* that view sees the groups before they are merged */
-    }
-    return view_groups_merge(view->definition + view->select, table->schema);
+    return !feeds_views(graph, view) &&
+           !(table->column_list && strstr(table->column_list, "CONSTRAINT ")) &&
+           view_groups_merge(view->definition + view->select, view->types, table->schema);
+}
+
+/* A join may give its rows in any order, so that those of an earlier write come last. */
+static bool order_survives(const struct view_graph *graph, const struct view *view)
+{
+    if (!view_text_joins(view->definition + view->select))
+        return true;
+    bool feeds = feeds_views(graph, view);
+    for (size_t i = 1; i < graph->n_tables; i++)
+        if ((feeds || i == view->target) && !ignores_order(&graph->tables[i]))
+            return false;
+    return true;
 }
 
 static bool reads_source_once(const struct view *view)
@@ -78,7 +98,7 @@ static bool reads_source_once(const struct view *view)
     bool known = view_text_move(view->definition + view->select, view->from_database,
                                 view->from_table, view->from_database, &moved, &reads);
     buf_clear(&moved);
-    return known && reads <= 1;
+    return known && reads <= 1 && !view_text_repeats_query(view->definition + view->select);
 }
 
 static bool view_joins(const struct view_graph *graph, const struct view *view)
@@ -88,7 +108,8 @@ static bool view_joins(const struct view_graph *graph, const struct view *view)
         if (other->target == view->target && !ignores_order(&graph->tables[view->target]))
             return false;
     enum view_rows rows = view_rows_of(view->definition + view->select);
-    return (rows == VIEW_ROWS_EACH || (rows == VIEW_ROWS_GROUPS && merges_groups(graph, view))) &&
+    return rows != VIEW_ROWS_DEPENDS &&
+           (rows == VIEW_ROWS_EACH ? order_survives(graph, view) : merges_groups(graph, view)) &&
            reads_source_once(view);
 }
 
@@ -131,11 +152,22 @@ static bool limit_joins(const struct write_insert *insert, const struct config *
              chxa_has_prefix(name, "max_rows_in_") || chxa_has_prefix(name, "max_bytes_in_"));
 }
 
+/* True if views would apply this setting to the whole batch, and so leave out other rows. */
+static bool cuts_views(const struct view_graph *graph, const char *name, const char *value)
+{
+    if (graph->n_views == 0 && graph->tables[0].route == NULL) /* shards may have views */
+        return false;
+    if (strcmp(name, "join_default_strictness") == 0)
+        return strcmp(value, "ALL") != 0;
+    return chxa_has_word("limit offset", name, strncmp) && strcmp(value, "0") != 0;
+}
+
 static bool setting_joins(const struct write_insert *insert, const struct config *config,
                           const char *name, const char *value)
 {
     const char *format = is_values(insert->head) ? "Values" : insert->head->format;
-    return batch_setting_joins(format, name, value) && limit_joins(insert, config, name, value);
+    return batch_setting_joins(format, name, value) && limit_joins(insert, config, name, value) &&
+           !cuts_views(insert->graph, name, value);
 }
 
 static bool settings_join(const struct write_insert *insert, const struct caller_profile *profile,

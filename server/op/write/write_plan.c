@@ -13,6 +13,7 @@
 #include "scratch/mirror.h"
 #include "scratch/outbox.h"
 #include "scratch/view_readers.h"
+#include "scratch/view_types.h"
 #include "sql/table_engine.h"
 #include "tables/insert_quorum.h"
 
@@ -277,6 +278,16 @@ static void graph_loaded(void *arg, int code, struct error *error, struct view_g
     }
 }
 
+/* Only batching needs the types. A share's answer tells its owner whether later writes may be batched. */
+static void views_found(void *arg, int code, struct error *error, struct view_graph *graph)
+{
+    struct coord_write *write = arg;
+    bool needs_types = write->op.txn->record.batch || write->share.hop;
+    if (code || !needs_types ||
+        !view_types_load(write->op.coord->client, graph, graph_loaded, write))
+        graph_loaded(write, code, error, graph);
+}
+
 void write_views(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
@@ -285,7 +296,7 @@ void write_views(struct op *op)
         use_graph(write, write->seen);
     else
         view_graph_load(coord->client, coord->tables, &coord->caps, &write->seen->tables[0],
-                        write->target->graph, graph_loaded, write);
+                        write->target->graph, views_found, write);
 }
 
 /* ---- profile ---- */

@@ -193,6 +193,53 @@ def test_aggregates_are_those_of_separate_inserts(only_26, engine, client, xid):
         assert ours == direct, select
 
 
+SUMS = "v UInt64", "ENGINE = SummingMergeTree ORDER BY k"
+LAST = "v SimpleAggregateFunction(anyLast, UInt8)", "ENGINE = AggregatingMergeTree ORDER BY k"
+ALL, LATEST = ("v UInt8", PLAIN), ("v UInt8", LAST_WINS)
+JOINED = "SELECT s.k AS k, s.u AS v FROM {t} AS s JOIN (SELECT u FROM {known} WHERE u < 50) AS j ON s.u = j.u"
+# A view's SELECT; the column and the engine of its table; the write's settings; whether writes are batched.
+WHOLE_BLOCKS = [
+    ("SELECT k, sum(u / 2) AS v FROM {t} GROUP BY k", SUMS, "", False),
+    (JOINED, LATEST, "max_threads = 8", False),
+    ("WITH c AS (SELECT * FROM {t}) SELECT a.k AS k, b.u AS v FROM c AS a JOIN c AS b ON a.k = b.k", ALL, "", False),
+    ("WITH c AS (SELECT * FROM {t}) SELECT k, u AS v FROM c", ALL, "", True),
+    (JOINED, LATEST, "join_algorithm = 'full_sorting_merge'", False),
+    (JOINED, ALL, "", True),
+    (JOINED.replace("s.u = j.u", "s.k = j.u"), ALL, "join_default_strictness = 'ANY'", False),
+    ("SELECT k, sum(u) AS v FROM {t} JOIN {known} USING u GROUP BY k", SUMS, "", True),
+    ("SELECT k, anyLast(u) AS v FROM {t} GROUP BY k, u % 2", LAST, "", False),
+    ("SELECT k, anyLast(u) AS v FROM {t} GROUP BY k", LAST, "", True),
+    ("SELECT k, max(u) AS v FROM {t} GROUP BY k", ("v SimpleAggregateFunction(max, String)", LAST[1]), "", False),
+    ("SELECT k, sum(u) AS v FROM {t} GROUP BY k", ("v UInt64, CONSTRAINT c CHECK v < 20", SUMS[1]), "", False),
+    ("SELECT k, u AS v FROM {t}", ALL, "limit = 1", False),
+    ("SELECT k, u AS v FROM {t} SETTINGS limit = 1", ALL, "", False),
+    ("SELECT 1 AS k, `max(u)` AS v FROM (SELECT * APPLY max FROM {t})", ALL, "", False),
+    ("SELECT 1 AS k, intervalLengthSum(u, toUInt8(u + 1)) AS v FROM {t}", ALL, "", False),
+]
+
+
+@pytest.mark.parametrize(
+    ("select", "target", "settings", "joins"),
+    [*WHOLE_BLOCKS[:3], *(pytest.param(*case, marks=pytest.mark.slow) for case in WHOLE_BLOCKS[3:])],
+)
+def test_a_view_gives_the_rows_of_separate_inserts(only_26, engine, client, xid, select, target, settings, joins):
+    source = engine.make("t", "k UInt32, u UInt8", "ENGINE = Null")
+    known = engine.make("known", "u UInt8", "ENGINE = MergeTree ORDER BY u")
+    seen = engine.make("seen", f"k UInt32, {target[0]}", target[1])
+    engine.query(f"INSERT INTO {known} SELECT * FROM numbers(99)")
+    view(engine, "v", seen, select.format(t=source, known=known))
+    statement = f"INSERT INTO {source} {settings and 'SETTINGS ' + settings} FORMAT CSV"
+    writes = [(statement, f"1,{u}\n".encode()) for u in (11, 8, 9, 4, 3, 2, 1)]
+    shown = {seen: seen if target[1] == PLAIN else f"{seen} FINAL"}
+    assert all(directly(engine, writes))
+    expected = taken(engine, shown)
+    client.begin(xid, batch=True).ok(201)
+    answers = [client.write(xid, *write).ok() for write in writes]
+    client.commit(xid).ok()
+    assert taken(engine, shown) == expected
+    assert {"batched" in answer.json for answer in answers} == {joins}
+
+
 @pytest.mark.versions
 def test_headers_that_clickhouse_detects(only_26, engine, client, xid):
     people = engine.make("people", "name String, city String", "ENGINE = MergeTree ORDER BY name")

@@ -45,21 +45,69 @@ static const struct {
     {"", SUMMING, "", "", "", "", false},
 };
 
-START_TEST(tells_whether_groups_merge)
+/* key_given, given: the types that the SELECT gives for k and v. */
+static bool merges(const char *select, const char *engine, const char *arguments, const char *key,
+                   const char *type, const char *rule, const char *key_given, const char *given)
 {
     char schema[512];
     int len = snprintf(schema, sizeof schema,
                        "{\"engine\":\"%s\",\"arguments\":\"%s\",\"sorting_key\":\"%s\","
                        "\"partition_key\":\"\",\"columns\":{\"k\":[\"UInt32\",true,\"\"],"
                        "\"v\":[\"%s\",true,\"\"],\"w\":[\"UInt8\",true,\"%s\"]}}",
-                       views[_i].engine, views[_i].arguments, views[_i].key, views[_i].type,
-                       views[_i].rule);
+                       engine, arguments, key, type, rule);
     ck_assert_int_lt(len, (int)sizeof schema);
-    ck_assert_msg(view_groups_merge(views[_i].select, schema) == views[_i].merges, "%s",
-                  views[_i].select);
+    json_t *types = json_pack("{s:s, s:s}", "k", key_given, "v", given);
+    bool result = view_groups_merge(select, types, schema);
+    ck_assert(!view_groups_merge(select, NULL, schema));
+    json_decref(types);
+    return result;
+}
+
+START_TEST(tells_whether_groups_merge)
+{
+    ck_assert_msg(merges(views[_i].select, views[_i].engine, views[_i].arguments, views[_i].key,
+                         views[_i].type, views[_i].rule, "UInt32", "UInt64") == views[_i].merges,
+                  "%s", views[_i].select);
+}
+
+#define SUM  "SELECT k, sum(u) AS v" BY_K
+#define MAX  "SELECT k, max(u) AS v" BY_K
+#define LAST "SELECT k, anyLast(u) AS v"
+
+static const struct {
+    const char *select, *key_given, *given, *type;
+    bool merges;
+} casts[] = {
+    {SUM, "UInt64", "Nullable(Int64)", "Decimal(9, 2)", true},
+    {SUM, "UInt32", "Float64", "Float32", true},
+    {SUM, "UInt32", "Float64", "UInt64", false},
+    {SUM, "UInt32", "Float64", "Decimal(18, 2)", false},
+    {SUM, "UInt32", "Decimal(38, 2)", "Decimal(18, 2)", true},
+    {SUM, "UInt32", "Decimal(38, 4)", "Decimal(18, 2)", false},
+    {SUM, "UInt32", "Decimal(38, 2)", SIMPLE("sum"), false},
+    {MAX, "UInt32", "UInt8", SIMPLE("max"), true},
+    {MAX, "UInt32", "Int8", SIMPLE("max"), false},
+    {MAX, "UInt32", "UInt8", "SimpleAggregateFunction(max, String)", false},
+    {MAX, "UInt32", "DateTime", "SimpleAggregateFunction(max, Nullable(DateTime('UTC')))", true},
+    {MAX ", w", "UInt64", "UInt64", SIMPLE("max"), true},
+    {LAST BY_K, "LowCardinality(UInt32)", "UInt64", SIMPLE("anyLast"), true},
+    {"SELECT f(a, b) AS k, anyLast(u) AS v FROM d.t GROUP BY f(a, b)", "UInt32", "UInt64",
+     SIMPLE("anyLast"), true},
+    {LAST BY_K, "UInt64", "UInt64", SIMPLE("anyLast"), false},
+    {LAST BY_K ", w", "UInt32", "UInt64", SIMPLE("anyLast"), false},
+    {LAST " FROM d.t INNER JOIN d.j USING (w) GROUP BY k", "UInt32", "UInt64", SIMPLE("anyLast"),
+     false},
+};
+
+START_TEST(minds_casts_and_order)
+{
+    ck_assert_msg(merges(casts[_i].select, SUMMING, "", "k", casts[_i].type, "",
+                         casts[_i].key_given, casts[_i].given) == casts[_i].merges,
+                  "%s: %s into %s", casts[_i].select, casts[_i].given, casts[_i].type);
 }
 
 int main(void)
 {
-    return suite_main(0, NULL, NULL, {tells_whether_groups_merge, ROWS(views)});
+    return suite_main(0, NULL, NULL, {tells_whether_groups_merge, ROWS(views)},
+                      {minds_casts_and_order, ROWS(casts)});
 }

@@ -125,8 +125,28 @@ START_TEST(reached)
     free(text);
 }
 
+static const struct {
+    const char *select;
+    bool joins, repeats;
+} shapes[] = {
+    {"SELECT a, f(b, c) FROM w.src ARRAY JOIN a, b GROUP BY a, b SETTINGS x = 1, y = 2", false,
+     false},
+    {"SELECT a FROM w.src LEFT ARRAY JOIN a LEFT JOIN w.j USING (a)", true, false},
+    {"SELECT a FROM (SELECT a, b FROM w.src) AS s, w.j", true, false},
+    {"WITH c AS (SELECT * FROM w.src) SELECT c.a, 1 AS c FROM c", false, false},
+    {"WITH c AS (SELECT * FROM w.src) SELECT 1 FROM c AS a INNER JOIN c AS b ON 1", true, true},
+    {"WITH `c d` AS MATERIALIZED (SELECT a FROM w.src) SELECT a FROM `c d` WHERE -a IN (`c d`)",
+     false, true},
+};
+
+START_TEST(shape)
+{
+    ck_assert(view_text_joins(shapes[_i].select) == shapes[_i].joins);
+    ck_assert(view_text_repeats_query(shapes[_i].select) == shapes[_i].repeats);
+}
+
 int main(void)
 {
     return suite_main(0, NULL, NULL, {definition, ROWS(definitions)}, {moved, ROWS(selects)},
-                      {odd_names, 1}, {broken, 1}, {reached, ROWS(reaches)});
+                      {odd_names, 1}, {broken, 1}, {reached, ROWS(reaches)}, {shape, ROWS(shapes)});
 }

@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See view_types.h.
+ */
+#include "scratch/view_types.h"
+
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "proto/member.h"
+#include "sql/view_rows.h"
+
+#include <stdlib.h>
+
+struct types_load {
+    struct ch_client *client;
+    struct view_graph *graph;
+    size_t at; /* the view that is asked about */
+    view_graph_cb *done;
+    void *arg;
+};
+
+static void described(void *arg, const struct ch_answer *answer);
+
+/* False: no view is left. */
+static bool ask_next(struct types_load *load)
+{
+    for (; load->at < load->graph->n_views; load->at++) {
+        const struct view *view = &load->graph->views[load->at];
+        const char *select = view->definition + view->select;
+        if (view_rows_of(select) == VIEW_ROWS_GROUPS) {
+            ch_select(load->client, CH_JSON_ROWS("tt"), described, load, "DESCRIBE (%s)", select);
+            return true;
+        }
+    }
+    return false;
+}
+
+static void load_free(struct types_load *load)
+{
+    view_graph_release(load->graph);
+    free(load);
+}
+
+static void described(void *arg, const struct ch_answer *answer)
+{
+    struct types_load *load = arg;
+    struct view *view = &load->graph->views[load->at++];
+    view->types = answer->code ? NULL : json_object();
+    for (size_t i = 0; view->types && i < json_array_size(answer->rows); i++) {
+        const json_t *row = json_array_get(answer->rows, i);
+        json_object_set(view->types, member_at(row, 0), json_array_get(row, 1));
+    }
+    if (ask_next(load))
+        return;
+    load->done(load->arg, 0, &(struct error){0}, load->graph);
+    load_free(load);
+}
+
+bool view_types_load(struct ch_client *client, struct view_graph *graph, view_graph_cb *done,
+                     void *arg)
+{
+    struct types_load *load = mem_alloc(sizeof *load);
+    *load = (struct types_load){client, view_graph_hold(graph), 0, done, arg};
+    bool asks = ask_next(load);
+    if (!asks)
+        load_free(load);
+    return asks;
+}

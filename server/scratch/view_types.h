@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Asks ClickHouse which types the SELECT of each view with aggregates gives. Batching needs them
+ * (sql/view_groups.h). A view's own list of columns cannot tell, because its author may have written it.
+ *
+ * Threads: the loop's.
+ */
+#ifndef CHXA_SCRATCH_VIEW_TYPES_H
+#define CHXA_SCRATCH_VIEW_TYPES_H
+
+#include "scratch/view_graph.h"
+
+/* Fills in the `types` of a graph that is not shared yet, and holds it meanwhile. A view whose query
+ * fails keeps none, so `done` never gets an error. False: there is nothing to ask, and no callback. */
+bool view_types_load(struct ch_client *client, struct view_graph *graph, view_graph_cb *done,
+                     void *arg);
+
+#endif
