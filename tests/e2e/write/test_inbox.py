@@ -185,6 +185,14 @@ def test_every_type_survives_the_copy(only_26, engine, node):
         assert [one for one in zip(types, *stored, strict=True) if one[1] != one[2]] == []
 
 
+def test_a_view_gets_a_negative_zero(only_26, engine, node):
+    """Among so many zeros, a sparse column would lose its sign."""
+    table, seen = with_view(engine, "t", "k UInt32, f Float64", "SELECT k, 1 / f < 0 AS n")
+    statement = f"INSERT INTO {table} SELECT number, if(number = 3, -0., 0.) FROM numbers(40)"
+    insert("writes", engine, node, statement, user="ann").ok()
+    assert engine.rows(f"SELECT k FROM {seen} WHERE n = 1") == [["3"]]
+
+
 @pytest.mark.slow
 def test_a_token(only_26, engine, node):
     table = engine.make("t", "k UInt64", f"{PLAIN} SETTINGS non_replicated_deduplication_window = 10")
@@ -245,6 +253,8 @@ def test_she_reads_only_what_she_can_read_directly(only_26, engine, node):
         assert engine.count(plain) == engine.count(viewed) == 0
     for name, value in (("additional_result_filter", f"k < {hidden}"), ("additional_table_filters", filters)):
         reply = insert("writes", engine, node, f"INSERT INTO {viewed} SELECT 1", user="ann", **{name: value})
+        refused(reply, "SETTING_REFUSED", name)
+        reply = insert("writes", engine, node, f"INSERT INTO {viewed} FORMAT TSV", b"1\n", user="ann", **{name: value})
         refused(reply, "SETTING_REFUSED", name)
     assert engine.count(seen) == 4
     statement = f"INSERT INTO {plain} SELECT k FROM dbshared.mixed"
