@@ -25,6 +25,12 @@ enum sql_subject sql_rules_subject(enum sql_state state, enum txn_verb verb)
     return names ? SQL_ABOUT_NAMED : SQL_ABOUT_NONE;
 }
 
+bool sql_rules_may_repeat(enum sql_state state, const struct sql_facts *facts)
+{
+    return !sql_state_is_bound(state) && facts->names_other && !facts->is_malformed &&
+           (facts->verb == VERB_COMMIT || facts->verb == VERB_ROLLBACK);
+}
+
 bool sql_rules_close(enum sql_state state, enum chxa_state record)
 {
     return has_transaction(state) && state != SQL_ENDING && record == CHXA_INITIALIZED;
@@ -89,6 +95,21 @@ static struct sql_ruling decide_named(enum sql_state state, const struct sql_fac
     return act(state, SQL_COMMIT);
 }
 
+/* A COMMIT or ROLLBACK that is sent again may reach a node that never knew its session. */
+static struct sql_ruling decide_ended(const struct sql_facts *facts)
+{
+    bool is_aborted = facts->record == CHXA_ABORTING || facts->record == CHXA_ABORTED;
+    if (!sql_rules_may_repeat(SQL_FREE, facts))
+        return refuse(SQL_FREE, SQL_NAMES_OTHER);
+    if (facts->is_unread)
+        return refuse(SQL_FREE, SQL_CAUSE);
+    if (!is_aborted && facts->record != CHXA_COMMITTED)
+        return refuse(SQL_FREE, SQL_NAMES_OTHER);
+    if (is_aborted != (facts->verb == VERB_ROLLBACK))
+        return refuse(SQL_FREE, SQL_NOT_OPEN);
+    return act(SQL_FREE, is_aborted ? SQL_ANSWER : SQL_COMMIT);
+}
+
 static struct sql_ruling decide_free(enum sql_state state, const struct sql_facts *facts)
 {
     enum txn_verb verb = facts->verb;
@@ -98,7 +119,7 @@ static struct sql_ruling decide_free(enum sql_state state, const struct sql_fact
     if (!txn_verb_controls(verb) || facts->is_clickhouses)
         return act(SQL_FREE, SQL_PASS);
     if (facts->names_other)
-        return refuse(SQL_FREE, SQL_NAMES_OTHER);
+        return decide_ended(facts);
     if (verb == VERB_BEGIN)
         return decide_begin(facts);
     if (facts->is_malformed)

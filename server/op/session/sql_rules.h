@@ -98,6 +98,8 @@ enum sql_subject { SQL_ABOUT_NONE, SQL_ABOUT_OWN, SQL_ABOUT_NAMED };
 
 bool sql_state_is_bound(enum sql_state state);
 enum sql_subject sql_rules_subject(enum sql_state state, enum txn_verb verb);
+/* True if the statement is instead about the transaction that its header or parameter names. */
+bool sql_rules_may_repeat(enum sql_state state, const struct sql_facts *facts);
 struct sql_ruling sql_rules_decide(enum sql_state state, const struct sql_facts *facts);
 /* done: the ruling whose action has ended. record: the transaction's state afterwards. */
 struct sql_ruling sql_rules_conclude(struct sql_ruling done, enum sql_outcome outcome,

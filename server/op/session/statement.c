@@ -295,7 +295,11 @@ static void statement_read(struct op *op)
     const char *not_ready = op->coord->not_ready;
     bool is_newer = binding && binding->is_newer;
     enum sql_subject subject = sql_rules_subject(state_of(turn), statement->facts.verb);
-    if (subject == SQL_ABOUT_NAMED) {
+    if (sql_rules_may_repeat(state_of(turn), &statement->facts)) {
+        subject = SQL_ABOUT_NAMED;
+        if (chxa_xid_valid(statement->named))
+            snprintf(statement->xid, sizeof statement->xid, "%s", statement->named);
+    } else if (subject == SQL_ABOUT_NAMED) {
         memcpy(statement->xid, statement->request.statement.xid, sizeof statement->xid);
     } else if (binding && binding->xid &&
                (subject == SQL_ABOUT_OWN || statement->facts.verb == VERB_COMMIT)) {

@@ -190,7 +190,13 @@ def test_behind_a_balancer(start_pair, engine_name):
     named = Session(nodes[1], **here.parameters, chxa_txn="named")
     assert named.run(insert(table, 4)).status == 200 != named.send(f"INSERT INTO {table} VALUES (").status
     named.run("ROLLBACK")  # reaches the owner, though the transaction is Aborted
-    here.begin().run(insert(table, 5), "COMMIT")
+    here.begin("done").run(insert(table, 5), "COMMIT")
+    for node in nodes[1], nodes[0], nodes[0]:  # as after a lost answer
+        done, undone = (Session(node, **here.parameters, chxa_txn=xid) for xid in ("done", "named"))
+        done.run("COMMIT")
+        undone.run("ROLLBACK")
+        undone.fails("COMMIT", "named is Aborted")
+        done.fails("ROLLBACK", "done is Committed")
     assert keys(engines[0], table) == [1, 5]
 
 
