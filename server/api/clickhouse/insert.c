@@ -26,6 +26,13 @@ static void answer_reply_error(struct proxy *proxy, const struct coord_reply *re
 {
     const struct chxa_record *record = reply->record;
     struct error error = {0};
+    if (reply->code == CHXA_E_NOT_OWNER && proxy->implicit) {
+        api_answer_error(proxy->call, CHXA_E_BUSY,
+                         "an INSERT with this query id or token has not ended at another node "
+                         "(transaction %s): try again",
+                         proxy->xid);
+        return;
+    }
     if (reply->code == CHXA_E_NOT_OWNER && proxy->api->config->forward) {
         relay_answer_missed(proxy->call, proxy->xid, record);
         return;
@@ -69,7 +76,7 @@ static void rolled_back(void *arg, const struct coord_reply *reply)
  * succeed with it, or somebody else wrote under this query id, and only they may roll back. */
 static bool leaves_it(const struct proxy *proxy, int code)
 {
-    if (code == CHXA_E_WRITE_ID_REUSED)
+    if (code == CHXA_E_WRITE_ID_REUSED || code == CHXA_E_NOT_OWNER)
         return true;
     return *proxy->write_id && (!chxa_error_outcome_known(code) || chxa_error_retryable(code));
 }

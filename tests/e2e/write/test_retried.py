@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """With implicit_deduplication, a batch that is sent again is stored as often as by a direct INSERT."""
 
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 from callers import new_name
@@ -506,3 +509,30 @@ def test_at_a_replica_of_another_name(engine, node):
         ask(node.url, body=ROW, query=INSERT.format(table)).ok()
         engine.query(f"SYSTEM SYNC REPLICA {replicas.there}")
     assert engine.count(replicas.there) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["insert_deduplication_token", "query_id"])
+def test_a_retry_while_the_first_try_runs_at_another_node(start_shards, name):
+    shards = start_shards(1, 2, implicit_transactions="true")
+    shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    first, second = (one.url for one in shards.nodes)
+    request = {"query": f"INSERT INTO {shards.table('t_local')} FORMAT TSV", name: "a"}
+    rows, may_end = b"1\n" * 1000000, threading.Event()
+
+    def slowly():
+        yield rows
+        may_end.wait(60)
+
+    with ThreadPoolExecutor(1) as pool:
+        running = pool.submit(ask, first, body=slowly(), **request)
+        try:
+            until(lambda: Client(first).list(unfinished=1).ok()["transactions"])
+            reply = ask(second, body=b"1\n", **request)
+        finally:
+            may_end.set()
+        running.result().ok()
+    assert reply.status == 503, reply.body
+    until(lambda: ask(second, body=rows, **request).status == 200)
+    shards.query_all("SYSTEM SYNC REPLICA {db}.t_local")
+    assert shards.counts("t_local") == [1000000] * 2
