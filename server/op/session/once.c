@@ -17,6 +17,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Many clients do not retry, and a fetch or another node's commit seldom takes longer. */
+#define PAUSE_MS   100U
+#define PAUSES_MAX 20U
+
 struct once {
     TAILQ_ENTRY(once) link; /* once it has the name of its claim */
     struct coord *coord;
@@ -37,14 +41,17 @@ struct once {
     bool is_alone;     /* its success promises no more than the rows of that table */
     bool is_repeat;
     enum overlap overlap;
-    char *unanswered; /* why that is not known; or NULL */
-    char *token;      /* or NULL. With one, only the overlap counts: there is no claim */
+    struct error unanswered; /* why that is not known */
+    char *token;             /* or NULL. With one, only the overlap counts: there is no claim */
     bool is_async;
+    uv_timer_t pause;
+    unsigned n_pauses;
     coord_cb *done;
     void *arg;
 };
 
 static coord_cb claim_read, dropped;
+static void find_overlap(struct once *once);
 
 static const char *user_of(const struct chxa_record *record)
 {
@@ -70,6 +77,11 @@ static struct once *first_of(const struct coord *coord, const char *claim)
 
 /* ---- the end ---- */
 
+static void pause_closed(uv_handle_t *pause)
+{
+    free(pause->data);
+}
+
 static void once_end(void *arg, const struct coord_reply *reply)
 {
     struct once *once = arg;
@@ -89,14 +101,32 @@ static void once_end(void *arg, const struct coord_reply *reply)
     free(once->table);
     free(once->claim);
     free(once->token);
-    free(once->unanswered);
-    free(once);
+    error_clear(&once->unanswered);
+    uv_close((uv_handle_t *)&once->pause, pause_closed);
+}
+
+static void look_again(uv_timer_t *pause)
+{
+    struct once *once = pause->data;
+    json_decref(once->earlier);
+    once->earlier = NULL;
+    once->overlap = OVERLAP_NONE;
+    error_clear(&once->unanswered);
+    if (once->claim)
+        coord_get(once->coord, once->claim, claim_read, once);
+    else
+        find_overlap(once);
 }
 
 /* Its own transaction is still open. */
-static void once_fail(struct once *once, const char *cause)
+static void once_fail(struct once *once, int code, const char *cause)
 {
     struct error error = {0};
+    bool may_pass = code == CHXA_E_BUSY || code == CHXA_E_NOT_OWNER || code == CHXA_E_WRONG_STATE;
+    if (may_pass && (once->claim || once->unanswered.code) && once->n_pauses++ < PAUSES_MAX) {
+        uv_timer_start(&once->pause, look_again, PAUSE_MS, 0);
+        return;
+    }
     error_set(&error, CHXA_E_BUSY,
               "chxad cannot tell yet whether these rows repeat an INSERT: try again. %s", cause);
     once_end(once,
@@ -125,7 +155,8 @@ static void once_refuse(struct once *once, const char *cause)
 static bool has_failed(struct once *once, const struct coord_reply *reply)
 {
     if (reply->code || reply->pending)
-        once_fail(once, reply->code ? error_message(reply->error) : "That INSERT has not ended");
+        once_fail(once, reply->code,
+                  reply->code ? error_message(reply->error) : "That INSERT has not ended");
     return reply->code || reply->pending;
 }
 
@@ -200,8 +231,8 @@ static void store_nothing(void *arg, const struct coord_reply *claim_ended)
 {
     struct once *once = arg;
     (void)claim_ended;
-    if (once->unanswered)
-        once_fail(once, once->unanswered);
+    if (once->unanswered.code)
+        once_fail(once, once->unanswered.code, error_message(&once->unanswered));
     else if (once->overlap == OVERLAP_ALL && once->is_alone)
         drop_as_directly(once);
     else if (once->overlap == OVERLAP_ALL)
@@ -222,7 +253,8 @@ static void overlap_found(void *arg, int code, const struct error *error, enum o
 {
     struct once *once = arg;
     once->overlap = found;
-    once->unanswered = code ? mem_strdup(error_message(error)) : NULL;
+    if (code)
+        error_set(&once->unanswered, code, "%s", error_message(error));
     if (code == 0 && found == OVERLAP_NONE)
         commit(once->coord, once->caller, once->own.xid, once->claim ? committed : once_end, once);
     else if (once->claim)
@@ -290,8 +322,10 @@ static void judged(void *arg, int code, struct error *error, enum dedup_verdict 
     struct once *once = arg;
     (void)is_unpartitioned, (void)has_window;
     once->is_repeat = verdict == DEDUP_DROPS;
-    if (code || verdict == DEDUP_LAGS)
-        once_fail(once, code ? error_message(error) : "This replica may not have its rows yet");
+    if (code)
+        once_fail(once, code, error_message(error));
+    else if (verdict == DEDUP_LAGS)
+        once_fail(once, CHXA_E_BUSY, "This replica may not have its rows yet");
     else if (verdict == DEDUP_UNKNOWN)
         once_refuse(once, "only some of the earlier rows may be left in the table, or in its "
                           "deduplication window");
@@ -310,7 +344,7 @@ static void shards_judged(void *arg, int code, struct error *error, enum rerun_v
 {
     struct once *once = arg;
     if (code)
-        once_fail(once, error_message(error));
+        once_fail(once, code, error_message(error));
     else if (verdict == RERUN_NEW)
         claim_anew(once);
     else
@@ -414,7 +448,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
 {
     struct once *once = arg;
     if (code)
-        once_fail(once, error_message(error));
+        once_fail(once, code, error_message(error));
     else if (window->blocks == 0 && once->is_sharded)
         find_overlap(once);
     else if (window->blocks == 0)
@@ -431,7 +465,7 @@ static void scope_found(void *arg, int code, struct error *error, enum dedup_sco
     once->scope = scope;
     once->is_async = is_async;
     if (code)
-        once_fail(once, error_message(error));
+        once_fail(once, code, error_message(error));
     else if (scope < once->needed_scope)
         commit(coord, once->caller, once->own.xid, once_end, once);
     else if (once->token)
@@ -558,6 +592,8 @@ void once_commit(struct coord *coord, const struct dedup_insert *insert, struct 
         .done = done,
         .arg = arg,
     };
+    uv_timer_init(coord->loop, &once->pause);
+    once->pause.data = once;
     if (has_token) {
         hash_free(sent);
     } else {

@@ -536,3 +536,16 @@ def test_a_retry_while_the_first_try_runs_at_another_node(start_shards, name):
     until(lambda: ask(second, body=rows, **request).status == 200)
     shards.query_all("SYSTEM SYNC REPLICA {db}.t_local")
     assert shards.counts("t_local") == [1000000] * 2
+
+
+@pytest.mark.slow
+def test_a_prompt_repeat_at_another_replica_succeeds(start_shards):
+    shards = start_shards(1, 2, **ONCE)
+    shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    local, sends = shards.table("t_local"), [over_http(one.url) for one in shards.nodes]
+    for key in range(5):
+        for send in sends:
+            send(local, [key])
+        at_once(2, lambda place, key=key: sends[place](local, [key + 10]))
+    shards.query_all(f"SYSTEM SYNC REPLICA {local}")
+    assert shards.counts("t_local") == [10, 10]
