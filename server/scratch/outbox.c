@@ -167,8 +167,7 @@ static bool is_unsteady(const char *function)
     return false;
 }
 
-/* True if the key calls functions, and only steady ones. */
-static bool key_can_be_checked(const char *key)
+static bool is_steady(const char *key, bool *ret_calls)
 {
     struct insert_lexer lexer = {.text = key, .len = strlen(key)};
     struct token before = {0}, token = insert_lexer_next(&lexer);
@@ -181,7 +180,21 @@ static bool key_can_be_checked(const char *key)
         calls = calls || is_call;
         before = token;
     }
-    return calls;
+    *ret_calls = calls;
+    return true;
+}
+
+bool outbox_key_is_steady(const char *key)
+{
+    bool calls;
+    return is_steady(key, &calls);
+}
+
+/* True if the key calls functions, and only steady ones. */
+static bool key_can_be_checked(const char *key)
+{
+    bool calls;
+    return is_steady(key, &calls) && calls;
 }
 
 /* ClickHouse prepares a sharding key with the server's settings, but a MATERIALIZED column with the

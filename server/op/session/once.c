@@ -10,8 +10,11 @@
 #include "op/session/overlap.h"
 #include "op/session/part_claims.h"
 #include "op/session/rerun.h"
+#include "op/session/rows_left.h"
 #include "op/session/session_state.h"
+#include "proto/member.h"
 #include "record/record_branch.h"
+#include "scratch/outbox.h"
 #include "tables/table_window.h"
 
 #include <stdlib.h>
@@ -39,6 +42,8 @@ struct once {
     const char *doubt; /* why an equal batch cannot be dropped; or NULL */
     bool is_sharded;   /* then the table is that of this node's shard, or NULL */
     bool is_alone;     /* its success promises no more than the rows of that table */
+    struct chxa_target
+        router; /* the names of its Distributed table, if that fills `table` itself */
     bool is_repeat;
     enum overlap overlap;
     struct error unanswered; /* why that is not known */
@@ -99,6 +104,7 @@ static void once_end(void *arg, const struct coord_reply *reply)
     json_decref(once->parts);
     free(once->database);
     free(once->table);
+    chxa_target_clear(&once->router);
     free(once->claim);
     free(once->token);
     error_clear(&once->unanswered);
@@ -339,7 +345,30 @@ static void judged(void *arg, int code, struct error *error, enum dedup_verdict 
         claim_anew(once);
 }
 
-/* We see no window of another shard, so only the end of all its rows frees a batch. */
+static void own_rows_found(void *arg, int code, struct error *error, enum rows_left left)
+{
+    struct once *once = arg;
+    if (code)
+        once_fail(once, code, error_message(error));
+    else if (left == LEFT_NONE)
+        claim_anew(once);
+    else
+        once_refuse(once, once->doubt);
+}
+
+/* An equal statement may make other rows, as a SELECT does. With a steady key, equal rows would be on
+ * the same shard as before. So if ours lacks all of its share, the batch is another one. */
+static void router_loaded(void *arg, int code, struct error *error, struct ch_table *table)
+{
+    struct once *once = arg;
+    if (code == 0 && table->route && outbox_key_is_steady(table->route->key))
+        rows_left_find(once->coord, once->own.xid, once->database, once->table, own_rows_found,
+                       once);
+    else
+        own_rows_found(once, code, error, LEFT_SOME);
+}
+
+/* We see no window of another shard, so only the end of all its rows frees an equal batch. */
 static void shards_judged(void *arg, int code, struct error *error, enum rerun_verdict verdict)
 {
     struct once *once = arg;
@@ -347,6 +376,9 @@ static void shards_judged(void *arg, int code, struct error *error, enum rerun_v
         once_fail(once, code, error_message(error));
     else if (verdict == RERUN_NEW)
         claim_anew(once);
+    else if (once->router.table)
+        table_cache_load(once->coord->tables, &once->coord->caps, TABLE_KNOWN,
+                         once->router.database, once->router.table, NULL, router_loaded, once);
     else
         once_refuse(once, once->doubt);
 }
@@ -512,6 +544,18 @@ static const struct chxa_write *own_share(const struct chxa_record *record)
     return NULL;
 }
 
+/* False if rows go on through another Distributed table. */
+static bool has_one_hop(const struct chxa_write *write)
+{
+    json_t *shares = json_loads(write->shares, 0, NULL);
+    bool has_one = true;
+    for (size_t i = 1; i < json_array_size(shares); i++)
+        has_one &= strcmp(member_text(json_array_get(shares, i), "table"),
+                          member_text(json_array_get(shares, 0), "table")) == 0;
+    json_decref(shares);
+    return has_one;
+}
+
 static const char *doubt_about(const struct dedup_insert *insert, const struct chxa_write *filled)
 {
     if (filled->n_parts == 0)
@@ -592,6 +636,9 @@ void once_commit(struct coord *coord, const struct dedup_insert *insert, struct 
         .done = done,
         .arg = arg,
     };
+    if (once->is_sharded && stored && !stored->view && !filled->view && has_one_hop(filled))
+        once->router = (struct chxa_target){.database = mem_strdup(filled->target.database),
+                                            .table = mem_strdup(filled->target.table)};
     uv_timer_init(coord->loop, &once->pause);
     once->pause.data = once;
     if (has_token) {

@@ -549,3 +549,17 @@ def test_a_prompt_repeat_at_another_replica_succeeds(start_shards):
         at_once(2, lambda place, key=key: sends[place](local, [key + 10]))
     shards.query_all(f"SYSTEM SYNC REPLICA {local}")
     assert shards.counts("t_local") == [10, 10]
+
+
+@pytest.mark.slow
+def test_an_equal_select_of_other_rows_into_a_distributed_table(start_shards):
+    shards = start_shards(2, 1, **ONCE)
+    source = shards.engines[0].make("source", "k UInt32", PLAIN)
+    for name, key in ("steady", "k"), ("random", "rand()"):
+        insert = f"INSERT INTO {shards.make(name, 'k UInt32', key=key, engine='ReplicatedMergeTree')} SELECT * FROM {source}"
+        for start in (0, 100) if name == "steady" else (0,):
+            shards.engines[0].query(f"TRUNCATE TABLE {source}")
+            shards.engines[0].query(f"INSERT INTO {source} SELECT number FROM numbers({start}, 4)")
+            ask(shards.nodes[0].url, body=insert).ok()
+            assert is_refused(shards.nodes[0], insert)
+    assert (shards.counts("steady_local"), sum(shards.counts("random_local"))) == ([4, 4], 4)
