@@ -9,6 +9,7 @@
 #include "op/session/rows_left.h"
 #include "op/session/walk.h"
 #include "op/txn/coordinator.h"
+#include "op/txn/uncombined.h"
 #include "op/write/write_settings.h"
 #include "sql/insert_lexer.h"
 
@@ -179,6 +180,7 @@ struct judging {
     struct walk walk;
     enum dedup_scope scope;
     json_t *parts;
+    json_t *emptied; /* see list_emptied */
     const char *repeat;
     bool is_ours; /* this node and replica have got the commit */
     bool has_window;
@@ -189,14 +191,20 @@ struct judging {
     void *arg;
 };
 
+static const struct window_partition *partition_in(const struct table_window *window,
+                                                   const char *id)
+{
+    for (size_t i = 0; i < window->n_partitions; i++)
+        if (strcmp(window->partitions[i].id, id) == 0)
+            return &window->partitions[i];
+    return NULL;
+}
+
 /* noted: the partition's number in the note, or NULL. */
 static enum dedup_verdict judge_partition(const struct table_window *window, const char *id,
                                           const json_t *noted, uint64_t committed_s)
 {
-    const struct window_partition *partition = NULL;
-    for (size_t i = 0; i < window->n_partitions; i++)
-        if (strcmp(window->partitions[i].id, id) == 0)
-            partition = &window->partitions[i];
+    const struct window_partition *partition = partition_in(window, id);
     if (partition == NULL)
         return DEDUP_STORES;
     bool is_replicated = chxa_has_prefix(window->engine, "Replicated");
@@ -212,20 +220,27 @@ static enum dedup_verdict judge_partition(const struct table_window *window, con
                                                                              : DEDUP_UNKNOWN;
 }
 
+/* False if the table does not deduplicate this INSERT, or is not the one that got its rows. */
+static bool may_remember(const struct judging *judging, const struct table_window *window)
+{
+    const struct filled *filled = &judging->walk.filled[judging->walk.at];
+    const json_t *noted = walk_noted(&judging->walk);
+    const char *identity = json_string_value(json_object_get(noted, "identity"));
+    const char *path = json_string_value(json_object_get(noted, "path"));
+    return window->blocks && (!filled->by_view || judging->scope == DEDUP_VIEWS_TOO) &&
+           (path == NULL || strcmp(path, window->path) == 0) &&
+           (!judging->is_ours || identity == NULL || strcmp(identity, window->identity) == 0);
+}
+
 static enum dedup_verdict judge_table(const struct judging *judging,
                                       const struct table_window *window)
 {
     const struct chxa_record *record = &judging->walk.record;
     const struct filled *filled = &judging->walk.filled[judging->walk.at];
-    bool is_ours = judging->is_ours;
     const json_t *noted = walk_noted(&judging->walk);
-    const char *identity = json_string_value(json_object_get(noted, "identity"));
-    const char *path = json_string_value(json_object_get(noted, "path"));
-    if (window->blocks == 0 || (filled->by_view && judging->scope != DEDUP_VIEWS_TOO) ||
-        (path && strcmp(path, window->path) != 0) ||
-        (is_ours && identity && strcmp(identity, window->identity) != 0))
+    if (!may_remember(judging, window))
         return DEDUP_STORES;
-    if (!is_ours && !chxa_has_prefix(window->engine, "Replicated"))
+    if (!judging->is_ours && !chxa_has_prefix(window->engine, "Replicated"))
         return DEDUP_UNKNOWN;
     enum dedup_verdict verdict = DEDUP_UNKNOWN;
     for (size_t i = 0; i < filled->n_partitions; i++) {
@@ -250,6 +265,7 @@ static void judging_end(struct judging *judging, int code, struct error *error)
                   judging->has_window);
     walk_clear(&judging->walk);
     json_decref(judging->parts);
+    json_decref(judging->emptied);
     free(judging);
 }
 
@@ -294,6 +310,32 @@ static void fate_found(void *arg, int code, struct error *error, enum part_fate 
     }
 }
 
+static void emptied_found(void *arg, int code, struct error *error, enum part_fate fate)
+{
+    if (code)
+        judging_end(arg, code, error);
+    else
+        table_judged(arg, fate == FATE_DROPPED ? DEDUP_STORES : DEDUP_UNKNOWN);
+}
+
+/* Lists the noted blocks that no rows are left of, if a merge may have done that. Unlike after a drop,
+ * ClickHouse then still knows their INSERT. Returns false if there is none. */
+static bool list_emptied(struct judging *judging, const struct table_window *window)
+{
+    const char *id;
+    json_t *block;
+    if (!may_remember(judging, window) || !uncombined_engine_cancels(window->engine))
+        return false;
+    json_decref(judging->emptied);
+    judging->emptied = json_array();
+    json_object_foreach (json_object_get(walk_noted(&judging->walk), "blocks"), id, block) {
+        const struct window_partition *partition = partition_in(window, id);
+        if (partition == NULL || partition->first_block > (uint64_t)json_integer_value(block))
+            json_array_append_new(judging->emptied, json_pack("[s, s, O]", id, "", block));
+    }
+    return json_array_size(judging->emptied) != 0;
+}
+
 /* One server may have several replicas of a table, each under its own name. */
 static bool is_other_replica(const struct walk *walk, const struct table_window *window)
 {
@@ -315,11 +357,17 @@ static void window_read(void *arg, int code, struct error *error, const struct t
     judging->is_ours &= !is_other_replica(walk, window);
     judging->may_lag = !judging->is_ours && window->queued;
     enum dedup_verdict verdict = judge_table(judging, window);
+    const struct filled *filled = &walk->filled[walk->at];
+    if (verdict == DEDUP_STORES && list_emptied(judging, window)) {
+        const struct fate_question question = {filled->database, filled->table, judging->emptied,
+                                               .may_cancel = true};
+        part_fate_find(walk->coord->client, &question, emptied_found, judging);
+        return;
+    }
     if (verdict == DEDUP_STORES || verdict == DEDUP_LAGS || judging->parts == NULL) {
         table_judged(judging, verdict);
         return;
     }
-    const struct filled *filled = &walk->filled[walk->at];
     const struct fate_question question = {
         .database = filled->database,
         .table = filled->table,
@@ -327,6 +375,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         .blocks = json_object_get(walk_noted(walk), "blocks"),
         .since_s = (uint64_t)walk->record.created_ms / 1000,
         .has_marks = *window->path != '\0',
+        .may_cancel = uncombined_engine_cancels(window->engine),
     };
     /* Without a note, the parts tell more than their times. */
     judging->by_blocks = question.blocks ? verdict : DEDUP_DROPS;

@@ -119,6 +119,9 @@ static enum part_fate fate_of_unlisted(const struct search *search, const char *
 static enum part_fate fate_of_block(const struct search *search, const struct listed *part)
 {
     for (const struct listed *it = search->parts; it < search->parts + search->n_parts; it++) {
+        if (covers(it, part) && *part->identity == '\0' && it->n[ROWS] == 0 &&
+            search->question.may_cancel && is_merged_away(search, it))
+            return FATE_UNKNOWN;
         if (!covers(it, part) || !it->n[IS_ACTIVE] || it->n[ROWS] == 0)
             continue;
         if (*part->identity && it->n[LEVEL] == 0 && it->n[VERSION] == it->n[FIRST])

@@ -563,3 +563,20 @@ def test_an_equal_select_of_other_rows_into_a_distributed_table(start_shards):
             ask(shards.nodes[0].url, body=insert).ok()
             assert is_refused(shards.nodes[0], insert)
     assert (shards.counts("steady_local"), sum(shards.counts("random_local"))) == ([4, 4], 4)
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("definition", [WINDOW, REPLICATED], ids=["window", "replicated"])
+def test_rows_that_a_merge_has_cancelled_do_not_come_back(engine, node, definition):
+    for token in "", "a":
+        for removal in "OPTIMIZE TABLE {} FINAL", "TRUNCATE TABLE {}":
+            found = []
+            for url in engine.server.url, node.url:
+                table = engine.make(new_name(), "k UInt32, v Int32", definition.replace("Merge", "SummingMerge"))
+                ask(url, body=f"INSERT INTO {table} VALUES (1, 5)", insert_deduplication_token=token).ok()
+                ask(url, body=f"INSERT INTO {table} VALUES (1, {-5 if 'OPTIMIZE' in removal else 1})").ok()
+                engine.query(removal.format(table))
+                ask(url, body=f"INSERT INTO {table} VALUES (1, 5)", insert_deduplication_token=token)
+                found.append(engine.value(f"SELECT sum(v) FROM {table}"))
+            assert found[0] == found[1], (token, removal)
