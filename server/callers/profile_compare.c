@@ -150,7 +150,8 @@ static int compare_rows(const struct row *caller, const struct row *node, const 
     if (strcmp(caller->name, "readonly") == 0 && strcmp(caller->value, "0") != 0)
         return error_set(error, CHXA_E_ACCESS_DENIED,
                          "user %s may not insert with this profile: it sets readonly", user);
-    if (strstr(caller->name, "deduplicate") || strcmp(caller->name, "async_insert") == 0)
+    if (strstr(caller->name, "deduplicate") || strcmp(caller->name, "async_insert") == 0 ||
+        strcmp(caller->name, "wait_for_async_insert") == 0)
         add(&profile->deduplication, caller);
     if (strcmp(caller->name, TABLE_DROP_LIMIT) ==
         0) { /* unset, it shows a value that does not apply */

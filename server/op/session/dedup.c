@@ -66,9 +66,15 @@ static bool deduplicates(const struct dedup_insert *insert, const struct caller_
         return false;
     if (has_value(insert, profile, "deduplicate_insert", "enable disable"))
         return has_value(insert, profile, "deduplicate_insert", "enable");
-    /* On servers without deduplicate_insert, insert_deduplicate rules asynchronous INSERTs too. */
-    bool is_async = !selects && has_value(insert, profile, "async_insert", "1 true") &&
-                    has_value(insert, profile, "deduplicate_insert", "backward_compatible_choice");
+    /* On servers without deduplicate_insert, insert_deduplicate rules asynchronous INSERTs too. But
+     * it compares whole flushes, and a client that does not wait gets its equal INSERTs into one. */
+    bool is_queued = !selects && has_value(insert, profile, "async_insert", "1 true");
+    if (is_queued && insert->text &&
+        has_value(insert, profile, "wait_for_async_insert", "0 false") &&
+        !has_value(insert, profile, "async_insert_deduplicate", "1 true"))
+        return false;
+    bool is_async =
+        is_queued && has_value(insert, profile, "deduplicate_insert", "backward_compatible_choice");
     return has_value(insert, profile, is_async ? "async_insert_deduplicate" : "insert_deduplicate",
                      "1 true");
 }

@@ -580,3 +580,17 @@ def test_rows_that_a_merge_has_cancelled_do_not_come_back(engine, node, definiti
                 ask(url, body=f"INSERT INTO {table} VALUES (1, 5)", insert_deduplication_token=token)
                 found.append(engine.value(f"SELECT sum(v) FROM {table}"))
             assert found[0] == found[1], (token, removal)
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+def test_equal_inserts_that_do_not_wait_for_their_flush(engine, node):
+    settings = {"async_insert": 1, "wait_for_async_insert": 0, "async_insert_use_adaptive_busy_timeout": 0}
+    found = []
+    for send in over_http(engine.server.url), *senders(engine, node):
+        table = engine.make(new_name(), "k UInt32", REPLICATED)
+        for _ in range(2):
+            send(table, A, async_insert_busy_timeout_ms=60000, **settings)
+        engine.query("SYSTEM FLUSH ASYNC INSERT QUEUE")
+        found.append(engine.count(table))
+    assert found == found[:1] * 3
