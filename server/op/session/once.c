@@ -248,6 +248,8 @@ static void store_nothing(void *arg, const struct coord_reply *claim_ended)
         once_refuse(once, once->token ? "a direct INSERT had its token, but the table may not have "
                                         "all of its rows"
                                       : "the table has some of its rows from a direct INSERT");
+    else if (once->token)
+        once_refuse(once, "its token has reached this table before, under another table's name");
     else if (once->overlap == OVERLAP_ITSELF)
         once_refuse(once, "its rows make several equal parts, of which ClickHouse keeps one");
     else

@@ -55,11 +55,12 @@ static void twins_found(void *arg, int code, const struct error *error, enum twi
 static void ids_found(void *arg, int code, struct error *error, enum block_ids found)
 {
     struct search *search = arg;
-    const struct twins_question question = {
-        search->question.xid, &search->places[search->at].target, search->window_name};
+    const struct twins_question question = {search->question.xid,
+                                            &search->places[search->at].target, search->window_name,
+                                            search->question.token};
     if (code || found != IDS_NONE)
         search_end(search, code, error, found == IDS_ALL ? OVERLAP_ALL : OVERLAP_SOME);
-    else if (search->question.token)
+    else if (search->question.token && search->places[search->at].source != search->at)
         look_at(search, search->at + 1);
     else
         twins_find(search->coord, &question, twins_found, search);

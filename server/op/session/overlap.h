@@ -4,8 +4,8 @@
  * although no equal batch came through us before (once.h).
  *
  *   the INSERT has   we look at
- *   a token          the block ids of its table. If that does not deduplicate, those of its views
- *   none             the block ids of its table (block_ids.h), and then for twins (twins.h)
+ *   no token         the block ids of its table (block_ids.h), and then for twins (twins.h)
+ *   a token          the same. If its table does not deduplicate, the block ids of its views
  *
  * Each node that has a branch looks at its own shard (overlap_nodes.c).
  *

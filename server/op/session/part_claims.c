@@ -23,7 +23,8 @@ struct part_claims {
     struct coord *coord;
     struct claim *all;
     size_t n, at;
-    char *xid; /* of the transaction */
+    char *xid;  /* of the transaction */
+    char *root; /* or NULL: see of_token */
     char *meta;
     json_t *found; /* the meta of the claim that was read last */
     part_claimed_cb *each;
@@ -47,12 +48,14 @@ void part_claims_window_name(const struct coord *coord, const struct table_windo
     hash_final(hash, ret_name);
 }
 
-static char *make_meta(const struct chxa_record *own, const char *database, const char *table)
+static char *make_meta(const struct chxa_record *own, const char *root, const char *database,
+                       const char *table)
 {
     struct buf key = {0};
     sql_table(&key, database, table);
-    json_t *meta = mem_made(json_pack("{s:s, s:I, s:s}", "xid", own->xid, "created_ms",
-                                      (json_int_t)own->created_ms, "table", buf_str(&key)));
+    json_t *meta =
+        mem_made(json_pack("{s:s, s:I, s:s, s:s*}", "xid", own->xid, "created_ms",
+                           (json_int_t)own->created_ms, "table", buf_str(&key), "root", root));
     char *text = mem_made(json_dumps(meta, JSON_COMPACT));
     json_decref(meta);
     buf_clear(&key);
@@ -61,14 +64,16 @@ static char *make_meta(const struct chxa_record *own, const char *database, cons
 
 struct part_claims *part_claims_new(struct coord *coord, const struct chxa_record *own,
                                     const char *window_name, const struct chxa_target *target,
-                                    json_t *keys)
+                                    json_t *keys, bool of_token)
 {
+    const char *root = !of_token ? NULL : own->parent ? own->parent : own->xid;
     struct part_claims *claims = mem_alloc(sizeof *claims);
     *claims = (struct part_claims){
         .coord = coord,
         .all = mem_array(json_object_size(keys) + 1, sizeof *claims->all),
         .xid = mem_strdup(own->xid),
-        .meta = make_meta(own, target->database, target->table),
+        .root = mem_strdup(root),
+        .meta = make_meta(own, root, target->database, target->table),
     };
     const char *key;
     json_t *unused;
@@ -90,6 +95,7 @@ void part_claims_free(struct part_claims *claims)
     json_decref(claims->found);
     free(claims->all);
     free(claims->xid);
+    free(claims->root);
     free(claims->meta);
     free(claims);
 }
@@ -170,7 +176,8 @@ static void claim_read(void *arg, const struct coord_reply *reply)
     json_decref(claims->found);
     claims->found = record->meta && !record->user ? json_loads(record->meta, 0, NULL) : NULL;
     const char *xid = member_text(claims->found, "xid");
-    if (chxa_xid_valid(xid) && strcmp(xid, claims->xid) != 0)
+    bool is_known = claims->root && strcmp(member_text(claims->found, "root"), claims->root) == 0;
+    if (chxa_xid_valid(xid) && strcmp(xid, claims->xid) != 0 && !is_known)
         coord_get(claims->coord, xid, claimant_read, claims);
     else
         read_at(claims, claims->at + 1);

@@ -29,10 +29,11 @@ struct part_claimed {
 };
 
 struct part_claims;
-/* own: the open transaction. keys: "<plain hash> <partition id>" of its parts, as keys; borrowed. */
+/* own: the open transaction. keys: "<plain hash> <partition id>" of its parts, as keys; borrowed.
+ * of_token: the claims of a transaction with the xid of its root do not count. */
 struct part_claims *part_claims_new(struct coord *coord, const struct chxa_record *own,
                                     const char *window_name, const struct chxa_target *target,
-                                    json_t *keys);
+                                    json_t *keys, bool of_token);
 void part_claims_free(struct part_claims *claims);
 
 typedef void part_claimed_cb(void *arg, const char *key, const struct part_claimed *claimed);

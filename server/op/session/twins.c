@@ -36,9 +36,10 @@ struct search {
     json_t *twins;
     bool needs_all; /* ClickHouse would drop all of the parts, or none */
     struct part_claims *claims;
-    bool has_claimed;  /* only a claim tells of one of the twins */
-    bool may_lag;      /* … and this replica may have yet to fetch it */
-    bool is_undecided; /* the commit of a twin is */
+    bool has_token, is_foreign; /* the second: another node has committed its twin */
+    bool has_claimed;           /* only a claim tells of one of the twins */
+    bool may_lag;               /* … and this replica may have yet to fetch it */
+    bool is_undecided;          /* the commit of a twin is */
     twins_cb *done;
     void *arg;
     struct replica *replica; /* NULL: it has no parts to fetch */
@@ -97,7 +98,7 @@ static void fate_found(void *arg, int code, struct error *error, enum part_fate 
     struct search *search = arg;
     if (code == 0 && fate == FATE_DROPPED)
         none_left(search);
-    else if (code == 0 && (fate == FATE_THINNED || search->has_claimed))
+    else if (code == 0 && !search->has_token && (fate == FATE_THINNED || search->has_claimed))
         rows_left_find(search->coord, search->xid, search->database, search->table, rows_found,
                        search);
     else
@@ -141,6 +142,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         else if (written_s < question.since_s)
             question.since_s = written_s;
     }
+    search->may_lag |= search->has_token && search->is_foreign && window->queued;
     search->may_lag &= !have_all_passed;
     if (code)
         search_end(search, code, error, TWINS_NONE);
@@ -165,6 +167,7 @@ static void claim_found(void *arg, const char *key, const struct part_claimed *c
     if (json_object_get(search->matched, key))
         return;
     search->has_claimed = true;
+    search->is_foreign |= !claimed->is_ours;
     search->may_lag |= search->replica && !claimed->is_ours;
     add_twin(search, key, "", claimed->block, claimed->written_s);
 }
@@ -290,6 +293,26 @@ static bool is_one_block(const struct chxa_part *parts, size_t n_parts)
     return is_one;
 }
 
+/* A retry fills the same partitions, so one claim stands for all. */
+static void find_token(struct search *search, const struct twins_question *question,
+                       const struct chxa_record *own, const struct chxa_part *parts, size_t n_parts)
+{
+    char digest[HASH_HEX_BYTES + 1];
+    const char *first = parts[0].partition_id;
+    for (size_t i = 1; i < n_parts; i++)
+        first = strcmp(parts[i].partition_id, first) < 0 ? parts[i].partition_id : first;
+    struct hash *hash = hash_new();
+    hash_text(hash, question->token);
+    hash_final(hash, digest);
+    char *key = mem_printf("%.*s %s", (int)CHXA_IDENTITY_DIGITS, digest, first);
+    json_object_set_new(search->staged, key, json_true());
+    free(key);
+    search->has_token = true;
+    search->claims = part_claims_new(search->coord, own, question->window_name, question->target,
+                                     search->staged, true);
+    part_claims_read(search->claims, claim_found, claims_read, search);
+}
+
 void twins_find(struct coord *coord, const struct twins_question *question, twins_cb *done,
                 void *arg)
 {
@@ -307,6 +330,11 @@ void twins_find(struct coord *coord, const struct twins_question *question, twin
                               .arg = arg};
     size_t n_parts = 0, n_asked = 0;
     struct chxa_part *parts = txn ? record_parts(&txn->record, target, &n_parts) : NULL;
+    if (question->token && n_parts) {
+        find_token(search, question, &txn->record, parts, n_parts);
+        free(parts);
+        return;
+    }
     for (; n_asked < n_parts && n_asked < ASKED_MAX; n_asked++) {
         char *key =
             mem_printf("%0*llx %s", (int)CHXA_IDENTITY_DIGITS,
@@ -322,7 +350,7 @@ void twins_find(struct coord *coord, const struct twins_question *question, twin
         return;
     }
     search->claims =
-        part_claims_new(coord, &txn->record, question->window_name, target, search->staged);
+        part_claims_new(coord, &txn->record, question->window_name, target, search->staged, false);
     ch_select_tables(coord->client, CH_ROW("n"), lag_read, search,
                      "SELECT countIf(inserts_in_queue > 0 OR log_max_index >= greatest(log_pointer,"
                      " 1)) FROM system.replicas WHERE database = %q AND table = %q",

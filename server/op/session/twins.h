@@ -26,6 +26,9 @@ struct twins_question {
     const char *xid; /* the open transaction that this process has staged the parts in */
     const struct chxa_target *target;
     const char *window_name; /* part_claims_window_name */
+    /* Or NULL. With one, the twin is an INSERT that has brought it here under another table's name,
+     * as before a RENAME, or through a Distributed table. */
+    const char *token;
 };
 
 /* An error is worth a retry. */

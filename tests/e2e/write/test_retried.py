@@ -594,3 +594,19 @@ def test_equal_inserts_that_do_not_wait_for_their_flush(engine, node):
         engine.query("SYSTEM FLUSH ASYNC INSERT QUEUE")
         found.append(engine.count(table))
     assert found == found[:1] * 3
+
+
+@pytest.mark.slow
+def test_a_token_that_comes_under_another_name(start_shards):
+    shards = start_shards(2, 1, implicit_transactions="true")
+    shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+
+    def send(place, table, token):
+        insert = f"INSERT INTO {shards.table(table)} VALUES ({place})"
+        return ask(shards.nodes[0 if table == "t" else place].url, body=insert, insert_deduplication_token=token).status
+
+    assert [send(1, "t", "a"), send(1, "t_local", "a"), send(0, "t_local", "b"), send(0, "t", "b")] == [200, 422] * 2
+    shards.query_all("RENAME TABLE {db}.t_local TO {db}.renamed")
+    assert (send(0, "renamed", "b"), shards.counts("renamed")) == (422, [1, 1])
+    shards.query_all("TRUNCATE TABLE {db}.renamed")
+    assert (send(0, "renamed", "b"), shards.counts("renamed")) == (200, [1, 0])
