@@ -68,8 +68,9 @@ static bool deduplicates(const struct dedup_insert *insert, const struct caller_
         return has_value(insert, profile, "deduplicate_insert", "enable");
     /* On servers without deduplicate_insert, insert_deduplicate rules asynchronous INSERTs too. But
      * it compares whole flushes, and a client that does not wait gets its equal INSERTs into one. */
+    const char *token = insert->setting(insert->arg, INSERT_TOKEN);
     bool is_queued = !selects && has_value(insert, profile, "async_insert", "1 true");
-    if (is_queued && insert->text &&
+    if (is_queued && (token == NULL || *token == '\0') &&
         has_value(insert, profile, "wait_for_async_insert", "0 false") &&
         !has_value(insert, profile, "async_insert_deduplicate", "1 true"))
         return false;
