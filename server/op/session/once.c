@@ -280,8 +280,13 @@ static void find_overlap(struct once *once)
 
 static void claimed(void *arg, const struct coord_reply *reply)
 {
-    if (!has_failed(arg, reply))
-        find_overlap(arg);
+    struct once *once = arg;
+    if (has_failed(once, reply))
+        return;
+    if (strcmp(reply->record->owner, once->coord->config->node) != 0)
+        once_fail(once, CHXA_E_BUSY, "Another node is storing equal rows");
+    else
+        find_overlap(once);
 }
 
 /* It comes before the claims of its parts, so the repeat after a crash rolls their claimant back. */
