@@ -43,7 +43,8 @@ struct once {
     bool is_sharded;   /* then the table is that of this node's shard, or NULL */
     bool is_alone;     /* its success promises no more than the rows of that table */
     struct chxa_target
-        router; /* the names of its Distributed table, if that fills `table` itself */
+        router;        /* the names of its Distributed table, if that fills `table` itself */
+    uint64_t own_rows; /* of that share */
     bool is_repeat;
     enum overlap overlap;
     struct error unanswered; /* why that is not known */
@@ -363,12 +364,20 @@ static void own_rows_found(void *arg, int code, struct error *error, enum rows_l
         once_refuse(once, once->doubt);
 }
 
-/* An equal statement may make other rows, as a SELECT does. With a steady key, equal rows would be on
- * the same shard as before. So if ours lacks all of its share, the batch is another one. */
+/* True if the first try of an equal batch has given our shard some of its present rows. With rand(),
+ * the chance against that must be below exp(-64): less than that of two equal hashes. */
+static bool meets_first_try(const struct once *once, const char *key)
+{
+    double rows = (double)once->own_rows;
+    return outbox_key_is_steady(key) ||
+           (strcmp(key, "rand()") == 0 && rows * rows >= 64 * (double)once->totals.rows);
+}
+
+/* An equal statement may make other rows, as a SELECT does. Our own shard can tell. */
 static void router_loaded(void *arg, int code, struct error *error, struct ch_table *table)
 {
     struct once *once = arg;
-    if (code == 0 && table->route && outbox_key_is_steady(table->route->key))
+    if (code == 0 && table->route && meets_first_try(once, table->route->key))
         rows_left_find(once->coord, once->own.xid, once->database, once->table, own_rows_found,
                        once);
     else
@@ -637,6 +646,7 @@ void once_commit(struct coord *coord, const struct dedup_insert *insert, struct 
                     filled->quorum <= 1 && record->quorum <= 1,
         .token = has_token ? mem_strdup(token) : NULL,
         .totals = chxa_record_totals(record),
+        .own_rows = stored ? stored->rows : 0,
         .viewed = sum_of_views(record),
         .selects = insert->head->source == INSERT_SELECT,
         .needed_scope = filled->view ? DEDUP_VIEWS_TOO : DEDUP_TABLE,

@@ -556,13 +556,14 @@ def test_an_equal_select_of_other_rows_into_a_distributed_table(start_shards):
     shards = start_shards(2, 1, **ONCE)
     source = shards.engines[0].make("source", "k UInt32", PLAIN)
     for name, key in ("steady", "k"), ("random", "rand()"):
-        insert = f"INSERT INTO {shards.make(name, 'k UInt32', key=key, engine='ReplicatedMergeTree')} SELECT * FROM {source}"
-        for start in (0, 100) if name == "steady" else (0,):
+        table = shards.make(name, "k UInt32", key=key, engine="ReplicatedMergeTree")
+        insert = f"INSERT INTO {table} SELECT * FROM {source} ORDER BY ALL"
+        for start in 0, 1000:
             shards.engines[0].query(f"TRUNCATE TABLE {source}")
-            shards.engines[0].query(f"INSERT INTO {source} SELECT number FROM numbers({start}, 4)")
+            shards.engines[0].query(f"INSERT INTO {source} SELECT number FROM numbers({start}, 1000)")
             ask(shards.nodes[0].url, body=insert).ok()
             assert is_refused(shards.nodes[0], insert)
-    assert (shards.counts("steady_local"), sum(shards.counts("random_local"))) == ([4, 4], 4)
+    assert (shards.counts("steady_local"), sum(shards.counts("random_local"))) == ([1000, 1000], 2000)
 
 
 @pytest.mark.slow
