@@ -586,6 +586,8 @@ def test_rows_that_a_merge_has_cancelled_do_not_come_back(engine, node, definiti
 @pytest.mark.slow
 @pytest.mark.both_pairs
 def test_equal_inserts_that_do_not_wait_for_their_flush(engine, node):
+    if hashes_blocks(engine):
+        pytest.skip("it compares each INSERT of a flush")
     settings = {"async_insert": 1, "wait_for_async_insert": 0, "async_insert_use_adaptive_busy_timeout": 0}
     found = []
     for send in over_http(engine.server.url), *senders(engine, node):
