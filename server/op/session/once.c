@@ -125,15 +125,22 @@ static void look_again(uv_timer_t *pause)
         find_overlap(once);
 }
 
+/* False if it has waited long enough. */
+static bool has_paused(struct once *once)
+{
+    if (once->n_pauses++ >= PAUSES_MAX)
+        return false;
+    uv_timer_start(&once->pause, look_again, PAUSE_MS, 0);
+    return true;
+}
+
 /* Its own transaction is still open. */
 static void once_fail(struct once *once, int code, const char *cause)
 {
     struct error error = {0};
     bool may_pass = code == CHXA_E_BUSY || code == CHXA_E_NOT_OWNER || code == CHXA_E_WRONG_STATE;
-    if (may_pass && (once->claim || once->unanswered.code) && once->n_pauses++ < PAUSES_MAX) {
-        uv_timer_start(&once->pause, look_again, PAUSE_MS, 0);
+    if (may_pass && (once->claim || once->unanswered.code) && has_paused(once))
         return;
-    }
     error_set(&error, CHXA_E_BUSY,
               "chxad cannot tell yet whether these rows repeat an INSERT: try again. %s", cause);
     once_end(once,
@@ -336,6 +343,10 @@ static void judged(void *arg, int code, struct error *error, enum dedup_verdict 
     struct once *once = arg;
     (void)is_unpartitioned, (void)has_window;
     once->is_repeat = verdict == DEDUP_DROPS;
+    /* A replica that has yet to read its log has no tasks, and so does not seem to lag. */
+    bool is_foreign = strcmp(once->committed.owner, once->coord->config->node) != 0;
+    if (code == 0 && verdict == DEDUP_UNKNOWN && is_foreign && has_paused(once))
+        return;
     if (code)
         once_fail(once, code, error_message(error));
     else if (verdict == DEDUP_LAGS)
