@@ -116,6 +116,6 @@ def test_at_another_replica_and_over_shards(start_shards):
     local = shards.table("t_local")
     for target, rows, expected in ((table, "(0), (1)", [1, 1, 1, 1]), (local, "(2)", [2, 2, 1, 1])):
         for one in (shards.nodes[0], shards.nodes[0], shards.nodes[1]):
-            ask(one.url, body=f"INSERT INTO {target} VALUES {rows}", insert_deduplication_token="a").ok()
+            ask(one.url, body=f"INSERT INTO {target} VALUES {rows}", insert_deduplication_token=target).ok()
             shards.query_all(f"SYSTEM SYNC REPLICA {local}")
         assert shards.counts("t_local") == expected
