@@ -541,7 +541,7 @@ def test_a_retry_while_the_first_try_runs_at_another_node(start_shards, name):
 @pytest.mark.slow
 def test_a_prompt_repeat_at_another_replica_succeeds(start_shards):
     shards = start_shards(1, 2, **ONCE)
-    shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    shards.make("t", "k UInt32", order=f"ORDER BY k SETTINGS {NO_MERGES}", engine="ReplicatedMergeTree")
     local, sends = shards.table("t_local"), [over_http(one.url) for one in shards.nodes]
     for key in range(5):
         for send in sends:
