@@ -10,12 +10,19 @@
 #include "op/session/overlap.h"
 #include "op/session/part_claims.h"
 #include "op/session/rerun.h"
+#include "op/session/rows_left.h"
 #include "op/session/session_state.h"
+#include "proto/member.h"
 #include "record/record_branch.h"
+#include "scratch/outbox.h"
 #include "tables/table_window.h"
 
 #include <stdlib.h>
 #include <string.h>
+
+/* Many clients do not retry, and a fetch or another node's commit seldom takes longer. */
+#define PAUSE_MS   100U
+#define PAUSES_MAX 20U
 
 struct once {
     TAILQ_ENTRY(once) link; /* once it has the name of its claim */
@@ -35,16 +42,22 @@ struct once {
     const char *doubt; /* why an equal batch cannot be dropped; or NULL */
     bool is_sharded;   /* then the table is that of this node's shard, or NULL */
     bool is_alone;     /* its success promises no more than the rows of that table */
+    struct chxa_target
+        router;        /* the names of its Distributed table, if that fills `table` itself */
+    uint64_t own_rows; /* of that share */
     bool is_repeat;
     enum overlap overlap;
-    char *unanswered; /* why that is not known; or NULL */
-    char *token;      /* or NULL. With one, only the overlap counts: there is no claim */
+    struct error unanswered; /* why that is not known */
+    char *token;             /* or NULL. With one, only the overlap counts: there is no claim */
     bool is_async;
+    uv_timer_t pause;
+    unsigned n_pauses;
     coord_cb *done;
     void *arg;
 };
 
 static coord_cb claim_read, dropped;
+static void find_overlap(struct once *once);
 
 static const char *user_of(const struct chxa_record *record)
 {
@@ -70,6 +83,11 @@ static struct once *first_of(const struct coord *coord, const char *claim)
 
 /* ---- the end ---- */
 
+static void pause_closed(uv_handle_t *pause)
+{
+    free(pause->data);
+}
+
 static void once_end(void *arg, const struct coord_reply *reply)
 {
     struct once *once = arg;
@@ -87,16 +105,42 @@ static void once_end(void *arg, const struct coord_reply *reply)
     json_decref(once->parts);
     free(once->database);
     free(once->table);
+    chxa_target_clear(&once->router);
     free(once->claim);
     free(once->token);
-    free(once->unanswered);
-    free(once);
+    error_clear(&once->unanswered);
+    uv_close((uv_handle_t *)&once->pause, pause_closed);
+}
+
+static void look_again(uv_timer_t *pause)
+{
+    struct once *once = pause->data;
+    json_decref(once->earlier);
+    once->earlier = NULL;
+    once->overlap = OVERLAP_NONE;
+    error_clear(&once->unanswered);
+    if (once->claim)
+        coord_get(once->coord, once->claim, claim_read, once);
+    else
+        find_overlap(once);
+}
+
+/* False if it has waited long enough. */
+static bool has_paused(struct once *once)
+{
+    if (once->n_pauses++ >= PAUSES_MAX)
+        return false;
+    uv_timer_start(&once->pause, look_again, PAUSE_MS, 0);
+    return true;
 }
 
 /* Its own transaction is still open. */
-static void once_fail(struct once *once, const char *cause)
+static void once_fail(struct once *once, int code, const char *cause)
 {
     struct error error = {0};
+    bool may_pass = code == CHXA_E_BUSY || code == CHXA_E_NOT_OWNER || code == CHXA_E_WRONG_STATE;
+    if (may_pass && (once->claim || once->unanswered.code) && has_paused(once))
+        return;
     error_set(&error, CHXA_E_BUSY,
               "chxad cannot tell yet whether these rows repeat an INSERT: try again. %s", cause);
     once_end(once,
@@ -125,7 +169,8 @@ static void once_refuse(struct once *once, const char *cause)
 static bool has_failed(struct once *once, const struct coord_reply *reply)
 {
     if (reply->code || reply->pending)
-        once_fail(once, reply->code ? error_message(reply->error) : "That INSERT has not ended");
+        once_fail(once, reply->code,
+                  reply->code ? error_message(reply->error) : "That INSERT has not ended");
     return reply->code || reply->pending;
 }
 
@@ -200,8 +245,8 @@ static void store_nothing(void *arg, const struct coord_reply *claim_ended)
 {
     struct once *once = arg;
     (void)claim_ended;
-    if (once->unanswered)
-        once_fail(once, once->unanswered);
+    if (once->unanswered.code)
+        once_fail(once, once->unanswered.code, error_message(&once->unanswered));
     else if (once->overlap == OVERLAP_ALL && once->is_alone)
         drop_as_directly(once);
     else if (once->overlap == OVERLAP_ALL)
@@ -211,6 +256,8 @@ static void store_nothing(void *arg, const struct coord_reply *claim_ended)
         once_refuse(once, once->token ? "a direct INSERT had its token, but the table may not have "
                                         "all of its rows"
                                       : "the table has some of its rows from a direct INSERT");
+    else if (once->token)
+        once_refuse(once, "its token has reached this table before, under another table's name");
     else if (once->overlap == OVERLAP_ITSELF)
         once_refuse(once, "its rows make several equal parts, of which ClickHouse keeps one");
     else
@@ -222,7 +269,8 @@ static void overlap_found(void *arg, int code, const struct error *error, enum o
 {
     struct once *once = arg;
     once->overlap = found;
-    once->unanswered = code ? mem_strdup(error_message(error)) : NULL;
+    if (code)
+        error_set(&once->unanswered, code, "%s", error_message(error));
     if (code == 0 && found == OVERLAP_NONE)
         commit(once->coord, once->caller, once->own.xid, once->claim ? committed : once_end, once);
     else if (once->claim)
@@ -240,8 +288,13 @@ static void find_overlap(struct once *once)
 
 static void claimed(void *arg, const struct coord_reply *reply)
 {
-    if (!has_failed(arg, reply))
-        find_overlap(arg);
+    struct once *once = arg;
+    if (has_failed(once, reply))
+        return;
+    if (strcmp(reply->record->owner, once->coord->config->node) != 0)
+        once_fail(once, CHXA_E_BUSY, "Another node is storing equal rows");
+    else
+        find_overlap(once);
 }
 
 /* It comes before the claims of its parts, so the repeat after a crash rolls their claimant back. */
@@ -290,8 +343,14 @@ static void judged(void *arg, int code, struct error *error, enum dedup_verdict 
     struct once *once = arg;
     (void)is_unpartitioned, (void)has_window;
     once->is_repeat = verdict == DEDUP_DROPS;
-    if (code || verdict == DEDUP_LAGS)
-        once_fail(once, code ? error_message(error) : "This replica may not have its rows yet");
+    /* A replica that has yet to read its log has no tasks, and so does not seem to lag. */
+    bool is_foreign = strcmp(once->committed.owner, once->coord->config->node) != 0;
+    if (code == 0 && verdict == DEDUP_UNKNOWN && is_foreign && has_paused(once))
+        return;
+    if (code)
+        once_fail(once, code, error_message(error));
+    else if (verdict == DEDUP_LAGS)
+        once_fail(once, CHXA_E_BUSY, "This replica may not have its rows yet");
     else if (verdict == DEDUP_UNKNOWN)
         once_refuse(once, "only some of the earlier rows may be left in the table, or in its "
                           "deduplication window");
@@ -305,14 +364,48 @@ static void judged(void *arg, int code, struct error *error, enum dedup_verdict 
         claim_anew(once);
 }
 
-/* We see no window of another shard, so only the end of all its rows frees a batch. */
+static void own_rows_found(void *arg, int code, struct error *error, enum rows_left left)
+{
+    struct once *once = arg;
+    if (code)
+        once_fail(once, code, error_message(error));
+    else if (left == LEFT_NONE)
+        claim_anew(once);
+    else
+        once_refuse(once, once->doubt);
+}
+
+/* True if the first try of an equal batch has given our shard some of its present rows. With rand(),
+ * the chance against that must be below exp(-64): less than that of two equal hashes. */
+static bool meets_first_try(const struct once *once, const char *key)
+{
+    double rows = (double)once->own_rows;
+    return outbox_key_is_steady(key) ||
+           (strcmp(key, "rand()") == 0 && rows * rows >= 64 * (double)once->totals.rows);
+}
+
+/* An equal statement may make other rows, as a SELECT does. Our own shard can tell. */
+static void router_loaded(void *arg, int code, struct error *error, struct ch_table *table)
+{
+    struct once *once = arg;
+    if (code == 0 && table->route && meets_first_try(once, table->route->key))
+        rows_left_find(once->coord, once->own.xid, once->database, once->table, own_rows_found,
+                       once);
+    else
+        own_rows_found(once, code, error, LEFT_SOME);
+}
+
+/* We see no window of another shard, so only the end of all its rows frees an equal batch. */
 static void shards_judged(void *arg, int code, struct error *error, enum rerun_verdict verdict)
 {
     struct once *once = arg;
     if (code)
-        once_fail(once, error_message(error));
+        once_fail(once, code, error_message(error));
     else if (verdict == RERUN_NEW)
         claim_anew(once);
+    else if (once->router.table)
+        table_cache_load(once->coord->tables, &once->coord->caps, TABLE_KNOWN,
+                         once->router.database, once->router.table, NULL, router_loaded, once);
     else
         once_refuse(once, once->doubt);
 }
@@ -414,7 +507,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
 {
     struct once *once = arg;
     if (code)
-        once_fail(once, error_message(error));
+        once_fail(once, code, error_message(error));
     else if (window->blocks == 0 && once->is_sharded)
         find_overlap(once);
     else if (window->blocks == 0)
@@ -431,7 +524,7 @@ static void scope_found(void *arg, int code, struct error *error, enum dedup_sco
     once->scope = scope;
     once->is_async = is_async;
     if (code)
-        once_fail(once, error_message(error));
+        once_fail(once, code, error_message(error));
     else if (scope < once->needed_scope)
         commit(coord, once->caller, once->own.xid, once_end, once);
     else if (once->token)
@@ -476,6 +569,18 @@ static const struct chxa_write *own_share(const struct chxa_record *record)
         if (record->writes[i].n_parts && chxa_is_share(record, record->writes[i].write_id))
             return &record->writes[i];
     return NULL;
+}
+
+/* False if rows go on through another Distributed table. */
+static bool has_one_hop(const struct chxa_write *write)
+{
+    json_t *shares = json_loads(write->shares, 0, NULL);
+    bool has_one = true;
+    for (size_t i = 1; i < json_array_size(shares); i++)
+        has_one &= strcmp(member_text(json_array_get(shares, i), "table"),
+                          member_text(json_array_get(shares, 0), "table")) == 0;
+    json_decref(shares);
+    return has_one;
 }
 
 static const char *doubt_about(const struct dedup_insert *insert, const struct chxa_write *filled)
@@ -552,12 +657,18 @@ void once_commit(struct coord *coord, const struct dedup_insert *insert, struct 
                     filled->quorum <= 1 && record->quorum <= 1,
         .token = has_token ? mem_strdup(token) : NULL,
         .totals = chxa_record_totals(record),
+        .own_rows = stored ? stored->rows : 0,
         .viewed = sum_of_views(record),
         .selects = insert->head->source == INSERT_SELECT,
         .needed_scope = filled->view ? DEDUP_VIEWS_TOO : DEDUP_TABLE,
         .done = done,
         .arg = arg,
     };
+    if (once->is_sharded && stored && !stored->view && !filled->view && has_one_hop(filled))
+        once->router = (struct chxa_target){.database = mem_strdup(filled->target.database),
+                                            .table = mem_strdup(filled->target.table)};
+    uv_timer_init(coord->loop, &once->pause);
+    once->pause.data = once;
     if (has_token) {
         hash_free(sent);
     } else {

@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """With implicit_deduplication, a batch that is sent again is stored as often as by a direct INSERT."""
 
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 from callers import new_name
@@ -506,3 +509,107 @@ def test_at_a_replica_of_another_name(engine, node):
         ask(node.url, body=ROW, query=INSERT.format(table)).ok()
         engine.query(f"SYSTEM SYNC REPLICA {replicas.there}")
     assert engine.count(replicas.there) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["insert_deduplication_token", "query_id"])
+def test_a_retry_while_the_first_try_runs_at_another_node(start_shards, name):
+    shards = start_shards(1, 2, implicit_transactions="true")
+    shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    first, second = (one.url for one in shards.nodes)
+    request = {"query": f"INSERT INTO {shards.table('t_local')} FORMAT TSV", name: "a"}
+    rows, may_end = b"1\n" * 1000000, threading.Event()
+
+    def slowly():
+        yield rows
+        may_end.wait(60)
+
+    with ThreadPoolExecutor(1) as pool:
+        running = pool.submit(ask, first, body=slowly(), **request)
+        try:
+            until(lambda: Client(first).list(unfinished=1).ok()["transactions"])
+            reply = ask(second, body=b"1\n", **request)
+        finally:
+            may_end.set()
+        running.result().ok()
+    assert reply.status == 503, reply.body
+    until(lambda: ask(second, body=rows, **request).status == 200)
+    shards.query_all("SYSTEM SYNC REPLICA {db}.t_local")
+    assert shards.counts("t_local") == [1000000] * 2
+
+
+@pytest.mark.slow
+def test_a_prompt_repeat_at_another_replica_succeeds(start_shards):
+    shards = start_shards(1, 2, **ONCE)
+    shards.make("t", "k UInt32", order=f"ORDER BY k SETTINGS {NO_MERGES}", engine="ReplicatedMergeTree")
+    local, sends = shards.table("t_local"), [over_http(one.url) for one in shards.nodes]
+    for key in range(5):
+        for send in sends:
+            send(local, [key])
+        at_once(2, lambda place, key=key: sends[place](local, [key + 10]))
+    shards.query_all(f"SYSTEM SYNC REPLICA {local}")
+    assert shards.counts("t_local") == [10, 10]
+
+
+@pytest.mark.slow
+def test_an_equal_select_of_other_rows_into_a_distributed_table(start_shards):
+    shards = start_shards(2, 1, **ONCE)
+    source = shards.engines[0].make("source", "k UInt32", PLAIN)
+    for name, key in ("steady", "k"), ("random", "rand()"):
+        table = shards.make(name, "k UInt32", key=key, engine="ReplicatedMergeTree")
+        insert = f"INSERT INTO {table} SELECT * FROM {source} ORDER BY ALL"
+        for start in 0, 1000:
+            shards.engines[0].query(f"TRUNCATE TABLE {source}")
+            shards.engines[0].query(f"INSERT INTO {source} SELECT number FROM numbers({start}, 1000)")
+            ask(shards.nodes[0].url, body=insert).ok()
+            assert is_refused(shards.nodes[0], insert)
+    assert (shards.counts("steady_local"), sum(shards.counts("random_local"))) == ([1000, 1000], 2000)
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("definition", [WINDOW, REPLICATED], ids=["window", "replicated"])
+def test_rows_that_a_merge_has_cancelled_do_not_come_back(engine, node, definition):
+    for token in "", "a":
+        for removal in "OPTIMIZE TABLE {} FINAL", "TRUNCATE TABLE {}":
+            found = []
+            for url in engine.server.url, node.url:
+                table = engine.make(new_name(), "k UInt32, v Int32", definition.replace("Merge", "SummingMerge"))
+                ask(url, body=f"INSERT INTO {table} VALUES (1, 5)", insert_deduplication_token=token).ok()
+                ask(url, body=f"INSERT INTO {table} VALUES (1, {-5 if 'OPTIMIZE' in removal else 1})").ok()
+                engine.query(removal.format(table))
+                ask(url, body=f"INSERT INTO {table} VALUES (1, 5)", insert_deduplication_token=token)
+                found.append(engine.value(f"SELECT sum(v) FROM {table}"))
+            assert found[0] == found[1], (token, removal)
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+def test_equal_inserts_that_do_not_wait_for_their_flush(engine, node):
+    if hashes_blocks(engine):
+        pytest.skip("it compares each INSERT of a flush")
+    settings = {"async_insert": 1, "wait_for_async_insert": 0, "async_insert_use_adaptive_busy_timeout": 0}
+    found = []
+    for send in over_http(engine.server.url), *senders(engine, node):
+        table = engine.make(new_name(), "k UInt32", REPLICATED)
+        for _ in range(2):
+            send(table, A, async_insert_busy_timeout_ms=60000, **settings)
+        engine.query("SYSTEM FLUSH ASYNC INSERT QUEUE")
+        found.append(engine.count(table))
+    assert found == found[:1] * 3
+
+
+@pytest.mark.slow
+def test_a_token_that_comes_under_another_name(start_shards):
+    shards = start_shards(2, 1, implicit_transactions="true")
+    shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+
+    def send(place, table, token):
+        insert = f"INSERT INTO {shards.table(table)} VALUES ({place})"
+        return ask(shards.nodes[0 if table == "t" else place].url, body=insert, insert_deduplication_token=token).status
+
+    assert [send(1, "t", "a"), send(1, "t_local", "a"), send(0, "t_local", "b"), send(0, "t", "b")] == [200, 422] * 2
+    shards.query_all("RENAME TABLE {db}.t_local TO {db}.renamed")
+    assert (send(0, "renamed", "b"), shards.counts("renamed")) == (422, [1, 1])
+    shards.query_all("TRUNCATE TABLE {db}.renamed")
+    assert (send(0, "renamed", "b"), shards.counts("renamed")) == (200, [1, 0])
