@@ -293,20 +293,17 @@ static bool is_one_block(const struct chxa_part *parts, size_t n_parts)
     return is_one;
 }
 
-/* A retry fills the same partitions, so one claim stands for all. */
+/* ClickHouse knows a token in each partition, whatever the rows are. */
 static void find_token(struct search *search, const struct twins_question *question,
                        const struct chxa_record *own, const struct chxa_part *parts, size_t n_parts)
 {
     char digest[HASH_HEX_BYTES + 1];
-    const char *first = parts[0].partition_id;
-    for (size_t i = 1; i < n_parts; i++)
-        first = strcmp(parts[i].partition_id, first) < 0 ? parts[i].partition_id : first;
-    struct hash *hash = hash_new();
-    hash_text(hash, question->token);
-    hash_final(hash, digest);
-    char *key = mem_printf("%.*s %s", (int)CHXA_IDENTITY_DIGITS, digest, first);
-    json_object_set_new(search->staged, key, json_true());
-    free(key);
+    hash_of(question->token, strlen(question->token), digest);
+    for (size_t i = 0; i < n_parts; i++) {
+        char *key = mem_printf("%.*s %s", (int)CHXA_IDENTITY_DIGITS, digest, parts[i].partition_id);
+        json_object_set_new(search->staged, key, json_true());
+        free(key);
+    }
     search->has_token = true;
     search->claims = part_claims_new(search->coord, own, question->window_name, question->target,
                                      search->staged, true);

@@ -585,6 +585,22 @@ def test_rows_that_a_merge_has_cancelled_do_not_come_back(engine, node, definiti
 
 @pytest.mark.slow
 @pytest.mark.both_pairs
+def test_cancelled_rows_are_forgotten_with_their_empty_part(engine, node):
+    definition = f"{REPLICATED.replace('Merge', 'SummingMerge')} SETTINGS {EAGER[2:]}"
+    tables = {url: engine.make(new_name(), "k UInt32, v Int32", definition) for url in (engine.server.url, node.url)}
+    for url, table in tables.items():
+        for value in 5, -5:
+            ask(url, body=f"INSERT INTO {table} VALUES (1, {value})").ok()
+        engine.query(f"OPTIMIZE TABLE {table} FINAL")
+    parts = f"SELECT count() FROM system.parts WHERE database = '{engine.database}'"
+    until(lambda: engine.value(parts) == "0", seconds=60)
+    for url, table in tables.items():
+        ask(url, body=f"INSERT INTO {table} VALUES (1, 5)").ok()
+        assert engine.count(table) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
 def test_equal_inserts_that_do_not_wait_for_their_flush(engine, node):
     if hashes_blocks(engine):
         pytest.skip("it compares each INSERT of a flush")
@@ -597,6 +613,16 @@ def test_equal_inserts_that_do_not_wait_for_their_flush(engine, node):
         engine.query("SYSTEM FLUSH ASYNC INSERT QUEUE")
         found.append(engine.count(table))
     assert found == found[:1] * 3
+
+
+@pytest.mark.slow
+def test_a_token_is_known_in_each_partition_after_a_rename(engine, node):
+    table = engine.make("t", "k UInt32", REPLICATED.format(database=engine.database, table="t"))
+    renamed = engine.table("u")
+    over_http(node.url)(table, [1, 2], insert_deduplication_token="a")
+    engine.query(f"RENAME TABLE {table} TO {renamed}")
+    assert is_refused(node, f"INSERT INTO {renamed} SETTINGS insert_deduplication_token = 'a' VALUES (1)")
+    assert engine.count(renamed) == 2
 
 
 @pytest.mark.slow
