@@ -240,10 +240,16 @@ void txn_note_caused(struct txn *txn, unsigned causes, const char *format, ...)
     va_end(args);
 }
 
+/* What the clean-up after a commit waits for is no concern of its clients. */
+static bool shows_note(const struct txn *txn)
+{
+    return txn->note && txn->record.state != CHXA_COMMITTED;
+}
+
 unsigned txn_causes(const struct txn *txn)
 {
     unsigned stored = txn->record.causes, doubt = store_restored_cause(txn);
-    if (txn->note)
+    if (shows_note(txn))
         return txn->note_causes | doubt | (stored & (CAUSES_HAZARD | CAUSES_OF_RESTORE));
     return doubt | (doubt && !txn->record.blocked ? stored & CAUSES_OF_RESTORE : stored);
 }
@@ -251,7 +257,7 @@ unsigned txn_causes(const struct txn *txn)
 char *txn_reason(const struct txn *txn)
 {
     struct error lost = {0};
-    if (txn->newer || txn->note)
+    if (txn->newer || shows_note(txn))
         return mem_strdup(txn->newer ? txn->newer : txn->note);
     if (store_restored_reason(txn) && !txn->record.blocked)
         return mem_strdup(store_restored_reason(txn));

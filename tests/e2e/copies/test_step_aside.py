@@ -2,11 +2,13 @@
 """A node whose ClickHouse is dead or frozen lets the others stand in."""
 
 import concurrent.futures
+import contextlib
 import signal
 
 import pytest
 
 from rest import Client, at_once, until
+from servers import ClickHouseError
 from two_replicas import ROWS, Replicas, rows
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
@@ -71,6 +73,27 @@ def test_others_stand_in_for_any_user(start_machines, fault):
     for place in range(2):
         replicas.has(5 * ROWS, place)
     replicas.is_clean(0, 1)
+
+
+@pytest.mark.slow
+def test_a_commit_that_the_copy_has_made_waits_for_nothing(start_machines):
+    """The owner keeps its lock, for its ClickHouse answers the health checks."""
+    replicas = start(start_machines)
+    owner = replicas[0]
+    replicas.prepared("x")
+    config = owner.server.folder / "config.xml"
+    before = config.read_text()
+    config.write_text(before.replace("</clickhouse>", "<max_server_memory_usage>1</max_server_memory_usage></clickhouse>"))
+    try:
+        with contextlib.suppress(ClickHouseError):
+            owner.server.query("SYSTEM RELOAD CONFIG")
+        record = until(lambda: (answer := owner.client.commit("x")).status == 200 and answer.json)
+        assert (record["picked"], record["reason"]) == ("unsent", None)
+    finally:
+        owner.server.kill()
+        config.write_text(before)
+    mend(owner, "dead")
+    replicas.has(ROWS, 0)
 
 
 @pytest.mark.slow
