@@ -631,6 +631,8 @@ paths:
                       table: {type: string}
                       path: {type: string, description: The table's path in ZooKeeper.}
                       replica: {type: string, description: The name of the asking node's replica.}
+                      zookeeper: {type: string, description: The name of an auxiliary ZooKeeper.}
+                      mark: {type: string, description: A hash of what ZooKeeper says of that replica.}
       responses:
         "200":
           description: Its ClickHouse has another, writable replica of each. If not, the error is TARGET_UNSUPPORTED.

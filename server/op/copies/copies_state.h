@@ -9,7 +9,7 @@
 
 struct coord_copies {
     struct suspect *suspects; /* tables, for unfit.c; NULL before the first */
-    json_t *places;           /* {tables: the node that took their last copy} */
+    json_t *places;           /* {place_key: the node that took the last copy} */
     json_t *due; /* {node without a lock: {since, next: when its records are listed}}, monotonic */
     bool changing; /* a stand-in is changing a record; all such changes set the owner's epoch */
 };

@@ -162,7 +162,7 @@ static void tell_no_node(struct copy_make *make, const struct error *why)
     error_set(&make->op.error, CHXA_E_MEMBER_UNAVAILABLE,
               "cannot make a copy: no running node is on the machine of another replica of %s. "
               "Start one, or begin the transaction with copies_min = 1. If one runs, each of these "
-              "tables needs the same name there, and a view without TO the same UUID",
+              "tables needs the same name and ZooKeeper there, and a view without TO the same UUID",
               buf_str(&names));
     buf_clear(&names);
 }
@@ -175,6 +175,10 @@ static void place_known(void *arg, const char *node, const struct error *why)
     mem_replace(&make->node, node);
     if (node) {
         op_next(op);
+        return;
+    }
+    if (why && why->code == CHXA_E_CLICKHOUSE_UNAVAILABLE) { /* no reason to do with one copy */
+        note_failed(make, why->code, why);
         return;
     }
     if (op->error.code == 0 && (why == NULL || why->code == CHXA_E_TARGET_UNSUPPORTED))
@@ -192,12 +196,26 @@ static void place_known(void *arg, const char *node, const struct error *why)
     op_end(op, 0);
 }
 
+/* A node that has started again is asked again: its tables may be in another ZooKeeper now. */
+static char *place_key(const struct copy_make *make)
+{
+    size_t n;
+    const struct store_node *nodes = store_directory(make->op.coord->store, &n);
+    unsigned long long epochs = 0;
+    for (size_t i = 0; i < n; i++)
+        epochs += nodes[i].epoch;
+    char *tables = mem_made(json_dumps(make->replicas, JSON_COMPACT));
+    char *key = mem_printf("%llu %s", epochs, tables);
+    free(tables);
+    return key;
+}
+
 static void copy_make_place(struct op *op)
 {
     struct copy_make *make = (struct copy_make *)op;
     struct coord *coord = op->coord;
     if (make->key == NULL)
-        make->key = mem_made(json_dumps(make->replicas, JSON_COMPACT));
+        make->key = place_key(make);
     const char *last = json_string_value(json_object_get(coord->copies->places, make->key));
     if (op->txn->give_way)
         op_fail(op, CHXA_E_CANCELLED, "a rollback was asked for");

@@ -55,7 +55,7 @@ static void counted(void *arg, const struct ch_answer *answer)
     else
         error_set(&why, CHXA_E_MEMBER_UNAVAILABLE,
                   "it cannot have copies now: no running node is on the machine of another replica "
-                  "of %s, under the same name",
+                  "of %s, under the same name and in the same ZooKeeper",
                   json_array_size(inquiry->replicas) > 1 ? "each of its tables" : "it");
     conclude(inquiry, NULL, &why, true);
     error_clear(&why);
@@ -93,7 +93,7 @@ static void placed(void *arg, const char *node, const struct error *why)
         conclude(inquiry, node, NULL, false);
     else if (inquiry->coord->halted)
         conclude(inquiry, NULL, &(struct error){.code = CHXA_E_NOT_READY}, false);
-    else if (why->code == CHXA_E_MEMBER_UNAVAILABLE)
+    else if (why->code != CHXA_E_TARGET_UNSUPPORTED)
         tell_unanswered(inquiry, why);
     else
         count_replicas(inquiry);
