@@ -40,10 +40,10 @@ int insert_quorum_check(const struct ch_table *table, uint64_t quorum, uint64_t 
                          "a quorum of %llu cannot be reached: %s.%s is not replicated",
                          (unsigned long long)quorum, table->database, table->table);
     if (replicas < quorum)
-        return error_set(error, CHXA_E_SETTING_REFUSED,
-                         "a quorum of %llu cannot be reached: %s.%s has only %llu replica%s",
-                         (unsigned long long)quorum, table->database, table->table,
-                         (unsigned long long)replicas, replicas == 1 ? "" : "s");
+        return error_set_caused(error, CHXA_E_SETTING_REFUSED, CAUSE_REPLICAS_LACKING,
+                                "a quorum of %llu cannot be reached: %s.%s has only %llu replica%s",
+                                (unsigned long long)quorum, table->database, table->table,
+                                (unsigned long long)replicas, replicas == 1 ? "" : "s");
     return 0;
 }
 
@@ -65,17 +65,19 @@ static void counted(void *arg, int code, struct error *error, struct replica_cou
     uint64_t majority = asking->majority ? count.total / 2 + 1 : 0;
     uint64_t quorum = asking->number > majority ? asking->number : majority;
     if (code == 0 && count.total < asking->insert.listed)
-        code = error_set(error, CHXA_E_TARGET_UNSUPPORTED,
-                         "the shard lists %llu replicas without internal_replication, but %s.%s "
-                         "replicates to only %llu: give the table the same ZooKeeper path on all "
-                         "of them, or make it a plain MergeTree",
-                         (unsigned long long)asking->insert.listed, table->database, table->table,
-                         (unsigned long long)count.total);
+        code = error_set_caused(
+            error, CHXA_E_TARGET_UNSUPPORTED, CAUSE_REPLICAS_LACKING,
+            "the shard lists %llu replicas without internal_replication, but %s.%s "
+            "replicates to only %llu: give the table the same ZooKeeper path on all "
+            "of them, or make it a plain MergeTree",
+            (unsigned long long)asking->insert.listed, table->database, table->table,
+            (unsigned long long)count.total);
     if (code == 0 && count.total < asking->insert.copies)
-        code = error_set(error, CHXA_E_TARGET_UNSUPPORTED,
-                         "%s.%s cannot have copies: it has one replica. Add another, or begin the "
-                         "transaction with copies_min = 1",
-                         table->database, table->table);
+        code = error_set_caused(
+            error, CHXA_E_TARGET_UNSUPPORTED, CAUSE_REPLICAS_LACKING,
+            "%s.%s cannot have copies: it has one replica. Add another, or begin the "
+            "transaction with copies_min = 1",
+            table->database, table->table);
     if (code == 0)
         code = insert_quorum_check(table, quorum, count.total, error);
     if (code == 0 && quorum > 1 && count.active < quorum)

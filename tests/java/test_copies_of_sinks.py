@@ -7,6 +7,7 @@ from conftest import converse
 from connect_driver import Connect
 from flink_jobs import Jobs
 from jdbc_servers import calls_classes  # noqa: F401
+from rest import until
 from takeover import FAULTS, engine_name, pair  # noqa: F401
 
 pytestmark = pytest.mark.slow
@@ -77,6 +78,48 @@ def test_connect(pair, jars, fault, moment):  # noqa: F811
     finally:
         connect.send("reset")
     pair.has_once(20)
+
+
+def lacks_a_replica(pair, columns):  # noqa: F811
+    """Drops the second replica behind a Distributed table. Returns the function that creates it again."""
+    shards, server = pair.machines.shards, pair.survivor.server
+    shards.make("t", columns, "ORDER BY n", key="n", engine="ReplicatedMergeTree")
+    create = server.query(f"SHOW CREATE TABLE {shards.table('t_local')} FORMAT TSVRaw")
+    server.query(f"DROP TABLE {shards.table('t_local')} SYNC")
+    return lambda: server.query(create)
+
+
+def test_flink_outlasts_the_replacement_of_a_replica(pair, flink, classes, tmp_path):  # noqa: F811
+    replace = lacks_a_replica(pair, "n Int64, s String")
+    jobs = Jobs(flink, classes, pair.survivor.engine, [pair.gone.node], tmp_path)
+    job = jobs.start(rows=10, parallelism=1, copies=2, noCheckpoints="true", pause="row 11")  # in its second attempt
+    try:
+        output = ""
+        while not (line := job.stdout.readline()).startswith("paused "):
+            assert line, output[-6000:]
+            output += line
+        assert "it has one replica" in output
+        replace()
+        output += job.communicate("\n")[0]
+        assert job.returncode == 0, output[-6000:]
+    finally:
+        job.kill()
+    pair.has_once(10)
+
+
+@pytest.mark.parametrize("option", ["sink.copies", "sink.quorum"])
+def test_connect_outlasts_the_replacement_of_a_replica(pair, jars, option):  # noqa: F811
+    replace = lacks_a_replica(pair, "n UInt64")
+    connect = Connect(jars["connect"], pair.database)
+    try:
+        connect.append([{"n": n} for n in range(10)])
+        task = connect.start(pair.gone.node, {option: 2})
+        until(lambda: task.run(0.1)["paused"], seconds=60)
+        replace()
+        task.finish()
+    finally:
+        connect.send("reset")
+    pair.has_once(10)
 
 
 @pytest.mark.parametrize("fault", FAULTS)

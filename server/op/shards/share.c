@@ -483,8 +483,8 @@ static void written_here(void *arg, const struct coord_reply *reply)
     struct share *share = arg;
     struct error error = {0};
     if (reply->code)
-        error_set(&error, reply->code, "node %s: %s", share->attempt.node,
-                  error_message(reply->error));
+        error_set_caused(&error, reply->code, reply->error->causes & CAUSES_OF_SHARES,
+                         "node %s: %s", share->attempt.node, error_message(reply->error));
     member_answered(share, &error, reply->share);
 }
 
@@ -492,7 +492,9 @@ static void written_there(void *arg, const struct peer_answer *answer)
 {
     struct error error = {0};
     if (answer->code)
-        error_set(&error, code_for_client(answer->code), "%s", error_message(answer->error));
+        error_set_caused(&error, code_for_client(answer->code),
+                         answer->error->causes & CAUSES_OF_SHARES, "%s",
+                         error_message(answer->error));
     member_answered(arg, &error, answer->body);
 }
 

@@ -34,6 +34,9 @@
 #include "op/txn/txn.h"
 #include "tables/cluster.h"
 
+/* The causes of a member's error that its write passes on. The others would seem to be the owner's. */
+#define CAUSES_OF_SHARES CAUSE_REPLICAS_LACKING
+
 /* The write that has filled the outbox. It is in flight until all its shares have ended. */
 struct share_origin {
     struct txn *txn;

@@ -330,7 +330,8 @@ static void name_place(struct error *error, const struct share_result *result)
     if (result->code == CHXA_E_CLICKHOUSE_REJECTED && theirs && result->node)
         error_set(error, result->code, "%s (%s, node %s)", theirs, place, result->node);
     else
-        error_set(error, result->code, "%s: %s", place, text);
+        error_set_caused(error, result->code, result->error->causes & CAUSES_OF_SHARES, "%s: %s",
+                         place, text);
     free(place);
 }
 

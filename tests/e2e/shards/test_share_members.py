@@ -49,10 +49,8 @@ def test_a_replicated_table_gets_the_rows_at_one_member_and_with_its_quorum(shar
     table = make_replicated(shards, "copies")
     client = shards.client
     client.begin(xid).ok(201)
-    assert (
-        "shard 1"
-        in client.write(xid, insert(table), rows(range(3)), insert_quorum=3).fails("SETTING_REFUSED").error["message"]
-    )
+    error = client.write(xid, insert(table), rows(range(3)), insert_quorum=3).fails("SETTING_REFUSED").error
+    assert "shard 1" in error["message"] and error["causes"] == ["replicas_lacking"]
     client.write(xid, insert(table), rows(range(3)), insert_quorum=2).ok()
     assert members(client, xid) == ["n1"]
     client.commit(xid).ok()

@@ -370,6 +370,6 @@ final class Partition {
     }
 
     private static boolean passes(ChxaException e) {
-        return e.isRetryable() || e.needsRewrite() || e.code() == ErrorCode.INTERNAL;
+        return e.isRetryable() || e.needsRewrite() || e.lacksReplicas() || e.code() == ErrorCode.INTERNAL;
     }
 }

@@ -7,6 +7,7 @@ import java.util.List;
 public final class Causes {
     private static final String TIMED_OUT = "timed_out";
     private static final String CLICKHOUSE_AWAY = "clickhouse_away";
+    private static final String REPLICAS_LACKING = "replicas_lacking";
 
     private Causes() {
     }
@@ -18,6 +19,10 @@ public final class Causes {
 
     static boolean isClickHouseAway(Json error) {
         return of(error).contains(CLICKHOUSE_AWAY);
+    }
+
+    static boolean lacksReplicas(Json error) {
+        return of(error).contains(REPLICAS_LACKING);
     }
 
     private static List<?> of(Json object) {

@@ -85,6 +85,11 @@ public final class ChxaException extends IOException {
         return ROWS_LOST.contains(code);
     }
 
+    /** The table has too few replicas for the copies, the quorum or its shard. That passes if one is being replaced. */
+    public boolean lacksReplicas() {
+        return Causes.lacksReplicas(answer().object("error"));
+    }
+
     /** The node, or its ClickHouse, cannot be reached. One that is merely busy is not down. */
     public boolean isNodeDown() {
         return nodeDown;

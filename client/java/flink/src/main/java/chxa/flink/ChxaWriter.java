@@ -266,7 +266,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
                 + " has started, and this one ends. If both shall run, each needs a name of its own", e));
         }
         IOException error = new IOException(options.insert() + ": " + e.getMessage(), e);
-        if (FATAL.contains(e.code())) {
+        if (FATAL.contains(e.code()) && !e.lacksReplicas()) {
             throw new SuppressRestartsException(error);
         }
         if (e.code() == ErrorCode.SCHEMA_CHANGED && buffer != null) {
