@@ -83,7 +83,8 @@ def test_a_commit_that_the_copy_has_made_waits_for_nothing(start_machines):
     replicas.prepared("x")
     config = owner.server.folder / "config.xml"
     before = config.read_text()
-    config.write_text(before.replace("</clickhouse>", "<max_server_memory_usage>1</max_server_memory_usage></clickhouse>"))
+    limit = "<max_server_memory_usage>1</max_server_memory_usage>"
+    config.write_text(before.replace("</clickhouse>", f"{limit}</clickhouse>"))
     try:
         with contextlib.suppress(ClickHouseError):
             owner.server.query("SYSTEM RELOAD CONFIG")
