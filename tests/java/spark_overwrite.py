@@ -2,11 +2,13 @@
 """The tier spark: each way to overwrite replaces what it says, and no more."""
 
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import nullcontext
+from contextlib import closing, nullcontext
 
 import pytest
 
-from spark_fixtures import Target, add_file, engine, fails, spark  # noqa: F401
+from proxies import Relay
+from rest import split_url
+from spark_fixtures import Target, add_file, engine, fails, forwarding, spark  # noqa: F401
 from spark_session import run_stream, stream_of
 
 MODE = "spark.sql.sources.partitionOverwriteMode"
@@ -91,6 +93,38 @@ def test_replay_replaces_nothing(days, new):
         with fails("once:day has overwritten all", "another name"):
             days.save(new, mode, name="day", **more)
     assert days.rows() == OLD
+
+
+def test_another_overwrite_is_no_repeat_of_the_batch(days, new):
+    for ids in "1,3", "3,1":
+        days.save(new, "overwrite", name="loop", batch_id=0, overwrite=ids)
+    for mode, more in ("overwrite", {"overwrite": "2"}), ("append", {}):
+        with fails("once:loop has overwritten 1,3 as batch 0", "its own name"):
+            days.save(new.limit(0), mode, name="loop", batch_id=0, **more)
+    assert days.rows() == WRITTEN
+    days.save(new.limit(0), "overwrite", name="loop", batch_id=1, overwrite="2")
+    assert days.rows() == ALL
+
+
+class NeverForgets(Relay):
+    """Answers a DELETE as a node does while a shard is still rolling back."""
+
+    refused = 0
+
+    def passed(self, way, data, source, to):
+        if way != "up" or not data.startswith(b"DELETE "):
+            return super().passed(way, data, source, to)
+        self.refused += 1
+        body = b'{"error": {"code": "WRONG_STATE", "message": "it cannot be forgotten yet"}}'
+        source.sendall(b"HTTP/1.1 409 Conflict\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+        return True
+
+
+def test_a_rehearsal_that_cannot_be_forgotten_yet(engine, forwarding, new):
+    days = Days(engine, forwarding)
+    with closing(NeverForgets(split_url(forwarding.url))) as relay:
+        days.save(new, "overwrite", url=relay.url, overwrite="1")
+    assert relay.refused == 1 and days.rows() == WRITTEN
 
 
 def test_views(days, new):

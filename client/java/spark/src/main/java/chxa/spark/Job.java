@@ -76,13 +76,22 @@ final class Job implements BatchWrite, StreamingWrite {
         try {
             open("spark." + UUID.randomUUID(), "", Map.of());
             transaction.rollback();
-            transaction.forget();
+            forget(transaction);
             transaction = null;
             writes.clear();
         } catch (ChxaException e) {
             throw failure(e);
         } finally {
             rollBack();
+        }
+    }
+
+    /** The node refuses while a shard is still rolling back. Its retention then removes the record. */
+    private static void forget(Transaction ended) {
+        try {
+            ended.forget();
+        } catch (ChxaException e) {
+            LOG.debug("cannot forget {}: {}", ended.id(), e.getMessage());
         }
     }
 
@@ -190,7 +199,7 @@ final class Job implements BatchWrite, StreamingWrite {
     @Override
     public void commit(long batch, WriterCommitMessage[] messages) {
         if (batch <= lastBatch) {
-            sink.requireRepeat(batch, lastBatch); // Spark calls abort
+            sink.requireRepeat(batch, lastBatch, overwrite); // Spark calls abort
             LOG.warn("an earlier run has committed {}{}, so this run is a replay and loads nothing into {}", sink.name,
                 sink.isStream || options.has("batch-id") ? " up to batch " + lastBatch : "", options.tableName());
             rollBack();

@@ -10,7 +10,8 @@ import java.nio.charset.StandardCharsets;
 import java.security.MessageDigest;
 import java.security.NoSuchAlgorithmException;
 import java.time.Duration;
-import java.util.Objects;
+import java.util.List;
+import java.util.Set;
 import java.util.UUID;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -33,6 +34,7 @@ final class Sink {
     private final Options options;
     private String batchTime = ""; // as in the id, with its dot; "": not known
     private String lastBatchTime = "";
+    private String lastOverwrite; // null: it appended
 
     private Sink(String name, boolean isStream, Options options) {
         this.name = name;
@@ -113,6 +115,7 @@ final class Sink {
         String last = checkpoint.text("xid").replaceFirst(".*:", "");
         lastBatchTime = last.substring(0, last.indexOf('.') + 1);
         Json meta = checkpoint.object("meta");
+        lastOverwrite = meta.text("overwrite");
         String wayOut = ". Use another name, or free this one with `chxa retire " + name + "`";
         if (!isStream) {
             Options.require(meta.text("table") != null,
@@ -121,11 +124,18 @@ final class Sink {
                 name + " has loaded the table " + meta.text("table") + wayOut);
             Options.require(options.has("batch-id") == (meta.get("batch") != null),
                 name + " was used " + (options.has("batch-id") ? "without" : "with") + " batch-id" + wayOut);
-            String earlier = meta.text("overwrite");
-            Options.require(options.has("batch-id") || Objects.equals(earlier, overwrite),
-                name + (earlier == null ? " has appended" : " has overwritten " + earlier) + wayOut);
+            Options.require(options.has("batch-id") || idsOf(lastOverwrite).equals(idsOf(overwrite)),
+                name + lastDeed() + wayOut);
         }
         return meta.number("batch");
+    }
+
+    private static Set<String> idsOf(String overwrite) {
+        return overwrite == null ? Set.of() : Set.copyOf(List.of(overwrite.split(",")));
+    }
+
+    private String lastDeed() {
+        return lastOverwrite == null ? " has appended" : " has overwritten " + lastOverwrite;
     }
 
     /** In base 36, so that it fits after the longest name. */
@@ -142,7 +152,7 @@ final class Sink {
      *
      * @throws IllegalStateException if its rows may be new
      */
-    void requireRepeat(long batch, long lastBatch) {
+    void requireRepeat(long batch, long lastBatch, String overwrite) {
         boolean isSame = batch == lastBatch
             && (batchTime.isEmpty() || lastBatchTime.isEmpty() || batchTime.equals(lastBatchTime));
         if (!isSame && !isStream && !options.has("batch-id") && Execution.readsMicroBatch()) {
@@ -154,6 +164,10 @@ final class Sink {
                 + batch + " is not a repeat of that one. The stream's checkpoint is new, was reset, or is an older "
                 + "copy. Go back to the right checkpoint. Or, to load all that this one reads, even rows that "
                 + options.tableName() + " has already, run `chxa retire " + name + "`");
+        }
+        if (batch == lastBatch && !isStream && !idsOf(lastOverwrite).equals(idsOf(overwrite))) {
+            throw new IllegalStateException(name + lastDeed() + " as batch " + batch + ", so this write is not a "
+                + "repeat of that one. Give each write of a batch its own name");
         }
     }
 
