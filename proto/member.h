@@ -34,4 +34,12 @@ static inline bool member_true(const json_t *object, const char *name)
     return json_is_true(json_object_get(object, name));
 }
 
+/* An object, which this adds if it is missing. */
+static inline json_t *member_object(json_t *object, const char *name)
+{
+    if (json_object_get(object, name) == NULL)
+        json_object_set_new(object, name, json_object());
+    return json_object_get(object, name);
+}
+
 #endif

@@ -16,7 +16,8 @@
  * Each also has its "table" and the "partitions" with its rows. The share of an overwrite has
  * "overwrites", which is "written" or "" (op/shards/share_overwrite.h). A share with "format": 2 has
  * "views": {table: partitions}. One with "format": 3 also has "combining": [table], for the engines
- * that combine rows. Earlier releases pass over these keys.
+ * that combine rows. One with "format": 4 also has "replicas" (op/shards/share_replicas.h). Earlier
+ * releases pass over these keys.
  * The root's `branches` sums them by node. The entry of the root's own node has the root's xid:
  *   [{"xid": "branch.<token>.n2", "node": "n2", "shards": [2], "rows": 10, "bytes": 990, …}]
  *
@@ -37,6 +38,7 @@
 
 #define CHXA_SHARE_FORMAT_WITH_VIEWS     2
 #define CHXA_SHARE_FORMAT_WITH_COMBINING 3
+#define CHXA_SHARE_FORMAT_WITH_REPLICAS  4
 
 static inline bool chxa_record_is_root(const struct chxa_record *record)
 {

@@ -190,11 +190,13 @@ int ch_table_check_writable(const struct ch_table *table, struct error *error)
  * not read from ZooKeeper since the server started reports version 0, whatever its ALTERs. Such a
  * table is read-only, so we check that first. */
 #define VERSION                                                                                    \
-    "(SELECT any(if(metadata_version = 0 AND " REPLICA " > 1, '" VERSION_UNREAD                    \
+    "(SELECT any(if(metadata_version = 0 AND " REPLICA ".1 > 1, '" VERSION_UNREAD                  \
     "', toString(metadata_version))) FROM system.tables WHERE database = %q AND name = %q)"
-/* 0: not listed, 1: writable, 2: read-only. ClickHouse evaluates equal subqueries once. */
+/* The state (0: not listed, 1: writable, 2: read-only) and the path. ClickHouse evaluates equal
+ * subqueries once. */
 #define REPLICA                                                                                    \
-    "(SELECT sum(1 + is_readonly) FROM system.replicas WHERE database = %q AND table = %q)"
+    "(SELECT sum(1 + is_readonly), any(zookeeper_path) FROM system.replicas"                       \
+    " WHERE database = %q AND table = %q)"
 
 /* Appends a filter for these tables. `column` is the system table's column for the table name. */
 static void put_which(struct buf *sql, struct loading *const *loadings, size_t n,
@@ -232,8 +234,8 @@ static char *load_sql(const struct ch_caps *caps, struct loading *const *loading
             caps->has_uuid ? "toString(uuid)" : "''", caps->has_unique_key ? "unique_key" : "''",
             caps->has_disks ? "storage_policy" : "''");
     if (with_version)
-        sql_put(&sql, VERSION ", toString(" REPLICA ")", database, name, database, name, database,
-                name);
+        sql_put(&sql, VERSION ", toString(" REPLICA ".1), " REPLICA ".2", database, name, database,
+                name, database, name, database, name);
     else
         buf_puts(&sql, caps->has_metadata_version ? "''" : "version()");
     if (with_version && caps->hides_zookeepers)
@@ -302,6 +304,7 @@ enum table_text { /* of the row 'table', in the order of load_sql */
                   TABLE_POLICY,
                   TABLE_VERSION,
                   TABLE_REPLICA,
+                  TABLE_REPLICA_PATH,
                   TABLE_HIDDEN,
 };
 
@@ -359,6 +362,17 @@ static bool is_distributed(const struct ch_table *table)
     return strcmp(table->engine, TABLE_DISTRIBUTED) == 0;
 }
 
+static void read_path(struct ch_table *table, const char *path)
+{
+    char hex[HASH_HEX_BYTES + 1];
+    if (*path == '\0')
+        return;
+    struct hash *hash = hash_new();
+    hash_text(hash, path);
+    hash_final(hash, hex);
+    memcpy(table->path_hash, hex, sizeof table->path_hash - 1);
+}
+
 static int read_engine(struct loading *loading, const json_t *texts)
 {
     struct ch_table *table = &loading->table;
@@ -399,6 +413,7 @@ static int read_engine(struct loading *loading, const json_t *texts)
     table->metadata_version = read_version(loading, version);
     table->is_stopped = strcmp(member_at(texts, TABLE_REPLICA), "2") == 0;
     table->is_hidden = strcmp(member_at(texts, TABLE_HIDDEN), "1") == 0;
+    read_path(table, member_at(texts, TABLE_REPLICA_PATH));
     table->old_syntax = table_engine_is_old_syntax(plain);
     table->engine_full =
         table_engine_with_settings(plain, loading->caps->scratch_settings, SETTINGS_DROPPED);

@@ -97,6 +97,8 @@ struct ch_table {
     bool unlisted;   /* replicated, but its database loads lazily, and system.replicas lacks it */
     bool is_stopped; /* a replica that is read-only at the moment; false if unknown */
     bool is_hidden;  /* its ZooKeeper is one that system.zookeeper does not show */
+    /* A short hash of its path in ZooKeeper, so all replicas have the same; "": none, or unknown. */
+    char path_hash[17];
     bool old_syntax; /* MergeTree(date, key, granularity): part names carry dates */
     /* The ALTER count of a replicated table. ClickHouse 26.2 and later applies the missing ALTERs
      * to a part with a lower number. So each part gets the table's number right before its ATTACH

@@ -26,6 +26,7 @@
 #include "op/copies/copy_make.h"
 #include "op/copies/unfit.h"
 #include "op/shards/branch_prepare.h"
+#include "op/shards/share_replicas.h"
 #include "op/txn/answered_writes.h"
 #include "op/txn/saved.h"
 #include "op/txn/txn.h"
@@ -341,6 +342,20 @@ static void wait_for_replica(struct op *op, const struct ch_table *table)
                                      table->database, table->table));
 }
 
+/* "keep" has compared the shares with each other. They do not show a root's own writes. */
+static int check_replicas(struct prepare *prepare, const struct ch_table *table)
+{
+    const struct chxa_record *record = &prepare->op.txn->record;
+    if (!table->replicated || !chxa_record_is_root(record))
+        return 0;
+    json_t *own = mem_made(json_object());
+    replicas_add(own, table, prepare->n_parts > 0,
+                 overwrite_find(record, prepare->targets[prepare->at]) != NULL, 0);
+    int code = replicas_check(record, own, &prepare->op.error);
+    json_decref(own);
+    return code;
+}
+
 static void prepare_checked(void *arg, int code, struct error *error, struct ch_table *table)
 {
     struct prepare *prepare = arg;
@@ -350,6 +365,7 @@ static void prepare_checked(void *arg, int code, struct error *error, struct ch_
         code = txn_check_schema(op->txn, target, table, &op->error);
         code = code ? code : check_disks(prepare, table, &op->error);
         code = code ? code : ch_table_check_writable(table, &op->error);
+        code = code ? code : check_replicas(prepare, table);
     } else if (code == CHXA_E_TARGET_NOT_FOUND ||
                (code == CHXA_E_TARGET_UNSUPPORTED && target->n_roots == 0)) { /* another route */
         error_set(&op->error, code = CHXA_E_SCHEMA_CHANGED, "%s", error_message(error));

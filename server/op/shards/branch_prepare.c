@@ -11,6 +11,7 @@
 #include "op/shards/peers.h"
 #include "op/shards/shards_state.h"
 #include "op/shards/share_overwrite.h"
+#include "op/shards/share_replicas.h"
 #include "op/txn/expected_writes.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
@@ -147,7 +148,8 @@ int shares_choose(struct txn *txn, struct error *error)
                          "the store has lost the branches of transaction %s: roll back and write "
                          "the rows again",
                          record->xid);
-    if (record->parent == NULL && shares_check_overwrites(record, error))
+    if (record->parent == NULL &&
+        (shares_check_overwrites(record, error) || replicas_check(record, NULL, error)))
         return error->code;
     if (record->parent == NULL) {
         char *text = shares_text(record, record->owner);

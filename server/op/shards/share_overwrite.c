@@ -39,19 +39,11 @@ static json_t *list_shares(const struct chxa_record *root)
     return all;
 }
 
-/* Returns the object under that key, and adds it if need be. */
-static json_t *object_at(json_t *outer, const char *key)
-{
-    if (json_object_get(outer, key) == NULL)
-        json_object_set_new(outer, key, json_object());
-    return json_object_get(outer, key);
-}
-
 /* Returns the ids for the share's table at its "node", or in its "cluster". */
 static json_t *ids_at(json_t *tables, const json_t *share, const char *place)
 {
-    return object_at(object_at(object_at(tables, member_text(share, "table")), place),
-                     member_text(share, place));
+    return member_object(member_object(member_object(tables, member_text(share, "table")), place),
+                         member_text(share, place));
 }
 
 static void spread_ids(json_t *tables, const json_t *shares, const char *from, const char *to)
@@ -100,7 +92,7 @@ int shares_check_overwrites(const struct chxa_record *root, struct error *error)
     for (size_t i = 0; i < json_array_size(shares); i++) {
         const json_t *share = json_array_get(shares, i);
         if (json_object_get(share, "overwrites"))
-            json_object_set_new(object_at(members, member_text(share, "table")),
+            json_object_set_new(member_object(members, member_text(share, "table")),
                                 member_text(share, "node"), json_true());
     }
     for (size_t i = 0; code == 0 && json_object_size(members) && i < json_array_size(shares); i++) {

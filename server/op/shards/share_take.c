@@ -5,6 +5,7 @@
 #include "op/shards/share_take.h"
 
 #include "base/mem.h"
+#include "op/shards/share_replicas.h"
 #include "op/txn/answered_writes.h"
 #include "op/txn/write_limits.h"
 #include "record/record_branch.h"
@@ -52,13 +53,27 @@ static json_t *partitions_of(const struct chxa_write *entry)
     return list;
 }
 
+static bool is_target(const struct ch_table *table, const struct chxa_write *entry)
+{
+    return strcmp(table->database, entry->target.database) == 0 &&
+           strcmp(table->table, entry->target.table) == 0;
+}
+
+/* The write's entries follow each other, usually at the end. Returns the place after them. */
+static size_t end_of_write(const struct chxa_record *record, const char *write_id)
+{
+    size_t at = record->n_writes;
+    while (at && strcmp(record->writes[at - 1].write_id, write_id) != 0)
+        at--;
+    return at;
+}
+
 static void add_overwritten(json_t *tables, const struct view_graph *graph,
                             const struct chxa_write *entry)
 {
     for (size_t i = 0; entry->overwrite && i < graph->n_tables; i++) {
         const struct ch_table *table = &graph->tables[i];
-        if (table->n_disks && strcmp(table->database, entry->target.database) == 0 &&
-            strcmp(table->table, entry->target.table) == 0)
+        if (table->n_disks && is_target(table, entry))
             json_array_append_new(
                 tables, json_pack("[s,s,b]", table->database, table->table, table->replicated));
     }
@@ -67,8 +82,7 @@ static void add_overwritten(json_t *tables, const struct view_graph *graph,
 static void add_view(json_t *views, const struct ch_table *source, const struct chxa_write *entry)
 {
     const struct chxa_target *target = &entry->target;
-    if (strcmp(target->database, source->database) == 0 &&
-        strcmp(target->table, source->table) == 0)
+    if (is_target(source, entry))
         return;
     char *name = mem_printf("%s.%s", target->database, target->table);
     json_object_set_new(views, name, partitions_of(entry));
@@ -97,9 +111,7 @@ json_t *share_answer(const struct txn *txn, const struct txn_target *target,
     json_t *overwritten = mem_made(json_array());
     json_t *views = mem_made(json_object());
     uint64_t bytes = 0, parts = 0;
-    size_t at = record->n_writes; /* its entries follow each other, usually at the end */
-    while (at && strcmp(record->writes[at - 1].write_id, write_id) != 0)
-        at--;
+    size_t at = end_of_write(record, write_id);
     for (; at && strcmp(record->writes[at - 1].write_id, write_id) == 0; at--) {
         const struct chxa_write *entry = &record->writes[at - 1];
         bytes += entry->bytes;
@@ -117,6 +129,22 @@ json_t *share_answer(const struct txn *txn, const struct txn_target *target,
         "rows_most", (json_int_t)read.most, "read_only", table->is_stopped, "partitions",
         partitions_of(&record->writes[at]), "overwritten", overwritten, "views", views, "combining",
         combining_of(graph)));
+}
+
+void share_answer_add_replicas(json_t *answer, const struct chxa_record *record,
+                               const struct view_graph *graph, const char *write_id,
+                               const uint64_t *born)
+{
+    json_t *replicas = mem_made(json_object());
+    for (size_t at = end_of_write(record, write_id);
+         at && strcmp(record->writes[at - 1].write_id, write_id) == 0; at--) {
+        const struct chxa_write *entry = &record->writes[at - 1];
+        for (size_t i = 0; i < graph->n_tables; i++)
+            if (is_target(&graph->tables[i], entry))
+                replicas_add(replicas, &graph->tables[i], entry->n_parts > 0,
+                             entry->overwrite != NULL, born ? born[i] : 0);
+    }
+    json_object_set_new(answer, "replicas", replicas);
 }
 
 void share_answer_add_key(json_t *answer, const struct view_graph *graph,

@@ -19,6 +19,10 @@ int share_admit(const struct txn *txn, struct access_caller *caller, const char 
 json_t *share_answer(const struct txn *txn, const struct txn_target *target,
                      const struct view_graph *graph, const char *write_id, bool joins,
                      struct write_count read);
+/* Adds "replicas" (share_replicas.h). born: one for each of the graph's tables; or NULL. */
+void share_answer_add_replicas(json_t *answer, const struct chxa_record *record,
+                               const struct view_graph *graph, const char *write_id,
+                               const uint64_t *born);
 /* Adds the partition key of an overwrite, which the sender compares with those of the other shards. */
 void share_answer_add_key(json_t *answer, const struct view_graph *graph,
                           const struct partition_key *keys);

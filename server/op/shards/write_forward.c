@@ -446,6 +446,10 @@ static void note_staged(struct forward *forward, const struct share_result *resu
         json_object_set_new(staged, "format", json_integer(CHXA_SHARE_FORMAT_WITH_COMBINING));
         json_object_set(staged, "combining", json_object_get(answer, "combining"));
     }
+    if (json_object_size(json_object_get(answer, "replicas"))) {
+        json_object_set_new(staged, "format", json_integer(CHXA_SHARE_FORMAT_WITH_REPLICAS));
+        json_object_set(staged, "replicas", json_object_get(answer, "replicas"));
+    }
     if (overwrite) {
         json_object_set_new(
             staged, "overwrites",

@@ -65,6 +65,8 @@ static const struct op_step write_steps[] = {
     {"overwrite", write_overwrite, STEP_LEADS, FOR_OVERWRITE},
     /* check its database */
     {"database", write_database, STEP_READS, FOR_OVERWRITE},
+    /* a share: ask when ZooKeeper got a replicated table */
+    {"born", write_born, STEP_READS, FOR_OVERWRITE},
     /* check the node's own grant */
     {"account", write_account, STEP_READS, FOR_OVERWRITE},
     /* read its partition key, and check the ids */
@@ -306,6 +308,9 @@ static void reply_what(const struct coord_write *write, struct chxa_write *shown
             json_object_set_new(
                 reply->share, "key_sources",
                 clock_keys_sources(write->graph, forward_key_sources(write->forward)));
+        if (!write->replaying)
+            share_answer_add_replicas(reply->share, &txn->record, write->graph, write->write_id,
+                                      write->born);
         if (write->keys && !write->replaying)
             share_answer_add_key(reply->share, write->graph, write->keys);
         return;

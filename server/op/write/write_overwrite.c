@@ -110,7 +110,7 @@ static void right_known(void *arg, int code, struct error *error)
         op_next_or_end(&write->op, code, error);
 }
 
-/* This and the next three steps run for each table that loses rows. */
+/* This and the next four steps run for each table that loses rows. */
 void write_overwrite(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
@@ -135,7 +135,7 @@ void write_overwrite(struct op *op)
         op_next(op);
 }
 
-/* ---- database, account ---- */
+/* ---- database, born, account ---- */
 
 static const struct ch_table *checked_table(const struct coord_write *write)
 {
@@ -159,6 +159,41 @@ void write_database(struct op *op)
 {
     table_replace_ask(op->coord->client, &op->coord->caps, checked_table((struct coord_write *)op),
                       database_known, op);
+}
+
+/* A replica without its ZooKeeper cannot tell. The path alone decides then. */
+static void lists_known(void *arg, int code, struct error *error, const struct replica_lists *lists)
+{
+    struct coord_write *write = arg;
+    (void)error;
+    if (write_gave_up(write))
+        return;
+    if (write->born == NULL)
+        write->born = mem_array(write->graph->n_tables, sizeof *write->born);
+    write->born[write->n_overwrites_checked] = code ? 0 : lists->born;
+    op_next(&write->op);
+}
+
+static void replica_known(void *arg, int code, struct error *error, struct replica *replica)
+{
+    struct coord_write *write = arg;
+    replica_free(write->replica);
+    write->replica = replica;
+    if (code)
+        lists_known(write, code, error, NULL);
+    else
+        replica_lists_load(write->op.coord->client, replica, false, lists_known, write);
+}
+
+void write_born(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    const struct ch_table *table = checked_table(write);
+    if (write->share.hop && table->replicated && !table->is_stopped)
+        replica_load(op->coord->client, &op->coord->caps, table->database, table->table,
+                     replica_known, write);
+    else
+        op_next(op);
 }
 
 /* A server without CHECK GRANT rejects it. There, a missing grant blocks the commit. */
@@ -306,6 +341,8 @@ void write_overwrite_clear(struct coord_write *write)
     for (size_t i = 0; write->keys && i < n_filled(write); i++)
         partition_key_clear(&write->keys[i]);
     free(write->keys);
+    free(write->born);
+    replica_free(write->replica);
     mem_free_text(write->overwrite.value);
 }
 

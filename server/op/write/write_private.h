@@ -62,6 +62,8 @@ struct coord_write {
     bool is_outdated;            /* one of them may have changed since it was loaded */
     size_t n_overwrites_checked; /* of the graph's tables */
     struct partition_key *keys;  /* one for each of them, if an overwrite needs any; or NULL */
+    uint64_t *born;              /* likewise, for op/shards/share_replicas.h */
+    struct replica *replica;     /* of the last table that "born" has asked for */
     uint64_t drop_bytes_max;     /* the caller's limit for an overwrite; 0: none */
     unsigned n_aliases;          /* that it has followed to its target */
     struct view_graph *graph;    /* a counted reference: the target and its views' targets */
@@ -210,7 +212,7 @@ void write_blocks_drop(struct coord_write *write);
 
 /* ---- write_overwrite.c ---- */
 
-op_step_run write_overwrite, write_database, write_account, write_key;
+op_step_run write_overwrite, write_database, write_born, write_account, write_key;
 void write_overwrite_clear(struct coord_write *write);
 /* For "profile": finds drop_bytes_max. profile may be NULL. Sets op.error. */
 int write_take_drop_limit(struct coord_write *write, const struct caller_profile *profile);

@@ -4,7 +4,7 @@
 import pytest
 
 from callers import user
-from days import COLUMNS, LAYOUT, appended, begin, deleter, insert, old, rows, slow_reader, staged, waits
+from days import COLUMNS, LAYOUT, appended, begin, deleter, held, insert, old, rows, slow_reader, staged, waits
 from rest import Client, until
 from sharded_days import held_by, make
 
@@ -168,6 +168,44 @@ def test_written_keeps_two_clusters_apart(shards):
     client.write(xid, insert(far), rows(1, 2), overwrite="written").ok()
     client.commit(xid).ok()
     assert held_by(shards, "t") == [{(1, 1): 3, **old(2, 3)}, {(2, 1): 3, **old(1, 3)}]
+
+
+@pytest.mark.slow
+def test_one_replicated_table_behind_two_nodes(shards):
+    """The REPLACE of one node would delete the rows that the other one attaches."""
+    client, table, one = shards.client, make(shards, "t"), shards.table("one")
+    path = f"/{shards.home.name}/{shards.database}/one"
+    shards.query_all(f"CREATE TABLE {one} ({COLUMNS}) ENGINE = ReplicatedMergeTree('{path}', '{{replica}}') {LAYOUT}")
+    shards.query_all(f"CREATE MATERIALIZED VIEW {{db}}.v TO {one} AS SELECT * FROM {{db}}.t_local")
+    for cluster in "all", "last":
+        engine = f"Distributed('{cluster}', {shards.database}, one, k)"
+        shards.query_all(f"CREATE TABLE {shards.table(f'to_{cluster}')} AS {one} ENGINE = {engine}")
+    shards.engines[0].query(f"{insert(one)}\n{rows(0, 1, 2).decode()}")
+
+    def in_one():
+        shards.query_all(f"SYSTEM SYNC REPLICA {one}")
+        return held(shards.engines[0], one)
+
+    def with_append(into):
+        xid = staged(client, one, "1", rows(1, 1))
+        client.write(xid, insert(into), rows(2, 1)).ok()
+        return xid
+
+    for xid in (
+        staged(client, shards.table("to_all"), "written", rows(1, 1, n=1)),
+        staged(client, table, "1", rows(1, 1), views="overwrite"),
+        with_append(shards.table("to_last")),
+        with_append(table),
+    ):
+        assert ".one, which would delete the rows" in client.commit(xid).fails("INVALID_REQUEST").error["message"]
+        client.rollback(xid).ok()
+    assert in_one() == old(1, 2) and held_by(shards, "t") == [old(1, 2, 3)] * 2
+
+    xid = staged(client, table, "1", rows(1, 1), views="skip")
+    client.write(xid, insert(one), rows(1, 1), overwrite="1").ok()
+    client.commit(xid).ok()
+    client.commit(staged(client, shards.table("to_all"), "2")).ok()
+    assert in_one() == {(1, 1): 3} and held_by(shards, "t") == [{(1, 1): n, **old(2, 3)} for n in (2, 1)]
 
 
 @pytest.mark.slow
