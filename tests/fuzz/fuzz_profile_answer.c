@@ -24,7 +24,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         assert(!insert_setting_refused(profile.differences.items[i].name));
     assert(!view_rows_sees_block(buf_str(&caller)) ||
            view_rows_of(buf_str(&caller)) == VIEW_ROWS_DEPENDS);
-    view_groups_merge(buf_str(&caller), "{\"engine\":\"SummingMergeTree\",\"sorting_key\":\"k\"}");
+    json_t *types = json_pack("{s:s, s:s}", "k", "UInt64", "v", "UInt64");
+    view_groups_merge(buf_str(&caller), types,
+                      "{\"engine\":\"SummingMergeTree\",\"sorting_key\":\"k\"}");
+    json_decref(types);
     profile_clear(&profile);
     error_clear(&error);
     buf_clear(&caller);
