@@ -6,6 +6,7 @@ import pytest
 from conftest import options
 from connect_driver import DEAD_LETTERS, Connect
 from flink_jobs import UPDATES, succeed
+from tenants import BOSS
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 
@@ -65,6 +66,62 @@ def test_view_that_lacks_its_joined_table(engine, node, connect_to):
     failure = connect.start(node, DEAD_LETTERS).failure()
     assert "CLICKHOUSE_REJECTED: Code: 60" in failure and f"{engine.database}.joined" in failure
     assert not connect.dead()
+
+
+@pytest.mark.slow
+def test_table_that_a_policy_hides(start_shards, connect_to):
+    """It does not count as missing, for its records would be skipped."""
+    shards = start_shards(1, 1, users=BOSS)
+    engine = shards.engines[0]
+    table = engine.make("t", "n Int64", BY_N)
+    hide = "CREATE ROW POLICY OR REPLACE blind ON system.tables USING 0 AS RESTRICTIVE TO blind"
+    for statement in ("CREATE USER OR REPLACE blind", f"GRANT INSERT ON {table} TO blind", hide):
+        engine.query(statement, settings={"user": "boss"})
+    connect = connect_to(shards.database)
+    connect.append([{"n": 1}])
+    task = connect.start(shards.nodes, {"username": "blind", "suppressTableExistenceException": "true"})
+    assert "exists, but system.tables does not show it" in task.failure()
+
+
+@pytest.mark.slow
+def test_default_of_a_nested_field(engine, node, connect_to):
+    late = "`d.late` Array(Int32) DEFAULT arrayMap(v -> v + 1, d.x)"
+    table = engine.make("t", f"n Int64, d Nested(x Int32), {late}", BY_N)
+    records = [{"n": 1, "d": [{"x": 3}]}, {"n": 2, "d": [{"x": 3, "late": 7}]}, {"n": 3, "d": []}]
+    assert connect_to(engine.database).load(node, records) == {}
+    assert engine.query(f"SELECT d.late FROM {table} ORDER BY n") == "[4]\n[7]\n[]\n"
+
+
+@pytest.mark.slow
+def test_version_of_the_engine_beside_the_usual_one(engine, node, connect_to):
+    table = engine.make("t", f"{CHANGES}, _version UInt64", f"ENGINE = {REPLACING} ORDER BY n")
+    events = [update(9, n=1, s="new"), update(5, n=1, s="sent again")]
+    assert connect_to(engine.database).load(node, events, DEBEZIUM) == {}
+    assert engine.value(f"SELECT s, version, _version FROM {table} FINAL") == "new\t9\t9"
+
+
+@pytest.mark.slow
+def test_version_of_the_source_that_starts_as_null(engine, node, connect_to):
+    table = engine.make("t", CHANGES, f"ENGINE = {REPLACING} ORDER BY n")
+    events = [update(70, n=1, s="old", version=None), update(71, n=1, s="new", version=1)]
+    assert connect_to(engine.database).load(node, events, DEBEZIUM) == {}
+    assert engine.value(f"SELECT s FROM {table} FINAL") == "new"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("column", "arguments", "zero"),
+    [("DateTime", "at, is_deleted", None), ("DateTime", "at", "1970-01-01T00:00:00Z"), ("UInt32", "at, is_deleted", 0)],
+)
+def test_delete_without_the_version_of_its_row(engine, node, connect_to, column, arguments, zero):
+    """It would lose against its row. A whole row whose version is still empty is deleted."""
+    columns = f"n Int64, s String, at {column}, is_deleted UInt8"
+    table = engine.make("t", columns, f"ENGINE = ReplacingMergeTree({arguments}) ORDER BY n")
+    rows = [{"n": 1, "s": "a", "at": 1718000000}, {"n": 2, "s": "a", "at": zero}, {"n": 3, "s": "", "at": 1718000000}]
+    deletes = [{"op": "d", "before": row, "source": {"lsn": 2}} for row in ({"n": 1, "s": "", "at": zero}, *rows[1:])]
+    dead = connect_to(engine.database).load(node, [update(1, **row) for row in rows] + deletes, DEBEZIUM)
+    assert list(dead) == [3] and "the delete lacks at, which is the version" in dead[3]
+    assert engine.query(f"SELECT n FROM {table} FINAL WHERE NOT is_deleted") == "1\n"
 
 
 @pytest.mark.slow

@@ -6,8 +6,10 @@ import chxa.client.Route;
 import chxa.client.TableSchema;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.apache.kafka.connect.errors.ConnectException;
@@ -20,13 +22,16 @@ final class ChangeColumns {
     private static final String LITERAL = "'(?:[^'\\\\]|\\\\.)*'";
     private static final String NAME = "(`[^`]+`|[\\w.]+)";
     private static final Pattern ENGINE =
-        Pattern.compile("\\w*ReplacingMergeTree\\((?:" + LITERAL + ", )*" + NAME + ", " + NAME + "\\)");
+        Pattern.compile("\\w*ReplacingMergeTree\\((?:" + LITERAL + ", )*" + NAME + "(?:, " + NAME + ")?\\)");
     /** A name before a bracket is a function's. */
     private static final Pattern KEY_WORD = Pattern.compile(LITERAL + "|\\w+\\(|" + NAME);
 
     private final String table;
-    private final String version; // null: the table has none
-    private final String deleted; // likewise
+    private final List<String> versions = new ArrayList<>(); // these get the position in the log
+    private final String engineVersion; // the column that ClickHouse compares; null: the table has none
+    private final boolean engineVersionHasDefault;
+    private final String deleted; // null: the table has none
+    private final Set<String> sorted = new HashSet<>(); // the columns in ORDER BY
     private final List<String> key = new ArrayList<>(); // without these, a delete would hit another row
 
     /** route: of a Distributed table, whose shards have the engine and the key; else null. */
@@ -34,16 +39,23 @@ final class ChangeColumns {
         table = schema.name();
         Map<String, ClickHouseType> columns = schema.columns();
         Matcher engine = ENGINE.matcher(route == null ? schema.engineFull() : route.engineFull());
-        boolean hasBoth = engine.lookingAt();
-        String engineVersion = hasBoth ? unquoted(engine.group(1)) : null;
-        version = columns.containsKey(VERSION) ? VERSION
-            : Values.isInteger(columns.get(engineVersion)) ? engineVersion : null;
+        engineVersion = engine.lookingAt() ? unquoted(engine.group(1)) : null;
+        engineVersionHasDefault = schema.hasDefault(engineVersion);
+        boolean hasBoth = engineVersion != null && engine.group(2) != null;
+        if (columns.containsKey(VERSION)) {
+            versions.add(VERSION);
+        }
+        if (hasBoth && Values.isInteger(columns.get(engineVersion))
+            && (versions.isEmpty() || !engineVersionHasDefault)) {
+            versions.add(engineVersion);
+        }
         deleted = hasBoth && columns.containsKey(unquoted(engine.group(2))) ? unquoted(engine.group(2))
             : columns.containsKey(DELETED) ? DELETED : null;
         Matcher words = KEY_WORD.matcher(route == null ? schema.sortingKey() : route.sortingKey());
         boolean replaces = (route == null ? schema.engine() : route.engine()).endsWith("ReplacingMergeTree");
         while (replaces && words.find()) {
             String name = words.group(1) == null ? null : unquoted(words.group(1));
+            sorted.add(name);
             if (columns.containsKey(name) && !columns.get(name).name().equals("Nullable") && !schema.hasDefault(name)) {
                 key.add(name);
             }
@@ -51,7 +63,7 @@ final class ChangeColumns {
     }
 
     List<Object> names() {
-        return Arrays.asList(version, deleted, key);
+        return Arrays.asList(versions, engineVersion, deleted, sorted, key);
     }
 
     private static String unquoted(String name) {
@@ -64,8 +76,12 @@ final class ChangeColumns {
             throw new DataException("the source table has a column " + deleted + ", which the connector would "
                 + "overwrite. Mark deletes in another column: ReplacingMergeTree(_version, _deleted)");
         }
-        if (version != null) {
-            fields.putIfAbsent(version, event.version()); // the source may have a version of its own
+        boolean sourceHasVersion = fields.containsKey(engineVersion);
+        for (String version : versions) {
+            // The source may have a version of its own. Its null must stay below the numbers that follow it.
+            if (!fields.containsKey(version) || event.isDelete()) {
+                fields.putIfAbsent(version, event.version());
+            }
         }
         if (deleted != null) {
             fields.put(deleted, event.isDelete() ? 1 : 0);
@@ -78,5 +94,16 @@ final class ChangeColumns {
                     + "PostgreSQL, set REPLICA IDENTITY FULL on the table");
             }
         }
+        if (event.isDelete() && sourceHasVersion && isOldest(fields.get(engineVersion))
+            && event.hasValuesOnlyIn(sorted)) {
+            throw new DataException("the delete lacks " + engineVersion + ", which is the version in the table's "
+                + "engine, so the row would stay. In PostgreSQL, set REPLICA IDENTITY FULL on the table, or use "
+                + "ReplacingMergeTree(_version, is_deleted)");
+        }
+    }
+
+    /** Whether ClickHouse would store the version 0 for this value. */
+    private boolean isOldest(Object version) {
+        return version == null ? !engineVersionHasDefault : ChangeEvent.isZero(version);
     }
 }

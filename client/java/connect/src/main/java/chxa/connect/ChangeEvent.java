@@ -5,8 +5,13 @@ import java.math.BigInteger;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
+import java.util.Collection;
+import java.util.Date;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
+import java.util.Set;
+import java.util.regex.Pattern;
 import org.apache.kafka.connect.data.Struct;
 import org.apache.kafka.connect.errors.DataException;
 
@@ -15,6 +20,8 @@ final class ChangeEvent {
     /** Debezium sends this for a large value that an update has not changed, and the database has not logged. */
     private static final String UNAVAILABLE = "__debezium_unavailable_value";
     private static final byte[] UNAVAILABLE_BYTES = UNAVAILABLE.getBytes(StandardCharsets.US_ASCII);
+    /** As text: a number, a UUID or a time of zeros, an empty JSON object, a zero in Base64, or the epoch. */
+    private static final Pattern ZERO = Pattern.compile("[-0.:Z]*|\\{}|AA==|1970-01-01[-+0.:TZ ]*");
 
     private final Object envelope;
     private final String operation;
@@ -50,6 +57,40 @@ final class ChangeEvent {
             throw new DataException("the change event with op=" + operation + " has no row");
         }
         return row;
+    }
+
+    /**
+     * Whether the row's other fields have only what Debezium sends for a column that the database has not logged: a
+     * null, a zero, or the column's default.
+     */
+    boolean hasValuesOnlyIn(Set<String> names) {
+        Object row = row();
+        if (row instanceof Map) {
+            return ((Map<?, ?>) row).entrySet().stream()
+                .allMatch(field -> names.contains(field.getKey()) || isZero(field.getValue()));
+        }
+        Struct struct = (Struct) row;
+        return struct.schema().fields().stream().allMatch(field -> names.contains(field.name())
+            || isZero(struct.get(field)) || Objects.deepEquals(struct.get(field), field.schema().defaultValue()));
+    }
+
+    /** Null, or the empty value of its type. */
+    static boolean isZero(Object value) {
+        if (value instanceof Struct) {
+            Struct struct = (Struct) value;
+            return struct.schema().fields().stream().allMatch(field -> isZero(struct.get(field)));
+        }
+        if (value instanceof Map) {
+            return ((Map<?, ?>) value).values().stream().allMatch(ChangeEvent::isZero);
+        }
+        if (value instanceof byte[] || value instanceof ByteBuffer) {
+            byte[] bytes = Values.bytes(value);
+            return Arrays.equals(bytes, new byte[bytes.length]);
+        }
+        return value == null || Boolean.FALSE.equals(value)
+            || value instanceof Collection && ((Collection<?>) value).isEmpty()
+            || value instanceof Number && ((Number) value).doubleValue() == 0
+            || value instanceof Date && ((Date) value).getTime() == 0 || ZERO.matcher(value.toString()).matches();
     }
 
     /** Such a row would replace the true value. */

@@ -132,21 +132,25 @@ public final class JsonRow {
         return type.name().equals("Nullable") || type.name().equals("Variant") || type.name().equals("Dynamic");
     }
 
-    /** A list of records, or a record of lists. */
+    /** A list of records, or a record of lists. A field that no record has gets its column's DEFAULT. */
     private void flatten(String name, Object value) {
         for (String field : table.nested(name).keySet()) {
             if (value instanceof Map) {
                 put(name + "." + field, ((Map<?, ?>) value).get(field));
             } else if (value != null) {
                 List<Object> column = new ArrayList<>();
+                boolean isGiven = false;
                 for (Object element : asList(value)) {
                     if (!(element instanceof Map)) {
                         throw new IllegalArgumentException(
                             "an element of a Nested is a record with fields, not " + element);
                     }
                     column.add(((Map<?, ?>) element).get(field));
+                    isGiven |= ((Map<?, ?>) element).containsKey(field);
                 }
-                put(name + "." + field, column);
+                if (isGiven || column.isEmpty() || !table.hasDefault(name + "." + field)) {
+                    put(name + "." + field, column);
+                }
             }
         }
     }

@@ -50,7 +50,8 @@ public final class TableSchema {
     /**
      * Asks any node's ClickHouse.
      *
-     * @throws ChxaException TARGET_NOT_FOUND; TARGET_UNSUPPORTED if it is no MergeTree, Distributed or Null
+     * @throws ChxaException TARGET_NOT_FOUND; TARGET_UNSUPPORTED if it is no MergeTree, Distributed or Null, or if the
+     *     user cannot see which
      */
     public static TableSchema read(ChxaClient client, String database, String table) throws ChxaException {
         String name = ChxaClient.quote(database) + "." + ChxaClient.quote(table);
@@ -62,7 +63,15 @@ public final class TableSchema {
         // First at the same node: another one may not have the table yet.
         List<Json> about = rowsOf(client.queryRequest(statement + " FORMAT JSON").send(described.node.toString()));
         if (about.isEmpty()) {
-            throw notFound(name, null);
+            // Dropped just now, or hidden.
+            described = describe(client, null, name);
+            about = rowsOf(client.queryRequest(statement + " FORMAT JSON").send(described.node.toString()));
+        }
+        if (about.isEmpty()) {
+            describe(client, null, name);
+            throw new ChxaException(ErrorCode.TARGET_UNSUPPORTED, "TARGET_UNSUPPORTED: " + name + " exists, but "
+                + "system.tables does not show it to this user, so its engine is unknown. Exempt the user from the row "
+                + "policy or the filter on system.tables", null, null);
         }
         String engine = about.get(0).text("engine");
         if (!engine.endsWith("MergeTree") && !engine.equals(DISTRIBUTED) && !engine.equals("Null")) {
