@@ -58,6 +58,20 @@ def test_rows_into_tuples(engine, node, sql):
 
 
 @pytest.mark.slow
+def test_tuples_with_more_fields(engine, node, sql):
+    """As after ADD COLUMN d.late. Without the names of the row, it is unknown which fields it means."""
+    more = "Tuple(e Enum8('a' = 1), y Int32, s Nullable(String), x Int32)"
+    nested = "d Nested(x Int32, s String), `d.late` Array(Int32) DEFAULT arrayMap(v -> v + 1, d.x)"
+    engine.make("t", f"n Int32, a {more}, {nested}", PLAIN)
+    lenient = options(engine, node, "t", sink__nulls="default")
+    succeed(sql, f"CREATE TABLE t (n INT, a ROW<x INT, y INT>, d ARRAY<ROW<x INT>>) {lenient}",
+            "INSERT INTO t SELECT 1, ROW(1, 2), ARRAY[ROW(3)]")
+    assert select(engine) == ["1 ('a',2,NULL,1) [3] [''] [4]"]
+    refuse(sql, "does not fit into Tuple(", f"CREATE TABLE t (a ROW<f0 STRING, y INT>) {lenient}",
+           "INSERT INTO t SELECT ROW('a', 2)")
+
+
+@pytest.mark.slow
 def test_variants(engine, node, sql):
     engine.make("t", "n Int32, v Variant(String, Int64), d Dynamic, j JSON(max_dynamic_paths=16), w Dynamic", PLAIN)
     fields = "n INT NOT NULL, v BIGINT, d ARRAY<INT>, j ROW<a INT, b MAP<STRING, STRING>> NOT NULL, w VARIANT"

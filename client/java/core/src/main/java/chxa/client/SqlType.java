@@ -51,6 +51,7 @@ public final class SqlType {
     private List<Function<Object, List<?>>> elements; // of an array; the keys and the values of a map
     private List<String> fieldNames;
     private List<UnaryOperator<Object>> getters; // of a row's fields
+    private boolean mayLackFields; // of a row
 
     private SqlType(Kind kind, List<SqlType> types) {
         this.kind = kind;
@@ -92,6 +93,13 @@ public final class SqlType {
         SqlType type = new SqlType(Kind.ROW, fields);
         type.fieldNames = new ArrayList<>(names);
         type.getters = List.copyOf(getters);
+        return type;
+    }
+
+    /** This row, which also fits into a tuple that has all of its names and more. Those get their defaults. */
+    public SqlType orWithMoreFields() {
+        SqlType type = row(fieldNames, types, getters);
+        type.mayLackFields = true;
         return type;
     }
 
@@ -205,16 +213,20 @@ public final class SqlType {
     /**
      * For each field of the tuple, the field of this row that fills it: by their names if both have the same ones, and
      * otherwise by their places. Null if this is no row, if they differ in number, or if a name that both have would
-     * then get another field's value.
+     * then get another field's value. After {@link #orWithMoreFields}, -1 stands for a field that this row lacks.
      */
     public int[] fieldsFor(ClickHouseType tuple) {
         int n = types.size();
-        if (!is(Kind.ROW) || n != tuple.types().size()) {
+        if (!is(Kind.ROW) || n != tuple.types().size() && !(mayLackFields && n < tuple.types().size())) {
             return null;
         }
         int[] named = tuple.fieldNames().stream().mapToInt(this::indexOf).toArray();
-        if (IntStream.of(named).filter(field -> field >= 0).distinct().count() == n) {
+        int[] found = IntStream.of(named).filter(field -> field >= 0).toArray();
+        if (found.length == n && IntStream.of(found).distinct().count() == n) {
             return named;
+        }
+        if (n < tuple.types().size()) {
+            return null;
         }
         return IntStream.range(0, n).allMatch(i -> named[i] < 0 || named[i] == i) ? IntStream.range(0, n).toArray()
                                                                                   : null;
@@ -310,13 +322,15 @@ public final class SqlType {
     private UnaryOperator<Object> intoTuple(ClickHouseType column, boolean nullIsDefault) {
         boolean isTuple = !takesAnything(column);
         int n = types.size();
-        int[] from = isTuple ? fieldsFor(column) : IntStream.range(0, n).toArray();
+        int[] all = isTuple ? fieldsFor(column) : IntStream.range(0, n).toArray();
+        int[] to = IntStream.range(0, all.length).filter(i -> all[i] >= 0).toArray();
+        int[] from = IntStream.of(to).map(i -> all[i]).toArray();
         String[] names = new String[n];
         List<UnaryOperator<Object>> converts = new ArrayList<>();
         for (int i = 0; i < n; i++) {
-            boolean hasName = isTuple && column.fieldNames().get(i) != null;
-            names[i] = hasName ? column.fieldNames().get(i) : fieldNames.get(from[i]);
-            converts.add(types.get(from[i]).into(inner(column, i), nullIsDefault));
+            boolean hasName = isTuple && column.fieldNames().get(to[i]) != null;
+            names[i] = hasName ? column.fieldNames().get(to[i]) : fieldNames.get(from[i]);
+            converts.add(types.get(from[i]).into(inner(column, to[i]), nullIsDefault));
         }
         // Spark lets two fields have one name, and the second would replace the first.
         boolean hasTwins = IntStream.range(0, n).mapToObj(i -> names[i]).distinct().count() < n;

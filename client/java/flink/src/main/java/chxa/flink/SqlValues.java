@@ -84,7 +84,7 @@ final class SqlValues {
             fields.add(of(type.getTypeAt(i)));
             getters.add(value -> getter.getFieldOrNull((RowData) value));
         }
-        return SqlType.row(type.getFieldNames(), fields, getters);
+        return SqlType.row(type.getFieldNames(), fields, getters).orWithMoreFields();
     }
 
     /** A class of its own, for Flink 1.20 has no VARIANT and must never load it. */
