@@ -8,6 +8,7 @@
 #include "proto/member.h"
 #include "proto/text.h"
 #include "sql/select_text.h"
+#include "tables/table_order.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -27,12 +28,26 @@ static bool may_have_clock(const char *text)
            strcasestr(text, "StartTime(") || strcasestr(text, "start_time(");
 }
 
-/* Sums and aggregates lose nothing when more rows have one key. */
-static bool drops_rows(const struct ch_table *table)
+static bool combines_rows(const struct ch_table *table)
 {
-    return strstr(table->engine, "MergeTree") &&
-           !chxa_has_word("MergeTree SummingMergeTree AggregatingMergeTree", table->engine,
-                          strncmp);
+    return strstr(table->engine, "MergeTree") && strcmp(table->engine, "MergeTree") != 0;
+}
+
+/* False for plain columns, and for aggregates that only keep one of the times that they get. */
+static bool computes_with_time(const char *type)
+{
+    static const char call[] = "AggregateFunction(";
+    const char *function = strstr(type, call);
+    if (function == NULL)
+        return false;
+    function += strlen(call);
+    size_t len = strcspn(function, ",");
+    char *name = mem_strndup(function, len);
+    const char *value = function + len + strspn(function + len, ", ");
+    bool keeps = chxa_has_word("min max any anyLast", name, strncmp) &&
+                 (chxa_has_prefix(value, "Date") || chxa_has_prefix(value, "Nullable(Date"));
+    free(name);
+    return !keeps;
 }
 
 /* ---- names ---- */
@@ -58,6 +73,21 @@ static void add_names(json_t *names, const char *text, size_t len)
             json_object_set_new(names, name, json_true());
         free(name);
     }
+}
+
+/* Adds what the table's merges compare. */
+static void add_keys(json_t *names, const struct ch_table *table, const json_t *schema)
+{
+    const char *key = member_text(schema, "sorting_key"), *name;
+    const char *arguments = member_text(schema, "arguments");
+    json_t *columns = json_object_get(schema, "columns"), *column;
+    if (combines_rows(table) && table_order_matters(table->schema)) {
+        add_names(names, key, strlen(key));
+        add_names(names, arguments, strlen(arguments));
+    }
+    json_object_foreach (columns, name, column)
+        if (computes_with_time(member_at(column, 0)))
+            json_object_set_new(names, name, json_true());
 }
 
 static void follow_defaults(json_t *names, const json_t *schema)
@@ -99,26 +129,25 @@ static void follow_aliases(json_t *names, const char *select)
 
 /* ---- the graph ---- */
 
-static bool has_such_key(const struct view_graph *graph, const json_t *behind)
+static bool may_have_key(const struct view_graph *graph, const json_t *behind)
 {
     bool found = json_object_size(behind) > 0;
     for (size_t i = 0; i < graph->n_tables; i++)
-        found = found || drops_rows(&graph->tables[i]);
+        found = found || combines_rows(&graph->tables[i]) ||
+                strstr(graph->tables[i].schema, "AggregateFunction(");
     return found;
 }
 
 json_t *clock_keys_sources(const struct view_graph *graph, json_t *behind)
 {
     json_t *names = mem_made(json_object());
-    if (!has_such_key(graph, behind))
+    if (!may_have_key(graph, behind))
         return names;
     json_t *schemas = mem_made(json_array());
     json_object_update(names, behind);
     for (size_t i = 0; i < graph->n_tables; i++) {
         json_t *schema = json_loads(graph->tables[i].schema, 0, NULL);
-        const char *key = member_text(schema, "sorting_key");
-        if (drops_rows(&graph->tables[i]))
-            add_names(names, key, strlen(key));
+        add_keys(names, &graph->tables[i], schema);
         json_array_append_new(schemas, schema);
     }
     for (size_t known = 0; known < json_object_size(names);) {
@@ -137,7 +166,7 @@ json_t *clock_keys_sources(const struct view_graph *graph, json_t *behind)
 bool clock_keys_exist(const struct view_graph *graph, json_t *behind)
 {
     bool may = false, reaches = false;
-    if (!has_such_key(graph, behind))
+    if (!may_have_key(graph, behind))
         return false;
     for (size_t i = 0; i < graph->n_tables; i++)
         may = may || may_have_clock(graph->tables[i].schema);

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * now() gives one time for a whole batch. If that time gets into the sorting key of an engine that
- * keeps one row of each key, rows vanish that their own INSERTs would have kept apart.
+ * now() gives one time for a whole batch, and a later one than its writes had. A table may store that
+ * time, but its merges must not compare it, or they would keep other rows. So a key here is
+ *
+ *   - the sorting key and the version of an engine that keeps one row's values for each key;
+ *   - a column with an aggregate, such as argMax, unless it only keeps one of the times.
  *
  * So we follow such keys back through defaults and views. We go by names alone, whatever their
  * table, which errs towards finding a clock. Pure; any thread.
@@ -13,7 +16,7 @@
 
 #include <jansson.h>
 
-/* Returns a new object, whose keys are the columns and functions that such sorting keys are made of.
+/* Returns a new object, whose keys are the columns and functions that such keys are made of.
  * behind: the same of the shards behind the graph's Distributed tables, or NULL. */
 json_t *clock_keys_sources(const struct view_graph *graph, json_t *behind);
 

@@ -19,7 +19,7 @@
  *   joins         its views, and those of later hops, allow batches (batch_rules.h)
  *   reads         what these views read (op/write/write_unseen.c); 0.3.0 does not say
  *   reads_id      they, or defaults, have read the query id; 0.3.0 does not say
- *   key_sources   what their sorting keys are made of (scratch/clock_keys.h); 0.3.0 does not say
+ *   key_sources   what their merges compare (scratch/clock_keys.h); 0.3.0 does not say
  *   partitions    the ids of those that the table itself has got rows for, with commas between them
  *   overwritten   with `overwrite`: [database, table, replicated] of each table that loses rows
  *   combining     "database.table" of those, also behind views, whose engines combine rows

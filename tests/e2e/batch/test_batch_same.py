@@ -348,7 +348,9 @@ STAMP = "at DateTime64(9) DEFAULT now64(9)"
 # More columns and the engine of a table; a view's SELECT, into a table that keeps times; whether writes are batched.
 CLOCKS = [
     (STAMP, KEEPS_TIMES, "", False),
-    (STAMP, "ENGINE = ReplacingMergeTree(at) ORDER BY k", "", True),
+    (STAMP, LAST_WINS, "", True),
+    (f"{STAMP}, s String", "ENGINE = SummingMergeTree ORDER BY (k, at)", "", False),
+    (f"{STAMP}, n UInt8 DEFAULT 1", "ENGINE = SummingMergeTree ORDER BY (k, at)", "", True),
     (STAMP, PLAIN, "SELECT k, at FROM {}", False),
     ("s String", PLAIN, "WITH now64(9) AS t SELECT k, t AS at FROM {}", False),
     (STAMP, "ENGINE = MergeTree ORDER BY (k, at)", "", True),
@@ -371,6 +373,41 @@ def test_the_time_keeps_rows_apart(only_26, engine, client, xid, columns, layout
         assert ("batched" in client.write(xid, f"INSERT INTO {table} (k) FORMAT TSV", b"1\n").ok().json) == joins
     client.commit(xid).ok()
     assert joins or engine.value(f"SELECT count() FROM {kept} FINAL") == "3"
+
+
+def test_a_version_has_the_time_of_its_write(only_26, engine, client, xid):
+    table = engine.make("t", f"k UInt32, v UInt8, {STAMP}", "ENGINE = ReplacingMergeTree(at) ORDER BY k")
+    client.begin(xid, batch=True).ok(201)
+    client.write(xid, f"INSERT INTO {table} (k, v) FORMAT CSV", b"1,1\n").ok()
+    engine.query(f"INSERT INTO {table} (k, v) VALUES (1, 2)")
+    client.commit(xid).ok()
+    assert engine.value(f"SELECT v FROM {table} FINAL") == "2"
+
+
+NEWEST = "AggregateFunction(argMax, UInt8, DateTime64(9))"
+# A column's type; what a view stores in it; how to read it; what that gives; whether writes are batched.
+AGGREGATED_TIMES = [
+    (NEWEST, "argMaxState(v, at)", "argMaxMerge(a)", "2", False),
+    ("SimpleAggregateFunction(max, DateTime64(9))", "max(at)", "max(a) > 0", "1", True),
+    (NEWEST, "initializeAggregation('argMaxState', v, now64(9))", "argMaxMerge(a)", "2", False),
+    ("SimpleAggregateFunction(max, Tuple(DateTime64(9), UInt8))", "max((at, v))", "max(a).2", "2", False),
+    ("AggregateFunction(uniqExact, DateTime64(9))", "uniqExactState(at)", "uniqExactMerge(a)", "3", False),
+    (NEWEST, "argMaxState(v, toDateTime64(v, 9))", "argMaxMerge(a)", "3", True),
+]
+
+
+@pytest.mark.sample(2)
+@pytest.mark.parametrize(("kind", "stored", "read", "value", "joins"), AGGREGATED_TIMES)
+def test_an_aggregate_gets_the_time_of_each_write(only_26, engine, client, xid, kind, stored, read, value, joins):
+    table = engine.make("t", f"k UInt32, v UInt8, {STAMP}", PLAIN)
+    seen = engine.make("seen", f"k UInt32, a {kind}", "ENGINE = AggregatingMergeTree ORDER BY k")
+    groups = "" if stored.startswith("initialize") else "GROUP BY k"
+    view(engine, "v", seen, f"SELECT k, {stored} AS a FROM {table} {groups}")
+    client.begin(xid, batch=True).ok(201)
+    for row in (b"1,1\n", b"1,3\n", b"1,2\n"):
+        assert ("batched" in client.write(xid, f"INSERT INTO {table} (k, v) FORMAT CSV", row).ok().json) == joins
+    client.commit(xid).ok()
+    assert engine.value(f"SELECT {read} FROM {seen}") == value
 
 
 def test_a_null_that_spans_two_bodies(only_26, engine, client, xid):
