@@ -307,3 +307,19 @@ bool native_joins(const struct batch_body *body, char ret_key[HASH_HEX_BYTES + 1
     buf_clear(&first);
     return good;
 }
+
+bool native_fills(const struct batch_body *body, const char *column)
+{
+    struct reader reader = reader_of(body);
+    struct buf columns = {0};
+    const char *name, *type;
+    size_t name_len, type_len;
+    bool is_whole = skip_block(&reader, &columns), fills = false;
+    reader = reader_of(&(struct batch_body){.data = buf_str(&columns), .len = columns.len});
+    while (is_whole && take_string(&reader, &name, &name_len) &&
+           take_string(&reader, &type, &type_len))
+        if (name_len == strlen(column) && memcmp(name, column, name_len) == 0)
+            fills = memmem(type, type_len, "Nullable", strlen("Nullable")) == NULL;
+    buf_clear(&columns);
+    return fills;
+}

@@ -26,6 +26,8 @@ bool row_binary_joins(const struct batch_body *body, enum row_binary kind,
 /* True if the body has one or more whole blocks, all with the same columns and with rows. (An
  * empty block ends the input.) ret_key: a hash of the columns' names and types. */
 bool native_joins(const struct batch_body *body, char ret_key[HASH_HEX_BYTES + 1]);
+/* True if the first block has this column, with a type that has no NULL. */
+bool native_fills(const struct batch_body *body, const char *column);
 
 /* Returns the length of a column of Native that has n_rows (> 0) values and begins at `data`. It
  * returns len + 1 if the column goes on beyond len, and 0 if it cannot be measured. */

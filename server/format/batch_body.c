@@ -466,3 +466,12 @@ bool batch_body_joins(const struct batch_body *body, struct batch_header *ret_he
         hash_of(body->data, ret_header->bytes, ret_header->key);
     return joins;
 }
+
+bool batch_body_fills(const struct batch_body *body, const char *column)
+{
+    bool is_listed = false;
+    for (size_t i = 0; i < body->n_columns; i++)
+        is_listed = is_listed || strcmp(body->columns[i].name, column) == 0;
+    return is_listed && (strcasecmp(body->format, "RowBinary") == 0 ||
+                         (strcasecmp(body->format, "Native") == 0 && native_fills(body, column)));
+}

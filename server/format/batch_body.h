@@ -46,5 +46,8 @@ struct batch_header {
 
 /* True if this complete body can be joined. A body without rows cannot. */
 bool batch_body_joins(const struct batch_body *body, struct batch_header *ret_header);
+/* True if no row of a body that can be joined leaves this column to its default. Only binary formats
+ * show that. */
+bool batch_body_fills(const struct batch_body *body, const char *column);
 
 #endif

@@ -85,18 +85,24 @@ static void add_keys(json_t *names, const struct ch_table *table, const json_t *
         add_names(names, key, strlen(key));
         add_names(names, arguments, strlen(arguments));
     }
+    bool has_any_version = strstr(table->engine, "Graphite"); /* the server's config names it */
     json_object_foreach (columns, name, column)
-        if (computes_with_time(member_at(column, 0)))
+        if (has_any_version || computes_with_time(member_at(column, 0)))
             json_object_set_new(names, name, json_true());
 }
 
-static void follow_defaults(json_t *names, const json_t *schema)
+/* sent: gets the columns whose default may have a clock, which is then not followed; or NULL. */
+static void follow_defaults(json_t *names, const json_t *schema, json_t *sent)
 {
     json_t *columns = json_object_get(schema, "columns"), *column;
     const char *name;
-    json_object_foreach (columns, name, column) /* type, whether it is stored, its default */
-        if (json_object_get(names, name))
-            add_names(names, member_at(column, 2), strlen(member_at(column, 2)));
+    json_object_foreach (columns, name, column) {
+        const char *rule = member_at(column, 2); /* after its type, and whether it is stored */
+        if (json_object_get(names, name) && sent && may_have_clock(rule))
+            json_object_set_new(sent, name, json_true());
+        else if (json_object_get(names, name))
+            add_names(names, rule, strlen(rule));
+    }
 }
 
 /* Follows each `expression AS name`, also in a WITH or a subquery. */
@@ -138,7 +144,8 @@ static bool may_have_key(const struct view_graph *graph, const json_t *behind)
     return found;
 }
 
-json_t *clock_keys_sources(const struct view_graph *graph, json_t *behind)
+/* sent: as above, for the first table. */
+static json_t *find_sources(const struct view_graph *graph, json_t *behind, json_t *sent)
 {
     json_t *names = mem_made(json_object());
     if (!may_have_key(graph, behind))
@@ -153,7 +160,7 @@ json_t *clock_keys_sources(const struct view_graph *graph, json_t *behind)
     for (size_t known = 0; known < json_object_size(names);) {
         known = json_object_size(names);
         for (size_t i = 0; i < json_array_size(schemas); i++)
-            follow_defaults(names, json_array_get(schemas, i));
+            follow_defaults(names, json_array_get(schemas, i), i ? NULL : sent);
         for (size_t i = 0; i < graph->n_views; i++) {
             follow_aliases(names, graph->views[i].definition + graph->views[i].select);
             follow_aliases(names, graph->views[i].reached);
@@ -163,9 +170,38 @@ json_t *clock_keys_sources(const struct view_graph *graph, json_t *behind)
     return names;
 }
 
+json_t *clock_keys_sources(const struct view_graph *graph, json_t *behind)
+{
+    return find_sources(graph, behind, NULL);
+}
+
+/* Takes the names. */
+static bool has_clock(json_t *names)
+{
+    bool has = false;
+    const char *name;
+    json_t *unused;
+    json_object_foreach (names, name, unused)
+        has = has || chxa_has_word(clocks, name, strncasecmp);
+    json_decref(names);
+    return has;
+}
+
+json_t *clock_keys_defaults(const struct view_graph *graph)
+{
+    for (size_t i = 0; i < graph->n_tables; i++)
+        if (graph->tables[i].route) /* its shards may have more */
+            return NULL;
+    json_t *sent = mem_made(json_object());
+    if (!has_clock(find_sources(graph, NULL, sent)))
+        return sent;
+    json_decref(sent);
+    return NULL;
+}
+
 bool clock_keys_exist(const struct view_graph *graph, json_t *behind)
 {
-    bool may = false, reaches = false;
+    bool may = false;
     if (!may_have_key(graph, behind))
         return false;
     for (size_t i = 0; i < graph->n_tables; i++)
@@ -173,10 +209,5 @@ bool clock_keys_exist(const struct view_graph *graph, json_t *behind)
     for (size_t i = 0; i < graph->n_views; i++)
         may = may || may_have_clock(graph->views[i].definition) ||
               may_have_clock(graph->views[i].reached);
-    json_t *names = may ? clock_keys_sources(graph, behind) : NULL, *value;
-    const char *name;
-    json_object_foreach (names, name, value)
-        reaches = reaches || chxa_has_word(clocks, name, strncasecmp);
-    json_decref(names);
-    return reaches;
+    return may && has_clock(clock_keys_sources(graph, behind));
 }

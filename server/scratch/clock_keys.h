@@ -22,5 +22,8 @@ json_t *clock_keys_sources(const struct view_graph *graph, json_t *behind);
 
 /* True if the graph's defaults or views put the time into such a key. */
 bool clock_keys_exist(const struct view_graph *graph, json_t *behind);
+/* Returns a new object, whose keys are the columns of the first table that a write must send to keep
+ * the time out of such keys. NULL: it gets there in other ways too. */
+json_t *clock_keys_defaults(const struct view_graph *graph);
 
 #endif

@@ -96,6 +96,7 @@ void view_graph_release(struct view_graph *graph)
     free(graph->views);
     free(graph->shape);
     free(graph->stamp);
+    json_decref(graph->clock_defaults);
     free(graph);
 }
 
@@ -496,6 +497,12 @@ static char *stamp_of(const struct view_graph *graph)
     return hex_of(hash);
 }
 
+static void find_clock_keys(struct view_graph *graph)
+{
+    graph->has_clock_keys = clock_keys_exist(graph, NULL);
+    graph->clock_defaults = graph->has_clock_keys ? clock_keys_defaults(graph) : NULL;
+}
+
 struct view_graph *view_graph_alone(struct ch_table *table)
 {
     struct view_graph *graph = mem_alloc(sizeof *graph);
@@ -507,7 +514,7 @@ struct view_graph *view_graph_alone(struct ch_table *table)
     *table = (struct ch_table){0};
     graph->shape = shape_of(graph);
     graph->stamp = stamp_of(graph);
-    graph->has_clock_keys = clock_keys_exist(graph, NULL);
+    find_clock_keys(graph);
     return graph;
 }
 
@@ -537,7 +544,7 @@ static void tables_loaded(struct graph_load *load)
     if (load->code == 0) {
         load->graph->shape = shape_of(load->graph);
         load->graph->stamp = stamp_of(load->graph);
-        load->graph->has_clock_keys = clock_keys_exist(load->graph, NULL);
+        find_clock_keys(load->graph);
     }
     load_end(load);
 }

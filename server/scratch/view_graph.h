@@ -51,7 +51,8 @@ struct view_graph {
     bool lacks_lookups; /* its table may have some: see view_graph_load_alone */
     char *shape; /* a hash of tables and views: graphs with the same shape can share copies */
     char *stamp; /* a hash of the views and their targets' routes; changes when any of them does */
-    bool has_clock_keys; /* see clock_keys.h */
+    bool has_clock_keys;           /* see clock_keys.h */
+    struct json_t *clock_defaults; /* with them: clock_keys_defaults */
 };
 
 /* The stamp of a graph without views. */

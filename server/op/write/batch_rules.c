@@ -113,7 +113,7 @@ static bool view_joins(const struct view_graph *graph, const struct view *view)
            reads_source_once(view);
 }
 
-bool batch_rules_graph_joins(const struct view_graph *graph)
+static bool blocks_join(const struct view_graph *graph)
 {
     for (size_t i = 0; i < graph->n_tables; i++)
         if (view_rows_sees_block(graph->tables[i].schema))
@@ -121,7 +121,12 @@ bool batch_rules_graph_joins(const struct view_graph *graph)
     for (size_t i = 0; i < graph->n_views; i++)
         if (!view_joins(graph, &graph->views[i]))
             return false;
-    return !graph->has_clock_keys;
+    return true;
+}
+
+bool batch_rules_graph_joins(const struct view_graph *graph)
+{
+    return blocks_join(graph) && !graph->has_clock_keys;
 }
 
 static bool has_partitions(const struct view_graph *graph)
@@ -212,7 +217,8 @@ bool batch_rules_allow(const struct write_insert *insert, const struct caller_pr
     return (is_values(head) ||
             (head->source == INSERT_FORMAT && batch_format_joins(head->format))) &&
            !head->reads && rest[strspn(rest, " \t")] == '\0' &&
-           settings_join(insert, profile, config) && batch_rules_graph_joins(insert->graph);
+           settings_join(insert, profile, config) && blocks_join(insert->graph) &&
+           (!insert->graph->has_clock_keys || (insert->graph->clock_defaults && !is_values(head)));
 }
 
 /* ---- bodies ---- */
@@ -239,6 +245,16 @@ static bool defaults_join(const struct write_insert *insert, const struct ch_cap
            ch_version_compare(caps->version, "26.7") >= 0;
 }
 
+static bool keeps_clock_out(const struct view_graph *graph, const struct batch_body *body)
+{
+    const char *name;
+    json_t *unused;
+    json_object_foreach (graph->clock_defaults, name, unused)
+        if (!batch_body_fills(body, name))
+            return false;
+    return true;
+}
+
 bool batch_rules_join(const struct write_insert *insert, const struct ch_caps *caps,
                       const struct buf *body, struct batch_header *ret_header)
 {
@@ -259,7 +275,7 @@ bool batch_rules_join(const struct write_insert *insert, const struct ch_caps *c
     const struct batch_body whole = {head->format, columns,   n,
                                      body->data,   body->len, !caps->reads_names};
     *ret_header = (struct batch_header){0};
-    bool joins = defaults_join(insert, caps) &&
+    bool joins = defaults_join(insert, caps) && keeps_clock_out(insert->graph, &whole) &&
                  (is_values(head) ? rows_join(&whole) : batch_body_joins(&whole, ret_header));
     free(columns);
     mem_free_texts(named, n_named);

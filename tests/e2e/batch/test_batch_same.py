@@ -384,6 +384,25 @@ def test_a_version_has_the_time_of_its_write(only_26, engine, client, xid):
     assert engine.value(f"SELECT v FROM {table} FINAL") == "2"
 
 
+def test_a_version_that_is_sent_needs_no_clock(only_26, engine, client, xid):
+    table = engine.make("t", "k UInt8, at DateTime DEFAULT now()", "ENGINE = ReplacingMergeTree(at) ORDER BY k")
+    key, time = b"\1k\5UInt8\1", b"\7\0\0\0"
+    client.begin(xid, batch=True).ok(201)
+    for statement, body, joins in (
+        ("FORMAT RowBinary", b"\2" + time, True),
+        ("(k) FORMAT RowBinary", b"\3", False),
+        ("FORMAT RowBinaryWithDefaults", b"\0\4\1", False),
+        ("FORMAT Native", b"\2\1" + key + b"\2at\10DateTime" + time, True),
+        ("FORMAT Native", b"\2\1" + key + b"\2at\22Nullable(DateTime)\1" + time, False),
+        ("FORMAT Native", b"\1\1" + key, False),
+        ("FORMAT CSV", b"5,\n", False),
+    ):
+        reply = client.write(xid, f"INSERT INTO {table} {statement}", body).ok()
+        assert ("batched" in reply.json) == joins, (statement, body)
+    client.commit(xid).ok()
+    assert engine.value(f"SELECT groupArray(k) FROM {table} FINAL WHERE at = 7") == "[2]"
+
+
 NEWEST = "AggregateFunction(argMax, UInt8, DateTime64(9))"
 # A column's type; what a view stores in it; how to read it; what that gives; whether writes are batched.
 AGGREGATED_TIMES = [
