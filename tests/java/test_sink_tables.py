@@ -3,7 +3,7 @@
 
 import pytest
 
-from conftest import options
+from conftest import OUT, options
 from connect_driver import DEAD_LETTERS, Connect
 from flink_jobs import UPDATES, succeed
 from tenants import BOSS
@@ -122,6 +122,80 @@ def test_delete_without_the_version_of_its_row(engine, node, connect_to, column,
     dead = connect_to(engine.database).load(node, [update(1, **row) for row in rows] + deletes, DEBEZIUM)
     assert list(dead) == [3] and "the delete lacks at, which is the version" in dead[3]
     assert engine.query(f"SELECT n FROM {table} FINAL WHERE NOT is_deleted") == "1\n"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("clauses", "step"),  # of the position in the log: PostgreSQL's is a count of bytes
+    [("ORDER BY (at, n)", 0), ("ORDER BY (month, n)", 1), ("ORDER BY (toYYYYMM(at), n) PARTITION BY toDate(at)", 24)],
+)
+def test_update_that_changes_the_sorting_key(engine, node, connect_to, clauses, step):
+    """Rows 1 and 2 move, row 2 also back. Row 3 stays within its month. Debezium sends events again."""
+    columns = f"{CHANGES}, at DateTime, month UInt32 MATERIALIZED toYYYYMM(at)"
+    table = engine.make("t", columns, f"ENGINE = {REPLACING} {clauses}")
+    now, events = {}, []
+    for n, day in [(1, "01-09"), (2, "01-09"), (3, "01-09"), (1, "02-09"), (2, "02-09"), (2, "01-09"), (3, "01-02")]:
+        row = {"n": n, "s": day, "at": f"2024-{day} 00:00:00"}
+        events.append({**update(len(events) * step + 1, **row), "before": now.get(n)})
+        now[n] = row
+    assert connect_to(engine.database).load(node, events + (events[4:5] if step else events[4:]), DEBEZIUM) == {}
+    assert engine.query(f"SELECT n, s FROM {table} FINAL ORDER BY n") == "1\t02-09\n2\t01-09\n3\t01-02\n"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("key", "warning"), [("(s, n)", "has more than the source's primary key"), ("s", "lacks a column of the source's")]
+)
+def test_warning_where_events_prove_no_loss(engine, node, connect_to, key, warning):
+    engine.make("t", CHANGES, f"ENGINE = {REPLACING} ORDER BY {key}")
+    events = [{**update(lsn, n=1, s="a"), "test.key": {"n": 1}} for lsn in (1, 2)]
+    connect = connect_to(engine.database)
+    before = (OUT / "driver.log").stat().st_size
+    assert connect.load(node, events, DEBEZIUM) == {}
+    assert (OUT / "driver.log").read_bytes()[before:].decode().count(f"its ORDER BY {warning}") == 1
+
+
+@pytest.mark.slow
+def test_old_row_that_cannot_be_deleted(engine, node, connect_to):
+    engine.make("t", "n Int64, s String", "ENGINE = ReplacingMergeTree ORDER BY (s, n)")
+    connect = connect_to(engine.database)
+    connect.append([{**update(2, n=1, s="new"), "before": {"n": 1, "s": "old"}}])
+    assert "cannot store the delete of the old row" in connect.start(node, DEBEZIUM).failure()
+
+
+@pytest.mark.slow
+def test_table_that_keeps_every_version(engine, node, connect_to):
+    table = engine.make("t", CHANGES, f"ENGINE = {REPLACING} ORDER BY (n, version)")
+    events = [update(1, n=1, version=1), {**update(2, n=1, version=2), "before": {"n": 1, "version": 1}}]
+    events.append({"op": "d", "before": {"n": 1}, "source": {"lsn": 3}})
+    assert connect_to(engine.database).load(node, events, DEBEZIUM) == {}
+    assert engine.query(f"SELECT version FROM {table} FINAL ORDER BY version") == "1\n2\n"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("more", "clauses", "empty", "cause"),
+    [
+        ("", "ORDER BY (at, n)", 0, "ORDER BY"),
+        (" DEFAULT now()", "ORDER BY (at, n)", None, "ORDER BY"),
+        (", day Date MATERIALIZED at", "ORDER BY (day, n)", None, "ORDER BY"),
+        (", day Date DEFAULT at", "ORDER BY (day, n)", 0, "ORDER BY"),
+        ("", "ORDER BY n TTL at + INTERVAL 50 YEAR", None, "TTL"),
+        ("", "ORDER BY n PARTITION BY toYear(at) TTL at + INTERVAL 1 YEAR RECOMPRESS CODEC(ZSTD)", None, None),
+    ],
+)
+def test_delete_with_only_the_primary_key(engine, node, connect_to, more, clauses, empty, cause):
+    """It is refused where it would miss its row, or expire before it. A delete with the whole row works."""
+    table = engine.make("t", f"{CHANGES}, at DateTime{more}", f"ENGINE = {REPLACING} {clauses}")
+    rows = [{"n": n, "s": "a", "at": 1718000000} for n in (1, 2)]
+    deletes = [
+        {"op": "d", "before": row, "source": {"lsn": 2}, "test.key": {"n": row["n"]}}
+        for row in ({"n": 1, "s": "", "at": empty}, rows[1])
+    ]
+    dead = connect_to(engine.database).load(node, [update(1, **row) for row in rows] + deletes, DEBEZIUM)
+    assert list(dead) == ([2] if cause else [])
+    assert not cause or f"the delete lacks at, on which the table's {cause} depends" in dead[2]
+    assert engine.query(f"SELECT n FROM {table} FINAL") == ("1\n" if cause else "")
 
 
 @pytest.mark.slow

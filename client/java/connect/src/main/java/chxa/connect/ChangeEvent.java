@@ -7,11 +7,13 @@ import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
 import java.util.Collection;
 import java.util.Date;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.regex.Pattern;
+import org.apache.kafka.connect.data.Field;
 import org.apache.kafka.connect.data.Struct;
 import org.apache.kafka.connect.errors.DataException;
 
@@ -24,10 +26,12 @@ final class ChangeEvent {
     private static final Pattern ZERO = Pattern.compile("[-0.:Z]*|\\{}|AA==|1970-01-01[-+0.:TZ ]*");
 
     private final Object envelope;
+    private final Object key;
     private final String operation;
 
-    ChangeEvent(Object envelope) {
+    ChangeEvent(Object key, Object envelope) {
         this.envelope = envelope;
+        this.key = key;
         operation = String.valueOf(get(envelope, "op"));
     }
 
@@ -57,6 +61,33 @@ final class ChangeEvent {
             throw new DataException("the change event with op=" + operation + " has no row");
         }
         return row;
+    }
+
+    boolean isUpdate() {
+        return operation.equals("u");
+    }
+
+    /** The row before an update; null if the database has not logged it. */
+    Object before() {
+        return get(envelope, "before");
+    }
+
+    /** Whether an update has given this field another value. The event must have the row {@link #before}. */
+    boolean changes(String name) {
+        Object old = exact(before(), name);
+        // A real change of the primary key comes as a delete and an insert, so this zero was not logged.
+        return !Objects.deepEquals(old, exact(row(), name)) && !(isZero(old) && primaryKey().contains(name));
+    }
+
+    /** The fields of the record's key; none if that has no fields, or others than the row. */
+    Set<String> primaryKey() {
+        Set<String> names = names(key);
+        return names.isEmpty() || names(row()).containsAll(names) ? names : Set.of();
+    }
+
+    /** By default, it logs only the primary key of a deleted row. */
+    boolean isOfPostgres() {
+        return get(get(envelope, "source"), "lsn") instanceof Number;
     }
 
     /**
@@ -111,7 +142,7 @@ final class ChangeEvent {
      */
     BigInteger version() {
         Object source = get(envelope, "source");
-        if (get(source, "lsn") instanceof Number) { // PostgreSQL
+        if (isOfPostgres()) {
             return BigInteger.valueOf(((Number) get(source, "lsn")).longValue());
         }
         if (get(source, "pos") instanceof Number) { // MySQL, MariaDB
@@ -143,6 +174,22 @@ final class ChangeEvent {
         }
         return new BigInteger(parts[0], 16).shiftLeft(32).add(new BigInteger(parts[1], 16)).shiftLeft(8)
             .add(new BigInteger(parts[2], 16).min(BigInteger.valueOf(0xFF)));
+    }
+
+    private static Set<String> names(Object record) {
+        Set<String> names = new HashSet<>();
+        if (record instanceof Struct) {
+            ((Struct) record).schema().fields().forEach(field -> names.add(field.name()));
+        } else if (record instanceof Map) {
+            ((Map<?, ?>) record).keySet().forEach(name -> names.add(String.valueOf(name)));
+        }
+        return names;
+    }
+
+    /** A null does not become the schema's default. */
+    private static Object exact(Object record, String name) {
+        Field field = record instanceof Struct ? ((Struct) record).schema().field(name) : null;
+        return field == null ? get(record, name) : Values.field((Struct) record, field);
     }
 
     private static Object get(Object record, String name) {

@@ -74,7 +74,7 @@ final class Table {
     }
 
     /**
-     * The record as a line for {@link #insert}; null if it has no row.
+     * The record as lines for {@link #insert}; null if it has no row.
      *
      * @throws DataException if it does not fit
      */
@@ -85,9 +85,8 @@ final class Table {
                 return options.textFormat.lines(
                     value instanceof String ? ((String) value).getBytes(StandardCharsets.UTF_8) : Values.bytes(value));
             }
-            Map<String, Object> fields = options.debezium && ChangeEvent.is(value) ? change(new ChangeEvent(value))
-                : fields(record.valueSchema(), value);
-            return fields == null ? null : json.encode(fields);
+            return options.debezium && ChangeEvent.is(value) ? change(new ChangeEvent(record.key(), value), json)
+                : json.encode(fields(record.valueSchema(), value));
         } catch (IllegalArgumentException e) {
             throw new DataException(e.getMessage(), e);
         }
@@ -97,15 +96,22 @@ final class Table {
         return value instanceof String || value instanceof byte[] || value instanceof ByteBuffer;
     }
 
-    private Map<String, Object> change(ChangeEvent event) {
+    private byte[] change(ChangeEvent event, JsonRow json) {
         Object row = event.row();
         if (row == null) {
             return null;
         }
         Map<String, Object> fields = fields(null, row);
         ChangeEvent.requireAvailable(fields);
+        Map<String, Object> old = changeColumns.oldRow(fields, event, () -> fields(null, event.before()));
         changeColumns.fill(fields, event);
-        return fields;
+        byte[] line = json.encode(fields);
+        if (old == null) {
+            return line;
+        }
+        // In this order: if ClickHouse computes the same key for both, the later row wins a tie.
+        byte[] delete = json.encode(old);
+        return ByteBuffer.allocate(delete.length + line.length).put(delete).put(line).array();
     }
 
     private Map<String, Object> fields(Schema valueSchema, Object value) {

@@ -8,7 +8,7 @@ import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 
 /** Reads expressions as ClickHouse's system tables show them: without comments, and with odd names in backticks. */
-final class SqlText {
+public final class SqlText {
     /** A string; a name (group 1), which may be a function's (group 2); or another character. */
     private static final Pattern TOKEN = Pattern.compile(
         "(?s)'(?:[^'\\\\]|\\\\.)*+'|((?:`(?:[^`\\\\]|\\\\.)*+`|[\\w.])++)(\\()?|.");
@@ -25,8 +25,8 @@ final class SqlText {
         return text.replaceAll("\\\\(.)|`", "$1").trim();
     }
 
-    /** The expressions of a list, each as {@link #bare} gives it. */
-    static List<String> elements(String list) {
+    /** The expressions of a list, without the quotes of their names. */
+    public static List<String> elements(String list) {
         List<String> elements = new ArrayList<>();
         int depth = 0;
         int begin = 0;
@@ -51,7 +51,7 @@ final class SqlText {
     }
 
     /** Whether the expression names this column, or a part of it such as {@code column.1}. */
-    static boolean names(String expression, String column) {
+    public static boolean names(String expression, String column) {
         return tokens(expression).stream().filter(token -> token.group(1) != null && token.group(2) == null)
             .anyMatch(token -> (bare(token.group(1)) + ".").startsWith(column + "."));
     }

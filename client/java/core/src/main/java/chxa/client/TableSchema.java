@@ -23,6 +23,7 @@ public final class TableSchema {
     private final Map<String, String> defaultKinds = new HashMap<>();
     private final Map<String, Map<String, ClickHouseType>> nested = new HashMap<>();
     private final Set<String> computed = new HashSet<>();
+    private final Map<String, String> expressions = new HashMap<>();
     private final Json about; // the server, and the table's engine
     private final EarlyZones earlyZones;
 
@@ -32,6 +33,9 @@ public final class TableSchema {
         this.earlyZones = earlyZones;
         for (Json column : described) {
             String columnName = column.text("name");
+            if (!column.text("default_type").isEmpty()) {
+                expressions.put(columnName, column.text("default_expression"));
+            }
             if (column.text("default_type").matches("MATERIALIZED|ALIAS")) {
                 computed.add(columnName);
                 continue;
@@ -223,6 +227,11 @@ public final class TableSchema {
     /** MATERIALIZED or ALIAS. It is not among the {@link #columns}. */
     public boolean isComputed(String column) {
         return computed.contains(column);
+    }
+
+    /** The expressions of the columns that have a default or are computed. */
+    public Map<String, String> expressions() {
+        return Collections.unmodifiableMap(expressions);
     }
 
     /** The server's. */
