@@ -164,6 +164,15 @@ def test_old_row_that_cannot_be_deleted(engine, node, connect_to):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("key", [{"test.key": {"n": 1}}, {}], ids=["keyed", "keyless"])
+def test_table_with_a_column_behind_the_primary_key(engine, node, connect_to, key):
+    table = engine.make("t", CHANGES, f"ENGINE = {REPLACING} ORDER BY (n, s)")
+    events = [{**update(1, n=1, s="a"), **key}, {**update(2, n=1, s="b"), "before": {"n": 1, "s": "a"}, **key}]
+    assert connect_to(engine.database).load(node, events, DEBEZIUM) == {}
+    assert engine.query(f"SELECT s FROM {table} FINAL ORDER BY s") == "a\nb\n"
+
+
+@pytest.mark.slow
 def test_table_that_keeps_every_version(engine, node, connect_to):
     table = engine.make("t", CHANGES, f"ENGINE = {REPLACING} ORDER BY (n, version)")
     events = [update(1, n=1, version=1), {**update(2, n=1, version=2), "before": {"n": 1, "version": 1}}]

@@ -90,6 +90,21 @@ final class SortingKey {
         }
     }
 
+    /**
+     * The columns that ORDER BY names only after all of the primary key. They help no search, so they may be there to
+     * keep a row's versions apart. If the primary key is not known, these are the columns of the last expression.
+     */
+    private Set<String> behind(Set<String> primary) {
+        Set<String> before = new LinkedHashSet<>();
+        for (int i = 0; i < elements.size(); i++) {
+            if (primary.isEmpty() ? i == elements.size() - 1 : before.containsAll(primary)) {
+                break;
+            }
+            before.addAll(namedIn(elements.get(i)));
+        }
+        return columns.stream().filter(column -> !before.contains(column)).collect(Collectors.toSet());
+    }
+
     Move move(Map<String, Object> fields, ChangeEvent update) {
         Set<String> sources = sources(columns, fields);
         if (update.before() == null) {
@@ -101,6 +116,11 @@ final class SortingKey {
             return Move.NO;
         }
         sources.removeIf(column -> !update.changes(column));
+        if (!sources.isEmpty() && sources(behind(update.primaryKey()), fields).stream().anyMatch(sources::contains)) {
+            warn("an update has changed a column behind the source's primary key in its ORDER BY. The old row stays, "
+                + "for such a table may be meant to keep every version. If it is not, order by the primary key only");
+            return Move.NO;
+        }
         return sources.isEmpty() ? Move.NO : sources.stream().anyMatch(elements::contains) ? Move.YES : Move.PERHAPS;
     }
 
