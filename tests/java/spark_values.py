@@ -163,6 +163,22 @@ def test_casts(spark, engine, node):
     assert target.rows() == [["1", "9.99", "(2,0.5)", "{3:4,1:2}"]]
 
 
+def test_the_advised_cast_keeps_the_values(spark, engine, node):
+    """Spark casts a struct by position, and a text to TIMESTAMP in the session's zone."""
+    spark.conf.set("spark.sql.session.timeZone", "Asia/Tokyo")
+    span = "named_struct('b', '2026-02-02 00:00:00', 'n', 1, 'a', '2026-01-01 00:00:00')"
+    span_type = "Tuple(a DateTime('UTC'), b DateTime('UTC'), n Int8)"
+    target = Target(engine, node, columns=f"n Int8, m Map(String, Array({span_type})), t Tuple(a Int8, b Int8)")
+    advised = "MAP<STRING, ARRAY<STRUCT<b: TIMESTAMP_NTZ, n: INT, a: TIMESTAMP_NTZ>>>"
+    with fails(f"cast it to {advised},"):
+        target.save(spark.sql(f"SELECT map('x', array({span})) m"))
+    target.save(spark.sql(f"SELECT CAST(map('x', array({span})) AS {advised}) m"))
+    for fields in "'b', 2, 'x', 1", "'b', 2":
+        with fails("build a struct with exactly the fields of Tuple(a Int8, b Int8)"):
+            target.save(spark.sql(f"SELECT named_struct({fields}) t"))
+    assert target.rows("m") == [["{'x':[('2026-01-01 00:00:00','2026-02-02 00:00:00',1)]}"]]
+
+
 @pytest.mark.skipif(spark_session.VERSION < "4", reason="Spark 3.5 lacks these types")
 def test_variant_and_time(spark, engine, node):
     spark.conf.set("spark.sql.timeType.enabled", "true")

@@ -19,7 +19,6 @@ import java.util.function.UnaryOperator;
 import java.util.stream.Collectors;
 import org.apache.spark.sql.catalyst.InternalRow;
 import org.apache.spark.sql.types.DataType;
-import org.apache.spark.sql.types.DataTypes;
 import org.apache.spark.sql.types.StructType;
 
 /**
@@ -78,20 +77,12 @@ final class Rows {
             columns.addAll(SqlType.columnNames(table, name));
             if (fields.get(i).convert == null) {
                 problems.add(name + ": " + type.sql() + " does not fit into " + column
-                    + advice(type, SparkTypes.of(column)) + " (CANNOT_SAFELY_CAST)");
+                    + Advice.of(type, column, casts) + " (CANNOT_SAFELY_CAST)");
             }
         }
         requireNone(problems, table);
         isBinary = fields.stream().allMatch(field -> field.encoder != null);
         json = new JsonRow(table);
-    }
-
-    /** A cast to TIMESTAMP reads a text in the session's zone, and could move its row to another day. */
-    private static String advice(DataType type, DataType fitting) {
-        if (DataTypes.StringType.equals(type) && DataTypes.TimestampType.equals(fitting)) {
-            return "; cast it to TIMESTAMP_NTZ, or to TIMESTAMP if the text names its zone";
-        }
-        return fitting == null ? "" : "; cast it to " + fitting.sql();
     }
 
     /** The column of each field: in the same case if it is there so, or else in any. */
