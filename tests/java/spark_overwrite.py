@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The tier spark: each way to overwrite replaces what it says, and no more."""
 
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, nullcontext
 
@@ -104,6 +105,41 @@ def test_another_overwrite_is_no_repeat_of_the_batch(days, new):
     assert days.rows() == WRITTEN
     days.save(new.limit(0), "overwrite", name="loop", batch_id=1, overwrite="2")
     assert days.rows() == ALL
+
+
+def test_a_batch_that_overwrites_day_by_day(spark, days, tmp_path):
+    """Under one name, the second day fails, also after a restart. The program's own retry of a day is skipped."""
+
+    def run(name):
+        def load(rows, number):
+            for day in 1, 1, 2:
+                chosen = rows.where(f"n = {day}").where("rand() < 2 AND exists(array(n), x -> x > 0)")
+                chosen = chosen.selectExpr("n", f"if(rand() < 2, 'new', '{uuid.uuid4()}') s")
+                days.save(chosen, "overwrite", partitionOverwriteMode="dynamic", name=name.format(day), batch_id=number)
+                saved.append(day)
+
+        writer = stream_of(spark, tmp_path / "source").writeStream.foreachBatch(load).trigger(availableNow=True)
+        writer.option("checkpointLocation", str(tmp_path / "checkpoint")).start().awaitTermination()
+
+    saved = []
+    add_file(tmp_path / "source", 1, 2)
+    for _ in range(2):
+        with fails("once:days belongs to another write", "its own name"):
+            run("days")
+    assert saved == [1] * 4 and days.rows() == WRITTEN
+    run("day-{}")
+    assert days.rows() == [["1", "new"], ["2", "new"]]
+
+
+def test_two_inserts_of_a_statement_under_one_name(spark, days):
+    table = days.in_catalog(spark)
+    spark.conf.set(f"spark.sql.catalog.{table.split('.')[0]}.name", "both")
+    for _ in range(2):
+        with fails("once:both belongs to another write"):
+            spark.sql(f"FROM (SELECT 1) INSERT INTO {table} SELECT 3, 'new' INSERT INTO {table} SELECT 4, 'new'")
+    for _ in range(2):
+        spark.sql(f"INSERT INTO {table} SELECT 3, 'new'")
+    assert days.rows() == [*OLD, ["3", "new"]]
 
 
 class NeverForgets(Relay):

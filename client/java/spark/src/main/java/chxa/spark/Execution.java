@@ -13,6 +13,9 @@ import org.apache.spark.SparkContext;
 import org.apache.spark.sql.SparkSession;
 import org.apache.spark.sql.catalyst.expressions.Alias;
 import org.apache.spark.sql.catalyst.expressions.Cast;
+import org.apache.spark.sql.catalyst.expressions.Expression;
+import org.apache.spark.sql.catalyst.expressions.UserDefinedExpression;
+import org.apache.spark.sql.catalyst.plans.logical.Filter;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.Project;
 import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
@@ -39,6 +42,16 @@ final class Execution {
 
     /** The statement that makes this write, before Spark has optimized it. */
     static V2WriteCommand statementOf(Write write) {
+        V2WriteCommand statement = findStatement(write);
+        if (statement == null) {
+            throw new UnsupportedOperationException("chxa cannot find out whether this statement fills the columns by "
+                + "name or by position. Write with format(\"chxa\")");
+        }
+        return statement;
+    }
+
+    /** The same, or null. */
+    static V2WriteCommand findStatement(Write write) {
         QueryExecution query = find(OWN_ID);
         List<LogicalPlan> planned = query == null ? List.of() : writesIn(query.optimizedPlan());
         List<LogicalPlan> analyzed = query == null ? List.of() : writesIn(query.analyzed());
@@ -47,8 +60,7 @@ final class Execution {
                 return (V2WriteCommand) analyzed.get(i);
             }
         }
-        throw new UnsupportedOperationException("chxa cannot find out whether this statement fills the columns by "
-            + "name or by position. Write with format(\"chxa\")");
+        return null;
     }
 
     /** One statement may have several INSERTs. */
@@ -79,6 +91,36 @@ final class Execution {
     private static boolean isSparksRenaming(Cast cast) {
         return cast.getTagValue(Cast.USER_SPECIFIED_CAST()).isEmpty()
             && DataType.equalsStructurally(cast.child().dataType(), cast.dataType(), true);
+    }
+
+    /** Null outside of a stream's own thread. */
+    static Object microBatch() {
+        QueryExecution root = find(ROOT_ID);
+        return isMicroBatch(root) ? root : null;
+    }
+
+    /**
+     * The filters by which the statement selects its rows, as texts. Those that may read differently when a program
+     * builds the same query again are left out.
+     */
+    static List<String> conditionsOf(LogicalPlan statement) {
+        List<String> conditions = new ArrayList<>();
+        for (Object node : treeOf(((V2WriteCommand) statement).query().canonicalized())) {
+            Expression condition = node instanceof Filter ? ((Filter) node).condition() : null;
+            if (condition != null && condition.deterministic()
+                && treeOf(condition).stream().noneMatch(UserDefinedExpression.class::isInstance)) {
+                conditions.add(condition.toString());
+            }
+        }
+        return conditions;
+    }
+
+    private static List<Object> treeOf(Object top) {
+        List<Object> nodes = new ArrayList<>(List.of(top));
+        for (int i = 0; i < nodes.size(); i++) {
+            nodes.addAll(list(nodes.get(i), "children"));
+        }
+        return nodes;
     }
 
     /** Whether a stream runs this thread, and is at this micro-batch. */

@@ -203,6 +203,7 @@ final class Job implements BatchWrite, StreamingWrite {
             LOG.warn("an earlier run has committed {}{}, so this run is a replay and loads nothing into {}", sink.name,
                 sink.isStream || options.has("batch-id") ? " up to batch " + lastBatch : "", options.tableName());
             rollBack();
+            sink.done();
             return;
         }
         for (WriterCommitMessage message : messages) {
@@ -229,6 +230,9 @@ final class Job implements BatchWrite, StreamingWrite {
                                 : "The next run finds out, and doubles nothing") + ". " + e.getMessage(), e);
         }
         LOG.info("committed {}", ending.id());
+        if (sink != null) {
+            sink.done();
+        }
     }
 
     /** @throws IllegalStateException if an operator has given up rows of it */

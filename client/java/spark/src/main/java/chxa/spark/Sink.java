@@ -13,6 +13,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Set;
 import java.util.UUID;
+import org.apache.spark.sql.connector.write.Write;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -32,22 +33,24 @@ final class Sink {
     final String name;
     final boolean isStream;
     private final Options options;
+    private final Siblings siblings; // null for a stream
     private String batchTime = ""; // as in the id, with its dot; "": not known
     private String lastBatchTime = "";
     private String lastOverwrite; // null: it appended
 
-    private Sink(String name, boolean isStream, Options options) {
+    private Sink(String name, boolean isStream, Options options, Siblings siblings) {
         this.name = name;
         this.isStream = isStream;
         this.options = options;
+        this.siblings = siblings;
     }
 
     static Sink ofStream(Options options, String queryId) {
-        return new Sink("spark." + queryId, true, options);
+        return new Sink("spark." + queryId, true, options, null);
     }
 
     /** The same sink as the Python package has for this name. */
-    static Sink ofName(Options options) {
+    static Sink ofName(Options options, Write write) {
         String name = options.get("name");
         Options.require(!name.strip().matches("[.]{0,2}") && name.chars().noneMatch(Character::isISOControl)
             && name.codePointCount(0, name.length()) <= NAME_LENGTH_MAX,
@@ -56,7 +59,7 @@ final class Sink {
         if (!id.equals(name) || id.length() > ID_LENGTH_MAX) {
             id = id.substring(0, Math.min(id.length(), READABLE_LENGTH_MAX)) + "." + sha256(name).substring(0, 16);
         }
-        return new Sink("once:" + id, false, options);
+        return new Sink("once:" + id, false, options, new Siblings(id + " " + options.batchId, write));
     }
 
     private static String sha256(String text) {
@@ -168,6 +171,17 @@ final class Sink {
         if (batch == lastBatch && !isStream && !idsOf(lastOverwrite).equals(idsOf(overwrite))) {
             throw new IllegalStateException(name + lastDeed() + " as batch " + batch + ", so this write is not a "
                 + "repeat of that one. Give each write of a batch its own name");
+        }
+        if (!isStream && siblings.hasOther()) {
+            throw new IllegalStateException(name + " belongs to another write of this micro-batch or statement, so the "
+                + "rows of this one would be skipped. Give each write its own name");
+        }
+    }
+
+    /** The batch was committed, or skipped as a repeat. */
+    void done() {
+        if (!isStream) {
+            siblings.add();
         }
     }
 
