@@ -111,8 +111,10 @@ static void roll_back(struct load *load)
                              load_interrupted ? "chxa load was interrupted" : "chxa load failed", 0,
                              &error);
     progress_end(&load->progress);
-    if (code == CHXA_OK && load->is_short) /* the same command may bring the rows later */
-        (void)!chxa_forget(load->tool->client, load->xid, &error);
+    /* The same command may bring the rows later. */
+    if (code == CHXA_OK && load->is_short && chxa_forget(load->tool->client, load->xid, &error))
+        tool_complain("%s; before you use this id again, free it: chxa forget %s%s", error.message,
+                      chxa_dashes(load->xid), load->xid);
     if (code == CHXA_OK)
         tool_complain("%s is rolled back; nothing was loaded", load->xid);
     else

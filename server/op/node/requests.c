@@ -167,10 +167,27 @@ static void forgotten(void *arg, const struct store_result *result)
     txn_pump(txn);
 }
 
+/* A rollback is answered before its branches and its copy have ended, which seldom takes longer. */
+#define FORGET_PAUSE_MS   50U
+#define FORGET_PAUSES_MAX 40U
+
+static void forget_again(uv_timer_t *timer)
+{
+    struct waiter *waiter = timer->data;
+    waiter->started = false;
+    waiter->txn->stale = true;
+    txn_pump(waiter->txn);
+}
+
 static void remove_record(void *arg, int code, const struct error *error)
 {
     struct waiter *waiter = arg;
     struct txn *txn = waiter->txn;
+    if (code == CHXA_E_WRONG_STATE && txn->record.state == CHXA_ABORTED &&
+        txn->record.parent == NULL && waiter->n_pauses++ < FORGET_PAUSES_MAX) {
+        uv_timer_start(&waiter->timer, forget_again, FORGET_PAUSE_MS, 0);
+        return;
+    }
     if (code) {
         waiter_answer_error(waiter, code, "transaction %s cannot be forgotten yet: %s",
                             txn_xid(txn), error_message(error));
@@ -193,6 +210,7 @@ static void answer_forget(struct waiter *waiter)
     }
     waiter->started = true;
     waiter->begin.version = txn->record.version;
+    waiter->begin.created_ms = txn->record.created_ms;
     if (!branch_may_hold(txn->coord, &txn->record, remove_record, waiter))
         remove_record(waiter, 0, NULL);
 }
@@ -208,7 +226,8 @@ static void answer_read(struct waiter *waiter)
     struct txn *txn = waiter->txn;
     if (is_being_forgotten(waiter))
         return;
-    if (txn->record.state == CHXA_UNKNOWN)
+    bool is_another = waiter->n_pauses && txn->record.created_ms != waiter->begin.created_ms;
+    if (txn->record.state == CHXA_UNKNOWN || is_another)
         waiter_answer_error(waiter, CHXA_E_TXN_NOT_FOUND, "transaction %s does not exist",
                             txn_xid(txn));
     else if (waiter->forget)

@@ -26,8 +26,9 @@ struct waiter {
     enum txn_event event;
     bool read_only; /* a GET or forget: answered as soon as the record is loaded */
     bool forget;
-    bool fails_over; /* see coord_begin */
-    bool checked;    /* see coord_rollback */
+    unsigned n_pauses; /* forget: how often it has waited for the branches to roll back */
+    bool fails_over;   /* see coord_begin */
+    bool checked;      /* see coord_rollback */
     enum waiter_role role;
     json_t *keep;               /* WAITER_KEEPS: an object with the shares' write ids as its keys */
     struct coord_stated stated; /* prepare, commit; see expected_writes.h */

@@ -256,6 +256,14 @@ def test_a_member_that_is_down(shards):
 
 
 @pytest.mark.slow
+def test_an_id_is_freed_right_after_its_rollback(shards):
+    for _ in range(10):
+        shards.client.written("x", shards.table("t"), BOTH)
+        shards.client.rollback("x").ok()
+        shards.client.forget("x").ok()
+
+
+@pytest.mark.slow
 def test_a_rollback_does_not_wait_for_a_frozen_member(shards):
     owner = shards.client
     owner.written("x", shards.table("t"), BOTH)
