@@ -13,6 +13,8 @@
 #include "http/http.h"
 #include "op/coord.h"
 
+#include <sys/queue.h>
+
 /* In the order of the config key's choices. */
 enum api_proxy { API_PROXY_ALL, API_PROXY_READS, API_PROXY_NONE };
 
@@ -23,6 +25,7 @@ struct api {
     const struct config *config;
     struct budget *budget;        /* memory for request bodies in flight */
     struct ch_client *clickhouse; /* for proxied requests */
+    LIST_HEAD(, proxy) tries;     /* the INSERTs that are at work in implicit transactions */
 };
 
 /* The handler to give to http_server_start, with a struct api as its arg. */

@@ -72,13 +72,23 @@ static void rolled_back(void *arg, const struct coord_reply *reply)
         coord_forget(proxy->api->coord, proxy->call->caller, proxy->xid, forgotten, proxy);
 }
 
-/* True if a failed implicit transaction must be kept. Either a retry of the INSERT may still
- * succeed with it, or somebody else wrote under this query id, and only they may roll back. */
+static bool has_other_try(const struct proxy *proxy)
+{
+    const struct proxy *other;
+    LIST_FOREACH (other, &proxy->api->tries, try_link)
+        if (other != proxy && strcmp(other->xid, proxy->xid) == 0)
+            return true;
+    return false;
+}
+
+/* True if a failed implicit transaction must be kept. Either another try of the INSERT may still
+ * succeed with it, or somebody else wrote under this query id, and only they may roll back. A later
+ * try has no use for it: at another node, it would have to wait for the time-out. */
 static bool leaves_it(const struct proxy *proxy, int code)
 {
     if (code == CHXA_E_WRITE_ID_REUSED || code == CHXA_E_NOT_OWNER)
         return true;
-    return *proxy->write_id && (!chxa_error_outcome_known(code) || chxa_error_retryable(code));
+    return (!chxa_error_outcome_known(code) || chxa_error_retryable(code)) && has_other_try(proxy);
 }
 
 /* Rolls back and forgets an implicit transaction, so that a later INSERT can reuse its id. */
@@ -95,7 +105,7 @@ static void implicit_failed(struct proxy *proxy, const struct coord_reply *reply
         answer_reply_error(proxy, reply);
         return;
     }
-    error_set(&proxy->failure, reply->code, "%s", error_message(reply->error));
+    error_copy(&proxy->failure, reply->error);
     remove_implicit(proxy);
 }
 
@@ -262,6 +272,11 @@ static void begun(void *arg, const struct coord_reply *reply)
                !proxy->begun_anew) {
         proxy->begun_anew = true;
         remove_implicit(proxy);
+    } else if (is_there && (state == CHXA_ABORTED || state == CHXA_ABORTING)) {
+        api_answer_error(proxy->call, CHXA_E_BUSY,
+                         "an earlier try of this INSERT is not yet rolled back on all nodes "
+                         "(transaction %s): try again",
+                         proxy->xid);
     } else {
         answer_reply_error(proxy, reply);
     }
@@ -269,6 +284,9 @@ static void begun(void *arg, const struct coord_reply *reply)
 
 static void begin_implicit(struct proxy *proxy)
 {
+    if (!proxy->is_trying)
+        LIST_INSERT_HEAD(&proxy->api->tries, proxy, try_link);
+    proxy->is_trying = true;
     const char *meta = *proxy->token.xid ? proxy->token.meta : once_meta(proxy->api->config);
     const struct coord_begin params = {.caller = proxy->call->caller,
                                        .meta = is_named(proxy) ? rerun_meta : meta,

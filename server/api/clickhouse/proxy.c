@@ -27,6 +27,8 @@ void proxy_free(struct proxy *proxy)
 {
     buf_clear(&proxy->raw);
     buf_clear(&proxy->text);
+    if (proxy->is_trying)
+        LIST_REMOVE(proxy, try_link);
     error_clear(&proxy->failure);
     error_clear(&proxy->abort);
     error_clear(&proxy->cause);

@@ -55,6 +55,8 @@ struct proxy {
     struct error abort; /* why the body has failed meanwhile; later, a KILL QUERY */
 
     /* WRITING */
+    LIST_ENTRY(proxy) try_link; /* in api->tries, if is_trying */
+    bool is_trying;
     struct named_query query;
     struct implicit_token token;
     struct implicit_rerun rerun;
