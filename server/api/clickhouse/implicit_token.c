@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "op/session/dedup.h"
 #include "op/session/rerun.h"
+#include "proto/member.h"
 #include "record/record_branch.h"
 #include "tables/table_window.h"
 
@@ -87,9 +88,11 @@ struct search {
     struct implicit_token *token;
     const char *query_xid;
     enum dedup_scope scope;
-    bool is_retry;             /* the earlier INSERT had the same query id */
-    bool is_plain;             /* the target keeps its rows itself */
-    struct chxa_record record; /* of the token's earlier INSERT, without its writes */
+    bool is_retry; /* the earlier INSERT had the same query id */
+    bool is_plain; /* the target keeps its rows itself */
+    char *path;    /* of a replicated target, while the token has its first name */
+    char shard_xid[CHXA_XID_BYTES_MAX + 1]; /* its second name */
+    struct chxa_record record;              /* of the token's earlier INSERT, without its writes */
     json_t *note;
     enum dedup_verdict verdict; /* on this node's tables */
     access_cb *done;
@@ -105,7 +108,20 @@ static void search_end(struct search *search, int code, const struct error *caus
     error_clear(&error);
     chxa_record_clear(&search->record);
     json_decref(search->note);
+    free(search->path);
     free(search);
+}
+
+static coord_cb earlier_read;
+
+static void take_second_name(struct search *search)
+{
+    memcpy(search->token->xid, search->shard_xid, sizeof search->token->xid);
+    mem_replace(&search->path, NULL);
+    chxa_record_clear(&search->record);
+    json_decref(search->note);
+    search->note = NULL;
+    coord_get(search->call->api->coord, search->token->xid, earlier_read, search);
 }
 
 static void forgotten(void *arg, const struct coord_reply *reply)
@@ -129,7 +145,10 @@ static void obey(struct search *search, enum dedup_verdict verdict)
     struct error error = {0};
     switch (verdict) {
     case DEDUP_STORES:
-        coord_get(search->call->api->coord, search->token->xid, read_again, search);
+        if (search->path && search->note == NULL) /* it may be another shard's */
+            take_second_name(search);
+        else
+            coord_get(search->call->api->coord, search->token->xid, read_again, search);
         return;
     case DEDUP_DROPS:
         break;
@@ -214,6 +233,16 @@ static void writes_read(void *arg, const struct coord_reply *reply)
         dedup_judge(search->call->api->coord, &question, judged, search);
 }
 
+static bool is_of_another_shard(const struct search *search)
+{
+    const char *table;
+    json_t *noted;
+    json_object_foreach (search->note, table, noted)
+        if (strcmp(member_text(noted, "path"), search->path) == 0)
+            return false;
+    return search->note != NULL;
+}
+
 static void note_read(void *arg, const struct coord_reply *reply)
 {
     struct search *search = arg;
@@ -223,7 +252,10 @@ static void note_read(void *arg, const struct coord_reply *reply)
     }
     if (reply->code == 0 && reply->record->meta)
         search->note = json_loads(reply->record->meta, 0, NULL);
-    coord_get(search->call->api->coord, search->token->xid, writes_read, search);
+    if (search->path && is_of_another_shard(search))
+        take_second_name(search);
+    else
+        coord_get(search->call->api->coord, search->token->xid, writes_read, search);
 }
 
 static void earlier_read(void *arg, const struct coord_reply *reply)
@@ -250,6 +282,28 @@ static const char *database_of(const struct search *search)
                             : coord_caps(search->call->api->coord)->default_database;
 }
 
+static void name_token(const struct search *search, const char *place,
+                       char ret_xid[CHXA_XID_BYTES_MAX + 1])
+{
+    char digest[HASH_HEX_BYTES + 1];
+    struct hash *hash = hash_new();
+    hash_text(hash, place);
+    hash_text(hash, database_of(search));
+    hash_text(hash, search->params->head.table);
+    hash_text(hash, write_params_setting(search->params, search->call, INSERT_TOKEN));
+    hash_final(hash, digest);
+    snprintf(ret_xid, CHXA_XID_BYTES_MAX + 1, IMPLICIT_TOKEN_PREFIX "%s", digest);
+}
+
+static void second_name_read(void *arg, const struct coord_reply *reply)
+{
+    struct search *search = arg;
+    if (reply->code == CHXA_E_TXN_NOT_FOUND)
+        coord_get(search->call->api->coord, search->token->xid, earlier_read, search);
+    else
+        take_second_name(search);
+}
+
 static void target_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct search *search = arg;
@@ -262,17 +316,16 @@ static void target_read(void *arg, int code, struct error *error, const struct t
     }
     bool is_shared = chxa_has_prefix(window->engine, "Replicated") ||
                      strcmp(window->engine, TABLE_DISTRIBUTED) == 0;
-    char digest[HASH_HEX_BYTES + 1];
-    struct hash *hash = hash_new();
-    hash_text(hash, is_shared ? "" : call->api->config->node);
-    hash_text(hash, database_of(search));
-    hash_text(hash, search->params->head.table);
-    hash_text(hash, write_params_setting(search->params, call, INSERT_TOKEN));
-    hash_final(hash, digest);
-    snprintf(search->token->xid, sizeof search->token->xid, IMPLICIT_TOKEN_PREFIX "%s", digest);
+    name_token(search, is_shared ? "" : call->api->config->node, search->token->xid);
     if (search->query_xid)
         search->token->meta = mem_printf("\"%s\"", search->query_xid);
-    coord_get(call->api->coord, search->token->xid, earlier_read, search);
+    if (*window->path == '\0') {
+        coord_get(call->api->coord, search->token->xid, earlier_read, search);
+        return;
+    }
+    search->path = mem_strdup(window->path);
+    name_token(search, window->path, search->shard_xid);
+    coord_get(call->api->coord, search->shard_xid, second_name_read, search);
 }
 
 static void read_target(struct search *search)

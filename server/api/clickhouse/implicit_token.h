@@ -6,6 +6,9 @@
  * forgotten the token (op/session/dedup.h), we forget that transaction. Where nothing tells, the repeat
  * is refused. The note is the meta of an empty transaction, "token:<hash>:<created_ms>".
  *
+ * Each shard of a replicated table has its own window. The first one to get a token has that name, as
+ * in 0.3.0. The others take a *second name*, whose hash includes their ZooKeeper path.
+ *
  * Threads: the loop's.
  */
 #ifndef CHXA_API_CLICKHOUSE_IMPLICIT_TOKEN_H

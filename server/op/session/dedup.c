@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See dedup.h. A note is {"db.table": {"identity": …, "path": …, "blocks": {"partition id": number}}}.
+ * See dedup.h. A note is {"db.table": {"identity": …, "path": …, "views": how many,
+ * "blocks": {"partition id": number}}}.
  */
 #include "op/session/dedup.h"
 
@@ -139,8 +140,9 @@ static void note_table(void *arg, int code, struct error *error, const struct ta
         json_object_set_new(blocks, window->partitions[i].id,
                             json_integer((json_int_t)window->partitions[i].last_block));
     json_object_set_new(walk->note, walk->filled[walk->at++].key,
-                        json_pack("{s:s?, s:s, s:o}", "identity", window->identity, "path",
-                                  window->path, "blocks", blocks));
+                        json_pack("{s:s?, s:s, s:I, s:o}", "identity", window->identity, "path",
+                                  window->path, "views", (json_int_t)window->n_views, "blocks",
+                                  blocks));
     if (!walk_on(walk, note_table))
         noting_end(noting, 0, NULL);
 }
@@ -191,6 +193,7 @@ struct judging {
     const char *repeat;
     bool is_ours; /* this node and replica have got the commit */
     bool has_window;
+    bool has_new_view;            /* the current table */
     bool may_lag;                 /* the current table's replica */
     enum dedup_verdict by_blocks; /* of the current table */
     enum dedup_verdict verdict;   /* of all tables so far */
@@ -278,14 +281,48 @@ static void judging_end(struct judging *judging, int code, struct error *error)
 
 static table_window_cb window_read;
 
+static bool has_lost_rows(const struct judging *judging, const struct table_window *window)
+{
+    const char *id;
+    json_t *block;
+    if (!window->blocks || (!judging->is_ours && (window->queued || *window->path == '\0')) ||
+        uncombined_engine_cancels(window->engine))
+        return false;
+    json_object_foreach (json_object_get(walk_noted(&judging->walk), "blocks"), id, block) {
+        const struct window_partition *partition = partition_in(window, id);
+        if (partition == NULL || partition->first_block > (uint64_t)json_integer_value(block))
+            return true;
+    }
+    return false;
+}
+
+/* Views that deduplicate by themselves would take the repeat where they lack its rows. */
+static void view_read(void *arg, int code, struct error *error, const struct table_window *window)
+{
+    struct judging *judging = arg;
+    if (code == 0 && has_lost_rows(judging, window))
+        judging->verdict = DEDUP_UNKNOWN;
+    judging->walk.at++;
+    if (code || judging->verdict != DEDUP_DROPS || !walk_on(&judging->walk, view_read))
+        judging_end(judging, code, error);
+}
+
 /* If the first table drops the rows, the views behind it do not get them. */
 static void table_judged(struct judging *judging, enum dedup_verdict verdict)
 {
     struct walk *walk = &judging->walk;
     judging->verdict = walk->at == 0 || verdict == judging->verdict ? verdict : DEDUP_UNKNOWN;
     bool is_source = !walk->filled[walk->at++].by_view;
-    if ((is_source && judging->verdict != DEDUP_STORES) || !walk_on(walk, window_read))
+    bool asks_views = judging->verdict == DEDUP_DROPS && judging->scope == DEDUP_VIEWS_TOO;
+    if (asks_views && judging->has_new_view) {
+        judging->verdict = DEDUP_UNKNOWN;
         judging_end(judging, 0, NULL);
+    } else if (is_source && judging->verdict != DEDUP_STORES) {
+        if (!asks_views || !walk_on(walk, view_read))
+            judging_end(judging, 0, NULL);
+    } else if (!walk_on(walk, window_read)) {
+        judging_end(judging, 0, NULL);
+    }
 }
 
 static void rows_found(void *arg, int code, struct error *error, enum rows_left left)
@@ -360,6 +397,8 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         judging_end(judging, code, error);
         return;
     }
+    const json_t *n_views = json_object_get(walk_noted(walk), "views");
+    judging->has_new_view = n_views && window->n_views > (uint64_t)json_integer_value(n_views);
     judging->has_window |= window->blocks != 0;
     judging->is_ours &= !is_other_replica(walk, window);
     judging->may_lag = !judging->is_ours && window->queued;

@@ -30,6 +30,7 @@ struct once {
     struct access_caller *caller;
     struct chxa_record own, committed; /* without their writes; the second has the rows */
     char *database, *table;            /* the first that has got rows */
+    bool is_by_view;                   /* that table has them from a view */
     struct chxa_totals totals;
     struct hash *rows;
     char sent[HASH_HEX_BYTES + 1]; /* of the statement and its data */
@@ -50,6 +51,8 @@ struct once {
     struct error unanswered; /* why that is not known */
     char *token;             /* or NULL. With one, only the overlap counts: there is no claim */
     bool is_async;
+    json_t *views; /* [database, table] of those here that views fill, and that are not read yet */
+    bool has_window, view_has_window; /* the first table has; one of those has, and may use it */
     uv_timer_t pause;
     unsigned n_pauses;
     coord_cb *done;
@@ -103,6 +106,7 @@ static void once_end(void *arg, const struct coord_reply *reply)
     hash_free(once->rows);
     json_decref(once->earlier);
     json_decref(once->parts);
+    json_decref(once->views);
     free(once->database);
     free(once->table);
     chxa_target_clear(&once->router);
@@ -257,7 +261,8 @@ static void store_nothing(void *arg, const struct coord_reply *claim_ended)
                                         "all of its rows"
                                       : "the table has some of its rows from a direct INSERT");
     else if (once->token)
-        once_refuse(once, "its token has reached this table before, under another table's name");
+        once_refuse(once, "its token has reached this table or its views before, under another "
+                          "table's name or through another node");
     else if (once->overlap == OVERLAP_ITSELF)
         once_refuse(once, "its rows make several equal parts, of which ClickHouse keeps one");
     else
@@ -403,6 +408,8 @@ static void shards_judged(void *arg, int code, struct error *error, enum rerun_v
         once_fail(once, code, error_message(error));
     else if (verdict == RERUN_NEW)
         claim_anew(once);
+    else if (verdict == RERUN_SPLIT && once->view_has_window && !once->selects)
+        once_refuse(once, "its views' tables may still have the earlier rows");
     else if (once->router.table)
         table_cache_load(once->coord->tables, &once->coord->caps, TABLE_KNOWN,
                          once->router.database, once->router.table, NULL, router_loaded, once);
@@ -488,13 +495,9 @@ static void claim_read(void *arg, const struct coord_reply *reply)
 
 /* ---- whether the table deduplicates ---- */
 
-static void find_claim(struct once *once, const struct table_window *window)
+static void find_claim(struct once *once)
 {
     char digest[HASH_HEX_BYTES + 1];
-    if (window && !once->is_sharded) {
-        part_claims_window_name(once->coord, window, once->database, once->table, digest);
-        hash_text(once->rows, digest);
-    }
     hash_final(once->rows, digest);
     once->rows = NULL;
     once->claim = mem_printf("rows:%s", digest);
@@ -503,17 +506,55 @@ static void find_claim(struct once *once, const struct table_window *window)
         coord_get(once->coord, once->claim, claim_read, once);
 }
 
+static table_window_cb view_window_read;
+
+/* The table of a view may drop a repeat that the first table stores. */
+static void read_views(struct once *once)
+{
+    struct coord *coord = once->coord;
+    const json_t *view = json_array_get(once->views, 0);
+    if (view && once->scope == DEDUP_VIEWS_TOO && !once->view_has_window &&
+        (once->is_sharded || !once->has_window))
+        table_window_load(coord->client, &coord->caps, member_at(view, 0), member_at(view, 1), NULL,
+                          0, view_window_read, once);
+    else if (once->has_window || once->view_has_window)
+        find_claim(once);
+    else if (once->is_sharded)
+        find_overlap(once);
+    else
+        commit(coord, once->caller, once->own.xid, once_end, once);
+}
+
+static void view_window_read(void *arg, int code, struct error *error,
+                             const struct table_window *window)
+{
+    struct once *once = arg;
+    if (code) {
+        once_fail(once, code, error_message(error));
+        return;
+    }
+    once->view_has_window = window->blocks != 0;
+    json_array_remove(once->views, 0);
+    read_views(once);
+}
+
 static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct once *once = arg;
-    if (code)
+    char name[HASH_HEX_BYTES + 1];
+    if (code) {
         once_fail(once, code, error_message(error));
-    else if (window->blocks == 0 && once->is_sharded)
-        find_overlap(once);
-    else if (window->blocks == 0)
-        commit(once->coord, once->caller, once->own.xid, once_end, once);
-    else
-        find_claim(once, window);
+        return;
+    }
+    once->has_window = window->blocks && (!once->is_by_view || once->scope == DEDUP_VIEWS_TOO);
+    if (!once->is_sharded && once->has_window) {
+        part_claims_window_name(once->coord, window, once->database, once->table, name);
+        hash_text(once->rows, name);
+    } else if (!once->is_sharded) {
+        hash_text(once->rows, once->database);
+        hash_text(once->rows, once->table);
+    }
+    read_views(once);
 }
 
 static void scope_found(void *arg, int code, struct error *error, enum dedup_scope scope,
@@ -530,7 +571,7 @@ static void scope_found(void *arg, int code, struct error *error, enum dedup_sco
     else if (once->token)
         find_overlap(once);
     else if (once->table == NULL)
-        find_claim(once, NULL);
+        find_claim(once);
     else
         table_window_load(coord->client, &coord->caps, once->database, once->table, NULL, 0,
                           window_read, once);
@@ -611,6 +652,18 @@ static struct hash *hash_rows(const struct chxa_record *record, const struct chx
     return hash;
 }
 
+static json_t *list_views(const struct chxa_record *record)
+{
+    json_t *views = json_array();
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *write = &record->writes[i];
+        if (write->view && write->n_parts)
+            json_array_append_new(views,
+                                  json_pack("[s, s]", write->target.database, write->target.table));
+    }
+    return views;
+}
+
 static json_int_t sum_of_views(const struct chxa_record *record)
 {
     uint64_t sum = 0;
@@ -650,6 +703,8 @@ void once_commit(struct coord *coord, const struct dedup_insert *insert, struct 
         .caller = insert->caller,
         .database = stored ? mem_strdup(stored->target.database) : NULL,
         .table = stored ? mem_strdup(stored->target.table) : NULL,
+        .is_by_view = stored && stored->view,
+        .views = list_views(record),
         .parts = dedup_list_parts(record),
         .doubt = doubt_about(insert, filled),
         .is_sharded = filled->n_parts == 0,

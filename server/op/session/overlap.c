@@ -18,6 +18,7 @@
 struct place {
     struct chxa_target target; /* only its names */
     size_t source;             /* the place that its INSERT or share went to; maybe itself */
+    char *token;               /* as its window knows it; or NULL */
     bool has_parts, has_window;
 };
 
@@ -37,8 +38,10 @@ static void search_end(struct search *search, int code, const struct error *erro
                        enum overlap found)
 {
     search->done(search->arg, code, error, found);
-    for (size_t i = 0; i < search->n_places; i++)
+    for (size_t i = 0; i < search->n_places; i++) {
         chxa_target_clear(&search->places[i].target);
+        free(search->places[i].token);
+    }
     free(search->places);
     free(search);
 }
@@ -57,11 +60,9 @@ static void ids_found(void *arg, int code, struct error *error, enum block_ids f
     struct search *search = arg;
     const struct twins_question question = {search->question.xid,
                                             &search->places[search->at].target, search->window_name,
-                                            search->question.token};
+                                            search->places[search->at].token};
     if (code || found != IDS_NONE)
         search_end(search, code, error, found == IDS_ALL ? OVERLAP_ALL : OVERLAP_SOME);
-    else if (search->question.token && search->places[search->at].source != search->at)
-        look_at(search, search->at + 1);
     else
         twins_find(search->coord, &question, twins_found, search);
 }
@@ -112,6 +113,12 @@ static void look_at(struct search *search, size_t at)
                           0, window_read, search);
 }
 
+/* Views that fill one table do not drop each other's rows. */
+static char *token_at(const char *token, const char *view)
+{
+    return token && view ? mem_printf("%s\n%s", token, view) : mem_strdup(token);
+}
+
 /* A share that a view has made is an INSERT of its own at the shard. */
 static void list_places(struct search *search, const struct chxa_record *record)
 {
@@ -121,12 +128,13 @@ static void list_places(struct search *search, const struct chxa_record *record)
         const struct chxa_write *write = &record->writes[i];
         if (strcmp(write->write_id, record->writes[source].write_id) != 0)
             source = i;
-        search->places[search->n_places++] =
-            (struct place){.target = {.database = mem_strdup(write->target.database),
-                                      .table = mem_strdup(write->target.table)},
-                           .source = source,
-                           .has_parts = write->n_parts && write->parts[0].content &&
-                                        (write->view == NULL || search->question.with_views)};
+        search->places[search->n_places++] = (struct place){
+            .target = {.database = mem_strdup(write->target.database),
+                       .table = mem_strdup(write->target.table)},
+            .source = source,
+            .token = token_at(search->question.token, source == i ? NULL : write->view),
+            .has_parts = write->n_parts && write->parts[0].content &&
+                         (write->view == NULL || search->question.with_views)};
     }
 }
 

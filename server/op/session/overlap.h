@@ -5,7 +5,7 @@
  *
  *   the INSERT has   we look at
  *   no token         the block ids of its table (block_ids.h), and then for twins (twins.h)
- *   a token          the same. If its table does not deduplicate, the block ids of its views
+ *   a token          the same. If its table does not deduplicate, the same for its views
  *
  * Each node that has a branch looks at its own shard (overlap_nodes.c).
  *

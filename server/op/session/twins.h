@@ -27,7 +27,7 @@ struct twins_question {
     const struct chxa_target *target;
     const char *window_name; /* part_claims_window_name */
     /* Or NULL. With one, the twin is an INSERT that has brought it here under another table's name,
-     * as before a RENAME, or through a Distributed table. */
+     * as before a RENAME, or through a Distributed table, or another node's Null table. */
     const char *token;
 };
 

@@ -639,3 +639,80 @@ def test_a_token_that_comes_under_another_name(start_shards):
     assert (send(0, "renamed", "b"), shards.counts("renamed")) == (422, [1, 1])
     shards.query_all("TRUNCATE TABLE {db}.renamed")
     assert (send(0, "renamed", "b"), shards.counts("renamed")) == (200, [1, 0])
+
+
+VIEWS_TOO = {"deduplicate_blocks_in_dependent_materialized_views": 1}
+
+
+def send_row(one, table, key=1, **settings):
+    return ask(one.url, body=f"INSERT INTO {table} VALUES ({key})", **settings)
+
+
+@pytest.mark.slow
+def test_one_token_for_the_tables_of_two_shards(start_shards):
+    shards = start_shards(2, 1, implicit_transactions="true")
+    shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    for truncated in (None, 0, 1, None):
+        if truncated is not None:
+            shards.engines[truncated].query(f"TRUNCATE TABLE {shards.table('t_local')}")
+        for key in (1, 0, 1, 0):
+            send_row(shards.nodes[key], shards.table("t_local"), key, insert_deduplication_token="a").ok()
+        assert shards.counts("t_local") == [1, 1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("source", ["ENGINE = Null", PLAIN], ids=["null", "plain"])
+def test_a_repeat_that_only_a_view_knows_at_another_replica(start_shards, source):
+    shards = start_shards(1, 2, **ONCE)
+    shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    for name in "ab":
+        shards.query_all(f"CREATE TABLE {{db}}.{name} (k UInt32) {source}")
+        shards.query_all(f"CREATE MATERIALIZED VIEW {{db}}.{name}_v TO {{db}}.t_local AS SELECT k FROM {{db}}.{name}")
+    for stored, (name, token) in enumerate((("a", "x"), ("b", "x"), ("a", "")), 1):
+        statuses = []
+        for one in (shards.nodes[0], *shards.nodes):
+            statuses.append(send_row(one, shards.table(name), insert_deduplication_token=token, **VIEWS_TOO).status)
+            shards.query_all("SYSTEM SYNC REPLICA {db}.t_local")
+        assert statuses[0] == 200 and set(statuses) <= {200, 409, 422}
+        assert shards.counts("t_local") == [stored] * 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("token", ["", "a"], ids=["rows", "token"])
+def test_a_repeat_whose_view_lacks_the_rows(engine, node, token):
+    for change in ("TRUNCATE TABLE {seen}", "CREATE MATERIALIZED VIEW {later} TO {seen} AS SELECT k FROM {table}"):
+        names = {name: engine.make(new_name(), "k UInt32", REPLICATED) for name in ("table", "seen")}
+        names |= {name: engine.table(new_name()) for name in ("view", "later")}
+        engine.query("CREATE MATERIALIZED VIEW {view} TO {seen} AS SELECT k FROM {table}".format(**names))
+        for _ in range(2):
+            send_row(node, names["table"], insert_deduplication_token=token, **VIEWS_TOO).ok()
+        engine.query(change.format(**names))
+        reply = send_row(node, names["table"], insert_deduplication_token=token, **VIEWS_TOO)
+        assert (reply.status, engine.count(names["table"])) == (409 if token else 422, 1)
+
+
+@pytest.mark.slow
+def test_a_repeat_that_only_the_views_of_shards_know(start_shards):
+    shards = start_shards(2, 1, **ONCE)
+    table = shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    shards.make("seen", "k UInt32", engine="ReplicatedMergeTree")
+    shards.query_all("CREATE MATERIALIZED VIEW {db}.view TO {db}.seen_local AS SELECT k FROM {db}.t_local")
+    send_row(shards.nodes[0], table, 0, **VIEWS_TOO).ok()
+    shards.query_all("TRUNCATE TABLE {db}.t_local")
+    assert send_row(shards.nodes[0], table, 0, **VIEWS_TOO).status == 422
+    assert shards.counts("seen_local") == [1, 0]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["insert_deduplication_token", "query_id"])
+def test_a_failed_try_is_retried_at_another_node(start_shards, name):
+    shards = start_shards(2, 1, implicit_transactions="true")
+    order = "ORDER BY k SETTINGS parts_to_throw_insert = 1"
+    table = shards.make("t", "k UInt32", order=order, engine="ReplicatedMergeTree")
+    shards.engines[1].query(f"INSERT INTO {shards.table('t_local')} VALUES (3)")
+    for one in shards.nodes * 2:
+        reply = send_row(one, table, **{name: "a"})
+        assert (reply.status, b"Too many parts" in reply.body) == (503, True), reply.body
+    shards.query_all("TRUNCATE TABLE {db}.t_local")
+    send_row(shards.nodes[0], table, **{name: "a"}).ok()
+    assert shards.counts("t_local") == [0, 1]
