@@ -533,7 +533,13 @@ static void view_window_read(void *arg, int code, struct error *error,
         once_fail(once, code, error_message(error));
         return;
     }
+    const json_t *view = json_array_get(once->views, 0);
+    char name[HASH_HEX_BYTES + 1];
     once->view_has_window = window->blocks != 0;
+    if (once->view_has_window && !once->is_sharded) { /* other shards may get equal batches */
+        part_claims_window_name(once->coord, window, member_at(view, 0), member_at(view, 1), name);
+        hash_text(once->rows, name);
+    }
     json_array_remove(once->views, 0);
     read_views(once);
 }

@@ -626,6 +626,18 @@ def test_a_token_is_known_in_each_partition_after_a_rename(engine, node):
 
 
 @pytest.mark.slow
+def test_equal_batches_for_the_views_of_two_shards(start_shards):
+    shards = start_shards(2, 1, **ONCE)
+    shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    shards.query_all(f"CREATE TABLE {{db}}.plain (k UInt32) {PLAIN}")
+    shards.query_all("CREATE MATERIALIZED VIEW {db}.v TO {db}.t_local AS SELECT k FROM {db}.plain")
+    insert = f"INSERT INTO {shards.table('plain')} VALUES (1)"
+    setting = "deduplicate_blocks_in_dependent_materialized_views"
+    assert [ask(one.url, body=insert, **{setting: 1}).status for one in shards.nodes * 2] == [200, 200, 422, 422]
+    assert shards.counts("t_local") == [1, 1]
+
+
+@pytest.mark.slow
 def test_a_token_that_comes_under_another_name(start_shards):
     shards = start_shards(2, 1, implicit_transactions="true")
     shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
