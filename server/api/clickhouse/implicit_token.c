@@ -17,6 +17,9 @@
 
 /* ---- the note ---- */
 
+/* Beside the tables that have got rows, of which a Null table is none. */
+#define OWN_VIEWS "views"
+
 static const char *note_xid(const struct chxa_record *record, char xid[CHXA_XID_BYTES_MAX + 1])
 {
     snprintf(xid, CHXA_XID_BYTES_MAX + 1, "%.200s:%lld", record->xid,
@@ -25,6 +28,7 @@ static const char *note_xid(const struct chxa_record *record, char xid[CHXA_XID_
 }
 
 struct noting {
+    uint64_t n_views;
     struct api_call *call;
     char xid[CHXA_XID_BYTES_MAX + 1];
     void (*done)(void *arg);
@@ -63,6 +67,7 @@ static void note_made(void *arg, int code, struct error *error, json_t *note)
         noting_end(noting, code, error);
         return;
     }
+    json_object_set_new(note, OWN_VIEWS, json_integer((json_int_t)noting->n_views));
     char *meta = mem_made(json_dumps(note, JSON_COMPACT));
     coord_begin(
         noting->call->api->coord, noting->xid,
@@ -71,11 +76,11 @@ static void note_made(void *arg, int code, struct error *error, json_t *note)
     free(meta);
 }
 
-void implicit_token_note(struct api_call *call, const struct chxa_record *record,
-                         void (*done)(void *arg), void *arg)
+void implicit_token_note(struct api_call *call, const struct implicit_token *token,
+                         const struct chxa_record *record, void (*done)(void *arg), void *arg)
 {
     struct noting *noting = mem_alloc(sizeof *noting);
-    *noting = (struct noting){.call = call, .done = done, .arg = arg};
+    *noting = (struct noting){.call = call, .n_views = token->n_views, .done = done, .arg = arg};
     note_xid(record, noting->xid);
     dedup_note(call->api->coord, record, note_made, noting);
 }
@@ -195,6 +200,10 @@ static void judged(void *arg, int code, struct error *cause, enum dedup_verdict 
                    bool is_unpartitioned, bool has_window)
 {
     struct search *search = arg;
+    const json_t *n_views = json_object_get(search->note, OWN_VIEWS);
+    if (verdict == DEDUP_DROPS && search->scope == DEDUP_VIEWS_TOO && n_views &&
+        search->token->n_views > (uint64_t)json_integer_value(n_views))
+        verdict = DEDUP_UNKNOWN; /* the new view would take the repeat */
     search->verdict = verdict;
     search->token->drops_any = verdict == DEDUP_DROPS && search->is_plain && is_unpartitioned;
     if (code)
@@ -308,6 +317,7 @@ static void target_read(void *arg, int code, struct error *error, const struct t
 {
     struct search *search = arg;
     const struct api_call *call = search->call;
+    search->token->n_views = window->n_views;
     search->is_plain = window->engine && strstr(window->engine, "MergeTree");
     if (code || window->engine == NULL ||
         (search->is_plain && !window->blocks && !window->n_views)) {

@@ -25,6 +25,7 @@ struct implicit_token {
     char xid[CHXA_XID_BYTES_MAX + 1]; /* "": the INSERT is not deduplicated */
     char *meta;                       /* for the begin, or NULL; the caller frees it */
     bool drops_any;                   /* ClickHouse would drop this INSERT, whatever its rows */
+    uint64_t n_views;                 /* of its table */
 };
 
 /* Fills *ret_token. Returns true, without calling done, if the INSERT has no token. Otherwise done
@@ -35,7 +36,7 @@ bool implicit_token_find(struct api_call *call, const struct write_params *param
                          void *arg);
 
 /* Makes the note for a transaction that has just been committed. A failure is only logged. */
-void implicit_token_note(struct api_call *call, const struct chxa_record *record,
-                         void (*done)(void *arg), void *arg);
+void implicit_token_note(struct api_call *call, const struct implicit_token *token,
+                         const struct chxa_record *record, void (*done)(void *arg), void *arg);
 
 #endif

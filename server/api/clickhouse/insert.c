@@ -130,7 +130,7 @@ static void answer_committed(struct proxy *proxy, const struct coord_reply *repl
     snprintf(proxy->xid, sizeof proxy->xid, "%s",
              reply->record->xid); /* of a repeat, the earlier */
     if (*proxy->token.xid && !reply->replay)
-        implicit_token_note(proxy->call, reply->record, token_noted, proxy);
+        implicit_token_note(proxy->call, &proxy->token, reply->record, token_noted, proxy);
     else
         proxy_answer_rows(proxy, reply->replay, proxy->totals.rows, proxy->totals.bytes);
 }

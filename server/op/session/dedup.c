@@ -296,11 +296,17 @@ static bool has_lost_rows(const struct judging *judging, const struct table_wind
     return false;
 }
 
+static bool has_new_view(const struct walk *walk, const struct table_window *window)
+{
+    const json_t *n_views = json_object_get(walk_noted(walk), "views");
+    return n_views && window->n_views > (uint64_t)json_integer_value(n_views);
+}
+
 /* Views that deduplicate by themselves would take the repeat where they lack its rows. */
 static void view_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct judging *judging = arg;
-    if (code == 0 && has_lost_rows(judging, window))
+    if (code == 0 && (has_lost_rows(judging, window) || has_new_view(&judging->walk, window)))
         judging->verdict = DEDUP_UNKNOWN;
     judging->walk.at++;
     if (code || judging->verdict != DEDUP_DROPS || !walk_on(&judging->walk, view_read))
@@ -397,8 +403,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         judging_end(judging, code, error);
         return;
     }
-    const json_t *n_views = json_object_get(walk_noted(walk), "views");
-    judging->has_new_view = n_views && window->n_views > (uint64_t)json_integer_value(n_views);
+    judging->has_new_view = has_new_view(walk, window);
     judging->has_window |= window->blocks != 0;
     judging->is_ours &= !is_other_replica(walk, window);
     judging->may_lag = !judging->is_ours && window->queued;

@@ -40,6 +40,7 @@ struct once {
     char *claim;
     json_t *earlier;   /* the meta of the claim that it has found */
     json_t *parts;     /* dedup_list_parts */
+    json_t *fired;     /* the views that have made rows, as keys */
     const char *doubt; /* why an equal batch cannot be dropped; or NULL */
     bool is_sharded;   /* then the table is that of this node's shard, or NULL */
     bool is_alone;     /* its success promises no more than the rows of that table */
@@ -107,6 +108,7 @@ static void once_end(void *arg, const struct coord_reply *reply)
     json_decref(once->earlier);
     json_decref(once->parts);
     json_decref(once->views);
+    json_decref(once->fired);
     free(once->database);
     free(once->table);
     chxa_target_clear(&once->router);
@@ -190,9 +192,10 @@ static void succeed(void *arg, const struct coord_reply *last)
 
 static char *claim_meta(const struct once *once, json_t *note)
 {
-    json_t *meta = json_pack("{s:s, s:I, s:s, s:I, s:O, s:O*}", "xid", once->own.xid, "created_ms",
-                             (json_int_t)once->own.created_ms, "sent", once->sent, "viewed",
-                             once->viewed, "parts", once->parts, "note", note);
+    json_t *meta =
+        json_pack("{s:s, s:I, s:s, s:I, s:O, s:O, s:O*}", "xid", once->own.xid, "created_ms",
+                  (json_int_t)once->own.created_ms, "sent", once->sent, "viewed", once->viewed,
+                  "fired", once->fired, "parts", once->parts, "note", note);
     char *text = mem_made(json_dumps(meta, JSON_COMPACT));
     json_decref(meta);
     return text;
@@ -287,7 +290,8 @@ static void overlap_found(void *arg, int code, const struct error *error, enum o
 static void find_overlap(struct once *once)
 {
     const struct overlap_question question = {once->own.xid, once->token, once->is_async,
-                                              once->scope == DEDUP_VIEWS_TOO};
+                                              once->scope == DEDUP_VIEWS_TOO,
+                                              *once->sent ? once->sent : NULL};
     overlap_find(once->coord, &question, overlap_found, once);
 }
 
@@ -342,6 +346,18 @@ static bool is_new_to_views(const struct once *once)
            json_integer_value(json_object_get(once->earlier, "viewed")) != once->viewed;
 }
 
+/* Views that deduplicate by themselves would take the repeat if they have missed the first try. */
+static bool has_new_view(const struct once *once)
+{
+    const json_t *earlier = json_object_get(once->earlier, "fired");
+    const char *view;
+    json_t *unused;
+    json_object_foreach (once->fired, view, unused)
+        if (once->scope == DEDUP_VIEWS_TOO && json_object_get(earlier, view) == NULL)
+            return true;
+    return false;
+}
+
 static void judged(void *arg, int code, struct error *error, enum dedup_verdict verdict,
                    bool is_unpartitioned, bool has_window)
 {
@@ -361,7 +377,7 @@ static void judged(void *arg, int code, struct error *error, enum dedup_verdict 
                           "deduplication window");
     else if (once->is_repeat && once->doubt)
         once_refuse(once, once->doubt);
-    else if (once->is_repeat && is_new_to_views(once))
+    else if (once->is_repeat && (is_new_to_views(once) || has_new_view(once)))
         once_refuse(once, "it gives the table the same rows, but its views other ones");
     else if (once->is_repeat)
         finish(once, once->own.xid, TXN_ROLLBACK, NULL, dropped);
@@ -670,6 +686,15 @@ static json_t *list_views(const struct chxa_record *record)
     return views;
 }
 
+static json_t *list_fired(const struct chxa_record *record)
+{
+    json_t *fired = json_object();
+    for (size_t i = 0; i < record->n_writes; i++)
+        if (record->writes[i].view && record->writes[i].n_parts)
+            json_object_set_new(fired, record->writes[i].view, json_true());
+    return fired;
+}
+
 static json_int_t sum_of_views(const struct chxa_record *record)
 {
     uint64_t sum = 0;
@@ -711,6 +736,7 @@ void once_commit(struct coord *coord, const struct dedup_insert *insert, struct 
         .table = stored ? mem_strdup(stored->target.table) : NULL,
         .is_by_view = stored && stored->view,
         .views = list_views(record),
+        .fired = list_fired(record),
         .parts = dedup_list_parts(record),
         .doubt = doubt_about(insert, filled),
         .is_sharded = filled->n_parts == 0,

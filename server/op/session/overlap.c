@@ -19,6 +19,7 @@ struct place {
     struct chxa_target target; /* only its names */
     size_t source;             /* the place that its INSERT or share went to; maybe itself */
     char *token;               /* as its window knows it; or NULL */
+    char *origin;              /* as in twins.h; or NULL */
     bool has_parts, has_window;
 };
 
@@ -41,6 +42,7 @@ static void search_end(struct search *search, int code, const struct error *erro
     for (size_t i = 0; i < search->n_places; i++) {
         chxa_target_clear(&search->places[i].target);
         free(search->places[i].token);
+        free(search->places[i].origin);
     }
     free(search->places);
     free(search);
@@ -58,9 +60,9 @@ static void twins_found(void *arg, int code, const struct error *error, enum twi
 static void ids_found(void *arg, int code, struct error *error, enum block_ids found)
 {
     struct search *search = arg;
-    const struct twins_question question = {search->question.xid,
-                                            &search->places[search->at].target, search->window_name,
-                                            search->places[search->at].token};
+    const struct twins_question question = {
+        search->question.xid, &search->places[search->at].target, search->window_name,
+        search->places[search->at].token, search->places[search->at].origin};
     if (code || found != IDS_NONE)
         search_end(search, code, error, found == IDS_ALL ? OVERLAP_ALL : OVERLAP_SOME);
     else
@@ -85,19 +87,20 @@ static void window_read(void *arg, int code, struct error *error, const struct t
                                 search->window_name);
     if (code)
         search_end(search, code, error, OVERLAP_NONE);
+    else if (place->has_window && place->origin)
+        ids_found(search, 0, NULL, IDS_NONE);
     else if (place->has_window)
         block_ids_find(search->coord, &question, ids_found, search);
     else
         look_at(search, search->at + 1);
 }
 
-/* Without a token, ClickHouse knows a view's parts by the block behind them, as it was sent. */
 static bool is_worth_a_look(const struct search *search, size_t at)
 {
     const struct place *place = &search->places[at];
-    return place->has_parts &&
-           (place->source == at || (search->question.token && search->question.with_views &&
-                                    !search->places[place->source].has_window));
+    return place->has_parts && (place->source == at ||
+                                ((place->token || place->origin) && search->question.with_views &&
+                                 !search->places[place->source].has_window));
 }
 
 static void look_at(struct search *search, size_t at)
@@ -133,6 +136,9 @@ static void list_places(struct search *search, const struct chxa_record *record)
                        .table = mem_strdup(write->target.table)},
             .source = source,
             .token = token_at(search->question.token, source == i ? NULL : write->view),
+            .origin = source == i || search->question.token
+                          ? NULL
+                          : token_at(search->question.sent, write->view),
             .has_parts = write->n_parts && write->parts[0].content &&
                          (write->view == NULL || search->question.with_views)};
     }

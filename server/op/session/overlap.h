@@ -5,7 +5,10 @@
  *
  *   the INSERT has   we look at
  *   no token         the block ids of its table (block_ids.h), and then for twins (twins.h)
- *   a token          the same. If its table does not deduplicate, the same for its views
+ *   a token          the same
+ *
+ * If its table does not deduplicate, its views may. Without a token, ClickHouse knows their parts by
+ * the block as it was sent, so there we can only look for twins that came through us.
  *
  * Each node that has a branch looks at its own shard (overlap_nodes.c).
  *
@@ -31,6 +34,7 @@ struct overlap_question {
     const char *token; /* or NULL */
     bool is_async;     /* as in dedup_scope_cb */
     bool with_views;   /* DEDUP_VIEWS_TOO */
+    const char *sent;  /* a hash of its statement and data; NULL: not known */
 };
 
 /* An error is worth a retry. */

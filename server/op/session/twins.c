@@ -310,6 +310,21 @@ static void find_token(struct search *search, const struct twins_question *quest
     part_claims_read(search->claims, claim_found, claims_read, search);
 }
 
+/* With an origin, it matches no part of system.parts, but only a claim. */
+static char *key_of(const struct chxa_part *part, const char *origin)
+{
+    char digest[HASH_HEX_BYTES + 1];
+    snprintf(digest, sizeof digest, "%0*llx", (int)CHXA_IDENTITY_DIGITS,
+             (unsigned long long)part->plain_hash);
+    if (origin) {
+        struct hash *hash = hash_new();
+        hash_text(hash, origin);
+        hash_text(hash, digest);
+        hash_final(hash, digest);
+    }
+    return mem_printf("%.*s %s", (int)CHXA_IDENTITY_DIGITS, digest, part->partition_id);
+}
+
 void twins_find(struct coord *coord, const struct twins_question *question, twins_cb *done,
                 void *arg)
 {
@@ -333,16 +348,15 @@ void twins_find(struct coord *coord, const struct twins_question *question, twin
         return;
     }
     for (; n_asked < n_parts && n_asked < ASKED_MAX; n_asked++) {
-        char *key =
-            mem_printf("%0*llx %s", (int)CHXA_IDENTITY_DIGITS,
-                       (unsigned long long)parts[n_asked].plain_hash, parts[n_asked].partition_id);
+        char *key = key_of(&parts[n_asked], question->origin);
         json_object_set_new(search->staged, key, json_true());
         free(key);
     }
     bool hashes_blocks = ch_version_compare(coord->caps.version, "26.7") >= 0;
     search->needs_all = hashes_blocks && is_one_block(parts, n_parts);
     free(parts);
-    if (n_parts == 0 || (!hashes_blocks && json_object_size(search->staged) < n_asked)) {
+    if (n_parts == 0 ||
+        (!hashes_blocks && !question->origin && json_object_size(search->staged) < n_asked)) {
         search_end(search, 0, NULL, n_parts ? TWINS_STAGED : TWINS_NONE);
         return;
     }

@@ -29,6 +29,8 @@ struct twins_question {
     /* Or NULL. With one, the twin is an INSERT that has brought it here under another table's name,
      * as before a RENAME, or through a Distributed table, or another node's Null table. */
     const char *token;
+    /* Or NULL: what made the parts of a view. Equal ones from another batch or view are no twins. */
+    const char *origin;
 };
 
 /* An error is worth a retry. */

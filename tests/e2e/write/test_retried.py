@@ -704,6 +704,21 @@ def test_a_repeat_whose_view_lacks_the_rows(engine, node, token):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("token", ["", "a"], ids=["rows", "token"])
+@pytest.mark.parametrize(("first", "extended"), [("ENGINE = Null", "table"), (REPLICATED, "seen")])
+def test_a_repeat_that_a_new_view_has_missed(engine, node, token, first, extended):
+    names = {name: engine.make(name, "k UInt32", REPLICATED) for name in ("seen", "other")}
+    names["table"] = engine.make("t", "k UInt32", first)
+    create = "CREATE MATERIALIZED VIEW {} TO {} AS SELECT k FROM {}"
+    engine.query(create.format(engine.table("view"), names["seen"], names["table"]))
+    for _ in range(2):
+        send_row(node, names["table"], insert_deduplication_token=token, **VIEWS_TOO).ok()
+    engine.query(create.format(engine.table("later"), names["other"], names[extended]))
+    reply = send_row(node, names["table"], insert_deduplication_token=token, **VIEWS_TOO)
+    assert (reply.status, engine.count(names["seen"])) == (409 if token else 422, 1)
+
+
+@pytest.mark.slow
 def test_a_repeat_that_only_the_views_of_shards_know(start_shards):
     shards = start_shards(2, 1, **ONCE)
     table = shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
