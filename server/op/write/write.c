@@ -66,7 +66,7 @@ static const struct op_step write_steps[] = {
     /* check its database */
     {"database", write_database, STEP_READS, FOR_OVERWRITE},
     /* a share: ask when ZooKeeper got a replicated table */
-    {"born", write_born, STEP_READS, FOR_OVERWRITE},
+    {"born", write_born, STEP_LEADS | STEP_READS, FOR_OVERWRITE},
     /* check the node's own grant */
     {"account", write_account, STEP_READS, FOR_OVERWRITE},
     /* read its partition key, and check the ids */
