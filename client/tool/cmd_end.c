@@ -86,8 +86,8 @@ static bool can_stand_in(const struct tool *tool, const json_t *record, const js
         return false;
     if (tool->command == TOOL_CMD_rollback)
         return !advice_may_be_committed(record);
-    return tool->command == TOOL_CMD_commit && advice_copies_spare_owner(record) &&
-           (*copy == '\0' || json_object_get(live, copy));
+    return (tool->command == TOOL_CMD_commit || tool->options->waive_quorum) &&
+           advice_copies_spare_owner(record) && (*copy == '\0' || json_object_get(live, copy));
 }
 
 /* Predicts the exit code of an action that the state allows. *ret_but: why it would fail. */

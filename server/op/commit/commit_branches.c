@@ -170,7 +170,7 @@ static bool is_asked_to_convert(const struct txn *txn)
     return false;
 }
 
-/* The operator's request that the branches need, or NULL. A branch that has no use for it refuses,
+/* The conversion that the branches need, or NULL. A branch that has no use for it refuses,
  * and looks at its root by itself. */
 static json_t *resolution(struct commit *commit)
 {
@@ -185,9 +185,7 @@ static json_t *resolution(struct commit *commit)
     }
     if (round->converts)
         return json_pack("{s:s,s:s*}", "action", "convert", "reason", txn->record.given_reason);
-    return txn->commit->waiver
-               ? json_pack("{s:s,s:s}", "action", "waive_quorum", "reason", txn->commit->waiver)
-               : NULL;
+    return NULL;
 }
 
 static void send_look(struct commit *commit)
@@ -204,7 +202,10 @@ static void send_look(struct commit *commit)
         request.wait_ms = BRANCH_COMMIT_WAIT_MS;
         request.body = body;
     }
-    branch_round_send(commit->round, &request);
+    if (body == NULL && txn->commit->waiver)
+        branch_round_waive(commit->round, txn->commit->waiver);
+    else
+        branch_round_send(commit->round, &request);
     commit->sent = SENT_LOOK;
     json_decref(body);
 }

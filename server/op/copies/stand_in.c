@@ -33,6 +33,7 @@ struct stand_in {
     enum txn_event event;
     struct access_caller *caller; /* a counted reference */
     char *reason;
+    char *waiver; /* until it is passed on */
     uint64_t quorum, deadline_ms;
     struct chxa_record record; /* as last read; .xid is NULL until then */
     struct chxa_record next;   /* for "record" */
@@ -97,6 +98,7 @@ void stand_in(struct coord *coord, const struct stand_in_request *request, coord
     stand_in->event = request->event;
     stand_in->caller = access_hold(request->caller);
     stand_in->reason = mem_strdup(request->reason);
+    stand_in->waiver = mem_strdup(request->waiver);
     stand_in->quorum = request->quorum;
     stand_in->gives_up = request->gives_up;
     stand_in->deadline_ms = clock_monotonic_ms() + request->wait_ms;
@@ -493,22 +495,26 @@ static bool judge_end(const struct stand_in *stand_in, struct branch_reply *repl
            (reply->cover && strcmp(reply->cover, CHXA_COVER_STUCK) == 0);
 }
 
-/* Everybody can read the reason of a blocked commit in the store. An owner that has not picked its
- * copy stores its own. */
+/* Everybody can read in the store why a commit is blocked, or that it waits for a quorum: both may
+ * need an operator. An owner that has not picked its copy stores its own reason. */
 static void end_unfinished(struct stand_in *stand_in, bool blocked)
 {
     struct op *op = &stand_in->op;
     const struct chxa_record *record = &stand_in->record;
     char *whom = branch_round_explain(stand_in->round);
     unsigned causes = branch_round_causes(stand_in->round);
-    bool is_stored = blocked == record->blocked && (!blocked || has_reason(record, whom));
+    bool lacks_quorum = causes & CAUSE_QUORUM_AWAITED && record->picked;
+    bool is_stored = blocked == record->blocked &&
+                     (blocked ? has_reason(record, whom)
+                              : lacks_quorum == !!(record->causes & CAUSE_QUORUM_AWAITED));
     free(stand_in->waiting);
     stand_in->waiting = mem_printf("waiting for %s", whom);
     stand_in->waiting_causes = causes;
     if (!is_stored && (record->picked || !is_own(stand_in)) && !stand_in->has_blocked) {
         struct chxa_record *next = change_to(stand_in, CHXA_COMMITTING);
         next->blocked = blocked;
-        chxa_record_set_reason(next, blocked ? (struct chxa_reason){whom, causes} : NO_REASON);
+        const struct chxa_reason reason = {blocked ? whom : stand_in->waiting, causes};
+        chxa_record_set_reason(next, blocked || lacks_quorum ? reason : NO_REASON);
         op_goto(op, stand_in_record);
     } else if (blocked) {
         op_end(op, error_set_caused(&op->error, CHXA_E_BLOCKED, causes,
@@ -522,12 +528,29 @@ static void end_unfinished(struct stand_in *stand_in, bool blocked)
     free(whom);
 }
 
+/* Returns true, and ends the step, while answers are missing. The look after it shows the result. */
+static bool passes_waiver(struct stand_in *stand_in)
+{
+    if (stand_in->waiver == NULL || stand_in->round == NULL)
+        return false;
+    if (!stand_in->is_sent) {
+        branch_round_waive(stand_in->round, stand_in->waiver);
+        op_sent(&stand_in->op);
+    }
+    stand_in->is_sent = branch_round_awaits(stand_in->round, &stand_in->op);
+    if (!stand_in->is_sent)
+        mem_replace(&stand_in->waiver, NULL);
+    return stand_in->is_sent;
+}
+
 static void stand_in_gather(struct op *op)
 {
     struct stand_in *stand_in = (struct stand_in *)op;
     struct branch_round *round = stand_in->round;
     const struct branch_request request = {
         .action = "look", .wait_ms = BRANCH_COMMIT_WAIT_MS, .reads = true};
+    if (passes_waiver(stand_in))
+        return;
     if (awaits(stand_in, &request))
         return;
     bool finished = true, blocked = false, picks = false;
@@ -632,6 +655,7 @@ static void stand_in_release(struct op *op)
     chxa_record_clear(&stand_in->next);
     access_release(stand_in->caller);
     free(stand_in->reason);
+    free(stand_in->waiver);
     free(stand_in->waiting);
     free(stand_in);
 }

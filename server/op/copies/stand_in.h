@@ -11,7 +11,8 @@
  *                                              and picks the copy. If a table has changed, it
  *                                              records that the commit is blocked
  *   Committing                                 waits for the copy and the branches; picks the copy
- *                                              if that says so; records Committed
+ *                                              if that says so; records Committed. It passes the
+ *                                              waiver of a quorum on to them
  *
  * It cannot commit parts that have no copy. For a branch it only obeys the root, and a copy it only
  * releases. It needs no files and keeps no state: the record's version orders rivals.
@@ -32,6 +33,7 @@ struct stand_in_request {
     enum txn_event event;         /* TXN_FINISH: only continue what was asked for earlier */
     struct access_caller *caller; /* who may end it; or NULL */
     const char *reason;           /* or NULL */
+    const char *waiver;           /* an operator's reason for waiving the quorum; or NULL */
     uint64_t quorum;              /* or 0 */
     uint64_t wait_ms;             /* counts only once the commit is decided */
     bool gives_up;                /* roll back an Initialized one, also without copies */

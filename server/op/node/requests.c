@@ -122,13 +122,15 @@ static void start_operation(struct waiter *waiter)
 static bool stands_in(struct waiter *waiter)
 {
     struct txn *txn = waiter->txn;
-    if (waiter->resolve || waiter->told ||
+    bool waives = waiter->resolve == COORD_RESOLVE_WAIVE && txn->record.state == CHXA_COMMITTING;
+    if ((waiter->resolve && !waives) || waiter->told ||
         !stand_in_is_due(txn->coord, &txn->record, waiter->event))
         return false;
     const struct stand_in_request request = {.xid = txn_xid(txn),
                                              .event = waiter->event,
                                              .caller = waiter->caller,
                                              .reason = waiter->given_reason,
+                                             .waiver = waives ? waiter->given_reason : NULL,
                                              .quorum = waiter->quorum,
                                              .wait_ms = uv_timer_get_due_in(&waiter->timer)};
     stand_in(txn->coord, &request, waiter->done, waiter->arg);

@@ -74,6 +74,7 @@ static void destroy(struct branch_round *round)
         free(reply->cover);
         error_clear(&reply->error);
     }
+    free(round->waiver);
     free(round->replies);
     free(round);
 }
@@ -102,6 +103,8 @@ static void replied(struct branch_reply *reply)
         op_wake(round->sleeper);
 }
 
+static bool waives_at_copy(struct branch_reply *reply, const struct chxa_record *holder);
+
 static void record_read(void *arg, const struct store_result *result)
 {
     struct branch_reply *reply = arg;
@@ -117,7 +120,8 @@ static void record_read(void *arg, const struct store_result *result)
         mem_replace(&reply->reason, record->reason);
         reply->causes = record->causes;
     }
-    replied(reply);
+    if (record == NULL || !waives_at_copy(reply, record))
+        replied(reply);
 }
 
 static void take_body(struct branch_reply *reply, const json_t *body)
@@ -159,6 +163,39 @@ static void ask(struct branch_reply *reply, const char *xid, const char *node,
     free(quorum);
     free(wait_ms);
     free(path);
+}
+
+/* The caller releases its body. */
+static struct branch_request waiver_of(const char *reason, json_t **ret_body)
+{
+    *ret_body = json_pack("{s:s,s:s}", "action", "waive_quorum", "reason", reason);
+    return (struct branch_request){.action = "resolve",
+                                   .ordinary = true,
+                                   .wait_ms = BRANCH_COMMIT_WAIT_MS,
+                                   .body = *ret_body,
+                                   .reads = true};
+}
+
+/* The branch's record shows the result later. */
+static void copy_waived(void *arg, const struct peer_answer *answer)
+{
+    branch_count_request("resolve", answer->code);
+    replied(arg);
+}
+
+static bool waives_at_copy(struct branch_reply *reply, const struct chxa_record *holder)
+{
+    const struct branch_round *round = reply->round;
+    bool is_due = round->waiver && holder->picked && holder->state == CHXA_COMMITTING &&
+                  !round->freed && !round->coord->halted;
+    json_t *body, *copy = is_due ? chxa_copy_read(holder) : NULL;
+    if (copy == NULL)
+        return false;
+    const struct branch_request request = waiver_of(round->waiver, &body);
+    ask(reply, member_text(copy, "id"), member_text(copy, "node"), &request, copy_waived);
+    json_decref(body);
+    json_decref(copy);
+    return true;
 }
 
 static void copy_answered(void *arg, const struct peer_answer *answer)
@@ -223,9 +260,11 @@ static void answered(void *arg, const struct peer_answer *answer)
     }
 }
 
-void branch_round_send(struct branch_round *round, const struct branch_request *request)
+static void send_all(struct branch_round *round, const struct branch_request *request,
+                     const char *waiver)
 {
     assert(round->n_running == 0);
+    mem_replace(&round->waiver, waiver);
     round->action = request->action;
     round->reads = request->reads;
     round->tries_copies = request->tries_copies;
@@ -242,9 +281,23 @@ void branch_round_send(struct branch_round *round, const struct branch_request *
     }
 }
 
+void branch_round_send(struct branch_round *round, const struct branch_request *request)
+{
+    send_all(round, request, NULL);
+}
+
+void branch_round_waive(struct branch_round *round, const char *reason)
+{
+    json_t *body;
+    const struct branch_request request = waiver_of(reason, &body);
+    send_all(round, &request, reason);
+    json_decref(body);
+}
+
 void branch_round_read(struct branch_round *round)
 {
     assert(round->n_running == 0);
+    mem_replace(&round->waiver, NULL);
     round->n_running = round->n_replies;
     for (size_t i = 0; i < round->n_replies; i++) {
         round->replies[i].running = true;

@@ -48,6 +48,7 @@ struct branch_round {
     struct coord *coord;
     const char *action;
     uint64_t wait_ms, quorum;
+    char *waiver;
     bool reads, tries_copies, freed;
     struct op *sleeper;
     uint64_t started_ms;
@@ -70,6 +71,9 @@ void branch_round_free(struct branch_round *round);
 
 /* Sends the request to the branches that are not settled. None may be running. */
 void branch_round_send(struct branch_round *round, const struct branch_request *request);
+/* The same with an operator's waiver of the quorum. For a branch that has picked its copy, it goes on
+ * to that copy, because the branch's node may be gone. */
+void branch_round_waive(struct branch_round *round, const char *reason);
 /* Reads the records of all branches from the store, and asks no node. None may be running. */
 void branch_round_read(struct branch_round *round);
 /* A branch that has committed refuses a prepare and a check. The store has then forgotten the root's

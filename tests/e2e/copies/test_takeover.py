@@ -283,6 +283,37 @@ def test_a_quorum_still_waits_after_a_takeover(pair):  # noqa: F811
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("n_shards", "lost"), [(1, ["root"]), (2, ["member"]), (2, ["root", "member"])])
+def test_a_quorum_that_a_lost_machine_has_made_impossible_is_shown_and_can_be_waived(start_machines, n_shards, lost):
+    machines = start_machines(n_shards, 2)
+    table = machines.shards.make("t", "k UInt64", engine="ReplicatedMergeTree")
+    root = machines[0].client
+    root.begin("x", copies=2, quorum=2).ok(201)
+    root.write("x", f"INSERT INTO {table} FORMAT TSV", b"0\n1\n2\n3\n").ok()
+    nodes = {"root": "n1", "member": root.prepare("x").ok()["branches"][-1]["node"]}
+    gone = [machines.named(nodes[role]) for role in lost]
+    for machine in gone:
+        machine.lose()
+    left = [machine for machine in machines if machine not in gone]
+    client = left[0].client
+
+    def is_shown():
+        client.commit("x", wait_ms=500)
+        return "quorum_awaited" in client.get("x")["causes"]
+
+    def waive(xid, wait_ms):
+        target = client.path(xid, "resolve", wait_ms=wait_ms)
+        return client.request("POST", target, b'{"action": "waive_quorum", "reason": "lost"}')
+
+    until(is_shown, lambda: client.get("x"))
+    answer = ended(client, "x", waive)
+    assert (answer["state"], answer["heuristic"]) == ("Committed", None)
+    assert "an operator waived the quorum (lost)" in answer["reason"] and answer["causes"] == []
+    for machine in left:
+        until(lambda one=machine.engine: one.count(one.table("t_local")) == 4 // n_shards)
+
+
+@pytest.mark.slow
 def test_rows_that_an_operator_abandons_stay_in_the_copy(pair):  # noqa: F811
     other = pair[1]
     copy = pair.prepared("x")["copy"]["id"]
