@@ -589,7 +589,9 @@ static void advise_copied(FILE *why, FILE *next, const json_t *record, const jso
     const char *owner = member_text(record, "owner"), *xid = member_text(record, "xid");
     struct saying more = {0};
     FILE *more_why = say(&more);
-    if (!advice_copies_spare_owner(record)) {
+    bool lacks_quorum =
+        chxa_has_cause(record, CAUSE_QUORUM_AWAITED) && !member_true(record, "blocked");
+    if (!advice_copies_spare_owner(record) && !lacks_quorum) {
         fputs(advice_obstacle(record), more_why);
         fprintf(next,
                 "no row is lost, but node %s may have attached some, so the copy must wait. Start "

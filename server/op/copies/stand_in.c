@@ -503,7 +503,7 @@ static void end_unfinished(struct stand_in *stand_in, bool blocked)
     const struct chxa_record *record = &stand_in->record;
     char *whom = branch_round_explain(stand_in->round);
     unsigned causes = branch_round_causes(stand_in->round);
-    bool lacks_quorum = causes & CAUSE_QUORUM_AWAITED && record->picked;
+    bool lacks_quorum = causes & CAUSE_QUORUM_AWAITED;
     bool is_stored = blocked == record->blocked &&
                      (blocked ? has_reason(record, whom)
                               : lacks_quorum == !!(record->causes & CAUSE_QUORUM_AWAITED));

@@ -314,6 +314,26 @@ def test_a_quorum_that_a_lost_machine_has_made_impossible_is_shown_and_can_be_wa
 
 
 @pytest.mark.slow
+def test_the_wait_for_a_quorum_is_shown_while_its_owner_is_away(start_machines):
+    machines = start_machines(1, 3)
+    table = machines.shards.make("t", "k UInt64", engine="ReplicatedMergeTree")
+    owner = machines[0]
+    owner.client.begin("x", copies=2, quorum=3).ok(201)
+    owner.client.write("x", f"INSERT INTO {table} FORMAT TSV", b"0\n1\n").ok()
+    holder = machines.named(owner.client.prepare("x").ok()["copy"]["node"])
+    (late,) = (machine for machine in machines if machine not in (owner, holder))
+    late.engine.query(f"SYSTEM STOP FETCHES {late.engine.table('t_local')}")
+    until(lambda: "2 of 3" in (owner.client.commit("x", wait_ms=200).ok(202)["reason"] or ""))
+    owner.crash()
+    until(lambda: "quorum_awaited" in holder.client.get("x")["causes"], lambda: holder.client.get("x"))
+    owner.start()
+    late.engine.query(f"SYSTEM START FETCHES {late.engine.table('t_local')}")
+    answer = ended(owner.client, "x", owner.client.commit)
+    assert (answer["reason"], answer["causes"], answer["heuristic"]) == (None, [], None)
+    assert machines.shards.counts("t_local") == [2, 2, 2]
+
+
+@pytest.mark.slow
 def test_rows_that_an_operator_abandons_stay_in_the_copy(pair):  # noqa: F811
     other = pair[1]
     copy = pair.prepared("x")["copy"]["id"]
