@@ -122,6 +122,7 @@ def test_a_blocked_commit_and_rows_that_were_given_up(revision, engine, node_of)
     assert client.get("blocked").ok()["state"] == "Committing"
     assert client.get("given-up").ok()["heuristic"] == "mixed"
     old_data.wait_upgraded(client)
+    client.commit("blocked").fails("BLOCKED")  # a request joins the attempt that the start has begun
     obstacle.rmdir()
     client.commit("blocked").ok()
     restored = client.request("POST", "/v1/lost?name=t-given-up").ok()
