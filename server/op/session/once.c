@@ -474,6 +474,7 @@ static void earlier_read(void *arg, const struct coord_reply *reply)
                                                 .database = once->database,
                                                 .table = once->table,
                                                 .parts = json_object_get(once->earlier, "parts")};
+        chxa_record_clear(&once->committed);
         chxa_record_copy(record, &once->committed);
         if (once->is_sharded)
             judge_shards(once, record);
