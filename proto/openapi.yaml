@@ -654,7 +654,7 @@ paths:
                 reads: {type: string, description: "The tables that a view reads there, as in a FROM, and names that may be their columns."}
       responses:
         "200":
-          description: Rows of system.row_policies and, if there are any, what they refer to. See server/scratch/view_rules.h.
+          description: Rows of system.row_policies and, if there are any, what they refer to. See server/op/shards/cluster_tell.h.
           content:
             application/json:
               schema:
@@ -664,10 +664,42 @@ paths:
                     type: object
                     description: What is read asks for the `user` or the `roles`. With `alias`, a named table has such a column.
                     additionalProperties: {type: boolean}
+                  reads: {type: array, items: {type: object}, description: The tables that give rows there.}
+                  further: {type: array, items: {type: object}, description: What that server reads at other servers.}
                   policies: {type: array, items: {type: array}, description: Missing if the account may not see them.}
                   roles: {type: array, items: {type: array}}
                   functions: {type: array, items: {type: array}}
                   views: {type: array, items: {type: array}}
+        default: {$ref: "#/components/responses/Failed"}
+
+  /v1/fillers:
+    post:
+      tags: [branches]
+      operationId: checkFillers
+      summary: A node asks whether the views of this one's ClickHouse allow views=overwrite; operators only
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                tables:
+                  type: object
+                  description: Those that lose rows, by their names. See server/op/shards/far_fillers.c.
+                  additionalProperties: {type: object}
+      responses:
+        "200":
+          description: They do. If not, the error is OUTSIDE_OVERWRITE.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  replicas:
+                    type: object
+                    description: The names of this server's replicas of these tables.
+                    additionalProperties: {type: string}
         default: {$ref: "#/components/responses/Failed"}
 
   /v1/sinks:

@@ -7,7 +7,8 @@
 #include "api/clickhouse/implicit_rerun.h"
 #include "op/session/overlap.h"
 #include "op/session/rerun.h"
-#include "op/shards/cluster_rules.h"
+#include "op/shards/cluster_tell.h"
+#include "op/shards/far_fillers.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
 
@@ -185,15 +186,20 @@ void api_replicas(struct api_call *call)
         coord_has_replicas(call->api->coord, tables, replicas_known, call);
 }
 
-static void policies_known(void *arg, int code, struct error *error, json_t *policies)
+static void told(void *arg, int code, struct error *error, json_t *answer)
 {
     if (code)
         api_answer_error(arg, code, "%s", error_message(error));
     else
-        api_answer_json(arg, 200, policies);
+        api_answer_json(arg, 200, answer);
 }
 
 void api_policies(struct api_call *call)
 {
-    cluster_rules_tell(call->api->coord, member_text(call->body, "reads"), policies_known, call);
+    cluster_tell(call->api->coord, member_text(call->body, "reads"), told, call);
+}
+
+void api_fillers(struct api_call *call)
+{
+    far_fillers_answer(call->api->coord, call->body, told, call);
 }

@@ -8,6 +8,8 @@
 
 #include "base/mem.h"
 #include "proto/member.h"
+#include "proto/text.h"
+#include "record/record_branch.h"
 #include "record/record_overwrite.h"
 #include "sql/select_text.h"
 #include "sql/sql.h"
@@ -229,4 +231,127 @@ int fillers_check(const struct chxa_record *record, const json_t *rows, struct e
     json_decref(flows.down);
     json_decref(flows.up);
     return code;
+}
+
+/* ---- other servers ---- */
+
+json_t *fillers_tables(const struct chxa_record *record, const json_t *rows)
+{
+    const struct flows flows = flows_read(rows);
+    json_t *losers = list_losers(record);
+    json_t *tables = mem_made(json_object());
+    for (const struct chxa_write *entry = record->writes; entry < record->writes + record->n_writes;
+         entry++) {
+        if (entry->overwrite == NULL || entry->dropped)
+            continue;
+        char *name = mem_printf("%s.%s", entry->target.database, entry->target.table);
+        bool is_inner = chxa_has_prefix(entry->target.table, ".inner");
+        const char *view = json_object_iter_key(json_object_iter(json_object_get(flows.up, name)));
+        if (json_object_get(tables, name) == NULL)
+            json_object_set_new(
+                tables, name,
+                json_pack("{s:O*, s:o*, s:s*, s:b, s:b}", "sources", json_object_get(losers, name),
+                          "partitions", overwrite_partitions(record, entry), "view",
+                          is_inner ? view : NULL, "keeps_rows", entry->target.n_roots > 0,
+                          "is_share", chxa_is_share(record, entry->write_id)));
+        free(name);
+    }
+    json_decref(losers);
+    json_decref(flows.down);
+    json_decref(flows.up);
+    return tables;
+}
+
+/* Returns the name (malloc'd) that one of the tables has on this server. */
+static char *name_here(const json_t *tables, const char *name, const json_t *rows)
+{
+    const json_t *table = json_object_get(tables, name);
+    char *found = mem_strdup(json_string_value(json_object_get(table, "twin")));
+    for (size_t i = 0; !found && *member_text(table, "view") && i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        char *view = mem_printf("%s.%s", member_at(row, DATABASE), member_at(row, NAME));
+        if (strcmp(member_at(row, KIND), "MaterializedView") == 0 &&
+            strcmp(view, member_text(table, "view")) == 0)
+            found = view_target(row);
+        free(view);
+    }
+    return found ? found : mem_strdup(name);
+}
+
+/* Returns them by their names on this server, and fills `losers` as list_losers does. */
+static json_t *tables_here(json_t *tables, const json_t *rows, json_t *losers)
+{
+    json_t *renamed = mem_made(json_object());
+    const char *name = NULL;
+    json_t *table = NULL;
+    json_object_foreach (tables, name, table) {
+        char *own = name_here(tables, name, rows);
+        json_t *sources = json_object_get(table, "sources");
+        json_object_set(renamed, own, table);
+        for (void *at = json_object_iter(sources); at; at = json_object_iter_next(sources, at)) {
+            char *source = name_here(tables, json_object_iter_key(at), rows);
+            add_flow(losers, own, source, true);
+            free(source);
+        }
+        free(own);
+    }
+    return renamed;
+}
+
+int fillers_check_far(json_t *tables, const json_t *rows, json_t *apart, struct error *error)
+{
+    const struct flows flows = flows_read(rows);
+    json_t *losers = mem_made(json_object());
+    json_t *own = tables_here(tables, rows, losers);
+    json_t *below = mem_made(json_object());
+    json_t *above = mem_made(json_object());
+    const char *name = NULL;
+    json_t *table = NULL;
+    int code = 0;
+    json_object_foreach (own, name, table) {
+        if (json_object_get(table, "twin") == NULL)
+            continue;
+        json_object_set_new(below, name, json_true());
+        if (code == 0 && !member_true(json_object_get(losers, name), name)) {
+            json_object_set_new(above, name, json_true());
+            code = check_table(&flows, losers, name, error);
+        }
+    }
+    follow(below, flows.down, NULL);
+    follow(above, flows.up, NULL);
+    json_object_foreach (own, name, table) {
+        bool is_written = member_true(json_object_get(losers, name), name);
+        bool is_stale = member_true(below, name) && !is_written;
+        /* The other shards of a share are overwritten by their own members. */
+        bool is_source = member_true(above, name) && !member_true(table, "is_share");
+        if (json_object_get(table, "twin") == NULL && (is_stale || is_source))
+            json_object_set_new(apart, name,
+                                json_pack("{s:b, s:O*}", "is_stale", is_stale, "partitions",
+                                          json_object_get(table, "partitions")));
+    }
+    json_decref(above);
+    json_decref(below);
+    json_decref(own);
+    json_decref(losers);
+    json_decref(flows.down);
+    json_decref(flows.up);
+    return code;
+}
+
+int fillers_check_apart(const json_t *apart, const char *table, const char *partition_id,
+                        struct error *error)
+{
+    const json_t *found = json_object_get(apart, table);
+    const json_t *partitions = json_object_get(found, "partitions");
+    if (found == NULL || (partitions && json_object_get(partitions, partition_id) == NULL))
+        return 0;
+    return error_set(error, CHXA_E_OUTSIDE_OVERWRITE,
+                     "%s has rows in the partition %s on this node's server, and is no replica of "
+                     "the overwritten table. %s. Use views=skip, and overwrite the views' tables "
+                     "with writes of their own",
+                     table, partition_id,
+                     member_true(found, "is_stale")
+                         ? "So views=overwrite would leave them, though their source loses its rows"
+                         : "So they would stay, though views=overwrite deletes what their view has "
+                           "put into a replicated table");
 }

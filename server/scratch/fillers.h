@@ -6,6 +6,10 @@
  *
  * It goes by the definitions. An empty partition proves nothing: the other source may commit first.
  *
+ * Other servers may have replicas of some of these tables, and tables of their own in place of the
+ * rest. Those stay apart: they keep their rows, and so must have none in the overwritten partitions.
+ * That goes by the rows, because only one server may ever have been written to.
+ *
  * Threads: the loop's for fillers_list; the rest is pure. A record must have its writes.
  */
 #ifndef CHXA_SCRATCH_FILLERS_H
@@ -27,5 +31,14 @@ void fillers_put_databases(const char *own, struct buf *sql);
 void fillers_list(struct ch_client *client, const char *own, ch_answer_cb *done, void *arg);
 /* OUTSIDE_OVERWRITE if rows of another source would go. */
 int fillers_check(const struct chxa_record *record, const json_t *rows, struct error *error);
+
+/* Describes the tables that lose rows, by their names, for other servers. */
+json_t *fillers_tables(const struct chxa_record *record, const json_t *rows);
+/* fillers_check on such a server. Each of the tables with a replica there has its name as `twin`.
+ * Adds those that stay apart to the object `apart`, by their names there. */
+int fillers_check_far(json_t *tables, const json_t *rows, json_t *apart, struct error *error);
+/* OUTSIDE_OVERWRITE if such a table must have no rows in that partition. */
+int fillers_check_apart(const json_t *apart, const char *table, const char *partition_id,
+                        struct error *error);
 
 #endif

@@ -77,35 +77,14 @@ static char *expand(const json_t *rules, const char *filter)
     return buf_take(&text);
 }
 
-/* is_qualified: the text names each table's database, as that of a view does. */
-static void add_named(struct comparison *comparison, const char *text, bool is_qualified)
+static void add_named(struct comparison *comparison, const char *text)
 {
     const json_t *policy;
     size_t i;
     json_array_foreach (comparison->policies, i, policy) {
         const char *table = member_at(policy, POLICY_TABLE);
-        bool has_database = view_text_has_name(text, member_at(policy, POLICY_DATABASE));
-        if (*table ? view_text_has_name(text, table) && (has_database || !is_qualified)
-                   : has_database)
+        if (view_text_has_name(text, *table ? table : member_at(policy, POLICY_DATABASE)))
             add_table(comparison, policy, NULL);
-    }
-}
-
-/* Adds the tables behind a plain view of another server. */
-static void add_behind(struct comparison *comparison)
-{
-    const struct view_read *read = comparison->sight->read;
-    const json_t *rules = comparison->sight->rules, *view;
-    size_t i;
-    json_array_foreach (json_array_get(rules, RULES_PLAIN_VIEWS), i, view) {
-        const char *name = member_at(view, 0);
-        if ((read->database && strcmp(member_at(view, 2), read->database) != 0) ||
-            !(read->table ? strcmp(name, read->table) == 0
-                          : read->pattern && view_read_matches(read->pattern, name)))
-            continue;
-        char *text = expand(rules, member_at(view, 1));
-        add_named(comparison, text, true);
-        free(text);
     }
 }
 
@@ -115,7 +94,7 @@ static bool filter_differs(struct comparison *comparison, const char *filter)
     const struct view_sight *sight = comparison->sight;
     char *text = expand(sight->rules, filter);
     if (strcasestr(text, "SELECT") || strcasestr(text, " IN "))
-        add_named(comparison, text, false);
+        add_named(comparison, text);
     bool differs =
         strstr(text, HEADER_FUNCTION) ||
         (!sight->is_one_user && (sight->read->knows_user || user_functions_are_in(text)));
@@ -167,8 +146,6 @@ const char *view_policies_differ(const struct view_sight *sight)
             (pattern == NULL || *table == '\0' || view_read_matches(pattern, table)))
             add_table(&comparison, policy, sight->read->table);
     }
-    if (sight->is_far)
-        add_behind(&comparison);
     if (json_array_size(comparison.tables)) {
         comparison.direct_roles = view_rules_roles(sight->rules, sight->direct);
         comparison.staged_roles = view_rules_roles(sight->rules, sight->staged);

@@ -12,7 +12,6 @@ struct view_sight {
     const struct view_read *read;
     const struct view_user *direct, *staged; /* who reads in an INSERT, and who in a mirror */
     bool is_one_user;                        /* currentUser() and its like are equal in both */
-    bool is_far; /* the rules are another server's, where the table may be a plain view */
 };
 
 /* Returns the name of a policy that may show them different rows, or NULL. */

@@ -51,45 +51,87 @@ static bool is_user(const struct view_user *user, const char *name)
 
 /* ---- row policies ---- */
 
-static bool is_about(const json_t *server, const struct view_read *read)
+static bool is_about(const struct view_writer *writer, const struct view *view,
+                     const struct view_read *read, const json_t *server)
 {
-    return read->cluster && strcmp(member_text(server, "cluster"), read->cluster) == 0 &&
+    return member_number(server, "view") == view - writer->graph->views && read->cluster &&
+           strcmp(member_text(server, "cluster"), read->cluster) == 0 &&
            member_true(server, "has_addresses") == read->has_addresses;
 }
 
 /* Returns the entry of RULES_FAR for this read that has the key, or NULL. */
-static const json_t *far_with(const json_t *rules, const struct view_read *read, const char *key)
+static const json_t *far_with(const struct view_writer *writer, const struct view *view,
+                              const struct view_read *read, const char *key)
 {
     const json_t *server;
     size_t i;
-    json_array_foreach (json_array_get(rules, RULES_FAR), i, server)
-        if (is_about(server, read) && json_object_get(server, key))
+    json_array_foreach (json_array_get(writer->rules, RULES_FAR), i, server)
+        if (is_about(writer, view, read, server) && json_object_get(server, key))
             return server;
     return NULL;
 }
 
 /* Another server reads as the cluster's user or, if the cluster has a secret, as ours does. In both
  * cases, currentUser() is the user here. */
-static const char *policy_at(const json_t *server, struct view_sight sight)
+static const char *policy_of_read(const struct view_writer *writer, const json_t *rules,
+                                  const struct view_read *read, const struct view_user *reader)
 {
-    const json_t *users = json_array_get(sight.rules, RULES_CLUSTER_USERS);
-    if (!is_about(server, sight.read) || json_object_get(server, "policies") == NULL)
-        return NULL;
-    json_t *rules = mem_made(json_array());
-    for (size_t part = 0; part < RULES_PARTS; part++)
-        json_array_append(rules, json_array_get(sight.rules, part));
-    json_array_set(rules, RULES_POLICIES, json_object_get(server, "policies"));
-    json_array_set(rules, RULES_ROLES, json_object_get(server, "roles"));
-    json_array_set(rules, RULES_FUNCTIONS, json_object_get(server, "functions"));
-    json_array_set(rules, RULES_PLAIN_VIEWS, json_object_get(server, "views"));
-    sight.rules = rules;
-    sight.is_far = true;
+    const struct view_user account = {.name = writer->account}, nobody = {.name = VIEW_NOBODY};
+    const struct view_user definer = {.name = read->definer};
+    const json_t *users =
+        rules == writer->rules ? NULL : json_array_get(rules, RULES_CLUSTER_USERS);
+    struct view_sight sight = {rules, read, reader, &account, false};
+    if (read->definer)
+        sight.direct = sight.staged = &definer;
+    else if (read->is_source)
+        sight.staged = &nobody;
+    sight.is_one_user =
+        is_user(&writer->user, account.name) && is_user(sight.direct, sight.staged->name);
     const char *policy = view_policies_differ(&sight);
     for (size_t i = 0; policy == NULL && i < json_array_size(users); i++) {
         const struct view_user user = {.name = member_at(json_array_get(users, i), 0)};
         policy = view_policies_differ(
-            &(struct view_sight){rules, sight.read, &user, &user, sight.is_one_user, true});
+            &(struct view_sight){rules, read, &user, &user, sight.is_one_user});
     }
+    return policy;
+}
+
+static char *text_or_null(const json_t *object, const char *name)
+{
+    return mem_strdup(json_string_value(json_object_get(object, name)));
+}
+
+static struct view_reads reads_at(const json_t *server)
+{
+    const json_t *told = json_object_get(server, "reads"), *one;
+    struct view_reads reads = {mem_array(json_array_size(told), sizeof *reads.items), 0};
+    json_array_foreach (told, reads.n, one)
+        reads.items[reads.n] = (struct view_read){
+            .database = text_or_null(one, "database"),
+            .table = text_or_null(one, "table"),
+            .pattern = text_or_null(one, "pattern"),
+            .definer = text_or_null(json_object_get(one, "definer") ? one : server, "definer"),
+            .knows_user = member_true(one, "knows_user")};
+    return reads;
+}
+
+/* That server tells its tables, as far as `read` has their names. */
+static const char *policy_at(const struct view_writer *writer, const json_t *server,
+                             const struct view_read *read, const struct view_user *reader)
+{
+    struct view_reads reads = reads_at(server);
+    json_t *rules = mem_made(json_array());
+    for (size_t part = 0; part < RULES_PARTS; part++)
+        json_array_append(rules, json_array_get(writer->rules, part));
+    json_array_set(rules, RULES_POLICIES, json_object_get(server, "policies"));
+    json_array_set(rules, RULES_ROLES, json_object_get(server, "roles"));
+    json_array_set(rules, RULES_FUNCTIONS, json_object_get(server, "functions"));
+    json_array_set(rules, RULES_PLAIN_VIEWS, json_object_get(server, "views"));
+    bool is_told = reads.n && read->database && read->table;
+    const char *policy = is_told ? NULL : policy_of_read(writer, rules, read, reader);
+    for (size_t i = 0; policy == NULL && i < reads.n; i++)
+        policy = policy_of_read(writer, rules, &reads.items[i], reader);
+    view_reads_clear(&reads);
     json_decref(rules);
     return policy;
 }
@@ -97,25 +139,19 @@ static const char *policy_at(const json_t *server, struct view_sight sight)
 static const char *policy_of_view(const struct view_writer *writer, const struct view *view,
                                   const struct view_user *reader)
 {
-    const struct view_user account = {.name = writer->account}, nobody = {.name = VIEW_NOBODY};
-    const json_t *far = json_array_get(writer->rules, RULES_FAR);
     const char *policy = NULL;
+    const json_t *server;
+    size_t j;
     for (size_t i = 0; policy == NULL && i < view->reads.n; i++) {
         const struct view_read *read = &view->reads.items[i];
-        const struct view_user definer = {.name = read->definer};
-        struct view_sight sight = {writer->rules, read, reader, &account, false, false};
         if (!view_read_gets_rows(read, writer->current) ||
-            far_with(writer->rules, read, "is_elsewhere"))
+            far_with(writer, view, read, "is_elsewhere"))
             continue;
-        if (read->definer)
-            sight.direct = sight.staged = &definer;
-        else if (read->is_source)
-            sight.staged = &nobody;
-        sight.is_one_user =
-            is_user(&writer->user, account.name) && is_user(sight.direct, sight.staged->name);
-        policy = view_policies_differ(&sight);
-        for (size_t j = 0; policy == NULL && read->cluster && j < json_array_size(far); j++)
-            policy = policy_at(json_array_get(far, j), sight);
+        policy = policy_of_read(writer, writer->rules, read, reader);
+        json_array_foreach (json_array_get(writer->rules, RULES_FAR), j, server)
+            if (policy == NULL && is_about(writer, view, read, server) &&
+                json_object_get(server, "policies"))
+                policy = policy_at(writer, server, read, reader);
     }
     return policy;
 }
@@ -126,7 +162,7 @@ static void check_untold(const struct view_writer *writer, const struct view *vi
 {
     for (size_t i = 0; i < view->reads.n && !is_user(reader, writer->account); i++) {
         const struct view_read *read = &view->reads.items[i];
-        const json_t *server = far_with(writer->rules, read, "untold");
+        const json_t *server = far_with(writer, view, read, "untold");
         if (server && read->definer == NULL && view_read_gets_rows(read, writer->current))
             error_set(error, CHXA_E_MEMBER_UNAVAILABLE,
                       "the materialized view %s.%s reads from %s, whose row policies may show "
@@ -154,7 +190,7 @@ static const char *check_policies(const struct view_writer *writer, const struct
         /* The shards check their views for the caller, and do not learn of this definer. */
         if (policy == NULL && first && writer->graph->tables[view->target].route)
             policy = view_policies_differ(&(struct view_sight){
-                writer->rules, &(struct view_read){0}, reader, &writer->user, true, false});
+                writer->rules, &(struct view_read){0}, reader, &writer->user, true});
         if (policy && error)
             error_set(
                 error, CHXA_E_TARGET_HAS_VIEWS,
@@ -290,8 +326,8 @@ static void check_far_askers(const struct view_writer *writer, const struct view
     for (size_t i = 0; error->code == 0 && i < view->reads.n; i++) {
         const struct view_read *read = &view->reads.items[i];
         const char *key =
-            !is_account && far_with(writer->rules, read, "asks_user") ? "asks_user" : "asks_roles";
-        const json_t *server = far_with(writer->rules, read, key);
+            !is_account && far_with(writer, view, read, "asks_user") ? "asks_user" : "asks_roles";
+        const json_t *server = far_with(writer, view, read, key);
         if (server && (!is_account || has_definer) && view_read_gets_rows(read, writer->current))
             error_set(error, CHXA_E_TARGET_HAS_VIEWS,
                       "the materialized view %s.%s reads a view or an ALIAS column on %s that asks "

@@ -29,9 +29,11 @@ enum view_rules_part {
     RULES_ARE_STRICT,    /* true: see struct policy_files */
     RULES_ARE_HIDDEN,    /* true: the account lacks VIEW_RULES_GRANT, and the rows are missing */
     RULES_FILES,         /* if hidden: the text of struct policy_files, or null */
-    /* Null, or objects about the other servers that the views read. Each has the `cluster` and
-     * `has_addresses` of a struct view_read, and one of these:
-     *   policies, roles, functions, views  the first four parts, of one server
+    /* Null, or objects about the other servers that the views read. Each has the index of its
+     * `view`, the `cluster` and `has_addresses` of that view's struct view_read, and one of these:
+     *   policies, roles, functions, views  the first four parts, of one server. With them come the
+     *                 `reads` there, as objects with members of struct view_read, and the `definer`
+     *                 of those that have none of their own
      *   untold        the address of a server that reads as ours does, and whose rules are unknown
      *   asks_user     the address of a server where what is read has currentUser() or its like
      *   asks_roles    the same for roles and profiles, if they are those of our reader

@@ -26,6 +26,7 @@
 #include "op/copies/copy_make.h"
 #include "op/copies/unfit.h"
 #include "op/shards/branch_prepare.h"
+#include "op/shards/far_fillers.h"
 #include "op/shards/share_replicas.h"
 #include "op/txn/answered_writes.h"
 #include "op/txn/saved.h"
@@ -400,15 +401,12 @@ static void prepare_checked(void *arg, int code, struct error *error, struct ch_
                         seen ? seen->graph : NULL, views_loaded, prepare);
 }
 
-static void fillers_listed(void *arg, const struct ch_answer *answer)
+static void fillers_checked(void *arg, int code, struct error *error)
 {
     struct prepare *prepare = arg;
     struct op *op = &prepare->op;
-    int code = answer->code;
     if (code)
-        error_move(&op->error, answer->error);
-    else
-        code = fillers_check(&op->txn->record, answer->rows, &op->error);
+        error_move(&op->error, error);
     prepare->needs_fillers = code != 0;
     if (code)
         prepare_failed(op, code);
@@ -421,7 +419,7 @@ static void prepare_check(struct op *op)
     struct prepare *prepare = (struct prepare *)op;
     const struct chxa_target *target = prepare->targets[prepare->at];
     if (prepare->needs_fillers) {
-        fillers_list(op->coord->client, op->coord->config->database, fillers_listed, op);
+        far_fillers_check(op->coord, &op->txn->record, fillers_checked, op);
         return;
     }
     target_done(prepare); /* clean up after a failed attempt */

@@ -5,7 +5,8 @@
  * the node beside each server. Where none tells, the log has a warning. If no replica of a shard tells,
  * and the cluster has a secret, the rules say so: that shard reads as two different users.
  *
- * Each node also tells whether a plain view or an ALIAS column that is read there asks who the user is.
+ * Each node also tells whether a plain view or an ALIAS column that is read there asks who the user is,
+ * and at which further servers its own reads. cluster_tell.h is that side.
  *
  * remote() logs in to another server with a user of its own, who reads the same rows for everybody.
  * Only its ALIAS columns are computed here.
@@ -21,8 +22,5 @@
 /* wants_settings: as for view_rules_load. */
 void cluster_rules_load(struct coord *coord, struct view_graph *graph, bool wants_settings,
                         view_rules_cb *done, void *arg);
-/* The other side. In the place of the rules, done gets an entry of RULES_FAR for the node's own server.
- * reads: the tables that are read there, as in a FROM, and then the names that may be their columns. */
-void cluster_rules_tell(struct coord *coord, const char *reads, view_rules_cb *done, void *arg);
 
 #endif

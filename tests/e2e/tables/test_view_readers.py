@@ -285,6 +285,8 @@ FAR = {
     "cluster()": ("cluster('hush', {cust})", True),
     "an unknown cluster": ("cluster(concat('hu', 'sh'), {cust})", True),
     "a view of the other server": ("cluster('hush', {shown})", True),
+    "a Merge table of the other server": ("cluster('hush', {merged})", True),
+    "a Distributed table of the other server": ("cluster('hush', {spread})", True),
     "remote() at this server": ("remote('{here}', {cust})", True),
     "remote() at the other": ("remote('{there}', {cust})", False),
 }
@@ -294,10 +296,12 @@ def join_far(start_shards, known):
     """`known` reads from a cluster whose servers pass the user on."""
     shards = start_shards(users=BOSS + user("ann"))
     here, there = shards.engines
-    names = {name: shards.table(name) for name in ("cust", "shown")}
+    names = {name: shards.table(name) for name in ("cust", "shown", "merged", "spread")}
     shards.query_all(f"CREATE TABLE {names['cust']} {PLAIN} AS SELECT arrayJoin([1, 2]) AS k")
     there.query(f"CREATE VIEW {names['shown']} AS SELECT k FROM {names['cust']}")
     shards.clickhouses.define(cluster_xml("hush", [[there.server]]).replace("<hush>", "<hush><secret>s</secret>"))
+    there.make("merged", "k UInt8", f"ENGINE = Merge({shards.database}, '^cust$')")
+    there.make("spread", "k UInt8", f"ENGINE = Distributed(hush, {shards.database}, cust)")
     table, seen = (here.make(name, "k UInt8", PLAIN) for name in ("ev", "seen"))
     known = known.format(here=here.server.address, there=there.server.address, **names)
     select = f"SELECT k FROM {table} WHERE k IN (SELECT k FROM {known})"
@@ -349,6 +353,7 @@ ASKERS = {
     "ALIAS behind remote()": (REMOTE, "ann", True, ALIAS),
     "roles with a secret": ("cluster('hush', {far})", "0", True, ROLES),
     "roles without one": ("{near}", "0", False, ROLES),
+    "remote() spelled otherwise": (REMOTE.replace("{there}", "localhost:{port}"), "ann", True, ALIAS),
     "remote()": (REMOTE, "default", False, ASKS),
     "an unused ALIAS": ("{near}", "x", False, UNUSED),
     "another view": ("{near}", "x", False, ASKS.replace("far", "deep"), "VIEW {far} AS SELECT 1 AS k, 'x' AS u"),
@@ -370,17 +375,60 @@ def test_another_server_asks_who_the_user_is(start_shards, case):
         here.query(f"CREATE VIEW {names['far']} AS SELECT 1 AS k, '' AS u")
     here.make("near", "k UInt8, u String", f"ENGINE = Distributed(last, {shards.database}, far)")
     table, seen = here.make("ev", "k UInt8", PLAIN), here.make("seen", "u String", "ENGINE = MergeTree ORDER BY u")
-    joined = f"(SELECT k, u FROM {read.format(there=there.server.address, **names)})"
+    joined = f"(SELECT k, u FROM {read.format(there=there.server.address, port=there.server.tcp_port, **names)})"
     select = f"SELECT u FROM {table} AS e JOIN {joined} AS c ON e.k = c.k"
     here.query(f"CREATE MATERIALIZED VIEW {here.table('v')} TO {seen} AS {select}")
     for name in "ann", "default":
         for way in "direct", "writes":
             reply = insert(way, here, shards.nodes[0], f"INSERT INTO {table} FORMAT TSV", ROWS, user=name)
             is_refused = differs and (way, name) == ("writes", "ann")
-            assert refused(reply, "asks who the user is", there.server.address) if is_refused else reply.ok()
+            assert refused(reply, "asks who the user is", f":{there.server.tcp_port}") if is_refused else reply.ok()
             assert taken(here, seen) == ([] if is_refused else [value.replace("ann", name).encode()])
     report = Tool(shards.nodes[0].url).json("doctor", f"{shards.database}.ev", "--user", "ann", exit=7 * differs)
     assert ("asks who the user is" in str(report)) == differs
+
+
+HOP = "TABLE {near} (k UInt8, u String) ENGINE = Distributed({cluster}, {database}, far)"
+CALL = "VIEW {near} AS SELECT k, u FROM remote('{third}', {far})"
+LIMITED = f"TABLE {{far}} {PLAIN} AS SELECT 1 AS k, arrayJoin(['ann', 'default']) AS u"
+# The second server's way to the third, the words of a refusal, and what the third has.
+BEYOND = {
+    "a view": (HOP, "asks who the user is", ASKS),
+    "an ALIAS behind remote()": (CALL, "asks who the user is", ALIAS),
+    "a policy": (HOP, POLICY, LIMITED, "ROW POLICY p ON {far} USING u = currentUser() TO ALL"),
+    "a view behind remote()": (CALL, None, ASKS),
+    "a plain table": (HOP, None, UNUSED),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.own_account
+@pytest.mark.parametrize("case", BEYOND)
+def test_a_second_hop(start_shards, case):
+    way_on, words, *definitions = BEYOND[case]
+    shards = start_shards(3, users=BOSS + user("ann"))
+    here, second, third = shards.engines
+    shards.clickhouses.define(cluster_xml("second", [[second.server]]))
+    names = {name: shards.table(name) for name in ("near", "far")}
+    for definition in definitions:
+        third.query(f"CREATE {definition.format(**names)}", settings={"user": "boss"})
+    second.query(
+        f"CREATE {way_on.format(cluster='last', database=shards.database, third=third.server.address, **names)}"
+    )
+    table, seen = here.make("ev", "k UInt8", PLAIN), here.make("seen", "u String", "ENGINE = MergeTree ORDER BY u")
+    joined = f"(SELECT k, u FROM cluster('second', {names['near']}))"
+    select = f"SELECT u FROM {table} AS e JOIN {joined} AS c ON e.k = c.k"
+    here.query(f"CREATE MATERIALIZED VIEW {here.table('v')} TO {seen} AS {select}")
+
+    def write(way, name):
+        return insert(way, here, shards.nodes[0], f"INSERT INTO {table} FORMAT TSV", ROWS, user=name)
+
+    direct = {name: write("direct", name).ok() and taken(here, seen) for name in ("ann", "default")}
+    assert direct["ann"] and (direct["ann"] != direct["default"]) == bool(words)
+    assert refused(write("writes", "ann"), words) if words else write("writes", "ann").ok()
+    assert taken(here, seen) == ([] if words else direct["ann"])
+    write("writes", "default").ok()
+    assert taken(here, seen) == direct["default"]
 
 
 @pytest.mark.slow

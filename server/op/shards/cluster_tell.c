@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See cluster_tell.h.
+ */
+#include "op/shards/cluster_tell.h"
+
+#include "base/mem.h"
+#include "ch/ch_codes.h"
+#include "op/shards/cluster_visits.h"
+#include "op/txn/coordinator.h"
+#include "proto/member.h"
+#include "sql/user_functions.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static const char *const told_parts[] = {
+    [RULES_POLICIES] = "policies",
+    [RULES_ROLES] = "roles",
+    [RULES_FUNCTIONS] = "functions",
+    [RULES_PLAIN_VIEWS] = "views",
+};
+
+struct telling {
+    struct ch_client *client;
+    struct view_graph *graph;
+    size_t part; /* that is being read */
+    json_t *answer;
+    view_rules_cb *done;
+    void *arg;
+};
+
+static void telling_end(struct telling *telling, struct error *error)
+{
+    telling->done(telling->arg, error->code, error,
+                  error->code ? NULL : json_incref(telling->answer));
+    view_graph_release(telling->graph);
+    json_decref(telling->answer);
+    free(telling);
+}
+
+/* Without policies, the other parts do not matter. */
+static void part_read(void *arg, const struct ch_answer *answer)
+{
+    struct telling *telling = arg;
+    json_object_set(telling->answer, told_parts[telling->part++], answer->rows);
+    if (answer->ch_code == CH_ACCESS_DENIED) {
+        json_object_del(telling->answer, "policies");
+        telling_end(telling, &(struct error){0});
+    } else if (answer->code == 0 && telling->part < sizeof told_parts / sizeof *told_parts &&
+               json_array_size(json_object_get(telling->answer, "policies"))) {
+        view_rules_ask(telling->client, (enum view_rules_part)telling->part, part_read, telling);
+    } else {
+        telling_end(telling, answer->error);
+    }
+}
+
+static bool is_elsewhere(const json_t *visits, const struct view_read *read)
+{
+    const json_t *visit;
+    size_t i;
+    json_array_foreach (visits, i, visit)
+        if (read->has_addresses && member_true(visit, "is_elsewhere") &&
+            strcmp(member_text(visit, "cluster"), read->cluster) == 0)
+            return true;
+    return false;
+}
+
+static json_t *reads_of(const struct view *view, const json_t *visits)
+{
+    json_t *reads = mem_made(json_array());
+    for (size_t i = 0; i < view->reads.n; i++) {
+        const struct view_read *read = &view->reads.items[i];
+        if (!read->is_unread && !is_elsewhere(visits, read))
+            json_array_append_new(
+                reads,
+                json_pack("{s:o*, s:o*, s:o*, s:o*, s:b}", "database", json_string(read->database),
+                          "table", json_string(read->table), "pattern", json_string(read->pattern),
+                          "definer", json_string(read->definer), "knows_user", read->knows_user));
+    }
+    return reads;
+}
+
+static json_t *asks_of(const struct view *view)
+{
+    bool has_alias = false;
+    for (size_t i = 0; i < view->reads.n; i++) {
+        const struct view_read *read = &view->reads.items[i];
+        has_alias = has_alias || (read->is_direct && read->knows_user && !read->is_plain_view);
+    }
+    return json_pack("{s:b, s:b, s:b}", "user", strcasestr(view->reached, "user(") != NULL, "roles",
+                     strstr(view->reached, "Roles(") || strstr(view->reached, "Profiles("), "alias",
+                     has_alias);
+}
+
+static void visits_listed(void *arg, int code, struct error *error, json_t *visits)
+{
+    struct telling *telling = arg;
+    const struct view *view = telling->graph->views;
+    if (code) {
+        telling_end(telling, error);
+        return;
+    }
+    json_object_set_new(telling->answer, "reads", reads_of(view, visits));
+    json_object_set(telling->answer, "further", visits);
+    if (user_functions_are_in(view->reached))
+        json_object_set_new(telling->answer, "asks", asks_of(view));
+    view_rules_ask(telling->client, RULES_POLICIES, part_read, telling);
+}
+
+static void reads_traced(void *arg, int code, struct error *error, struct view_graph *graph)
+{
+    struct telling *telling = arg;
+    telling->graph = view_graph_hold(graph);
+    if (code)
+        telling_end(telling, error);
+    else
+        cluster_visits_list(telling->client, graph, visits_listed, telling);
+}
+
+void cluster_tell(struct coord *coord, const char *reads, view_rules_cb *done, void *arg)
+{
+    struct telling *telling = mem_alloc(sizeof *telling);
+    *telling = (struct telling){
+        .client = coord->client, .answer = mem_made(json_object()), .done = done, .arg = arg};
+    view_graph_trace(coord->client, &coord->caps, reads, reads_traced, telling);
+}

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Answers a visit (cluster_visits.h) for the node's own server. The answer is an object:
+ *
+ *   reads     the tables that give rows here: see RULES_FAR in scratch/view_rules.h
+ *   further   the visits that these lead to, as through a second Distributed table
+ *   asks      if anything read asks for the `user` or the `roles`; `alias`: a named table's column does
+ *   policies  missing if the account may not see them; with any, also roles, functions and views
+ *
+ * Threads: the loop's. The callback comes on a later turn, exactly once, and owns the answer.
+ */
+#ifndef CHXA_OP_SHARDS_CLUSTER_TELL_H
+#define CHXA_OP_SHARDS_CLUSTER_TELL_H
+
+#include "op/coord.h"
+#include "scratch/view_rules.h"
+
+void cluster_tell(struct coord *coord, const char *reads, view_rules_cb *done, void *arg);
+
+#endif

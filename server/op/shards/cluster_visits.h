@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Lists the servers at which a graph's views read, and what they read there. Each such visit is an
+ * object, which nodes also send to each other:
+ *
+ *   view                    its index in the graph
+ *   cluster, has_addresses  as in struct view_read, and `definer` if that has one
+ *   address                 of one server of the cluster; with is_call, the first argument of remote()
+ *   shard                   the same for the replicas of one shard
+ *   reads                   the tables, as in a FROM, and then the names that may be their columns
+ *   has_secret              that server reads as the same user as this one
+ *   is_call                 it reads as the user of remote()
+ *   is_elsewhere            none of that call's addresses is this server's
+ *
+ * Threads: the loop's. The callback borrows the visits. It comes at once if there are none.
+ */
+#ifndef CHXA_OP_SHARDS_CLUSTER_VISITS_H
+#define CHXA_OP_SHARDS_CLUSTER_VISITS_H
+
+#include "scratch/view_graph.h"
+
+typedef void cluster_visits_cb(void *arg, int code, struct error *error, json_t *visits);
+/* The graph must live until the callback. */
+void cluster_visits_list(struct ch_client *client, const struct view_graph *graph,
+                         cluster_visits_cb *done, void *arg);
+
+#endif

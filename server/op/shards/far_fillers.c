@@ -1,0 +1,257 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See far_fillers.h. The question has the `tables` of fillers_tables. A replicated one also has its
+ * `path` in ZooKeeper, and the names of its other `replicas` as keys.
+ */
+#include "op/shards/far_fillers.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "op/shards/branch.h"
+#include "op/shards/peers.h"
+#include "op/txn/coordinator.h"
+#include "proto/member.h"
+#include "scratch/fillers.h"
+#include "sql/sql.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define NAME_SQL "concat(database, '.', table)"
+
+/* The rows from system.replicas. REPLICAS: when asking, the others; when answering, the own one. */
+enum { NAME, PATH, REPLICAS };
+
+/* ---- asking ---- */
+
+struct check {
+    struct coord *coord;
+    const struct chxa_record *record;
+    json_t *tables; /* each answer takes its `replicas` out */
+    bool are_alike;
+    size_t n_running;
+    far_fillers_cb *done; /* NULL: answered */
+    void *arg;
+};
+
+static void conclude(struct check *check, struct error *error)
+{
+    far_fillers_cb *done = check->done;
+    check->done = NULL;
+    if (done)
+        done(check->arg, error->code, error);
+    if (check->n_running == 0) {
+        json_decref(check->tables);
+        free(check);
+    }
+}
+
+/* Returns a table with a replica for which no node has answered, or NULL. */
+static const char *find_unheard(const struct check *check, const char **ret_replica)
+{
+    const char *name;
+    const json_t *table;
+    json_object_foreach (check->tables, name, table) {
+        *ret_replica = json_object_iter_key(json_object_iter(json_object_get(table, "replicas")));
+        if (*ret_replica)
+            return name;
+    }
+    return NULL;
+}
+
+static void conclude_if_complete(struct check *check)
+{
+    const char *replica = NULL;
+    const char *table = find_unheard(check, &replica);
+    if (table && check->n_running)
+        return;
+    if (table && check->done && !check->are_alike)
+        log_warn("views=overwrite cannot see a server whose views' tables may no longer match "
+                 "their sources",
+                 "xid=%s table=\"%s\" replica=\"%s\"", check->record->xid, table, replica);
+    conclude(check, &(struct error){0});
+}
+
+static void node_answered(void *arg, const struct peer_answer *answer)
+{
+    struct check *check = arg;
+    const char *name;
+    const json_t *replica;
+    check->n_running--;
+    json_object_foreach (json_object_get(answer->body, "replicas"), name, replica)
+        json_object_del(json_object_get(json_object_get(check->tables, name), "replicas"),
+                        json_is_string(replica) ? json_string_value(replica) : "");
+    if (answer->code == CHXA_E_OUTSIDE_OVERWRITE)
+        conclude(check, answer->error);
+    else
+        conclude_if_complete(check);
+}
+
+static void ask_nodes(struct check *check)
+{
+    struct coord *coord = check->coord;
+    size_t n;
+    const struct store_node *nodes = store_directory(coord->store, &n);
+    json_t *body = mem_made(json_pack("{s:O}", "tables", check->tables));
+    for (size_t i = 0; i < n; i++) {
+        const struct peer_request request = {.node = nodes[i].name,
+                                             .method = "POST",
+                                             .path = "/v1/fillers",
+                                             .body = body,
+                                             .timeout_ms = BRANCH_GRACE_MS};
+        if (nodes[i].live && strcmp(nodes[i].name, coord->config->node) != 0) {
+            check->n_running++;
+            peers_ask(coord->peers, &request, node_answered, check);
+        }
+    }
+    json_decref(body);
+}
+
+static bool are_replicated_alike(json_t *tables)
+{
+    const char *name;
+    const json_t *table, *first = NULL;
+    json_object_foreach (tables, name, table) {
+        if (!member_true(table, "keeps_rows"))
+            continue;
+        first = first ? first : table;
+        if (json_object_size(json_object_get(table, "replicas")) !=
+            json_object_size(json_object_get(first, "replicas")))
+            return false;
+    }
+    return true;
+}
+
+static void own_replicas_known(void *arg, const struct ch_answer *answer)
+{
+    struct check *check = arg;
+    if (answer->code) {
+        conclude(check, answer->error);
+        return;
+    }
+    for (size_t i = 0; i < ch_row_count(answer->rows); i++) {
+        json_t *table = json_object_get(check->tables, ch_text(answer->rows, i, NAME));
+        const json_t *others = json_array_get(json_array_get(answer->rows, i), REPLICAS);
+        json_object_set_new(table, "path", json_string(ch_text(answer->rows, i, PATH)));
+        for (size_t j = 0; j < json_array_size(others); j++)
+            json_object_set_new(member_object(table, "replicas"), member_at(others, j),
+                                json_true());
+    }
+    check->are_alike = are_replicated_alike(check->tables);
+    if (find_unheard(check, &(const char *){NULL}))
+        ask_nodes(check);
+    conclude_if_complete(check);
+}
+
+static void own_fillers_listed(void *arg, const struct ch_answer *answer)
+{
+    struct check *check = arg;
+    struct buf names = {0};
+    if (answer->code || fillers_check(check->record, answer->rows, answer->error)) {
+        conclude(check, answer->error);
+        return;
+    }
+    check->tables = fillers_tables(check->record, answer->rows);
+    for (void *at = json_object_iter(check->tables); at;
+         at = json_object_iter_next(check->tables, at))
+        sql_put(&names, ", %q", json_object_iter_key(at));
+    ch_select_tables(check->coord->client, CH_JSON_ROWS("tta"), own_replicas_known, check,
+                     "SELECT " NAME_SQL
+                     ", zookeeper_path, arrayFilter(name -> name != replica_name,"
+                     " mapKeys(replica_is_active)) FROM system.replicas"
+                     " WHERE " NAME_SQL " IN (''%b)",
+                     &names);
+    buf_clear(&names);
+}
+
+void far_fillers_check(struct coord *coord, const struct chxa_record *record, far_fillers_cb *done,
+                       void *arg)
+{
+    struct check *check = mem_alloc(sizeof *check);
+    *check = (struct check){.coord = coord, .record = record, .done = done, .arg = arg};
+    fillers_list(coord->client, coord->config->database, own_fillers_listed, check);
+}
+
+/* ---- answering ---- */
+
+struct reply {
+    struct coord *coord;
+    json_t *tables;   /* those with a replica here get its name as their `twin` */
+    json_t *replicas; /* for the answer */
+    json_t *apart;    /* as from fillers_check_far */
+    far_fillers_answer_cb *done;
+    void *arg;
+};
+
+static void reply_end(struct reply *reply, struct error *error)
+{
+    reply->done(reply->arg, error->code, error,
+                error->code ? NULL : json_pack("{s:O}", "replicas", reply->replicas));
+    json_decref(reply->tables);
+    json_decref(reply->replicas);
+    json_decref(reply->apart);
+    free(reply);
+}
+
+static void partitions_known(void *arg, const struct ch_answer *answer)
+{
+    struct reply *reply = arg;
+    for (size_t i = 0; answer->error->code == 0 && i < ch_row_count(answer->rows); i++)
+        fillers_check_apart(reply->apart, ch_text(answer->rows, i, 0), ch_text(answer->rows, i, 1),
+                            answer->error);
+    reply_end(reply, answer->error);
+}
+
+static void fillers_listed(void *arg, const struct ch_answer *answer)
+{
+    struct reply *reply = arg;
+    struct buf names = {0};
+    if (answer->code ||
+        fillers_check_far(reply->tables, answer->rows, reply->apart, answer->error) ||
+        json_object_size(reply->apart) == 0) {
+        reply_end(reply, answer->error);
+        return;
+    }
+    for (void *at = json_object_iter(reply->apart); at;
+         at = json_object_iter_next(reply->apart, at))
+        sql_put(&names, ", %q", json_object_iter_key(at));
+    ch_select_tables(reply->coord->client, CH_JSON_ROWS("tt"), partitions_known, reply,
+                     "SELECT DISTINCT " NAME_SQL ", partition_id FROM system.parts"
+                     " WHERE active AND rows > 0 AND " NAME_SQL " IN (''%b)",
+                     &names);
+    buf_clear(&names);
+}
+
+static void replicas_known(void *arg, const struct ch_answer *answer)
+{
+    struct reply *reply = arg;
+    const char *name;
+    json_t *table;
+    for (size_t i = 0; i < ch_row_count(answer->rows); i++) {
+        const char *replica = ch_text(answer->rows, i, REPLICAS);
+        json_object_foreach (reply->tables, name, table)
+            if (strcmp(member_text(table, "path"), ch_text(answer->rows, i, PATH)) == 0 &&
+                member_true(json_object_get(table, "replicas"), replica)) {
+                json_object_set_new(table, "twin", json_string(ch_text(answer->rows, i, NAME)));
+                json_object_set_new(reply->replicas, name, json_string(replica));
+            }
+    }
+    if (json_object_size(reply->replicas))
+        fillers_list(reply->coord->client, reply->coord->config->database, fillers_listed, reply);
+    else
+        reply_end(reply, answer->error);
+}
+
+void far_fillers_answer(struct coord *coord, const json_t *question, far_fillers_answer_cb *done,
+                        void *arg)
+{
+    struct reply *reply = mem_alloc(sizeof *reply);
+    *reply = (struct reply){.coord = coord,
+                            .tables = json_deep_copy(json_object_get(question, "tables")),
+                            .replicas = mem_made(json_object()),
+                            .apart = mem_made(json_object()),
+                            .done = done,
+                            .arg = arg};
+    ch_select_tables(coord->client, CH_JSON_ROWS("ttt"), replicas_known, reply,
+                     "SELECT " NAME_SQL ", zookeeper_path, replica_name FROM system.replicas");
+}

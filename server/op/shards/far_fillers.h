@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Runs the checks of scratch/fillers.h, on this server and on those that have other replicas of the
+ * overwritten tables. Nothing tells which nodes stand beside those, so all are asked at once.
+ *
+ * A replica for which no node answers gets a warning, if the tables are not replicated alike. A
+ * refusal would stop each overwrite while one replica is down.
+ *
+ * Threads: the loop's. Each callback comes on a later turn, exactly once.
+ */
+#ifndef CHXA_OP_SHARDS_FAR_FILLERS_H
+#define CHXA_OP_SHARDS_FAR_FILLERS_H
+
+#include "op/coord.h"
+#include "record/record.h"
+
+/* OUTSIDE_OVERWRITE, or an error of ch_ask.h. The record must not change until the callback. */
+typedef void far_fillers_cb(void *arg, int code, struct error *error);
+void far_fillers_check(struct coord *coord, const struct chxa_record *record, far_fillers_cb *done,
+                       void *arg);
+
+/* The other side. The callback owns the answer: {"replicas": {table: this server's replica}}. */
+typedef void far_fillers_answer_cb(void *arg, int code, struct error *error, json_t *answer);
+void far_fillers_answer(struct coord *coord, const json_t *question, far_fillers_answer_cb *done,
+                        void *arg);
+
+#endif
