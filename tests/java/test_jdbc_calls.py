@@ -79,15 +79,15 @@ def test_tls_and_only_reads(calls, secured_node, tmp_path):
 
 
 class Losing(Relay):
-    """Ends the connection of the next INSERT, before its request or before its answer."""
+    """Ends the connection of the next INSERT, before its request or before its answer; or before the next commit."""
 
     lose = None
     loses_from = None
 
     def passed(self, way, data, source, to):
-        if way == "up" and self.lose and b"INSERT INTO" in data:
+        if way == "up" and self.lose and (b"/commit" if self.lose == "commit" else b"INSERT INTO") in data:
             lose, self.lose, self.loses_from = self.lose, None, to
-            if lose == "request":
+            if lose != "answer":
                 return False
         return source is not self.loses_from and super().passed(way, data, source, to)
 
@@ -97,9 +97,10 @@ def test_lost_answers(calls, secured_node):
     relay = Losing()
     node = secured_node(advertise=relay.url)
     relay.target = split_url(node.url)
-    steps = {f"lose the next {what}": lambda what=what: setattr(relay, "lose", what) for what in ("request", "answer")}
+    losses = ("request", "answer", "commit")
+    steps = {f"lose the next {what}": lambda what=what: setattr(relay, "lose", what) for what in losses}
     try:
-        calls(relay.url, "Local", "lostAnswers", steps=steps)
+        calls(relay.url, "Local", "lostAnswers", "refusalAfterLostCommit", steps=steps)
     finally:
         relay.close()
     nothing_open(node)

@@ -368,6 +368,15 @@ public final class Local {
         expectRows("[1,2]", "a");
     }
 
+    static void refusalAfterLostCommit() throws Exception {
+        try (Connection connection = manual("")) {
+            Setup.run(connection, "INSERT INTO b VALUES (1, '')");
+            Setup.run(administrator, "DROP TABLE b");
+            Setup.ask("lose the next commit");
+            Setup.fails(SQLTransactionRollbackException.class, ".b", connection::commit);
+        }
+    }
+
     /** Of three addresses, the first has no node. */
     static void nextNode() throws Exception {
         try (Connection reader = Setup.configured(new ChxaDataSource()).getConnection();

@@ -5,6 +5,7 @@ import chxa.client.ChxaClient;
 import chxa.client.ChxaException;
 import chxa.client.ErrorCode;
 import chxa.client.Json;
+import chxa.client.Transaction;
 import java.sql.SQLException;
 import java.sql.SQLNonTransientException;
 import java.sql.SQLTransactionRollbackException;
@@ -74,11 +75,26 @@ final class LocalTransaction {
             } catch (ChxaException e) {
                 error.addSuppressed(e);
             }
-        } else if (!error.isOutcomeKnown()) {
+        } else if (!error.isOutcomeKnown() && !endsInRollback(ended, error)) {
             return new SQLException("transaction " + ended.id + ": " + error.getMessage()
                 + ". It may be committed. Check with: chxa show " + ended.id, "08007", error);
         }
         return rolledBack(ended, error.getMessage(), error);
+    }
+
+    /** A final refusal says nothing of an earlier attempt without an answer. A rollback settles that. */
+    private boolean endsInRollback(Work ended, ChxaException error) {
+        if (error.isRetryable() || !error.code().isOutcomeKnown()) {
+            return false;
+        }
+        try {
+            Transaction transaction = ended.transaction(client.impatient(ROLLBACK_DEADLINE));
+            transaction.rollback();
+            return Work.isAborted(transaction.get());
+        } catch (ChxaException e) {
+            error.addSuppressed(e);
+            return false;
+        }
     }
 
     private SQLException rolledBack(Work ended, String why, Exception cause) {
