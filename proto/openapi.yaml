@@ -700,6 +700,14 @@ paths:
                     type: object
                     description: The names of this server's replicas of these tables.
                     additionalProperties: {type: string}
+                  kept:
+                    type: object
+                    description: Refusals by a table's path in ZooKeeper. Each holds unless a node has `replaced` it.
+                    additionalProperties: {type: string}
+                  replaced:
+                    type: object
+                    description: The paths of the replicated tables that the transaction overwrites at this node.
+                    additionalProperties: {type: boolean}
         default: {$ref: "#/components/responses/Failed"}
 
   /v1/sinks:

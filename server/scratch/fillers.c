@@ -9,7 +9,6 @@
 #include "base/mem.h"
 #include "proto/member.h"
 #include "proto/text.h"
-#include "record/record_branch.h"
 #include "record/record_overwrite.h"
 #include "sql/select_text.h"
 #include "sql/sql.h"
@@ -250,10 +249,9 @@ json_t *fillers_tables(const struct chxa_record *record, const json_t *rows)
         if (json_object_get(tables, name) == NULL)
             json_object_set_new(
                 tables, name,
-                json_pack("{s:O*, s:o*, s:s*, s:b, s:b}", "sources", json_object_get(losers, name),
+                json_pack("{s:O*, s:o*, s:s*, s:b}", "sources", json_object_get(losers, name),
                           "partitions", overwrite_partitions(record, entry), "view",
-                          is_inner ? view : NULL, "keeps_rows", entry->target.n_roots > 0,
-                          "is_share", chxa_is_share(record, entry->write_id)));
+                          is_inner ? view : NULL, "keeps_rows", entry->target.n_roots > 0));
         free(name);
     }
     json_decref(losers);
@@ -298,6 +296,29 @@ static json_t *tables_here(json_t *tables, const json_t *rows, json_t *losers)
     return renamed;
 }
 
+/* Adds the tables that only this server's views fill from a replica. Their keys were not compared with
+ * the source's, so all their partitions count. */
+static void add_unknown(const struct flows *flows, json_t *own, json_t *losers, json_t *apart)
+{
+    json_t *below = mem_made(json_object());
+    const char *name = NULL;
+    json_t *sources = NULL;
+    json_object_foreach (losers, name, sources)
+        if (!member_true(sources, name)) {
+            json_object_update(below, sources);
+            json_object_set_new(below, name, json_true());
+        }
+    void *next = NULL;
+    json_object_foreach_safe(
+        below, next, name, sources) if (json_object_get(json_object_get(own, name), "twin") == NULL)
+        json_object_del(below, name);
+    follow(below, flows->down, NULL);
+    json_object_foreach (below, name, sources)
+        if (json_object_get(own, name) == NULL)
+            json_object_set_new(apart, name, json_pack("{s:b}", "is_stale", true));
+    json_decref(below);
+}
+
 int fillers_check_far(json_t *tables, const json_t *rows, json_t *apart, struct error *error)
 {
     const struct flows flows = flows_read(rows);
@@ -322,13 +343,12 @@ int fillers_check_far(json_t *tables, const json_t *rows, json_t *apart, struct 
     json_object_foreach (own, name, table) {
         bool is_written = member_true(json_object_get(losers, name), name);
         bool is_stale = member_true(below, name) && !is_written;
-        /* The other shards of a share are overwritten by their own members. */
-        bool is_source = member_true(above, name) && !member_true(table, "is_share");
-        if (json_object_get(table, "twin") == NULL && (is_stale || is_source))
+        if (json_object_get(table, "twin") == NULL && (is_stale || member_true(above, name)))
             json_object_set_new(apart, name,
                                 json_pack("{s:b, s:O*}", "is_stale", is_stale, "partitions",
                                           json_object_get(table, "partitions")));
     }
+    add_unknown(&flows, own, losers, apart);
     json_decref(above);
     json_decref(below);
     json_decref(own);

@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * See far_fillers.h. The question has the `tables` of fillers_tables. A replicated one also has its
- * `path` in ZooKeeper, and the names of its other `replicas` as keys.
+ * `path` in ZooKeeper, and the names of its other `replicas` as keys. In a transaction over several
+ * nodes, each has the `token` and the id of the `root`.
+ *
+ * Such a transaction may overwrite another server's source, too, and through any replica of it. So an
+ * answer has the paths of the replicated sources whose rows would stay as `kept`, each with its
+ * refusal, and those that its node overwrites as `replaced`.
  */
 #include "op/shards/far_fillers.h"
 
@@ -10,7 +15,9 @@
 #include "op/shards/branch.h"
 #include "op/shards/peers.h"
 #include "op/txn/coordinator.h"
+#include "op/txn/txn.h"
 #include "proto/member.h"
+#include "record/record_branch.h"
 #include "scratch/fillers.h"
 #include "sql/sql.h"
 
@@ -27,7 +34,8 @@ enum { NAME, PATH, REPLICAS };
 struct check {
     struct coord *coord;
     const struct chxa_record *record;
-    json_t *tables; /* each answer takes its `replicas` out */
+    json_t *tables;          /* each answer takes its `replicas` out */
+    json_t *kept, *replaced; /* of all answers */
     bool are_alike;
     size_t n_running;
     far_fillers_cb *done; /* NULL: answered */
@@ -42,6 +50,8 @@ static void conclude(struct check *check, struct error *error)
         done(check->arg, error->code, error);
     if (check->n_running == 0) {
         json_decref(check->tables);
+        json_decref(check->kept);
+        json_decref(check->replaced);
         free(check);
     }
 }
@@ -59,17 +69,33 @@ static const char *find_unheard(const struct check *check, const char **ret_repl
     return NULL;
 }
 
+/* Returns the refusal for a source that no node overwrites, or NULL. */
+static const char *find_kept(const struct check *check)
+{
+    const char *path;
+    const json_t *refusal;
+    json_object_foreach (check->kept, path, refusal)
+        if (!member_true(check->replaced, path))
+            return json_string_value(refusal);
+    return NULL;
+}
+
 static void conclude_if_complete(struct check *check)
 {
     const char *replica = NULL;
     const char *table = find_unheard(check, &replica);
-    if (table && check->n_running)
+    const char *refusal = find_kept(check);
+    struct error error = {0};
+    if ((table || refusal) && check->n_running)
         return;
-    if (table && check->done && !check->are_alike)
+    if (refusal)
+        error_set(&error, CHXA_E_OUTSIDE_OVERWRITE, "%s", refusal);
+    else if (table && check->done && !check->are_alike)
         log_warn("views=overwrite cannot see a server whose views' tables may no longer match "
                  "their sources",
                  "xid=%s table=\"%s\" replica=\"%s\"", check->record->xid, table, replica);
-    conclude(check, &(struct error){0});
+    conclude(check, &error);
+    error_clear(&error);
 }
 
 static void node_answered(void *arg, const struct peer_answer *answer)
@@ -81,6 +107,8 @@ static void node_answered(void *arg, const struct peer_answer *answer)
     json_object_foreach (json_object_get(answer->body, "replicas"), name, replica)
         json_object_del(json_object_get(json_object_get(check->tables, name), "replicas"),
                         json_is_string(replica) ? json_string_value(replica) : "");
+    json_object_update(check->kept, json_object_get(answer->body, "kept"));
+    json_object_update(check->replaced, json_object_get(answer->body, "replaced"));
     if (answer->code == CHXA_E_OUTSIDE_OVERWRITE)
         conclude(check, answer->error);
     else
@@ -146,15 +174,23 @@ static void own_replicas_known(void *arg, const struct ch_answer *answer)
 static void own_fillers_listed(void *arg, const struct ch_answer *answer)
 {
     struct check *check = arg;
+    const struct chxa_record *record = check->record;
     struct buf names = {0};
+    const char *name;
+    json_t *table;
     if (answer->code || fillers_check(check->record, answer->rows, answer->error)) {
         conclude(check, answer->error);
         return;
     }
     check->tables = fillers_tables(check->record, answer->rows);
-    for (void *at = json_object_iter(check->tables); at;
-         at = json_object_iter_next(check->tables, at))
-        sql_put(&names, ", %q", json_object_iter_key(at));
+    json_object_foreach (check->tables, name, table) {
+        sql_put(&names, ", %q", name);
+        if (record->token == NULL)
+            continue;
+        json_object_set_new(table, "token", json_string(record->token));
+        json_object_set_new(table, "root",
+                            json_string(record->parent ? record->parent : record->xid));
+    }
     ch_select_tables(check->coord->client, CH_JSON_ROWS("tta"), own_replicas_known, check,
                      "SELECT " NAME_SQL
                      ", zookeeper_path, arrayFilter(name -> name != replica_name,"
@@ -168,7 +204,12 @@ void far_fillers_check(struct coord *coord, const struct chxa_record *record, fa
                        void *arg)
 {
     struct check *check = mem_alloc(sizeof *check);
-    *check = (struct check){.coord = coord, .record = record, .done = done, .arg = arg};
+    *check = (struct check){.coord = coord,
+                            .record = record,
+                            .kept = mem_made(json_object()),
+                            .replaced = mem_made(json_object()),
+                            .done = done,
+                            .arg = arg};
     fillers_list(coord->client, coord->config->database, own_fillers_listed, check);
 }
 
@@ -179,6 +220,9 @@ struct reply {
     json_t *tables;   /* those with a replica here get its name as their `twin` */
     json_t *replicas; /* for the answer */
     json_t *apart;    /* as from fillers_check_far */
+    json_t *paths;    /* of this server's replicated tables, by their names */
+    json_t *losers;   /* the names of those that the transaction overwrites here, as keys */
+    json_t *kept, *replaced;
     far_fillers_answer_cb *done;
     void *arg;
 };
@@ -186,19 +230,60 @@ struct reply {
 static void reply_end(struct reply *reply, struct error *error)
 {
     reply->done(reply->arg, error->code, error,
-                error->code ? NULL : json_pack("{s:O}", "replicas", reply->replicas));
+                error->code ? NULL
+                            : json_pack("{s:O, s:O, s:O}", "replicas", reply->replicas, "kept",
+                                        reply->kept, "replaced", reply->replaced));
     json_decref(reply->tables);
     json_decref(reply->replicas);
     json_decref(reply->apart);
+    json_decref(reply->paths);
+    json_decref(reply->losers);
+    json_decref(reply->kept);
+    json_decref(reply->replaced);
     free(reply);
+}
+
+static const char *asked_text(const struct reply *reply, const char *key)
+{
+    return member_text(json_object_iter_value(json_object_iter(reply->tables)), key);
+}
+
+static void list_own_losers(struct reply *reply)
+{
+    const char *token = asked_text(reply, "token");
+    char *branch = chxa_branch_xid(token, reply->coord->config->node);
+    const struct txn *txn = txn_find(reply->coord, branch);
+    free(branch);
+    txn = txn ? txn : txn_find(reply->coord, asked_text(reply, "root"));
+    for (size_t i = 0; txn && txn_is_ours(txn) && i < txn->record.n_writes; i++) {
+        const struct chxa_write *entry = &txn->record.writes[i];
+        char *name = mem_printf("%s.%s", entry->target.database, entry->target.table);
+        if (entry->overwrite && !entry->dropped)
+            json_object_set_new(reply->losers, name, json_true());
+        free(name);
+    }
+}
+
+static void check_partition(struct reply *reply, const char *table, const char *partition_id,
+                            struct error *error)
+{
+    const char *path = member_text(reply->paths, table);
+    if (member_true(reply->losers, table) ||
+        fillers_check_apart(reply->apart, table, partition_id, error) == 0 || *path == '\0' ||
+        *asked_text(reply, "token") == '\0')
+        return;
+    json_object_set_new(
+        reply->kept, path,
+        json_sprintf("node %s: %s", reply->coord->config->node, error_message(error)));
+    error_clear(error);
 }
 
 static void partitions_known(void *arg, const struct ch_answer *answer)
 {
     struct reply *reply = arg;
     for (size_t i = 0; answer->error->code == 0 && i < ch_row_count(answer->rows); i++)
-        fillers_check_apart(reply->apart, ch_text(answer->rows, i, 0), ch_text(answer->rows, i, 1),
-                            answer->error);
+        check_partition(reply, ch_text(answer->rows, i, 0), ch_text(answer->rows, i, 1),
+                        answer->error);
     reply_end(reply, answer->error);
 }
 
@@ -229,10 +314,14 @@ static void replicas_known(void *arg, const struct ch_answer *answer)
     json_t *table;
     for (size_t i = 0; i < ch_row_count(answer->rows); i++) {
         const char *replica = ch_text(answer->rows, i, REPLICAS);
+        const char *own = ch_text(answer->rows, i, NAME), *path = ch_text(answer->rows, i, PATH);
+        json_object_set_new(reply->paths, own, json_string(path));
+        if (member_true(reply->losers, own))
+            json_object_set_new(reply->replaced, path, json_true());
         json_object_foreach (reply->tables, name, table)
-            if (strcmp(member_text(table, "path"), ch_text(answer->rows, i, PATH)) == 0 &&
+            if (strcmp(member_text(table, "path"), path) == 0 &&
                 member_true(json_object_get(table, "replicas"), replica)) {
-                json_object_set_new(table, "twin", json_string(ch_text(answer->rows, i, NAME)));
+                json_object_set_new(table, "twin", json_string(own));
                 json_object_set_new(reply->replicas, name, json_string(replica));
             }
     }
@@ -250,8 +339,13 @@ void far_fillers_answer(struct coord *coord, const json_t *question, far_fillers
                             .tables = json_deep_copy(json_object_get(question, "tables")),
                             .replicas = mem_made(json_object()),
                             .apart = mem_made(json_object()),
+                            .paths = mem_made(json_object()),
+                            .losers = mem_made(json_object()),
+                            .kept = mem_made(json_object()),
+                            .replaced = mem_made(json_object()),
                             .done = done,
                             .arg = arg};
+    list_own_losers(reply);
     ch_select_tables(coord->client, CH_JSON_ROWS("ttt"), replicas_known, reply,
                      "SELECT " NAME_SQL ", zookeeper_path, replica_name FROM system.replicas");
 }

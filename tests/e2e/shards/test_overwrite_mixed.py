@@ -123,3 +123,29 @@ def test_a_replica_without_a_node(shards, kind):
     overwrite(shards, source, "1", rows(1, 1))[1].ok()
     assert held(shards.engines[0], target) == {(1, 1): 3}
     assert ("views=overwrite cannot see a server" in shards.nodes[0].log_tail(100)) == (kind == "own")
+
+
+@pytest.mark.slow
+def test_a_view_that_only_another_server_has(shards):
+    source, _ = chain(shards, "shared", "shared")
+    there = shards.engines[1]
+    extra = there.make("extra", COLUMNS, f"ENGINE = MergeTree {LAYOUT}")
+    there.query(f"CREATE MATERIALIZED VIEW {there.table('v')} TO {extra} AS SELECT * FROM {source}")
+    overwrite(shards, source, "3", rows(1, 3))[1].ok()
+    fill(shards, source)
+    assert_refused(shards, source, "2", f"{shards.database}.extra has rows")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["own", "replicated"])
+def test_a_cluster_that_leaves_out_a_source(shards, kind):
+    engine = "MergeTree" if kind == "own" else f"ReplicatedMergeTree('/{shards.home.name}/{{shard}}', '{{replica}}')"
+    shards.query_all(f"CREATE TABLE {{db}}.s ({COLUMNS}) ENGINE = {engine} {LAYOUT}")
+    (target,) = chain(shards, "shared")
+    shards.query_all(f"CREATE MATERIALIZED VIEW {{db}}.v TO {target} AS SELECT * FROM {{db}}.s")
+    for name in "first", "all":
+        shards.query_all(f"CREATE TABLE {{db}}.by_{name} AS {{db}}.s ENGINE = Distributed('{name}', {{db}}, s, k)")
+    fill(shards, shards.table("s"))
+    assert_refused(shards, shards.table("by_first"), "2", "they would stay")
+    overwrite(shards, shards.table("by_all"), "2", b"")[1].ok()
+    until(lambda: [held(engine, target) for engine in shards.engines] == [old(1)] * 2)
