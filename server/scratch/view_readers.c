@@ -115,11 +115,8 @@ static struct view_reads reads_at(const json_t *server)
     return reads;
 }
 
-/* That server tells its tables, as far as `read` has their names. */
-static const char *policy_at(const struct view_writer *writer, const json_t *server,
-                             const struct view_read *read, const struct view_user *reader)
+static json_t *rules_at(const struct view_writer *writer, const json_t *server)
 {
-    struct view_reads reads = reads_at(server);
     json_t *rules = mem_made(json_array());
     for (size_t part = 0; part < RULES_PARTS; part++)
         json_array_append(rules, json_array_get(writer->rules, part));
@@ -127,6 +124,15 @@ static const char *policy_at(const struct view_writer *writer, const json_t *ser
     json_array_set(rules, RULES_ROLES, json_object_get(server, "roles"));
     json_array_set(rules, RULES_FUNCTIONS, json_object_get(server, "functions"));
     json_array_set(rules, RULES_PLAIN_VIEWS, json_object_get(server, "views"));
+    return rules;
+}
+
+/* That server tells its tables, as far as `read` has their names. */
+static const char *policy_at(const struct view_writer *writer, const json_t *server,
+                             const struct view_read *read, const struct view_user *reader)
+{
+    struct view_reads reads = reads_at(server);
+    json_t *rules = rules_at(writer, server);
     bool is_told = reads.n && read->database && read->table;
     const char *policy = is_told ? NULL : policy_of_read(writer, rules, read, reader);
     for (size_t i = 0; policy == NULL && i < reads.n; i++)
@@ -156,20 +162,21 @@ static const char *policy_of_view(const struct view_writer *writer, const struct
     return policy;
 }
 
-/* In a cluster with a secret, the other servers read as ours does. */
+/* In a cluster with a secret, the other servers read as the caller, or in some versions as ours does. */
 static void check_untold(const struct view_writer *writer, const struct view *view,
                          const struct view_user *reader, struct error *error)
 {
-    for (size_t i = 0; i < view->reads.n && !is_user(reader, writer->account); i++) {
+    bool is_account = is_user(reader, writer->account) && is_user(&writer->user, writer->account);
+    for (size_t i = 0; i < view->reads.n && !is_account; i++) {
         const struct view_read *read = &view->reads.items[i];
         const json_t *server = far_with(writer, view, read, "untold");
-        if (server && read->definer == NULL && view_read_gets_rows(read, writer->current))
-            error_set(error, CHXA_E_MEMBER_UNAVAILABLE,
-                      "the materialized view %s.%s reads from %s, whose row policies may show "
-                      "chxad's account other rows than a direct INSERT gets, and no node of this "
-                      "release answers beside that shard. Start one there, or make %s the view's "
-                      "DEFINER",
-                      view->database, view->name, member_text(server, "untold"), writer->account);
+        if (server && view_read_gets_rows(read, writer->current))
+            error_set(
+                error, CHXA_E_MEMBER_UNAVAILABLE,
+                "the materialized view %s.%s reads from %s, whose row policies may show "
+                "chxad's account other rows than a direct INSERT gets, and no node of this "
+                "release answers beside that shard. Start one there, or write with views=skip",
+                view->database, view->name, member_text(server, "untold"));
     }
 }
 
@@ -221,6 +228,80 @@ static void check_share(const struct view_writer *writer, struct error *error)
     json_array_foreach (json_array_get(writer->rules, RULES_CLUSTER_USERS), i, row)
         if (error->code == 0 && writer->is_remote && *member_at(row, 0))
             check_policies(writer, NULL, &(struct view_user){.name = member_at(row, 0)}, error);
+}
+
+/* ---- the caller's policies, in spite of a definer ---- */
+
+static const char *policy_of_caller(const struct view_writer *writer, const json_t *rules,
+                                    const struct view_read *read, const char *staged)
+{
+    return view_policies_differ(&(struct view_sight){rules, read, &writer->user,
+                                                     &(struct view_user){.name = staged},
+                                                     is_user(&writer->user, staged)});
+}
+
+/* A query tells another server who began it, and that user's policies hold there. Only with a secret
+ * does a definer on that server lift them. */
+static const char *callers_policy_at(const struct view_writer *writer, const json_t *server,
+                                     const struct view_read *read)
+{
+    struct view_reads reads = reads_at(server);
+    json_t *rules = rules_at(writer, server);
+    bool is_told = reads.n && read->database && read->table;
+    const char *policy = is_told ? NULL : policy_of_caller(writer, rules, read, writer->account);
+    for (size_t i = 0; policy == NULL && i < reads.n; i++) {
+        const json_t *told = json_array_get(json_object_get(server, "reads"), i);
+        if (!member_true(server, "has_secret") || json_object_get(told, "definer") == NULL)
+            policy = policy_of_caller(writer, rules, &reads.items[i], writer->account);
+    }
+    view_reads_clear(&reads);
+    json_decref(rules);
+    return policy;
+}
+
+/* Likewise on a shard, if the rows come through a cluster without a secret. */
+static const char *callers_policy_here(const struct view_writer *writer,
+                                       const struct view_read *read)
+{
+    const json_t *entry;
+    size_t i;
+    json_array_foreach (json_array_get(writer->rules, RULES_FAR), i, entry)
+        if (member_true(entry, "enters_by_secret"))
+            return NULL;
+    const char *policy = policy_of_caller(writer, writer->rules, read, VIEW_NOBODY);
+    if (policy == NULL || read->is_source)
+        return policy;
+    return policy_of_caller(writer, writer->rules, read,
+                            read->definer ? read->definer : writer->account);
+}
+
+static void check_caller(const struct view_writer *writer, const struct view *view,
+                         struct error *error)
+{
+    const char *policy = NULL;
+    const json_t *server;
+    size_t j;
+    for (size_t i = 0; policy == NULL && i < view->reads.n; i++) {
+        const struct view_read *read = &view->reads.items[i];
+        if (!view_read_gets_rows(read, writer->current) ||
+            far_with(writer, view, read, "is_elsewhere"))
+            continue;
+        if (writer->is_remote)
+            policy = callers_policy_here(writer, read);
+        json_array_foreach (json_array_get(writer->rules, RULES_FAR), j, server)
+            if (policy == NULL && is_about(writer, view, read, server) &&
+                json_object_get(server, "policies"))
+                policy = callers_policy_at(writer, server, read);
+    }
+    if (policy)
+        error_set(
+            error, CHXA_E_TARGET_HAS_VIEWS,
+            "the materialized view %s.%s could get other rows than in a direct INSERT, because "
+            "of the row policy %s. On another server than that of the INSERT, the policies of "
+            "user %s hold in spite of a DEFINER. Give that user and chxad's account %s the "
+            "same policies. Or let the view join a local table, and give a secret to the "
+            "cluster that you write to. Or write with views=skip",
+            view->database, view->name, policy, writer->user.name, writer->account);
 }
 
 /* ---- the settings of another user ---- */
@@ -355,6 +436,8 @@ int view_readers_check(const struct view_writer *writer, struct error *error)
                  !check_policies(writer, view, &(struct view_user){.name = view->definer}, error) &&
                  !is_user(&writer->user, view->definer))
             check_settings(writer, view, error);
+        if (!is_hidden && error->code == 0)
+            check_caller(writer, view, error);
         check_far_askers(writer, view, error);
     }
     return error->code;

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * See cluster_rules.h. All visits run at once, and each answer may bring further ones.
+ *
+ * In RULES_FAR, an entry with policies also says whether its cluster `has_secret`. One entry may have
+ * only `enters_by_secret`, as from cluster_visits_entrances.
  */
 #include "op/shards/cluster_rules.h"
 
@@ -30,6 +33,7 @@ struct inquiry {
     size_t n_running;
     json_t *told; /* the shards of which a replica has, as keys */
     json_t *found;
+    json_t *rules;
     view_rules_cb *done;
     void *arg;
 };
@@ -48,6 +52,41 @@ static void inquiry_end(void *arg, int code, struct error *error, json_t *result
     json_decref(inquiry->told);
     json_decref(inquiry->found);
     free(inquiry);
+}
+
+static void entrances_known(void *arg, int code, struct error *error, bool have_secrets)
+{
+    struct inquiry *inquiry = arg;
+    if (code) {
+        json_decref(inquiry->rules);
+        inquiry->rules = NULL;
+    } else if (have_secrets) {
+        json_array_append_new(inquiry->found, json_pack("{s:b}", "enters_by_secret", true));
+        json_array_set(inquiry->rules, RULES_FAR, inquiry->found);
+    }
+    inquiry_end(inquiry, code, error, inquiry->rules);
+}
+
+static bool has_definer(const struct view_graph *graph)
+{
+    bool has = false;
+    for (const struct view *view = graph->views; view < graph->views + graph->n_views; view++) {
+        has = has || view->definer;
+        for (size_t i = 0; i < view->reads.n; i++)
+            has = has || view->reads.items[i].definer;
+    }
+    return has;
+}
+
+/* Whether a definer frees a shard's views from the caller's policies depends on the secret. */
+static void rules_loaded(void *arg, int code, struct error *error, json_t *rules)
+{
+    struct inquiry *inquiry = arg;
+    inquiry->rules = rules;
+    if (json_array_size(json_array_get(rules, RULES_POLICIES)) && has_definer(inquiry->graph))
+        cluster_visits_entrances(inquiry->coord->client, inquiry->graph, entrances_known, inquiry);
+    else
+        inquiry_end(inquiry, code, error, rules);
 }
 
 /* ---- what is found ---- */
@@ -98,11 +137,10 @@ static void one_ended(struct inquiry *inquiry)
     if (--inquiry->n_running)
         return;
     json_object_foreach (inquiry->visits, text, visit)
-        if (has_our_reader(visit) && json_object_get(visit, "definer") == NULL &&
-            !member_true(inquiry->told, member_text(visit, "shard")))
+        if (has_our_reader(visit) && !member_true(inquiry->told, member_text(visit, "shard")))
             note(inquiry, visit, "untold");
     view_rules_load(inquiry->coord->client, inquiry->graph, inquiry->found, inquiry->wants_settings,
-                    inquiry_end, inquiry);
+                    rules_loaded, inquiry);
 }
 
 /* ---- the answers ---- */
@@ -130,6 +168,7 @@ static void take_policies(struct inquiry *inquiry, const json_t *visit, json_t *
         note_told(inquiry, visit);
     if (json_array_size(policies)) {
         copy_origin(answer, visit);
+        json_object_set(answer, "has_secret", json_object_get(visit, "has_secret"));
         json_array_append(inquiry->found, answer);
     }
 }

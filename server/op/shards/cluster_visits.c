@@ -16,13 +16,15 @@
 /* NAMED: as the view has it. A row without an ADDRESS is for a remote(). */
 enum { NAMED, ADDRESS, CLUSTER, SHARD, IS_ELSEWHERE, SERVER_PATH };
 
+#define EXPANDED                                                                                   \
+    "arrayFold((text, m) -> replaceAll(text, concat('{', m.1, '}'), m.2),"                         \
+    " (SELECT groupArray((macro, substitution)) FROM system.macros), named)"
+#define DATA_PATH "ifNull((SELECT any(path) FROM system.disks WHERE name = 'default'), '')"
 /* The lists are of strings. */
 #define SERVERS_OF_CLUSTERS                                                                        \
     "SELECT DISTINCT named, concat(host_name, ':', toString(port)) AS address, cluster,"           \
     " concat(toString(shard_num), ' ', cluster) AS shard, '' AS elsewhere"                         \
-    " FROM system.clusters ARRAY JOIN [%s] AS named WHERE named = '' OR cluster ="                 \
-    " arrayFold((text, m) -> replaceAll(text, concat('{', m.1, '}'), m.2),"                        \
-    " (SELECT groupArray((macro, substitution)) FROM system.macros), named)"                       \
+    " FROM system.clusters ARRAY JOIN [%s] AS named WHERE named = '' OR cluster = " EXPANDED       \
     " ORDER BY named, address"
 /* An address is surely not ours if it has another port, or if a cluster says so. */
 #define CALLS                                                                                      \
@@ -39,6 +41,7 @@ struct listing {
     uv_work_t work;
     struct policy_files files;
     cluster_visits_cb *done;
+    cluster_entrances_cb *entrances_done; /* in its place, without a graph */
     void *arg;
 };
 
@@ -137,7 +140,7 @@ static bool is_first_of_its_kind(const struct view *view, const struct view_read
     return first == read && go_together(read, read);
 }
 
-static void listing_end(struct listing *listing, struct error *error)
+static void tell_visits(const struct listing *listing, struct error *error)
 {
     json_t *visits = mem_made(json_array());
     for (size_t i = 0; i < listing->graph->n_views; i++) {
@@ -148,6 +151,22 @@ static void listing_end(struct listing *listing, struct error *error)
     }
     listing->done(listing->arg, error->code, error, visits);
     json_decref(visits);
+}
+
+static void tell_entrances(const struct listing *listing, struct error *error)
+{
+    bool have_secrets = ch_row_count(listing->servers) > 0;
+    for (size_t i = 0; i < ch_row_count(listing->servers); i++)
+        have_secrets = have_secrets && has_secret(listing, i);
+    listing->entrances_done(listing->arg, error->code, error, have_secrets);
+}
+
+static void listing_end(struct listing *listing, struct error *error)
+{
+    if (listing->graph)
+        tell_visits(listing, error);
+    else
+        tell_entrances(listing, error);
     json_decref(listing->servers);
     policy_files_clear(&listing->files);
     free(listing);
@@ -199,11 +218,22 @@ void cluster_visits_list(struct ch_client *client, const struct view_graph *grap
         buf_printf(&sql, "%s(" CALLS ")", sql.len ? " UNION ALL " : "", buf_str(&addresses));
     if (sql.len)
         ch_select_tables(client, CH_JSON_ROWS("tttttt"), servers_listed, listing,
-                         "SELECT *, ifNull((SELECT any(path) FROM system.disks"
-                         " WHERE name = 'default'), '') FROM (%b)",
-                         &sql);
+                         "SELECT *, " DATA_PATH " FROM (%b)", &sql);
     else
         listing_end(listing, &(struct error){0});
     buf_clear(&clusters);
     buf_clear(&addresses);
+}
+
+void cluster_visits_entrances(struct ch_client *client, const struct view_graph *graph,
+                              cluster_entrances_cb *done, void *arg)
+{
+    struct listing *listing = mem_alloc(sizeof *listing);
+    *listing = (struct listing){.client = client, .entrances_done = done, .arg = arg};
+    ch_select_tables(client, CH_JSON_ROWS("tttttt"), servers_listed, listing,
+                     "WITH splitByChar(char(39), engine_full) AS pieces SELECT pieces[2] AS named,"
+                     " '' AS address, " EXPANDED ", '' AS shard, '' AS elsewhere, " DATA_PATH
+                     " FROM system.tables WHERE engine = 'Distributed' AND pieces[4] = %q AND"
+                     " pieces[6] = %q",
+                     graph->tables[0].database, graph->tables[0].table);
 }

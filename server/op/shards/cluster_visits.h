@@ -24,4 +24,10 @@ typedef void cluster_visits_cb(void *arg, int code, struct error *error, json_t 
 void cluster_visits_list(struct ch_client *client, const struct view_graph *graph,
                          cluster_visits_cb *done, void *arg);
 
+/* Tells whether this server has Distributed tables over the graph's first table, and all their
+ * clusters have a secret. */
+typedef void cluster_entrances_cb(void *arg, int code, struct error *error, bool have_secrets);
+void cluster_visits_entrances(struct ch_client *client, const struct view_graph *graph,
+                              cluster_entrances_cb *done, void *arg);
+
 #endif

@@ -470,3 +470,45 @@ def test_the_clusters_own_user(start_shards):
     run("ALTER USER link SETTINGS NONE", "REVOKE SELECT ON cust FROM link")
     refused(gives("direct", "t", []), "Code: 497")
     gives("writes", "t", ALL)
+
+
+# The cluster, where the definer stands, and whether the caller's policy holds in a direct INSERT.
+IN_SPITE = [
+    (cluster, place, cluster == "last" or place == "before the hop")
+    for cluster in ("last", "hush")
+    for place in ("before the hop", "behind the hop", "on the shard")
+]
+
+
+@pytest.mark.slow
+@pytest.mark.own_account
+@pytest.mark.parametrize(("cluster", "place", "holds"), IN_SPITE)
+def test_the_callers_policy_in_spite_of_a_definer(start_shards, cluster, place, holds):
+    shards = start_shards(users=BOSS + user("ann"))
+    here, there = shards.engines
+    shards.clickhouses.define(cluster_xml("hush", [[there.server]]).replace("<hush>", "<hush><secret>s</secret>"))
+
+    def run(engine, *statements):
+        for statement in statements:
+            engine.query(statement.format(db=shards.database), settings={"user": "boss", "database": shards.database})
+
+    home = there if place == "on the shard" else here
+    read, joined = {"before the hop": ("cust", "far"), "behind the hop": ("w", "far")}.get(place, ("ev", "cust"))
+    definer = "" if place == "behind the hop" else "DEFINER = default"
+    run(there, f"CREATE TABLE cust {PLAIN} AS SELECT arrayJoin([1, 2]) AS k")
+    run(there, "CREATE VIEW w DEFINER = default AS SELECT k FROM cust")
+    shards.query_all(f"CREATE TABLE {{db}}.far (k UInt8) ENGINE = Distributed({cluster}, {{db}}, {read})")
+    run(home, f"CREATE TABLE ev (k UInt8) {PLAIN}", "CREATE TABLE seen AS ev")
+    run(home, f"CREATE MATERIALIZED VIEW v TO seen {definer} AS SELECT k FROM ev WHERE k IN (SELECT k FROM {joined})")
+    statement = f"INSERT INTO {shards.table('far' if home is there else 'ev')} FORMAT TSV"
+
+    def write(way):
+        return insert(way, here, shards.nodes[0], statement, ROWS, user="ann", insert_distributed_sync=1)
+
+    write("writes").ok()
+    assert taken(home, shards.table("seen")) == [b"1", b"2"]
+    run(there, "CREATE ROW POLICY p ON cust USING k = 1 TO ann")
+    write("direct").ok()
+    assert taken(home, shards.table("seen")) == ([b"1"] if holds else [b"1", b"2"])
+    assert refused(write("writes"), POLICY, "in spite of a DEFINER") if holds else write("writes").ok()
+    assert taken(home, shards.table("seen")) == ([] if holds else [b"1", b"2"])
