@@ -2,7 +2,7 @@
  *
  * See view_policies.h. A user sees the rows that pass any of their permissive filters, and all
  * restrictive ones. We compare the texts of these filters. Equal filters still differ if they ask who
- * the user is, or read a table whose own policies differ.
+ * the user is, read a table whose own policies differ, or one that stands for tables that we do not see.
  */
 #include "scratch/view_policies.h"
 
@@ -88,6 +88,26 @@ static void add_named(struct comparison *comparison, const char *text)
     }
 }
 
+static bool has_subquery(const char *text)
+{
+    const char *in = strstr(text, " IN ");
+    while (in && strchr("(['", in[4]))
+        in = strstr(in + 1, " IN ");
+    return in || strcasestr(text, "SELECT");
+}
+
+/* remote() is not among them: it reads as a user of its own. */
+static bool reads_unseen_tables(const char *text)
+{
+    static const char *const calls[] = {"Distributed(", "cluster(", "clusterAllReplicas(",
+                                        "Merge(",       "Buffer(",  "Alias("};
+    for (size_t i = 0; i < sizeof calls / sizeof *calls; i++)
+        for (const char *at = text; (at = strcasestr(at, calls[i])) != NULL; at++)
+            if (at > text && strchr(" \n", at[-1]))
+                return true;
+    return false;
+}
+
 /* For a filter that both have. Adds the tables that it may read. */
 static bool filter_differs(struct comparison *comparison, const char *filter)
 {
@@ -97,7 +117,8 @@ static bool filter_differs(struct comparison *comparison, const char *filter)
         add_named(comparison, text);
     bool differs =
         strstr(text, HEADER_FUNCTION) ||
-        (!sight->is_one_user && (sight->read->knows_user || user_functions_are_in(text)));
+        (!sight->is_one_user && (sight->read->knows_user || user_functions_are_in(text) ||
+                                 (has_subquery(text) && reads_unseen_tables(text))));
     free(text);
     return differs;
 }

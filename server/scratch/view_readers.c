@@ -205,7 +205,8 @@ static const char *check_policies(const struct view_writer *writer, const struct
                 "of the row policy %s. There it reads %s%s, and in a transaction as chxad's "
                 "account %s. A policy on the view's source must not limit the first: give the view "
                 "a DEFINER who is exempt. On a table that the view joins, both need the same "
-                "filter, or none, and it must not ask who the user is. Or write with views=skip",
+                "filter, or none. It must not ask who the user is, nor read a Distributed or Merge "
+                "table. Or write with views=skip",
                 view->database, view->name, policy,
                 *reader->name ? "as user " : "with SQL SECURITY NONE", reader->name,
                 writer->account);

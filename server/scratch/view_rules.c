@@ -21,8 +21,10 @@ static const char *const queries[] = {
     [RULES_ROLES] = "SELECT user_name, role_name, granted_role_name,"
                     " toUInt8(granted_role_is_default) FROM system.role_grants",
     [RULES_FUNCTIONS] = "SELECT name, create_query FROM system.functions WHERE create_query != ''",
-    [RULES_PLAIN_VIEWS] = "SELECT name, as_select, database FROM system.tables"
-                          " WHERE engine = 'View' AND lower(database) != 'information_schema'",
+    [RULES_PLAIN_VIEWS] =
+        "SELECT name, if(engine = 'View', as_select, concat(engine, '(')), database"
+        " FROM system.tables WHERE lower(database) != 'information_schema' AND"
+        " engine IN ('View', 'Distributed', 'Merge', 'Buffer', 'Alias')",
     [RULES_CLUSTER_USERS] = "SELECT DISTINCT user FROM system.clusters",
     [RULES_PROFILES] = APPLIES "name FROM system.settings_profiles",
     [RULES_SETTINGS] = "SELECT profile_name, user_name, role_name, inherit_profile, setting_name,"

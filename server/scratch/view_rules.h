@@ -22,7 +22,7 @@ enum view_rules_part {
     RULES_POLICIES,      /* rows */
     RULES_ROLES,         /* rows */
     RULES_FUNCTIONS,     /* [name, definition] of those made in SQL, which a policy may call */
-    RULES_PLAIN_VIEWS,   /* [name, SELECT, database], which a policy may read */
+    RULES_PLAIN_VIEWS,   /* [name, SELECT, database], which a policy may read; or "Merge(" etc. */
     RULES_CLUSTER_USERS, /* [name]: with these, other servers insert into a shard */
     RULES_PROFILES,      /* rows */
     RULES_SETTINGS,      /* rows, in the order in which they apply */
@@ -33,11 +33,12 @@ enum view_rules_part {
      * `view`, the `cluster` and `has_addresses` of that view's struct view_read, and one of these:
      *   policies, roles, functions, views  the first four parts, of one server. With them come the
      *                 `reads` there, as objects with members of struct view_read, and the `definer`
-     *                 of those that have none of their own
+     *                 of those that have none of their own, and whether the cluster `has_secret`
      *   untold        the address of a server that reads as ours does, and whose rules are unknown
      *   asks_user     the address of a server where what is read has currentUser() or its like
      *   asks_roles    the same for roles and profiles, if they are those of our reader
-     *   is_elsewhere  no address is our server's, so remote() reads as its own user */
+     *   is_elsewhere  no address is our server's, so remote() reads as its own user
+     * One more may have only `enters_by_secret`: see cluster_visits_entrances. */
     RULES_FAR,
     RULES_PARTS,
 };

@@ -1,9 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * See cluster_rules.h. All visits run at once, and each answer may bring further ones.
- *
- * In RULES_FAR, an entry with policies also says whether its cluster `has_secret`. One entry may have
- * only `enters_by_secret`, as from cluster_visits_entrances.
  */
 #include "op/shards/cluster_rules.h"
 

@@ -512,3 +512,22 @@ def test_the_callers_policy_in_spite_of_a_definer(start_shards, cluster, place, 
     assert taken(home, shards.table("seen")) == ([b"1"] if holds else [b"1", b"2"])
     assert refused(write("writes"), POLICY, "in spite of a DEFINER") if holds else write("writes").ok()
     assert taken(home, shards.table("seen")) == ([] if holds else [b"1", b"2"])
+
+
+@pytest.mark.slow
+@pytest.mark.own_account
+@pytest.mark.parametrize("read", ["{db}.spread", "cluster('hush', {db}.keys)", "{db}.merged"])
+def test_a_filter_that_reads_through_another_table(start_shards, read):
+    shards, write, seen = join_far(start_shards, "{cust}")
+    here, db = shards.engines[0], shards.database
+    shards.query_all(f"CREATE TABLE {db}.keys {PLAIN} AS SELECT arrayJoin([1, 2]) AS k")
+    here.make("spread", "k UInt8", f"ENGINE = Distributed(hush, {db}, keys)")
+    here.make("merged", "k UInt8", f"ENGINE = Merge({db}, '^keys$')")
+    allowed = f"k IN (SELECT k FROM {read.format(db=db)})"
+    here.query(f"CREATE ROW POLICY p ON {db}.cust USING {allowed} TO ALL", settings={"user": "boss"})
+    limited = shards.engines[read != "{db}.merged"]
+    limited.query(f"CREATE ROW POLICY q ON {db}.keys USING k = 1 TO ann", settings={"user": "boss"})
+    write("direct").ok()
+    assert seen() == [b"1"]
+    refused(write("writes"), POLICY)
+    assert seen() == []
