@@ -260,6 +260,14 @@ json_t *fillers_tables(const struct chxa_record *record, const json_t *rows)
     return tables;
 }
 
+json_t *fillers_lone_source(const struct chxa_target *source)
+{
+    char *name = mem_printf("%s.%s", source->database, source->table);
+    json_t *tables = json_pack("{s:{s:{s:b}, s:b}}", name, "sources", name, true, "is_lone", true);
+    free(name);
+    return tables;
+}
+
 /* Returns the name (malloc'd) that one of the tables has on this server. */
 static char *name_here(const json_t *tables, const char *name, const json_t *rows)
 {
@@ -300,18 +308,19 @@ static json_t *tables_here(json_t *tables, const json_t *rows, json_t *losers)
  * the source's, so all their partitions count. */
 static void add_unknown(const struct flows *flows, json_t *own, json_t *losers, json_t *apart)
 {
+    json_t *viewed = mem_made(json_object()); /* the tables of the writes with views=overwrite */
     json_t *below = mem_made(json_object());
     const char *name = NULL;
     json_t *sources = NULL;
     json_object_foreach (losers, name, sources)
-        if (!member_true(sources, name)) {
-            json_object_update(below, sources);
-            json_object_set_new(below, name, json_true());
+        if (!member_true(sources, name) || member_true(json_object_get(own, name), "is_lone")) {
+            json_object_update(viewed, sources);
+            json_object_set_new(viewed, name, json_true());
         }
-    void *next = NULL;
-    json_object_foreach_safe(
-        below, next, name, sources) if (json_object_get(json_object_get(own, name), "twin") == NULL)
-        json_object_del(below, name);
+    json_object_foreach (viewed, name, sources)
+        if (json_object_get(json_object_get(own, name), "twin"))
+            json_object_set_new(below, name, json_true());
+    json_decref(viewed);
     follow(below, flows->down, NULL);
     json_object_foreach (below, name, sources)
         if (json_object_get(own, name) == NULL)

@@ -34,6 +34,8 @@ int fillers_check(const struct chxa_record *record, const json_t *rows, struct e
 
 /* Describes the tables that lose rows, by their names, for other servers. */
 json_t *fillers_tables(const struct chxa_record *record, const json_t *rows);
+/* The same for a source whose views are to be overwritten, though they fill nothing here. */
+json_t *fillers_lone_source(const struct chxa_target *source);
 /* fillers_check on such a server. Each of the tables with a replica there has its name as `twin`.
  * Adds those that stay apart to the object `apart`, by their names there. */
 int fillers_check_far(json_t *tables, const json_t *rows, json_t *apart, struct error *error);

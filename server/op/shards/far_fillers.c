@@ -171,18 +171,12 @@ static void own_replicas_known(void *arg, const struct ch_answer *answer)
     conclude_if_complete(check);
 }
 
-static void own_fillers_listed(void *arg, const struct ch_answer *answer)
+static void ask_own_replicas(struct check *check)
 {
-    struct check *check = arg;
     const struct chxa_record *record = check->record;
     struct buf names = {0};
     const char *name;
     json_t *table;
-    if (answer->code || fillers_check(check->record, answer->rows, answer->error)) {
-        conclude(check, answer->error);
-        return;
-    }
-    check->tables = fillers_tables(check->record, answer->rows);
     json_object_foreach (check->tables, name, table) {
         sql_put(&names, ", %q", name);
         if (record->token == NULL)
@@ -192,16 +186,26 @@ static void own_fillers_listed(void *arg, const struct ch_answer *answer)
                             json_string(record->parent ? record->parent : record->xid));
     }
     ch_select_tables(check->coord->client, CH_JSON_ROWS("tta"), own_replicas_known, check,
-                     "SELECT " NAME_SQL
-                     ", zookeeper_path, arrayFilter(name -> name != replica_name,"
+                     "SELECT " NAME_SQL ", zookeeper_path, arrayFilter(r -> r != replica_name,"
                      " mapKeys(replica_is_active)) FROM system.replicas"
                      " WHERE " NAME_SQL " IN (''%b)",
                      &names);
     buf_clear(&names);
 }
 
-void far_fillers_check(struct coord *coord, const struct chxa_record *record, far_fillers_cb *done,
-                       void *arg)
+static void own_fillers_listed(void *arg, const struct ch_answer *answer)
+{
+    struct check *check = arg;
+    if (answer->code || fillers_check(check->record, answer->rows, answer->error)) {
+        conclude(check, answer->error);
+        return;
+    }
+    check->tables = fillers_tables(check->record, answer->rows);
+    ask_own_replicas(check);
+}
+
+static struct check *check_new(struct coord *coord, const struct chxa_record *record,
+                               far_fillers_cb *done, void *arg)
 {
     struct check *check = mem_alloc(sizeof *check);
     *check = (struct check){.coord = coord,
@@ -210,7 +214,22 @@ void far_fillers_check(struct coord *coord, const struct chxa_record *record, fa
                             .replaced = mem_made(json_object()),
                             .done = done,
                             .arg = arg};
-    fillers_list(coord->client, coord->config->database, own_fillers_listed, check);
+    return check;
+}
+
+void far_fillers_check(struct coord *coord, const struct chxa_record *record, far_fillers_cb *done,
+                       void *arg)
+{
+    fillers_list(coord->client, coord->config->database, own_fillers_listed,
+                 check_new(coord, record, done, arg));
+}
+
+void far_fillers_check_lone(struct coord *coord, const struct chxa_record *record,
+                            const struct chxa_target *source, far_fillers_cb *done, void *arg)
+{
+    struct check *check = check_new(coord, record, done, arg);
+    check->tables = fillers_lone_source(source);
+    ask_own_replicas(check);
 }
 
 /* ---- answering ---- */

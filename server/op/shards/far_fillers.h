@@ -14,12 +14,16 @@
 #include "op/coord.h"
 #include "record/record.h"
 
-/* OUTSIDE_OVERWRITE, or an error of ch_ask.h. The record must not change until the callback. */
+/* OUTSIDE_OVERWRITE, or an error of ch_ask.h. The record must live until the callback. */
 typedef void far_fillers_cb(void *arg, int code, struct error *error);
 void far_fillers_check(struct coord *coord, const struct chxa_record *record, far_fillers_cb *done,
                        void *arg);
+/* For a write with views=overwrite whose source has no views' tables here. The record would not tell
+ * that from an overwrite without views, so the prepare cannot ask. */
+void far_fillers_check_lone(struct coord *coord, const struct chxa_record *record,
+                            const struct chxa_target *source, far_fillers_cb *done, void *arg);
 
-/* The other side. The callback owns the answer: {"replicas": {table: this server's replica}}. */
+/* The other side. The callback owns the answer, whose `replicas` are this server's, by table. */
 typedef void far_fillers_answer_cb(void *arg, int code, struct error *error, json_t *answer);
 void far_fillers_answer(struct coord *coord, const json_t *question, far_fillers_answer_cb *done,
                         void *arg);

@@ -67,6 +67,8 @@ static const struct op_step write_steps[] = {
     {"database", write_database, STEP_READS, FOR_OVERWRITE},
     /* a share: ask when ZooKeeper got a replicated table */
     {"born", write_born, STEP_LEADS | STEP_READS, FOR_OVERWRITE},
+    /* views=overwrite without views here: ask if other replicas have some */
+    {"replicas", write_replicas, STEP_LEADS | STEP_READS, FOR_OVERWRITE},
     /* check the node's own grant */
     {"account", write_account, STEP_READS, FOR_OVERWRITE},
     /* read its partition key, and check the ids */

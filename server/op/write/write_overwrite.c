@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "op/shards/far_fillers.h"
 #include "record/record_overwrite.h"
 #include "scratch/view_keys.h"
 #include "sql/sql.h"
@@ -103,14 +104,14 @@ static bool stands_in(const struct coord_write *write, size_t i)
            write->op.coord->config->shard_access == CONFIG_SHARD_ACCESS_NODE;
 }
 
-static void right_known(void *arg, int code, struct error *error)
+static void checked(void *arg, int code, struct error *error)
 {
     struct coord_write *write = arg;
     if (!write_gave_up(write))
         op_next_or_end(&write->op, code, error);
 }
 
-/* This and the next four steps run for each table that loses rows. */
+/* This and the next five steps run for each table that loses rows. */
 void write_overwrite(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
@@ -131,11 +132,11 @@ void write_overwrite(struct op *op)
         return;
     }
     const struct ch_table *table = &write->graph->tables[*at];
-    if (access_delete(write->caller, table->database, table->table, right_known, write))
+    if (access_delete(write->caller, table->database, table->table, checked, write))
         op_next(op);
 }
 
-/* ---- database, born, account ---- */
+/* ---- database, born, replicas, account ---- */
 
 static const struct ch_table *checked_table(const struct coord_write *write)
 {
@@ -192,6 +193,19 @@ void write_born(struct op *op)
     if (write->share.hop && table->replicated && !table->is_stopped)
         replica_load(op->coord->client, &op->coord->caps, table->database, table->table,
                      replica_known, write);
+    else
+        op_next(op);
+}
+
+void write_replicas(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    bool is_lone =
+        write->overwrite.views == COORD_VIEWS_OVERWRITE && checked_table(write)->replicated;
+    for (size_t i = 1; i < n_filled(write); i++)
+        is_lone = is_lone && !loses_rows(entry_at(write, i));
+    if (is_lone)
+        far_fillers_check_lone(op->coord, &op->txn->record, &write->write.target, checked, write);
     else
         op_next(op);
 }

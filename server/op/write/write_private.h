@@ -212,7 +212,7 @@ void write_blocks_drop(struct coord_write *write);
 
 /* ---- write_overwrite.c ---- */
 
-op_step_run write_overwrite, write_database, write_born, write_account, write_key;
+op_step_run write_overwrite, write_database, write_born, write_replicas, write_account, write_key;
 void write_overwrite_clear(struct coord_write *write);
 /* For "profile": finds drop_bytes_max. profile may be NULL. Sets op.error. */
 int write_take_drop_limit(struct coord_write *write, const struct caller_profile *profile);

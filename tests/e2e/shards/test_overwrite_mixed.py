@@ -3,7 +3,7 @@
 
 import pytest
 
-from days import COLUMNS, LAYOUT, deleter, held, insert, old, rows, staged
+from days import COLUMNS, LAYOUT, begin, deleter, held, insert, old, rows, staged
 from rest import until
 
 pytestmark = pytest.mark.usefixtures("only_26")
@@ -149,3 +149,16 @@ def test_a_cluster_that_leaves_out_a_source(shards, kind):
     assert_refused(shards, shards.table("by_first"), "2", "they would stay")
     overwrite(shards, shards.table("by_all"), "2", b"")[1].ok()
     until(lambda: [held(engine, target) for engine in shards.engines] == [old(1)] * 2)
+
+
+@pytest.mark.slow
+def test_a_source_that_has_views_only_on_another_server(shards):
+    (source,) = chain(shards, "shared")
+    there = shards.engines[1]
+    there.query(f"CREATE MATERIALIZED VIEW {there.table('v')} ENGINE = MergeTree {LAYOUT} AS SELECT * FROM {source}")
+    overwrite(shards, source, "3", rows(1, 3))[1].ok()
+    fill(shards, source)
+    reply = shards.client.write(begin(shards.client), insert(source), rows(1, 2), overwrite="2", views="overwrite")
+    assert "leave them" in reply.fails("OUTSIDE_OVERWRITE").error["message"]
+    shards.client.commit(staged(shards.client, source, "2", rows(1, 2), views="skip")).ok()
+    assert (held(shards.engines[0], source)[2, 1], held(there, there.table("v"))) == (3, old(2))
