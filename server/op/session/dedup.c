@@ -281,12 +281,12 @@ static void judging_end(struct judging *judging, int code, struct error *error)
 
 static table_window_cb window_read;
 
+/* Rows that a merge has cancelled count too: a TRUNCATE after that merge leaves no trace. */
 static bool has_lost_rows(const struct judging *judging, const struct table_window *window)
 {
     const char *id;
     json_t *block;
-    if (!window->blocks || (!judging->is_ours && (window->queued || *window->path == '\0')) ||
-        uncombined_engine_cancels(window->engine))
+    if (!judging->is_ours && *window->path == '\0')
         return false;
     json_object_foreach (json_object_get(walk_noted(&judging->walk), "blocks"), id, block) {
         const struct window_partition *partition = partition_in(window, id);
@@ -306,8 +306,10 @@ static bool has_new_view(const struct walk *walk, const struct table_window *win
 static void view_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct judging *judging = arg;
-    if (code == 0 && (has_lost_rows(judging, window) || has_new_view(&judging->walk, window)))
+    if (code == 0 && has_new_view(&judging->walk, window))
         judging->verdict = DEDUP_UNKNOWN;
+    else if (code == 0 && has_lost_rows(judging, window))
+        judging->verdict = !judging->is_ours && window->queued ? DEDUP_LAGS : DEDUP_UNKNOWN;
     judging->walk.at++;
     if (code || judging->verdict != DEDUP_DROPS || !walk_on(&judging->walk, view_read))
         judging_end(judging, code, error);

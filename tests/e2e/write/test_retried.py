@@ -704,6 +704,46 @@ def test_a_repeat_whose_view_lacks_the_rows(engine, node, token):
 
 
 @pytest.mark.slow
+@pytest.mark.both_pairs
+@pytest.mark.parametrize(
+    ("target", "token"),
+    [
+        (REPLICATED.replace("Merge", "SummingMerge"), "a"),
+        (WINDOW.replace("MergeTree", "CollapsingMergeTree(v)"), ""),
+        (PLAIN.replace("Merge", "SummingMerge"), ""),
+    ],
+    ids=["summing", "collapsing", "no window"],
+)
+def test_a_repeat_after_a_target_of_any_engine_was_truncated(engine, node, target, token):
+    for one, expected in (engine.server, (200, 1)), (node, (409 if token else 422, 0)):
+        table, seen = engine.make(new_name(), "k UInt32", REPLICATED), engine.make(new_name(), "k UInt32, v Int8", target)
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table(new_name())} TO {seen} AS SELECT k, 1 AS v FROM {table}")
+        for _ in range(2):
+            send_row(one, table, insert_deduplication_token=token, **VIEWS_TOO).ok()
+        engine.query(f"TRUNCATE TABLE {seen}")
+        reply = send_row(one, table, insert_deduplication_token=token, **VIEWS_TOO)
+        assert (reply.status, engine.count(seen)) == expected
+
+
+@pytest.mark.slow
+def test_a_repeat_at_a_busy_replica_of_a_truncated_target(start_shards):
+    shards = start_shards(1, 2, **ONCE)
+    for name in "t", "seen":
+        shards.make(name, "k UInt32", engine="ReplicatedMergeTree")
+    shards.query_all("CREATE MATERIALIZED VIEW {db}.view TO {db}.seen_local AS SELECT k FROM {db}.t_local")
+    table, seen, (first, second) = shards.table("t_local"), shards.table("seen_local"), shards.engines
+    send_row(shards.nodes[0], table, **VIEWS_TOO).ok()
+    second.query(f"SYSTEM SYNC REPLICA {table}")
+    first.query(f"TRUNCATE TABLE {seen} SETTINGS alter_sync = 2")
+    second.query(f"SYSTEM STOP FETCHES {seen}")
+    first.query(f"INSERT INTO {seen} VALUES (2)")
+    second.query(f"SYSTEM SYNC REPLICA {seen} PULL")
+    assert send_row(shards.nodes[1], table, **VIEWS_TOO).status == 503
+    send_row(shards.servers[1], table, **VIEWS_TOO).ok()
+    assert second.count(seen) == 1
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("token", ["", "a"], ids=["rows", "token"])
 @pytest.mark.parametrize(("first", "extended"), [("ENGINE = Null", "table"), (REPLICATED, "seen")])
 def test_a_repeat_that_a_new_view_has_missed(engine, node, token, first, extended):
