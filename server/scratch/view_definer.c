@@ -36,10 +36,18 @@ static const char *const harmless[] = {
     "default_table_engine",
 };
 
+/* These change no expression of a table, unless it has a subquery. */
+static const char *const for_queries[] = {
+    "*distributed*", "*replica*", "*shard*", "*group_by*", "*aggregation*", "final",
+};
+
 static bool matters(const char *name, const char *select)
 {
     for (size_t i = 0; i < sizeof harmless / sizeof *harmless; i++)
         if (fnmatch(harmless[i], name, 0) == 0)
+            return false;
+    for (size_t i = 0; select && i < sizeof for_queries / sizeof *for_queries; i++)
+        if (fnmatch(for_queries[i], name, 0) == 0 && !strcasestr(select, "select"))
             return false;
     if (setting_is_about_resources(name) || no_effect(NO_EFFECT_SETTING, name) ||
         no_effect(NO_EFFECT_PROFILE, name))

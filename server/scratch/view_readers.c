@@ -230,7 +230,7 @@ static char *setting_of_chain(const struct view_writer *writer, const struct vie
                               const char *user, struct buf *text)
 {
     struct view_chain chain = view_readers_chain(writer->graph, first, true);
-    bool is_whole = true;
+    bool is_whole = first || writer->graph->tables[0].route == NULL;
     for (size_t i = 0; i < chain.n; i++) {
         const struct view *behind = chain.views[i];
         const struct ch_table *target = &writer->graph->tables[behind->target];
@@ -245,9 +245,17 @@ static char *setting_of_chain(const struct view_writer *writer, const struct vie
 static void check_cluster_user(const struct view_writer *writer, struct error *error)
 {
     const struct view *view = writer->graph->views;
+    const struct ch_table *table = writer->graph->tables;
     struct buf text = {0};
+    buf_printf(&text, "%s\n%s\n", table->schema, table->column_list ? table->column_list : "");
     char *setting = setting_of_chain(writer, NULL, writer->cluster_user, &text);
-    if (setting)
+    if (setting && writer->graph->n_views == 0)
+        error_set(error, CHXA_E_SETTING_REFUSED,
+                  "in a direct INSERT, %s.%s computes or checks values as the cluster's "
+                  "user %s, whose value of the setting %s would not apply in a transaction: give "
+                  "the write the same value, or remove it from that user's profile",
+                  table->database, table->table, writer->cluster_user, setting);
+    else if (setting)
         error_set(
             error, CHXA_E_TARGET_HAS_VIEWS,
             "in a direct INSERT, the materialized views of %s.%s run as the cluster's user %s, "

@@ -40,7 +40,8 @@ struct view_chain view_readers_chain(const struct view_graph *graph, const struc
                                      bool passes_definers);
 
 /* 0, or TARGET_HAS_VIEWS with the view, the cause and the way out. MEMBER_UNAVAILABLE: a view reads
- * from a server whose policies matter, and no node tells them. */
+ * from a server whose policies matter, and no node tells them. SETTING_REFUSED: there is no view,
+ * and the cluster's user has other settings. */
 int view_readers_check(const struct view_writer *writer, struct error *error);
 
 /* Returns the name of a row policy for which some user's write is refused, or NULL. */

@@ -128,7 +128,7 @@ static bool is_needed(const struct rules_load *load)
         needs_settings = needs_settings || load->graph->views[i].definer;
     switch (load->part) {
     case RULES_POLICIES:
-        return true;
+        return load->graph->n_views != 0;
     case RULES_ROLES:
         return needs_settings || has_any_filter(load);
     case RULES_FUNCTIONS:

@@ -59,7 +59,7 @@ enum {
     SETTING_WRITABILITY,
 };
 
-/* False if there is nothing to load: no views, or a server without such rules. */
+/* False if views need nothing loaded: there are none, or the server has no such rules. */
 bool view_rules_exist(const struct ch_caps *caps, const struct view_graph *graph);
 
 /* far: for RULES_FAR, or NULL. wants_settings: even if no view has a definer. The callback owns the

@@ -29,6 +29,8 @@ static void name_roots(struct chxa_target *recorded, const struct ch_table *tabl
         recorded->roots[recorded->n_roots++] = mem_strdup(table->disks[i].root);
 }
 
+static void load_rules(struct coord_write *write);
+
 static void tables_known(struct coord_write *write)
 {
     for (size_t i = 0; write->op.txn->record.compact && i < write->graph->n_tables; i++) {
@@ -78,7 +80,7 @@ static void lookups_loaded(void *arg, int code, struct error *error, struct view
         view_graph_replace(&write->target->alone, graph);
     view_graph_replace(&write->seen, graph);
     write->graph = view_graph_hold(graph);
-    tables_known(write);
+    load_rules(write);
 }
 
 static void use_target(struct coord_write *write)
@@ -111,7 +113,7 @@ static void use_target(struct coord_write *write)
         view_graph_load_alone(op->coord->client, &op->coord->caps, table, lookups_loaded, write);
     } else {
         write->graph = view_graph_hold(write->seen);
-        tables_known(write);
+        load_rules(write);
     }
 }
 
@@ -230,6 +232,14 @@ static void rules_loaded(void *arg, int code, struct error *error, json_t *rules
     tables_known(write);
 }
 
+/* In a direct INSERT, a shard computes values with the settings of the cluster's user. */
+static bool depends_on_cluster_user(const struct coord_write *write)
+{
+    const struct write_insert insert = insert_of(write);
+    return write->share.user && write->op.coord->caps.has_parallel_quorum &&
+           write_settings_computes(&insert);
+}
+
 /* A query for each write would slow batches down. So these go by the last rules, and their INSERT
  * compares them at its end. */
 static void load_rules(struct coord_write *write)
@@ -238,7 +248,7 @@ static void load_rules(struct coord_write *write)
     const struct txn_target *target = write->target;
     bool are_recent =
         target->graph == write->graph && clock_monotonic_ms() < target->rules_until_ms;
-    if (!view_rules_exist(&coord->caps, write->graph)) {
+    if (!view_rules_exist(&coord->caps, write->graph) && !depends_on_cluster_user(write)) {
         tables_known(write);
     } else if (write->batches || (follows_batches(write) && are_recent)) {
         write->has_old_rules = true;

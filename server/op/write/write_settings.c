@@ -304,6 +304,38 @@ bool write_settings_read_query_id(const struct write_insert *insert,
     return reads;
 }
 
+/* True for an expression that gives a column of this type the same value under all settings. */
+static bool is_fixed(const char *expression, const char *type)
+{
+    struct insert_lexer lexer = {.text = expression, .len = strlen(expression)};
+    const struct token first = insert_lexer_next(&lexer);
+    if (insert_lexer_next(&lexer).kind != TOKEN_END)
+        return strcmp(expression, "now()") == 0 && chxa_has_prefix(type, "DateTime");
+    if (first.kind == TOKEN_STRING)
+        return chxa_has_word("String LowCardinality(String)", type, strncmp);
+    return first.kind == TOKEN_NUMBER && strstr(type, "Date") == NULL;
+}
+
+bool write_settings_computes(const struct write_insert *insert)
+{
+    const struct ch_table *table = &insert->graph->tables[0];
+    bool computes =
+        table->route || (table->column_list && strstr(table->column_list, "CONSTRAINT "));
+    json_t *schema = json_loads(table->schema, 0, NULL),
+           *columns = json_object_get(schema, "columns");
+    json_t *column;
+    const char *name;
+    json_object_foreach (columns, name, column) {
+        const char *rule = rule_of(column);
+        if (!computes &&
+            (chxa_has_prefix(rule, "DEFAULT ") || chxa_has_prefix(rule, "MATERIALIZED ")))
+            computes = !is_fixed(strchr(rule, ' ') + 1, member_at(column, 0)) &&
+                       !is_sent(insert, NULL, name);
+    }
+    json_decref(schema);
+    return computes;
+}
+
 void write_settings_advise(struct error *error, const char *format, ...)
 {
     const char *message = error_message(error);

@@ -58,6 +58,10 @@ int write_settings_check_request(const struct write_insert *insert,
 bool write_settings_read_query_id(const struct write_insert *insert,
                                   const struct caller_profile *profile);
 
+/* True if settings may change what the INSERT's own table makes of the rows: it computes a column,
+ * has a constraint, or hands the rows on to shards. Keys and TTLs go by the server's settings. */
+bool write_settings_computes(const struct write_insert *insert);
+
 /* Adds a sentence to ClickHouse's refusal. */
 void write_settings_advise(struct error *error, const char *format, ...)
     __attribute__((format(printf, 2, 3)));

@@ -470,3 +470,59 @@ def test_the_clusters_own_user(start_shards):
     run("ALTER USER link SETTINGS NONE", "REVOKE SELECT ON cust FROM link")
     refused(gives("direct", "t", []), "Code: 497")
     gives("writes", "t", ALL)
+
+
+TOKYO = {"session_timezone": "Asia/Tokyo"}
+HOUR = "toHour(toDateTime(1))"
+# A setting of the cluster's user, the shard's columns, and whether the setting changes the result.
+COMPUTED = (
+    (TOKYO, f"k String, v UInt8 DEFAULT {HOUR}", True),
+    (TOKYO, "k String, v DateTime MATERIALIZED '2020-01-01 00:00:00'", True),
+    (TOKYO, "k String, CONSTRAINT c CHECK toHour(toDateTime(length(k))) = 0", True),
+    ({"precise_float_parsing": 1}, "k Float64", False),  # the sender converts
+    (TOKYO, f"k String DEFAULT toString({HOUR}), v UInt8 DEFAULT 7, s String DEFAULT 'a', a ALIAS {HOUR}", False),
+    ({"skip_unavailable_shards": 1}, f"k String, v UInt8 DEFAULT {HOUR}", False),
+)
+
+
+@pytest.mark.slow
+@pytest.mark.own_account
+def test_the_clusters_own_user_without_views(start_shards):
+    shards = start_shards(users=BOSS + user("ann"))
+    here, there = shards.engines
+
+    def make(name, settings, columns):
+        """Each case has its own user, because an open connection keeps its settings."""
+        values = ", ".join(f"{setting} = {value!r}" for setting, value in settings.items())
+        for statement in f"CREATE USER OR REPLACE {name} SETTINGS {values}", f"GRANT INSERT, SELECT ON *.* TO {name}":
+            there.query(statement, settings={"user": "boss"})
+        shards.clickhouses.define(cluster_xml(name, [[there.server]]).replace("</port>", f"</port><user>{name}</user>"))
+        here.make(name, "k String", f"ENGINE = Distributed({name}, {shards.database}, {name})")
+        return there.make(name, columns, PLAIN)
+
+    def write(way, name, user="ann", **settings):
+        statement, row = f"INSERT INTO {here.table(name)} FORMAT TSV", b"1.7091\n"
+        return insert(way, here, shards.nodes[0], statement, row, user=user, insert_distributed_sync=1, **settings)
+
+    def stored(table):
+        rows = there.query(f"SELECT * FROM {table}", settings={"asterisk_include_materialized_columns": 1})
+        there.query(f"TRUNCATE TABLE {table}")
+        return rows
+
+    for number, (settings, columns, differs) in enumerate(COMPUTED):
+        name = f"link{number}"
+        table = make(name, settings, columns)
+        assert (write("direct", name).status == 200) == ("CONSTRAINT" not in columns)
+        direct = stored(table)
+        if differs:
+            there.query(f"INSERT INTO {table} (k) SELECT '1.7091'")
+            assert stored(table) != direct, columns
+            refused(write("writes", name), f"the cluster's user {name}", *settings)
+        write("writes", name, **(settings if differs else {}))
+        assert stored(table) == direct, columns
+    last = here.make("last", COMPUTED[0][1], PLAIN)
+    there.query(f"DROP TABLE {make('hop', TOKYO, 'k String')}")
+    there.make("hop", "k String", f"ENGINE = Distributed(first, {shards.database}, last)")
+    write("direct", "hop", "default").ok()
+    assert taken(here, last) == [b"1.7091\t9"]
+    refused(write("writes", "hop", "default"), "the cluster's user hop")
