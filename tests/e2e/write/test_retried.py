@@ -716,7 +716,8 @@ def test_a_repeat_whose_view_lacks_the_rows(engine, node, token):
 )
 def test_a_repeat_after_a_target_of_any_engine_was_truncated(engine, node, target, token):
     for one, expected in (engine.server, (200, 1)), (node, (409 if token else 422, 0)):
-        table, seen = engine.make(new_name(), "k UInt32", REPLICATED), engine.make(new_name(), "k UInt32, v Int8", target)
+        table = engine.make(new_name(), "k UInt32", REPLICATED)
+        seen = engine.make(new_name(), "k UInt32, v Int8", target)
         engine.query(f"CREATE MATERIALIZED VIEW {engine.table(new_name())} TO {seen} AS SELECT k, 1 AS v FROM {table}")
         for _ in range(2):
             send_row(one, table, insert_deduplication_token=token, **VIEWS_TOO).ok()
