@@ -654,7 +654,7 @@ paths:
                 reads: {type: string, description: "The tables that a view reads there, as in a FROM, and names that may be their columns."}
       responses:
         "200":
-          description: Rows of system.row_policies and, if there are any, what they refer to. See server/op/shards/cluster_tell.h.
+          description: Rows of system.row_policies and, if there are any, what they refer to. See server/op/shards/views/cluster_tell.h.
           content:
             application/json:
               schema:
@@ -686,7 +686,7 @@ paths:
               properties:
                 tables:
                   type: object
-                  description: Those that lose rows, by their names. See server/op/shards/far_fillers.c.
+                  description: Those that lose rows, by their names. See server/op/shards/views/far_fillers.c.
                   additionalProperties: {type: object}
       responses:
         "200":

@@ -7,8 +7,8 @@
 #include "api/clickhouse/implicit_rerun.h"
 #include "op/session/overlap.h"
 #include "op/session/rerun.h"
-#include "op/shards/cluster_tell.h"
-#include "op/shards/far_fillers.h"
+#include "op/shards/views/cluster_tell.h"
+#include "op/shards/views/far_fillers.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
 

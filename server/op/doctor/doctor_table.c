@@ -12,7 +12,7 @@
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "op/copies/copy_place.h"
-#include "op/shards/cluster_rules.h"
+#include "op/shards/views/cluster_rules.h"
 #include "scratch/view_readers.h"
 #include "sql/table_engine.h"
 #include "tables/replica.h"

@@ -7,7 +7,7 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
-#include "op/shards/far_fillers.h"
+#include "op/shards/views/far_fillers.h"
 #include "record/record_overwrite.h"
 #include "scratch/view_keys.h"
 #include "sql/sql.h"

@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "op/copies/copies.h"
-#include "op/shards/cluster_rules.h"
+#include "op/shards/views/cluster_rules.h"
 #include "op/txn/txn_writes.h"
 #include "op/write/write_names.h"
 #include "scratch/mirror.h"

@@ -2,14 +2,14 @@
  *
  * See cluster_rules.h. All visits run at once, and each answer may bring further ones.
  */
-#include "op/shards/cluster_rules.h"
+#include "op/shards/views/cluster_rules.h"
 
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "op/shards/cluster_tell.h"
-#include "op/shards/cluster_visits.h"
 #include "op/shards/peers.h"
+#include "op/shards/views/cluster_tell.h"
+#include "op/shards/views/cluster_visits.h"
 #include "op/txn/coordinator.h"
 #include "proto/member.h"
 

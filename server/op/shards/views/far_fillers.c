@@ -8,7 +8,7 @@
  * answer has the paths of the replicated sources whose rows would stay as `kept`, each with its
  * refusal, and those that its node overwrites as `replaced`.
  */
-#include "op/shards/far_fillers.h"
+#include "op/shards/views/far_fillers.h"
 
 #include "base/log.h"
 #include "base/mem.h"

@@ -2,7 +2,7 @@
  *
  * See cluster_visits.h.
  */
-#include "op/shards/cluster_visits.h"
+#include "op/shards/views/cluster_visits.h"
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"

@@ -13,8 +13,8 @@
  *
  * Threads: the loop's. The callback comes on a later turn, exactly once.
  */
-#ifndef CHXA_OP_SHARDS_CLUSTER_RULES_H
-#define CHXA_OP_SHARDS_CLUSTER_RULES_H
+#ifndef CHXA_OP_SHARDS_VIEWS_CLUSTER_RULES_H
+#define CHXA_OP_SHARDS_VIEWS_CLUSTER_RULES_H
 
 #include "op/coord.h"
 #include "scratch/view_rules.h"

@@ -2,11 +2,11 @@
  *
  * See cluster_tell.h.
  */
-#include "op/shards/cluster_tell.h"
+#include "op/shards/views/cluster_tell.h"
 
 #include "base/mem.h"
 #include "ch/ch_codes.h"
-#include "op/shards/cluster_visits.h"
+#include "op/shards/views/cluster_visits.h"
 #include "op/txn/coordinator.h"
 #include "proto/member.h"
 #include "sql/user_functions.h"

@@ -8,8 +8,8 @@
  *
  * Threads: the loop's. Each callback comes on a later turn, exactly once.
  */
-#ifndef CHXA_OP_SHARDS_FAR_FILLERS_H
-#define CHXA_OP_SHARDS_FAR_FILLERS_H
+#ifndef CHXA_OP_SHARDS_VIEWS_FAR_FILLERS_H
+#define CHXA_OP_SHARDS_VIEWS_FAR_FILLERS_H
 
 #include "op/coord.h"
 #include "record/record.h"

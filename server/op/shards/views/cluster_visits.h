@@ -14,8 +14,8 @@
  *
  * Threads: the loop's. The callback borrows the visits. It comes at once if there are none.
  */
-#ifndef CHXA_OP_SHARDS_CLUSTER_VISITS_H
-#define CHXA_OP_SHARDS_CLUSTER_VISITS_H
+#ifndef CHXA_OP_SHARDS_VIEWS_CLUSTER_VISITS_H
+#define CHXA_OP_SHARDS_VIEWS_CLUSTER_VISITS_H
 
 #include "scratch/view_graph.h"
 

@@ -9,8 +9,8 @@
  *
  * Threads: the loop's. The callback comes on a later turn, exactly once, and owns the answer.
  */
-#ifndef CHXA_OP_SHARDS_CLUSTER_TELL_H
-#define CHXA_OP_SHARDS_CLUSTER_TELL_H
+#ifndef CHXA_OP_SHARDS_VIEWS_CLUSTER_TELL_H
+#define CHXA_OP_SHARDS_VIEWS_CLUSTER_TELL_H
 
 #include "op/coord.h"
 #include "scratch/view_rules.h"
