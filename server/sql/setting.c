@@ -21,3 +21,8 @@ const char *setting_normal(const char *value)
 {
     return strcasecmp(value, "true") == 0 ? "1" : strcasecmp(value, "false") == 0 ? "0" : value;
 }
+
+bool setting_is_off(const char *value)
+{
+    return value && strcmp(setting_normal(value), "0") == 0;
+}

@@ -11,5 +11,7 @@
 bool setting_is_about_resources(const char *name);
 /* Returns the value, with true and false as system.settings shows them. */
 const char *setting_normal(const char *value);
+/* True for 0 and false. value may be NULL. */
+bool setting_is_off(const char *value);
 
 #endif

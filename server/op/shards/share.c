@@ -16,6 +16,7 @@
 #include "op/txn/upward.h"
 #include "proto/member.h"
 #include "scratch/outbox.h"
+#include "sql/setting.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -565,6 +566,8 @@ static void share_send(struct op *op)
     struct buf insert = {0};
     outbox_put_insert(share->rows->table, &insert);
     share->attempt.write_id = new_write_id(op->coord, op->txn->record.token);
+    const char *prefers = ch_params_find(origin->settings, origin->n_settings, SHARE_PREFERS_LOCAL);
+    bool is_direct = is_own(share) && !setting_is_off(prefers);
     const struct coord_write_params write = {
         .xid = op->xid,
         .query = buf_str(&insert),
@@ -577,10 +580,11 @@ static void share_send(struct op *op)
                   .n_replicas = cluster_shard_n_replicas(share->rows->shard),
                   .types = outbox_types(share->rows->table),
                   .view = share->rows->view,
-                  .user = is_own(share)
+                  .user = is_direct
                               ? origin->as_share.user
                               : member_user(op->coord, share->rows->shard, share->attempt.node),
-                  .batched = origin->as_share.batched},
+                  .batched = origin->as_share.batched,
+                  .is_looped = is_own(share) && (!is_direct || origin->as_share.is_looped)},
         .flow = member_wants,
     };
     if (is_own(share))

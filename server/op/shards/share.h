@@ -37,6 +37,9 @@
 /* The causes of a member's error that its write passes on. The others would seem to be the owner's. */
 #define CAUSES_OF_SHARES CAUSE_REPLICAS_LACKING
 
+/* If this setting is off, ClickHouse treats its own shard like any other. */
+#define SHARE_PREFERS_LOCAL "prefer_localhost_replica"
+
 /* The write that has filled the outbox. It is in flight until all its shares have ended. */
 struct share_origin {
     struct txn *txn;

@@ -80,7 +80,8 @@ int member_at_replica(struct coord *coord, const struct cluster_replica *replica
 const char *member_user(struct coord *coord, const struct cluster_shard *shard, const char *node)
 {
     const struct store_node *known = peers_find(coord->peers, node);
-    if (known == NULL || known->record_format < CHXA_RECORD_FORMAT_CAUSES)
+    bool is_own = strcmp(node, coord->config->node) == 0;
+    if (!is_own && (known == NULL || known->record_format < CHXA_RECORD_FORMAT_CAUSES))
         return NULL;
     for (size_t i = 0; i < shard->n_replicas; i++)
         if (peers_stands_at(coord->peers, node, shard->replicas[i].address))

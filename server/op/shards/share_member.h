@@ -24,8 +24,8 @@ int member_choose(struct txn *txn, const struct cluster_route *route,
 /* The node of one replica. */
 int member_at_replica(struct coord *coord, const struct cluster_replica *replica, char **ret_node,
                       struct error *error);
-/* Returns the cluster's own user for another node's replica. NULL if there is none, or if that node
- * runs a release that would refuse the parameter. */
+/* Returns the cluster's own user for a node's replica. NULL if there is none, or if that node runs
+ * a release that would refuse the parameter. */
 const char *member_user(struct coord *coord, const struct cluster_shard *shard, const char *node);
 /* The node has staged a share. Makes it the shard's member; false if another node is that. */
 bool member_keep(struct txn *txn, const struct cluster_route *route,

@@ -14,6 +14,7 @@
 #include "scratch/outbox.h"
 #include "scratch/view_readers.h"
 #include "scratch/view_types.h"
+#include "sql/setting.h"
 #include "sql/table_engine.h"
 #include "tables/insert_quorum.h"
 
@@ -336,7 +337,7 @@ static int check_readers(struct coord_write *write, const struct caller_profile 
         .user = {user ? user : account, caller ? caller->roles.items : NULL,
                  caller ? caller->roles.n : 0},
         .is_share = write->share.hop > 0 || write->batches,
-        .is_remote = write->share.hop > 0 && caller,
+        .is_remote = (write->share.hop > 0 && caller) || write->share.is_looped,
         .cluster_user = write->share.user,
         .setting = setting_of,
         .arg = &(struct profiled_insert){insert_of(write), profile},
@@ -374,6 +375,15 @@ bool write_reloads_rules(struct coord_write *write)
     return write->has_old_rules;
 }
 
+/* Shares and batches get only the write's own settings, but must know this one. */
+static void pass_on_preference(struct coord_write *write, const struct caller_profile *profile)
+{
+    const struct write_insert insert = insert_of(write);
+    if (outbox_in(write->graph) && write_setting(&insert, NULL, SHARE_PREFERS_LOCAL) == NULL &&
+        setting_is_off(write_setting(&insert, profile, SHARE_PREFERS_LOCAL)))
+        ch_params_add(&write->settings, SHARE_PREFERS_LOCAL, "0");
+}
+
 /* profile: NULL if nothing needs it. */
 static void use_profile(struct coord_write *write, const struct caller_profile *profile)
 {
@@ -389,6 +399,7 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
     }
     if (profile)
         write_settings_merge(profile, &write->settings);
+    pass_on_preference(write, profile);
     if (write->overwrite.value && write_take_drop_limit(write, profile)) {
         op_end(op, op->error.code);
         return;
@@ -437,7 +448,8 @@ void write_profile(struct op *op)
     struct caller_profile_key key;
     if (write->batches) /* its writes have brought their settings along */
         write_find_reads(write);
-    else if (!write_settings_key(&insert, write->caller, &key) && !follows_batches(write))
+    else if (!write_settings_key(&insert, write->caller, &key) && !follows_batches(write) &&
+             !outbox_in(write->graph))
         use_profile(write, NULL);
     else if ((profile = caller_profile_get(op->coord->profiles, &key, profile_told, write)))
         use_profile(write, profile);

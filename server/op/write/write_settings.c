@@ -84,11 +84,6 @@ void write_settings_merge(const struct caller_profile *profile, struct ch_params
 
 /* ---- functions that tell who runs the INSERT ---- */
 
-static bool is_off(const char *value)
-{
-    return value && strcmp(setting_normal(value), "0") == 0;
-}
-
 /* True if every row has a value for the column, so that its default is never computed. */
 static bool is_sent(const struct write_insert *insert, const struct caller_profile *profile,
                     const char *column)
@@ -103,9 +98,9 @@ static bool is_sent(const struct write_insert *insert, const struct caller_profi
     for (size_t i = 0; i < (named ? n : table->n_columns); i++)
         listed = listed || strcmp((named ? named : table->columns)[i], column) == 0;
     mem_free_texts(named, n);
-    return listed &&
-           (insert->is_share || (format && strcmp(format, "RowBinary") == 0) ||
-            is_off(write_setting(insert, profile, "input_format_defaults_for_omitted_fields")));
+    return listed && (insert->is_share || (format && strcmp(format, "RowBinary") == 0) ||
+                      setting_is_off(write_setting(insert, profile,
+                                                   "input_format_defaults_for_omitted_fields")));
 }
 
 bool write_settings_sends(const struct write_insert *insert, const char *column)
