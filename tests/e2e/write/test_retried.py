@@ -784,3 +784,15 @@ def test_a_failed_try_is_retried_at_another_node(start_shards, name):
     shards.query_all("TRUNCATE TABLE {db}.t_local")
     send_row(shards.nodes[0], table, **{name: "a"}).ok()
     assert shards.counts("t_local") == [0, 1]
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("token", ["", "a"], ids=["rows", "token"])
+def test_a_repeat_does_not_double_the_rows_of_a_target_without_a_window(engine, node, token):
+    for url, in_target in (engine.server.url, 2), (node.url, 1):
+        table, seen = engine.make(new_name(), "k UInt32", REPLICATED), engine.make(new_name(), "k UInt32", PLAIN)
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table(new_name())} TO {seen} AS SELECT k FROM {table}")
+        for _ in range(2):
+            over_http(url)(table, [1], insert_deduplication_token=token, **VIEWS_TOO)
+        assert (engine.count(table), engine.count(seen)) == (1, in_target)
