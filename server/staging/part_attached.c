@@ -9,11 +9,65 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #define FEW_PARTS 3u /* up to so many are synced one by one in any case */
+
+/* ---- a list of columns that is cut short ---- */
+
+/* A whole list has a line with its version, one with a number, and that many more. Returns 0,
+ * -ENODATA if lines are missing, or another negative errno. */
+static int check_columns(int dir, const char *name)
+{
+    struct buf text = {0};
+    int number = dirs_read_file(dir, name, COLUMNS_BYTES_MAX, &text);
+    const char *first = number ? NULL : strchr(buf_str(&text), '\n');
+    size_t n_lines = 0;
+    for (const char *end = first; end; end = strchr(end + 1, '\n'))
+        n_lines++;
+    if (number == 0 && (n_lines < 2 || n_lines - 2 < strtoul(first + 1, NULL, 10)))
+        number = -ENODATA;
+    buf_clear(&text);
+    return number;
+}
+
+static int link_columns(int staged, uint64_t part_number, int dir)
+{
+    static const char temporary[] = COLUMNS_FILE ".tmp";
+    char *original = mem_printf("%s/%s", staged_part_name(part_number).text, COLUMNS_FILE);
+    int number = staged < 0 ? -ENOENT : check_columns(staged, original);
+    if (number == -ENOENT)
+        number = -ENODATA;
+    if (number == 0)
+        number = dirs_remove_tree(dir, temporary);
+    if (number == 0 && (linkat(staged, original, dir, temporary, 0) != 0 ||
+                        renameat(dir, temporary, dir, COLUMNS_FILE) != 0))
+        number = -errno;
+    free(original);
+    return number;
+}
+
+int attached_mend(const char *root, const char *xid, const char *table_path,
+                  const struct attached_part *parts, size_t n, struct error *error)
+{
+    int staged = -1;
+    int code = dirs_open_staged(root, xid, false, &staged, error);
+    for (size_t i = 0; code == 0 && i < n; i++) {
+        int dir = dirs_open_below(table_path, parts[i].name);
+        int number = dir < 0 ? dir : check_columns(dir, COLUMNS_FILE);
+        if (number == -ENODATA)
+            number = link_columns(staged, parts[i].number, dir);
+        dirs_close(&dir);
+        if (number != -ENOENT) /* else a merge or a DROP has taken the part */
+            code = dirs_failed(error, number, "restore the " COLUMNS_FILE " of", table_path,
+                               parts[i].name);
+    }
+    dirs_close(&staged);
+    return code;
+}
 
 /* ---- durability ---- */
 

@@ -21,6 +21,12 @@ struct attached_part {
     const char *name;
 };
 
+/* The ATTACH of 18.16 writes a part's columns.txt anew, and succeeds if the disk is full. No replica
+ * can fetch such a part, and ClickHouse removes it at its next start. This puts a link to the staged
+ * file in the place of one that is cut short. Call it before attached_sync. */
+int attached_mend(const char *root, const char *xid, const char *table_path,
+                  const struct attached_part *parts, size_t n, struct error *error);
+
 /* Makes the ATTACH of these parts durable: the files that ClickHouse wrote into them, their
  * folders, the table's folder and its detached/. ClickHouse syncs none of them. Whatever is gone
  * by now, by a merge or a DROP, is fine. files_max: as for staged_sync; a part counts as one file. */

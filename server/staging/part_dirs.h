@@ -32,7 +32,9 @@
 #define OUT_SUFFIX ".out"
 #define DETACHED   "detached"
 
-#define CHECKSUMS_FILE "checksums.txt"
+#define CHECKSUMS_FILE    "checksums.txt"
+#define COLUMNS_FILE      "columns.txt"
+#define COLUMNS_BYTES_MAX (16u << 20)
 /* In a transaction's folder: the xid, if it is too long for the folder's name. */
 #define XID_FILE "xid"
 /* In the same folder: the record and the writes as they were prepared (part_lost.c). */

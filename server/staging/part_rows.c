@@ -18,8 +18,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define COUNT_BYTES_MAX   21u /* a 64-bit number and a newline */
-#define COLUMNS_BYTES_MAX (16u << 20)
+#define COUNT_BYTES_MAX 21u /* a 64-bit number and a newline */
 
 /* Uses the first non-empty Date column whose name has no escapes. Never reports zero rows, because
  * such a part would be skipped silently. */

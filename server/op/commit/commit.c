@@ -374,6 +374,7 @@ static void table_found(struct commit *commit, const struct ch_table *found)
     table->altered = table->vetted = false;
     table->catches_up = found->metadata_version != TABLE_VERSION_NONE &&
                         ch_version_compare(commit->op.coord->caps.version, "26.2") >= 0;
+    table->rewrites_columns = ch_version_compare(commit->op.coord->caps.version, "24.8") < 0;
 }
 
 /* Such a table would refuse the ATTACH. Sets the error if so. */

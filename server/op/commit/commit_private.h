@@ -47,6 +47,7 @@ struct commit_table {
     bool altered;            /* the table was altered after that check */
     bool was_altered;        /* the same since any check, also if it catches up */
     bool catches_up;         /* a replica that applies later ALTERs to the parts that it attaches */
+    bool rewrites_columns;   /* its ATTACH does: see attached_mend */
     struct replica *replica; /* NULL: not loaded yet */
     struct part_list listed; /* a read-only replica's parts, while ZooKeeper is asked */
     char *hashes;            /* at "confirm", see commit_moved.h */
@@ -252,6 +253,9 @@ op_step_run commit_sync, commit_settle;
 void commit_give_verdict(struct commit_part *part, enum verdict verdict, struct tally *tallies);
 /* Sets commit->doubt if parts must wait for ClickHouse or for an operator. */
 void commit_tell_doubts(struct commit *commit, const struct tally *tallies);
+/* Makes sure that these attached parts of the current table outlast a restart. Worker thread. */
+int commit_keep_attached(const struct commit *commit, size_t disk,
+                         const struct attached_part *parts, size_t n, struct error *error);
 /* True if the steps "sync" and "settle" have work to do. */
 bool commit_is_unsettled(const struct commit_table *table);
 

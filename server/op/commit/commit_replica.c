@@ -183,9 +183,7 @@ void commit_note_seen(const struct commit *commit)
         /* If a power cut broke a published part, ZooKeeper would seem never to have had it. */
         const char *root = table->target->roots[part->part.disk], *xid = commit->op.xid;
         const struct attached_part attached = {part->part.number, place->active};
-        if (!commit->op.coord->config->fsync ||
-            attached_sync(root, xid, table->paths[part->part.disk], &attached, 1, SIZE_MAX,
-                          &ignored) == 0)
+        if (commit_keep_attached(commit, part->part.disk, &attached, 1, &ignored) == 0)
             staged_note_seen(root, xid, &part->part, place->active, &ignored);
     }
     error_clear(&ignored);

@@ -97,6 +97,19 @@ static bool work_failed(struct commit *commit)
     return commit_work_failed(&commit->op);
 }
 
+int commit_keep_attached(const struct commit *commit, size_t disk,
+                         const struct attached_part *parts, size_t n, struct error *error)
+{
+    const struct commit_table *table = commit_table(commit);
+    const struct config *config = commit->op.coord->config;
+    const char *root = table->target->roots[disk], *xid = commit->op.xid,
+               *path = table->paths[disk];
+    int code = table->rewrites_columns ? attached_mend(root, xid, path, parts, n, error) : 0;
+    if (code == 0 && config->fsync)
+        code = attached_sync(root, xid, path, parts, n, config->sync_files_max, error);
+    return code;
+}
+
 static void sync_work(struct op *op)
 {
     const struct commit_table *table = commit_table((struct commit *)op);
@@ -114,8 +127,7 @@ static void sync_work(struct op *op)
         }
         if (any)
             op->work_code =
-                attached_sync(table->target->roots[disk], op->xid, table->paths[disk], parts, n,
-                              op->coord->config->sync_files_max, &op->work_error);
+                commit_keep_attached((struct commit *)op, disk, parts, n, &op->work_error);
     }
     free(parts);
 }
@@ -128,7 +140,8 @@ static void synced(struct op *op)
 
 void commit_sync(struct op *op)
 {
-    if (op->coord->config->fsync && commit_is_unsettled(commit_table((struct commit *)op))) {
+    const struct commit_table *table = commit_table((struct commit *)op);
+    if ((op->coord->config->fsync || table->rewrites_columns) && commit_is_unsettled(table)) {
         op_blocking(op, sync_work, synced);
         op_sent(op);
     } else {

@@ -8,12 +8,13 @@ from full_disk import Disk
 from rest import Client, until
 from tables import Engine
 
-pytestmark = [pytest.mark.parametrize("engine_name", ["26.7"]), pytest.mark.versions]
+pytestmark = pytest.mark.versions
 
 
 @pytest.fixture
-def full(home, engine_name):
-    server = servers.ClickHouse26(home / "clickhouse")
+def full(home, lab, engine_name):
+    kind = servers.ClickHouse18 if engine_name == "18.16" else servers.ClickHouse26
+    server = kind(home / "clickhouse", lab.zookeeper if engine_name == "18.16" else None)
     disk = Disk(home / "full", server)
     engine = Engine(server.start(), "db_full")
     engine.create()
@@ -22,6 +23,7 @@ def full(home, engine_name):
     server.kill()
 
 
+@pytest.mark.parametrize("engine_name", ["26.7"])
 def test_a_full_disk(full, start_node):
     engine, disk = full
     table = engine.make("t", "k UInt64", "ENGINE = MergeTree ORDER BY k")
@@ -41,3 +43,27 @@ def test_a_full_disk(full, start_node):
     disk.free()
     until(lambda: client.commit("open").status == 200, lambda: client.get("open"))
     assert engine.value(f"SELECT k FROM {table} ORDER BY k").split() == ["1", "2", "3"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("engine_name", "kind", "fsync"),
+    [
+        ("18.16", "MergeTree", "false"),
+        ("18.16", "ReplicatedMergeTree('/full/t', 'r')", "true"),
+        ("26.7", "MergeTree", "true"),
+    ],
+)
+def test_a_part_that_is_attached_on_a_full_disk(full, start_node, kind, fsync):
+    """The ATTACH of 18.16 writes columns.txt anew, and succeeds if that fails. At its start, it removes such a part."""
+    engine, disk = full
+    table = engine.make("t", "k UInt64", f"ENGINE = {kind} ORDER BY k")
+    client = Client(start_node(engine, "sqlite", fsync=fsync).url)
+    client.prepared("prepared", table, b"1\n")
+    disk.fill(engine.server.folder / "data")
+    assert client.commit("prepared")["state"] in ("Committed", "Committing")
+    disk.free()
+    until(lambda: client.commit("prepared").status == 200, lambda: client.get("prepared"))
+    engine.server.stop()
+    engine.server.start()
+    assert engine.value(f"SELECT k FROM {table}") == "1"
