@@ -126,6 +126,43 @@ def test_names(spark, target):
     target.has_exactly(130)
 
 
+def test_another_write_under_one_name(spark, target, tmp_path):
+    """Each query is built anew. For the same n it is a replay, and for another n it fails."""
+
+    def local(n):
+        return spark.createDataFrame([(n, "row")], "n long, s string")
+
+    def growing(n):
+        add_file(tmp_path / str(n), len(list(tmp_path.glob(f"{n}/*"))) + n, 1)
+        return spark.read.text(str(tmp_path / str(n))).selectExpr("bigint(value) n")
+
+    kinds = {
+        "literal": lambda n: spark.sql(f"WITH a AS (SELECT rand() r) SELECT {n} n, uuid() s FROM a WHERE r < 2"),
+        "local": local,
+        "local-with-time": lambda n: local(n).selectExpr("n", "string(current_timestamp()) s").repartition(2),
+        "growing": growing,
+    }
+    for name, make in kinds.items():
+        for _ in range(2):
+            target.save(make(1), name=name)
+        with fails(f"once:{name} belongs to another write", "its own name"):
+            target.save(make(2), name=name)
+    target.save(spark.sql("SELECT 1L n, 'row' s"), name="local")  # another query, but the same rows
+    assert target.rows("n") == [["1"]] * len(kinds)
+
+
+def test_a_restarted_batch_with_other_rows(spark, target, tmp_path):
+    """A write in foreachBatch does not see the stream's query, and so not its source of chance."""
+    add_file(tmp_path / "source", 0)
+    for _ in range(2):
+        rows = stream_of(spark, tmp_path / "source").selectExpr("n", "uuid() s")
+        writer = rows.writeStream.foreachBatch(lambda batch, number: target.save(batch, name="ids", batch_id=number))
+        writer.option("checkpointLocation", str(tmp_path / "c")).trigger(availableNow=True).start().awaitTermination()
+        for name in "0", ".0.crc":
+            os.remove(tmp_path / "c" / "commits" / name)
+    assert len(target.rows()) == 100
+
+
 def test_columns_by_name(spark, engine, node):
     columns = ("n UInt32, s String DEFAULT 'none', note Nullable(String) DEFAULT 'new', plain Nullable(Int8), "
                "twice Int64 MATERIALIZED 2 * n, items Nested(k String, v Int32)")

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The tier spark: each way to overwrite replaces what it says, and no more."""
 
-import uuid
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, nullcontext
 
@@ -108,15 +107,23 @@ def test_another_overwrite_is_no_repeat_of_the_batch(days, new):
 
 
 def test_a_batch_that_overwrites_day_by_day(spark, days, tmp_path):
-    """Under one name, the second day fails, also after a restart. The program's own retry of a day is skipped."""
+    """Under one name, the second day fails, also after a restart. The program's own retry of a day is skipped.
+
+    Each write but the first has a thread of its own.
+    """
 
     def run(name):
         def load(rows, number):
-            for day in 1, 1, 2:
-                chosen = rows.where(f"n = {day}").where("rand() < 2 AND exists(array(n), x -> x > 0)")
-                chosen = chosen.selectExpr("n", f"if(rand() < 2, 'new', '{uuid.uuid4()}') s")
+            def save(day):
+                chosen = rows.where("n = 1").selectExpr(f"{day} n", "if(rand() < 2, 'new', uuid()) s")
+                chosen = chosen.where("rand() < 2 AND exists(array(n), x -> x > 0)")
                 days.save(chosen, "overwrite", partitionOverwriteMode="dynamic", name=name.format(day), batch_id=number)
                 saved.append(day)
+
+            save(1)
+            for day in 1, 2:
+                with ThreadPoolExecutor() as pool:
+                    pool.submit(save, day).result()
 
         writer = stream_of(spark, tmp_path / "source").writeStream.foreachBatch(load).trigger(availableNow=True)
         writer.option("checkpointLocation", str(tmp_path / "checkpoint")).start().awaitTermination()

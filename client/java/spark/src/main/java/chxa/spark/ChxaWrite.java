@@ -63,7 +63,7 @@ final class ChxaWrite implements SupportsOverwrite, SupportsDynamicOverwrite {
             @Override
             public BatchWrite toBatch() {
                 requireNoMissedSet();
-                Sink sink = options.has("name") ? Sink.ofName(options, this) : null;
+                Sink sink = options.has("name") ? Sink.ofName(options, this, session) : null;
                 Casts casts = new Casts(session, false);
                 Job job = new Job(options, table.fieldsOf(this, info.schema(), casts), casts,
                     overwrite(saysDynamic || sessionIsDynamic), sink);

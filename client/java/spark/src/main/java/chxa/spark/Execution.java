@@ -13,9 +13,6 @@ import org.apache.spark.SparkContext;
 import org.apache.spark.sql.SparkSession;
 import org.apache.spark.sql.catalyst.expressions.Alias;
 import org.apache.spark.sql.catalyst.expressions.Cast;
-import org.apache.spark.sql.catalyst.expressions.Expression;
-import org.apache.spark.sql.catalyst.expressions.UserDefinedExpression;
-import org.apache.spark.sql.catalyst.plans.logical.Filter;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.Project;
 import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
@@ -93,36 +90,6 @@ final class Execution {
             && DataType.equalsStructurally(cast.child().dataType(), cast.dataType(), true);
     }
 
-    /** Null outside of a stream's own thread. */
-    static Object microBatch() {
-        QueryExecution root = find(ROOT_ID);
-        return isMicroBatch(root) ? root : null;
-    }
-
-    /**
-     * The filters by which the statement selects its rows, as texts. Those that may read differently when a program
-     * builds the same query again are left out.
-     */
-    static List<String> conditionsOf(LogicalPlan statement) {
-        List<String> conditions = new ArrayList<>();
-        for (Object node : treeOf(((V2WriteCommand) statement).query().canonicalized())) {
-            Expression condition = node instanceof Filter ? ((Filter) node).condition() : null;
-            if (condition != null && condition.deterministic()
-                && treeOf(condition).stream().noneMatch(UserDefinedExpression.class::isInstance)) {
-                conditions.add(condition.toString());
-            }
-        }
-        return conditions;
-    }
-
-    private static List<Object> treeOf(Object top) {
-        List<Object> nodes = new ArrayList<>(List.of(top));
-        for (int i = 0; i < nodes.size(); i++) {
-            nodes.addAll(list(nodes.get(i), "children"));
-        }
-        return nodes;
-    }
-
     /** Whether a stream runs this thread, and is at this micro-batch. */
     static boolean isAtBatch(long number) {
         return Long.toString(number).equals(property("streaming.sql.batchId"));
@@ -167,14 +134,26 @@ final class Execution {
 
     /** A stream runs in a copy of the session that started it. Returns that session; for any other, itself. */
     static SQLConf originOf(SQLConf session) {
+        Object stream = streamOf(session);
+        return stream == null ? session : sessionOf(stream);
+    }
+
+    /** The run of the stream that owns this thread or this session; "": none. A restart makes another run. */
+    static String runOf(SQLConf session) {
+        QueryExecution root = find(ROOT_ID);
+        Object stream = streamOf(isMicroBatch(root) ? sessionOf(root) : session);
+        return stream == null ? "" : get(stream, "runId").toString();
+    }
+
+    private static Object streamOf(SQLConf session) {
         Object shared = get(SparkSession.active(), "sharedState");
         for (Object stream : ((Map<?, ?>) get(shared, "activeStreamingQueries")).values()) {
             Object batch = get(stream, "lastExecution");
             if (batch != null && session.equals(sessionOf(batch))) {
-                return sessionOf(stream);
+                return stream;
             }
         }
-        return session;
+        return null;
     }
 
     private static SQLConf sessionOf(Object owner) {
@@ -194,9 +173,13 @@ final class Execution {
         return id == null ? null : SQLExecution.getQueryExecution(Long.parseLong(id));
     }
 
-    private static List<Object> list(Object owner, String method) {
+    static List<Object> list(Object owner, String method) {
+        return list((Iterable<?>) get(owner, method));
+    }
+
+    static List<Object> list(Iterable<?> items) {
         List<Object> list = new ArrayList<>();
-        for (Iterator<?> all = ((Iterable<?>) get(owner, method)).iterator(); all.hasNext();) {
+        for (Iterator<?> all = items.iterator(); all.hasNext();) {
             list.add(all.next());
         }
         return list;

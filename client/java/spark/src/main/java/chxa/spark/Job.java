@@ -125,8 +125,8 @@ final class Job implements BatchWrite, StreamingWrite {
             if ("skip".equals(options.get("views"))) {
                 parameters.put("views", "skip");
             }
-            Tasks tasks =
-                new Tasks(options, schema, casts, transaction.id(), transaction.ownerUrl(), parameters, lastBatch);
+            Tasks tasks = new Tasks(options, schema, casts, transaction.id(), transaction.ownerUrl(), parameters,
+                lastBatch, sink == null ? null : sink.steadyFields());
             keepAlive(transaction);
             isBegun = true;
             return tasks;
@@ -198,16 +198,17 @@ final class Job implements BatchWrite, StreamingWrite {
 
     @Override
     public void commit(long batch, WriterCommitMessage[] messages) {
+        long checksum = 0;
+        for (WriterCommitMessage message : messages) {
+            writes.addAll(((Tasks.Written) message).ids);
+            checksum += ((Tasks.Written) message).checksum;
+        }
         if (batch <= lastBatch) {
-            sink.requireRepeat(batch, lastBatch, overwrite); // Spark calls abort
+            sink.requireRepeat(batch, lastBatch, overwrite, checksum); // Spark calls abort
             LOG.warn("an earlier run has committed {}{}, so this run is a replay and loads nothing into {}", sink.name,
                 sink.isStream || options.has("batch-id") ? " up to batch " + lastBatch : "", options.tableName());
             rollBack();
-            sink.done();
             return;
-        }
-        for (WriterCommitMessage message : messages) {
-            writes.addAll(((Tasks.Written) message).ids);
         }
         Transaction ending = transaction;
         LOG.info("preparing {} with {} writes into {}", ending.id(), writes.size(), options.tableName());
@@ -216,6 +217,9 @@ final class Job implements BatchWrite, StreamingWrite {
             untilDone(() -> NamedWrites.prepare(client, ending, writes, meta));
         } catch (ChxaException e) {
             throw failure(e); // Spark calls abort
+        }
+        if (sink != null) {
+            sink.remember(checksum, true); // a commit that throws may still succeed
         }
         keeper.interrupt();
         transaction = null; // Spark also calls abort after a commit that threw
@@ -230,9 +234,6 @@ final class Job implements BatchWrite, StreamingWrite {
                                 : "The next run finds out, and doubles nothing") + ". " + e.getMessage(), e);
         }
         LOG.info("committed {}", ending.id());
-        if (sink != null) {
-            sink.done();
-        }
     }
 
     /** @throws IllegalStateException if an operator has given up rows of it */

@@ -10,47 +10,56 @@ import java.nio.charset.StandardCharsets;
 import java.security.MessageDigest;
 import java.security.NoSuchAlgorithmException;
 import java.time.Duration;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
+import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
 import org.apache.spark.sql.connector.write.Write;
+import org.apache.spark.sql.internal.SQLConf;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
  * The sink of a named job or of a stream. The store remembers its last commit, with the table, the overwrite and the
- * batch's number as the meta, so the driver keeps no state. The names and the meta are stored, and must not change.
+ * batch's number as the meta. The names and the meta are stored, and must not change.
  *
  * <p>A transaction's id is NAME:RANDOM, or for a micro-batch NAME:TIME.RANDOM. That time tells a batch that Spark
- * repeats from another one with the same number.
+ * repeats from another one with the same number. Only the driver remembers what a name's writes were like.
  */
 final class Sink {
     private static final Logger LOG = LoggerFactory.getLogger(Sink.class);
     private static final int NAME_LENGTH_MAX = 1000;
     private static final int ID_LENGTH_MAX = 250;
     private static final int READABLE_LENGTH_MAX = 160;
+    private static final int SEEN_MAX = 10_000;
+    /** The fingerprints, of the query and of the rows, of the latest writes that were committed or skipped. */
+    private static final Map<String, long[]> SEEN = new LinkedHashMap<>(16, 0.75f, true);
 
     final String name;
     final boolean isStream;
     private final Options options;
-    private final Siblings siblings; // null for a stream
+    private final Fingerprint fingerprint; // null: none, as for a stream
+    private final String run;
     private String batchTime = ""; // as in the id, with its dot; "": not known
     private String lastBatchTime = "";
     private String lastOverwrite; // null: it appended
 
-    private Sink(String name, boolean isStream, Options options, Siblings siblings) {
+    private Sink(String name, boolean isStream, Options options, Fingerprint fingerprint, String run) {
         this.name = name;
         this.isStream = isStream;
         this.options = options;
-        this.siblings = siblings;
+        this.fingerprint = fingerprint;
+        this.run = run;
     }
 
     static Sink ofStream(Options options, String queryId) {
-        return new Sink("spark." + queryId, true, options, null);
+        return new Sink("spark." + queryId, true, options, null, "");
     }
 
     /** The same sink as the Python package has for this name. */
-    static Sink ofName(Options options, Write write) {
+    static Sink ofName(Options options, Write write, SQLConf session) {
         String name = options.get("name");
         Options.require(!name.strip().matches("[.]{0,2}") && name.chars().noneMatch(Character::isISOControl)
             && name.codePointCount(0, name.length()) <= NAME_LENGTH_MAX,
@@ -59,7 +68,9 @@ final class Sink {
         if (!id.equals(name) || id.length() > ID_LENGTH_MAX) {
             id = id.substring(0, Math.min(id.length(), READABLE_LENGTH_MAX)) + "." + sha256(name).substring(0, 16);
         }
-        return new Sink("once:" + id, false, options, new Siblings(id + " " + options.batchId, write));
+        V2WriteCommand statement = Execution.findStatement(write);
+        return new Sink("once:" + id, false, options, statement == null ? null : new Fingerprint(statement.query()),
+            Execution.runOf(session));
     }
 
     private static String sha256(String text) {
@@ -155,7 +166,7 @@ final class Sink {
      *
      * @throws IllegalStateException if its rows may be new
      */
-    void requireRepeat(long batch, long lastBatch, String overwrite) {
+    void requireRepeat(long batch, long lastBatch, String overwrite, long checksum) {
         boolean isSame = batch == lastBatch
             && (batchTime.isEmpty() || lastBatchTime.isEmpty() || batchTime.equals(lastBatchTime));
         if (!isSame && !isStream && !options.has("batch-id") && Execution.readsMicroBatch()) {
@@ -172,17 +183,36 @@ final class Sink {
             throw new IllegalStateException(name + lastDeed() + " as batch " + batch + ", so this write is not a "
                 + "repeat of that one. Give each write of a batch its own name");
         }
-        if (!isStream && siblings.hasOther()) {
-            throw new IllegalStateException(name + " belongs to another write of this micro-batch or statement, so the "
-                + "rows of this one would be skipped. Give each write its own name");
+        boolean changesNothing = checksum == 0 && (overwrite == null || overwrite.equals("written"));
+        if (!changesNothing && !remember(checksum, false)) {
+            throw new IllegalStateException(name + " belongs to another write, with another query and other rows, so "
+                + "the rows of this one would be skipped. Give each write its own name"
+                + (run.isEmpty() || options.has("batch-id") ? "" : ", and pass the batch's number as batch-id"));
         }
     }
 
-    /** The batch was committed, or skipped as a repeat. */
-    void done() {
-        if (!isStream) {
-            siblings.add();
+    /**
+     * Returns whether this write is the one that the name and the batch stand for. The first one is, or one that
+     * commits. A stream begins anew at its restart, because it then computes its last micro-batch again.
+     */
+    boolean remember(long checksum, boolean commits) {
+        if (fingerprint == null) {
+            return true;
         }
+        long[] own = {fingerprint.ofQuery(), fingerprint.ofRows(checksum)};
+        String key = String.join(" ", options.get("url"), name, Long.toString(options.batchId), run);
+        synchronized (SEEN) {
+            long[] first = SEEN.merge(key, own, (old, same) -> commits ? own : old);
+            if (SEEN.size() > SEEN_MAX) {
+                SEEN.remove(SEEN.keySet().iterator().next());
+            }
+            return first[0] == own[0] || first[1] == own[1];
+        }
+    }
+
+    /** Null: the tasks need no checksum. */
+    int[] steadyFields() {
+        return fingerprint == null ? null : fingerprint.steadyFields;
     }
 
     String meta(long batch, String overwrite) {

@@ -7,14 +7,20 @@ import chxa.client.ErrorCode;
 import chxa.client.NamedWrites;
 import java.io.IOException;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import org.apache.spark.sql.catalyst.InternalRow;
+import org.apache.spark.sql.catalyst.expressions.GenericInternalRow;
+import org.apache.spark.sql.catalyst.expressions.UnsafeProjection;
+import org.apache.spark.sql.catalyst.expressions.UnsafeRow;
+import org.apache.spark.sql.catalyst.expressions.XXH64;
 import org.apache.spark.sql.connector.write.DataWriter;
 import org.apache.spark.sql.connector.write.DataWriterFactory;
 import org.apache.spark.sql.connector.write.WriterCommitMessage;
 import org.apache.spark.sql.connector.write.streaming.StreamingDataWriterFactory;
+import org.apache.spark.sql.types.DataType;
 import org.apache.spark.sql.types.StructType;
 
 /** The executors' side of a {@link Job}. An attempt keeps the rows of one write in memory, and no more. */
@@ -31,20 +37,23 @@ final class Tasks implements DataWriterFactory, StreamingDataWriterFactory {
     private final String ownerUrl;
     private final HashMap<String, String> parameters;
     private final long lastBatch;
+    private final int[] steadyFields; // of the Fingerprint; null: it has none
 
     /** What an attempt reports to the driver. */
     static final class Written implements WriterCommitMessage {
         private static final long serialVersionUID = 1;
 
         final ArrayList<String> ids;
+        final long checksum; // 0 without rows
 
-        Written(List<String> ids) {
+        Written(List<String> ids, long checksum) {
             this.ids = new ArrayList<>(ids);
+            this.checksum = checksum;
         }
     }
 
     Tasks(Options options, StructType schema, Casts casts, String transactionId, String ownerUrl,
-        Map<String, String> parameters, long lastBatch) {
+        Map<String, String> parameters, long lastBatch, int[] steadyFields) {
         this.options = options;
         this.schema = schema;
         this.casts = casts;
@@ -52,6 +61,7 @@ final class Tasks implements DataWriterFactory, StreamingDataWriterFactory {
         this.ownerUrl = ownerUrl;
         this.parameters = new HashMap<>(parameters);
         this.lastBatch = lastBatch;
+        this.steadyFields = steadyFields;
     }
 
     /** The number of a job that is no stream. */
@@ -75,6 +85,8 @@ final class Tasks implements DataWriterFactory, StreamingDataWriterFactory {
         private final boolean isReplay;
         private Rows rows; // null before the first row: many tasks have none
         private Batch<Void> batch;
+        private UnsafeProjection toBytes;
+        private long checksum;
 
         Attempt(long id, boolean isReplay) {
             writes = new NamedWrites(options.client().build(), transactionId, ownerUrl, "t" + id);
@@ -83,6 +95,9 @@ final class Tasks implements DataWriterFactory, StreamingDataWriterFactory {
 
         @Override
         public void write(InternalRow row) throws IOException {
+            if (steadyFields != null) {
+                checksum += hash(row);
+            }
             if (isReplay) {
                 return;
             }
@@ -94,6 +109,20 @@ final class Tasks implements DataWriterFactory, StreamingDataWriterFactory {
             if (batch.bytes() >= options.writeBytes || batch.rows() >= WRITE_ROWS_MAX) {
                 send();
             }
+        }
+
+        private long hash(InternalRow row) {
+            if (toBytes == null) {
+                toBytes = UnsafeProjection.create(
+                    Arrays.stream(steadyFields).mapToObj(i -> schema.fields()[i].dataType()).toArray(DataType[]::new));
+            }
+            UnsafeRow bytes = toBytes.apply(steadyFields.length == row.numFields() ? row : steadyPartOf(row));
+            return XXH64.hashUnsafeBytes(bytes.getBaseObject(), bytes.getBaseOffset(), bytes.getSizeInBytes(), 0);
+        }
+
+        private InternalRow steadyPartOf(InternalRow row) {
+            return new GenericInternalRow(Arrays.stream(steadyFields)
+                .mapToObj(i -> row.isNullAt(i) ? null : row.get(i, schema.fields()[i].dataType())).toArray());
         }
 
         private void send() throws IOException {
@@ -115,7 +144,7 @@ final class Tasks implements DataWriterFactory, StreamingDataWriterFactory {
             if (batch != null && batch.rows() > 0) {
                 send();
             }
-            return new Written(writes.ids());
+            return new Written(writes.ids(), checksum);
         }
 
         /** The prepare drops what this attempt has staged. */
