@@ -127,28 +127,40 @@ def test_names(spark, target):
 
 
 def test_another_write_under_one_name(spark, target, tmp_path):
-    """Each query is built anew. For the same n it is a replay, and for another n it fails."""
+    """Each query is built anew. In foreachBatch, it is a retry for the same n, and fails for another."""
 
-    def local(n):
+    def local(spark, n):
         return spark.createDataFrame([(n, "row")], "n long, s string")
 
-    def growing(n):
+    def growing(spark, n):
         add_file(tmp_path / str(n), len(list(tmp_path.glob(f"{n}/*"))) + n, 1)
         return spark.read.text(str(tmp_path / str(n))).selectExpr("bigint(value) n")
 
     kinds = {
-        "literal": lambda n: spark.sql(f"WITH a AS (SELECT rand() r) SELECT {n} n, uuid() s FROM a WHERE r < 2"),
+        "literal": lambda spark, n: spark.sql(f"WITH a AS (SELECT rand() r) SELECT {n} n, uuid() s FROM a WHERE r < 2"),
         "local": local,
-        "local-with-time": lambda n: local(n).selectExpr("n", "string(current_timestamp()) s").repartition(2),
+        "local-with-time": lambda spark, n: local(spark, n).selectExpr("n", "string(now()) s").repartition(2),
         "growing": growing,
     }
-    for name, make in kinds.items():
-        for _ in range(2):
-            target.save(make(1), name=name)
-        with fails(f"once:{name} belongs to another write", "its own name"):
-            target.save(make(2), name=name)
-    target.save(spark.sql("SELECT 1L n, 'row' s"), name="local")  # another query, but the same rows
+
+    def load(batch, number):
+        for name, make in kinds.items():
+            for _ in range(2):
+                target.save(make(batch.sparkSession, 1), name=name, batch_id=number)
+            with fails(f"once:{name} belongs to another write", "its own name"):
+                target.save(make(batch.sparkSession, 2), name=name, batch_id=number)
+        target.save(spark.sql("SELECT 1L n, 'row' s"), name="local", batch_id=number)  # only the rows are the same
+
+    add_file(tmp_path / "source", 0)
+    writer = stream_of(spark, tmp_path / "source").writeStream.foreachBatch(load).trigger(availableNow=True)
+    writer.option("checkpointLocation", str(tmp_path / "c")).start().awaitTermination()
     assert target.rows("n") == [["1"]] * len(kinds)
+
+
+def test_a_job_that_runs_again_with_other_rows(spark, target):
+    for first in 0, 10:
+        target.save(numbers(spark, 10, first=first), name="once")
+    target.has_exactly(10)
 
 
 def test_a_restarted_batch_with_other_rows(spark, target, tmp_path):

@@ -35,7 +35,7 @@ import scala.Some;
 import scala.collection.Iterable;
 
 /**
- * Tells whether two writes of one driver are the same: they are if they have the same query, or the same rows.
+ * Tells whether two writes of one stream are the same: they are if they have the same query, or the same rows.
  *
  * <p>Neither is enough alone. The same query gives other rows once its source has changed. And Spark knows an RDD or a
  * function only as an object, so a program that builds its DataFrame again may get another query.

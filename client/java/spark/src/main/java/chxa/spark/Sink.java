@@ -15,7 +15,9 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
+import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
+import org.apache.spark.sql.catalyst.trees.Origin;
 import org.apache.spark.sql.connector.write.Write;
 import org.apache.spark.sql.internal.SQLConf;
 import org.slf4j.Logger;
@@ -34,28 +36,28 @@ final class Sink {
     private static final int ID_LENGTH_MAX = 250;
     private static final int READABLE_LENGTH_MAX = 160;
     private static final int SEEN_MAX = 10_000;
-    /** The fingerprints, of the query and of the rows, of the latest writes that were committed or skipped. */
+    /** The marks of the latest writes that were committed or skipped. A repeat shares one of the two. */
     private static final Map<String, long[]> SEEN = new LinkedHashMap<>(16, 0.75f, true);
 
     final String name;
     final boolean isStream;
     private final Options options;
-    private final Fingerprint fingerprint; // null: none, as for a stream
-    private final String run;
+    /** Where a second write under the name is no new run of a job: a stream's run, or a statement. "": nowhere. */
+    private String scope = "";
+    private Fingerprint fingerprint; // only in foreachBatch
+    private long place; // in the statement's text
     private String batchTime = ""; // as in the id, with its dot; "": not known
     private String lastBatchTime = "";
     private String lastOverwrite; // null: it appended
 
-    private Sink(String name, boolean isStream, Options options, Fingerprint fingerprint, String run) {
+    private Sink(String name, boolean isStream, Options options) {
         this.name = name;
         this.isStream = isStream;
         this.options = options;
-        this.fingerprint = fingerprint;
-        this.run = run;
     }
 
     static Sink ofStream(Options options, String queryId) {
-        return new Sink("spark." + queryId, true, options, null, "");
+        return new Sink("spark." + queryId, true, options);
     }
 
     /** The same sink as the Python package has for this name. */
@@ -68,9 +70,23 @@ final class Sink {
         if (!id.equals(name) || id.length() > ID_LENGTH_MAX) {
             id = id.substring(0, Math.min(id.length(), READABLE_LENGTH_MAX)) + "." + sha256(name).substring(0, 16);
         }
+        Sink sink = new Sink("once:" + id, false, options);
         V2WriteCommand statement = Execution.findStatement(write);
-        return new Sink("once:" + id, false, options, statement == null ? null : new Fingerprint(statement.query()),
-            Execution.runOf(session));
+        if (statement != null) {
+            sink.findScope(statement, session);
+        }
+        return sink;
+    }
+
+    private void findScope(V2WriteCommand statement, SQLConf session) {
+        Origin origin = ((LogicalPlan) statement).origin();
+        scope = Execution.runOf(session);
+        if (!scope.isEmpty()) {
+            fingerprint = new Fingerprint(statement.query());
+        } else if (origin.sqlText().isDefined() && origin.startIndex().isDefined()) {
+            scope = sha256(origin.sqlText().get());
+            place = (Integer) origin.startIndex().get();
+        }
     }
 
     private static String sha256(String text) {
@@ -183,11 +199,12 @@ final class Sink {
             throw new IllegalStateException(name + lastDeed() + " as batch " + batch + ", so this write is not a "
                 + "repeat of that one. Give each write of a batch its own name");
         }
-        boolean changesNothing = checksum == 0 && (overwrite == null || overwrite.equals("written"));
+        boolean changesNothing =
+            fingerprint != null && checksum == 0 && (overwrite == null || overwrite.equals("written"));
         if (!changesNothing && !remember(checksum, false)) {
-            throw new IllegalStateException(name + " belongs to another write, with another query and other rows, so "
-                + "the rows of this one would be skipped. Give each write its own name"
-                + (run.isEmpty() || options.has("batch-id") ? "" : ", and pass the batch's number as batch-id"));
+            throw new IllegalStateException(name + " belongs to another write of this stream or statement, so the "
+                + "rows of this one would be skipped. Give each write its own name"
+                + (fingerprint == null || options.has("batch-id") ? "" : ", and pass the batch's number as batch-id"));
         }
     }
 
@@ -196,11 +213,12 @@ final class Sink {
      * commits. A stream begins anew at its restart, because it then computes its last micro-batch again.
      */
     boolean remember(long checksum, boolean commits) {
-        if (fingerprint == null) {
+        if (scope.isEmpty()) {
             return true;
         }
-        long[] own = {fingerprint.ofQuery(), fingerprint.ofRows(checksum)};
-        String key = String.join(" ", options.get("url"), name, Long.toString(options.batchId), run);
+        long[] own = fingerprint == null ? new long[] {place, place}
+            : new long[] {fingerprint.ofQuery(), fingerprint.ofRows(checksum)};
+        String key = String.join(" ", options.get("url"), name, Long.toString(options.batchId), scope);
         synchronized (SEEN) {
             long[] first = SEEN.merge(key, own, (old, same) -> commits ? own : old);
             if (SEEN.size() > SEEN_MAX) {
