@@ -126,6 +126,55 @@ def test_names(spark, target):
     target.has_exactly(130)
 
 
+def test_another_write_under_one_name(spark, target, tmp_path):
+    """Each query is built anew. In foreachBatch, it is a retry for the same n, and fails for another."""
+
+    def local(spark, n):
+        return spark.createDataFrame([(n, "row")], "n long, s string")
+
+    def growing(spark, n):
+        add_file(tmp_path / str(n), len(list(tmp_path.glob(f"{n}/*"))) + n, 1)
+        return spark.read.text(str(tmp_path / str(n))).selectExpr("bigint(value) n")
+
+    kinds = {
+        "literal": lambda spark, n: spark.sql(f"WITH a AS (SELECT rand() r) SELECT {n} n, uuid() s FROM a WHERE r < 2"),
+        "local": local,
+        "local-with-time": lambda spark, n: local(spark, n).selectExpr("n", "string(now()) s").repartition(2),
+        "growing": growing,
+    }
+
+    def load(batch, number):
+        for name, make in kinds.items():
+            for _ in range(2):
+                target.save(make(batch.sparkSession, 1), name=name, batch_id=number)
+            with fails(f"once:{name} belongs to another write", "its own name"):
+                target.save(make(batch.sparkSession, 2), name=name, batch_id=number)
+        target.save(spark.sql("SELECT 1L n, 'row' s"), name="local", batch_id=number)  # only the rows are the same
+
+    add_file(tmp_path / "source", 0)
+    writer = stream_of(spark, tmp_path / "source").writeStream.foreachBatch(load).trigger(availableNow=True)
+    writer.option("checkpointLocation", str(tmp_path / "c")).start().awaitTermination()
+    assert target.rows("n") == [["1"]] * len(kinds)
+
+
+def test_a_job_that_runs_again_with_other_rows(spark, target):
+    for first in 0, 10:
+        target.save(numbers(spark, 10, first=first), name="once")
+    target.has_exactly(10)
+
+
+def test_a_restarted_batch_with_other_rows(spark, target, tmp_path):
+    """A write in foreachBatch does not see the stream's query, and so not its source of chance."""
+    add_file(tmp_path / "source", 0)
+    for _ in range(2):
+        rows = stream_of(spark, tmp_path / "source").selectExpr("n", "uuid() s")
+        writer = rows.writeStream.foreachBatch(lambda batch, number: target.save(batch, name="ids", batch_id=number))
+        writer.option("checkpointLocation", str(tmp_path / "c")).trigger(availableNow=True).start().awaitTermination()
+        for name in "0", ".0.crc":
+            os.remove(tmp_path / "c" / "commits" / name)
+    assert len(target.rows()) == 100
+
+
 def test_columns_by_name(spark, engine, node):
     columns = ("n UInt32, s String DEFAULT 'none', note Nullable(String) DEFAULT 'new', plain Nullable(Int8), "
                "twice Int64 MATERIALIZED 2 * n, items Nested(k String, v Int32)")
