@@ -23,7 +23,7 @@ HEURISTICS = {"XA_OK": "", "XA_HEURRB": "rolled_back", "XA_HEURMIX": "mixed", "X
 def test_local_transactions(calls, secured_node):
     node = secured_node(idle_timeout_ms=3000)
     cases = "stateLasts beginsWithTheFirstWrite irreversibleStatements logins expressions abortsHaveReasons"
-    cases += " sessionTimeZone addresses lateRollback"
+    cases += " sessionTimeZone addresses lateRollback binaryAfterAlter"
     calls(node.url, "Local", *cases.split(), "outlastsTheIdleTime", steps=steps_at(node))
     nothing_open(node)
 
@@ -101,6 +101,34 @@ def test_lost_answers(calls, secured_node):
     steps = {f"lose the next {what}": lambda what=what: setattr(relay, "lose", what) for what in losses}
     try:
         calls(relay.url, "Local", "lostAnswers", "refusalAfterLostCommit", steps=steps)
+    finally:
+        relay.close()
+    nothing_open(node)
+
+
+class Altering(Relay):
+    """Runs a function before it passes the next INSERT on."""
+
+    before = None
+
+    def passed(self, way, data, source, to):
+        if way == "up" and self.before and b"query=INSERT" in data:
+            before, self.before = self.before, None
+            before()
+        return super().passed(way, data, source, to)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("case", ["binaryDuringAlter", "binaryForms"])
+def test_row_binary_writer(calls, engine, secured_node, case):
+    def alter():
+        engine.query(f"ALTER TABLE {engine.table('money')} MODIFY COLUMN d Decimal(9, 4)")
+
+    relay = Altering()
+    node = secured_node(advertise=relay.url)
+    relay.target = split_url(node.url)
+    try:
+        calls(relay.url, "Local", case, steps={"alter before the next INSERT": lambda: setattr(relay, "before", alter)})
     finally:
         relay.close()
     nothing_open(node)

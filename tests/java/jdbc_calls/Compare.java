@@ -50,6 +50,7 @@ public final class Compare {
     private final XAResource resource; // null: local transactions
     private final List<String> expected = new ArrayList<>();
     private final List<String> log = new ArrayList<>();
+    private final int schemas; // the official RowBinary writer ignores setSchema and USE
     private boolean inTransaction;
     private Xid xid;
 
@@ -57,6 +58,7 @@ public final class Compare {
         random = new Random(seed);
         this.administrator = administrator;
         String parameters = seed % 4 == 2 ? "?beta.row_binary_for_simple_insert=true" : "";
+        schemas = parameters.isEmpty() ? DATABASES.length : 1;
         official.connection = Setup.official(parameters);
         official.table = "official";
         ours.table = "ours";
@@ -198,7 +200,7 @@ public final class Compare {
         int choice = random.nextInt(100);
         int number = random.nextInt(1000);
         if (choice < 3) {
-            bothDo("setSchema " + number % 2, side -> side.connection.setSchema(DATABASES[number % 2]));
+            bothDo("setSchema " + number % schemas, side -> side.connection.setSchema(DATABASES[number % schemas]));
         } else if (choice < 5) {
             bothDo("setClientInfo", side -> side.connection.setClientInfo("ApplicationName", "app" + number));
             bothDo("setReadOnly", side -> side.connection.setReadOnly(number % 2 == 0));
@@ -241,7 +243,7 @@ public final class Compare {
         } else if (choice < 82) {
             both("execute " + sql, side -> side.statements[0].execute(String.format(sql, side.table)));
         } else if (choice < 86) {
-            both("USE", side -> side.statements[0].execute("USE " + DATABASES[number % 2]));
+            both("USE", side -> side.statements[0].execute("USE " + DATABASES[number % schemas]));
         } else if (choice < 89) {
             both("a typo", side -> side.statements[0].execute("INSERT INTO " + side.table + " (n) VALUES ('zz')"));
         } else {

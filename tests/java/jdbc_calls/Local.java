@@ -4,7 +4,9 @@ import chxa.jdbc.ChxaDataSource;
 import com.clickhouse.data.ClickHouseFormat;
 import com.clickhouse.jdbc.ConnectionImpl;
 import com.clickhouse.jdbc.StatementImpl;
+import com.clickhouse.jdbc.WriterStatementImpl;
 import java.io.ByteArrayInputStream;
+import java.math.BigDecimal;
 import java.net.URLEncoder;
 import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
@@ -16,10 +18,12 @@ import java.sql.SQLTransactionRollbackException;
 import java.sql.Statement;
 import java.sql.Timestamp;
 import java.time.Instant;
+import java.util.ArrayList;
 import java.util.List;
 
 /** Transactions without a manager. The arguments name methods; each begins with empty tables a and b. */
 public final class Local {
+    private static final String BINARY = "?beta.row_binary_for_simple_insert=true";
     private static Connection administrator;
 
     public static void main(String[] args) throws Exception {
@@ -214,6 +218,87 @@ public final class Local {
             limited.commit();
         }
         expectRows("[]", "a");
+    }
+
+    private static void bind(PreparedStatement statement, int n) throws SQLException {
+        statement.setInt(1, n);
+        statement.setBigDecimal(2, new BigDecimal("12.5"));
+    }
+
+    /** The RowBinary writer follows an ALTER, and refuses a batch that it has encoded before one. */
+    static void binaryAfterAlter() throws Exception {
+        for (String columns : List.of("n Int32, d Decimal(9, 2)", "n Int32, d Decimal(9, 2) DEFAULT 1")) {
+            Setup.run(administrator, "CREATE OR REPLACE TABLE money (" + columns + ") ENGINE = MergeTree ORDER BY n");
+            try (Connection connection = Setup.ours(BINARY)) {
+                connection.setAutoCommit(columns.contains("DEFAULT"));
+                PreparedStatement insert = connection.prepareStatement("INSERT INTO money VALUES (?, ?)");
+                Setup.run(administrator, "ALTER TABLE money MODIFY COLUMN d Decimal(9, 4)");
+                bind(insert, 1);
+                insert.executeUpdate();
+                connection.setAutoCommit(true);
+                Setup.expect("12.5", Setup.value(administrator, "SELECT toString(d) FROM money"));
+                connection.setAutoCommit(columns.contains("DEFAULT"));
+                bind(insert, 2);
+                insert.addBatch();
+                Setup.run(administrator, "ALTER TABLE money MODIFY COLUMN d Float32 FIRST, ADD COLUMN x Int8 FIRST");
+                Setup.fails(SQLException.class, "was Decimal(9, 4), and is Float32 now", insert::executeBatch);
+                bind(insert, 3);
+                insert.addBatch();
+                insert.executeBatch();
+                connection.setAutoCommit(true);
+            }
+            Setup.expect(List.of("(1,12.5)", "(3,12.5)"),
+                Setup.column(administrator, "SELECT toString((n, d)) FROM money ORDER BY n"));
+        }
+    }
+
+    /** The ALTER comes while the request is on its way. */
+    static void binaryDuringAlter() throws Exception {
+        for (boolean autoCommit : new boolean[] {false, true}) {
+            Setup.run(administrator,
+                "CREATE OR REPLACE TABLE money (n Int32, d Decimal(9, 2)) ENGINE = MergeTree ORDER BY n");
+            try (Connection connection = Setup.ours(BINARY)) {
+                connection.setAutoCommit(autoCommit);
+                PreparedStatement insert = connection.prepareStatement("INSERT INTO money VALUES (?, ?)");
+                bind(insert, 1);
+                Setup.ask("alter before the next INSERT");
+                Setup.fails(SQLException.class, "and is Decimal(9, 4) now", insert::executeUpdate);
+                if (!autoCommit) {
+                    Setup.fails(SQLTransactionRollbackException.class, "altered during an INSERT", connection::commit);
+                    expectRows("[]", "money");
+                }
+            }
+        }
+    }
+
+    /** Each parameter reaches the column and the table that it reaches as text. */
+    static void binaryForms() throws Exception {
+        String other = Setup.DATABASE + "_other";
+        List<List<String>> stored = new ArrayList<>();
+        for (String forms : List.of("forms", other + ".forms")) {
+            Setup.run(administrator, "CREATE OR REPLACE TABLE " + forms + " (n Int32, m Int32 MATERIALIZED e + n, "
+                + "e Int32 EPHEMERAL 3, `k k` Nullable(Int32)) ENGINE = MergeTree ORDER BY n");
+        }
+        for (boolean isOurs : new boolean[] {false, true}) {
+            try (Connection connection = isOurs ? manual(BINARY) : Setup.official("")) {
+                for (String form : List.of("forms VALUES (?, ?)", "forms (`k k`, n) VALUES (?, ?)",
+                    "forms (n, e) VALUES (?, ?)", "forms (n, `k k`) VALUES (? + 10, ?)",
+                    other + ".forms VALUES (?, ?)", "forms (n, `k k`) SETTINGS max_threads = 1 VALUES (?, ?)")) {
+                    connection.setSchema(form.contains("SETTINGS") ? other : Setup.DATABASE);
+                    PreparedStatement insert = connection.prepareStatement("INSERT INTO " + form);
+                    Setup.expect(isOurs && !form.matches(".*(, e|\\+).*"), insert instanceof WriterStatementImpl);
+                    insert.setInt(1, 1);
+                    insert.setInt(2, 2);
+                    insert.executeUpdate();
+                }
+                connection.setAutoCommit(true);
+            }
+            for (String forms : List.of("forms", other + ".forms")) {
+                stored.add(Setup.column(administrator, "SELECT toString((*, m)) AS r FROM " + forms + " ORDER BY r"));
+                Setup.run(administrator, "TRUNCATE " + forms);
+            }
+        }
+        Setup.expect(stored.subList(0, 2), stored.subList(2, 4));
     }
 
     /** Beside an expression, a time is stored as with autocommit, or refused. */

@@ -2,24 +2,35 @@
 package chxa.jdbc;
 
 import com.clickhouse.client.api.Client;
-import com.clickhouse.client.api.metadata.TableSchema;
 import com.clickhouse.jdbc.WriterStatementImpl;
 import com.clickhouse.jdbc.internal.ParsedPreparedStatement;
 import java.sql.SQLException;
 
-/** The official driver's INSERT in RowBinary, for {@code beta.row_binary_for_simple_insert}. */
+/**
+ * The official driver's INSERT in RowBinary, for {@code beta.row_binary_for_simple_insert}.
+ *
+ * <p>These bytes name no types, and the format that does cannot ask for a column's default. So we read the types before
+ * the first row is encoded, and a write succeeds only if the table has the same types before and after it.
+ */
 final class BinaryStatement extends WriterStatementImpl {
     private final ChxaConnection owner;
+    private final BinaryColumns columns;
     private long addedRows;
 
-    BinaryStatement(ChxaConnection owner, String sql, ParsedPreparedStatement parsed, TableSchema table)
+    /** parsed: without a list of columns, or the superclass would make its own copy of ours. */
+    BinaryStatement(ChxaConnection owner, String sql, ParsedPreparedStatement parsed, BinaryColumns columns)
         throws SQLException {
-        super(owner, sql, table, parsed);
+        super(owner, sql, columns, parsed);
         this.owner = owner;
+        this.columns = columns;
     }
 
     @Override
     public void addBatch() throws SQLException {
+        ensureOpen();
+        if (addedRows == 0) {
+            owner.atHome(Repeat.ALWAYS, this::readyColumns);
+        }
         super.addBatch();
         addedRows++;
     }
@@ -28,22 +39,69 @@ final class BinaryStatement extends WriterStatementImpl {
     @Override
     public long executeLargeUpdate() throws SQLException {
         ensureOpen();
-        long sentRows = Math.max(addedRows, 1);
-        addedRows = 0;
         Work work = owner.work();
         if (work == null) {
             owner.router.requireAutoCommit();
-            return owner.atHome(Repeat.NEVER, super::executeLargeUpdate); // a failure drops the rows
+            owner.atHome(Repeat.ALWAYS, this::readyColumns);
+            return owner.atHome(Repeat.NEVER, this::writeAtOnce); // a failure drops the rows
         }
         Client client = owner.clientOf(work);
-        lastQueryId = null;
+        return owner.through(() -> client, () -> {
+            readyColumns();
+            return writeInto(work);
+        });
+    }
+
+    private Void readyColumns() throws SQLException {
+        if (addedRows == 0) {
+            columns.follow(owner.getClient());
+            return null;
+        }
+        String change = columns.change(owner.getClient());
+        if (change != null) {
+            cancel();
+            throw new SQLException(change + ". The batch was not written: add its rows again", "HY000");
+        }
+        return null;
+    }
+
+    private long writeAtOnce() throws SQLException {
+        long rows = write();
+        String change = columns.change(owner.getClient());
+        if (change != null) {
+            throw new SQLException(change + ". That ALTER came during an INSERT with autocommit, so its rows are "
+                + "stored, and may have wrong values", "HY000");
+        }
+        return rows;
+    }
+
+    private long writeInto(Work work) throws SQLException {
+        long sentRows = Math.max(addedRows, 1);
+        long rows;
         try {
-            long rows = owner.through(() -> client, super::executeLargeUpdate);
-            work.wrote();
-            return work.batches() && rows == 0 ? sentRows : rows; // the node has not counted a batched write yet
+            rows = write();
         } catch (SQLException e) {
             throw lastQueryId == null ? e : work.writeFailed(lastQueryId, e);
         }
+        work.wrote();
+        work.requireUnaltered(() -> columns.change(owner.getClient()));
+        return work.batches() && rows == 0 ? sentRows : rows; // the node has not counted a batched write yet
+    }
+
+    private long write() throws SQLException {
+        lastQueryId = null;
+        try {
+            return super.executeLargeUpdate();
+        } finally {
+            addedRows = lastQueryId == null ? addedRows : 0; // the rows stay if the last one could not be encoded
+        }
+    }
+
+    /** The superclass drops the rows. */
+    @Override
+    public void cancel() throws SQLException {
+        super.cancel();
+        addedRows = 0;
     }
 
     @Override

@@ -5,7 +5,6 @@ import com.clickhouse.client.api.ClickHouseException;
 import com.clickhouse.client.api.Client;
 import com.clickhouse.jdbc.ConnectionImpl;
 import com.clickhouse.jdbc.DriverProperties;
-import com.clickhouse.jdbc.WriterStatementImpl;
 import com.clickhouse.jdbc.internal.ParsedPreparedStatement;
 import java.sql.DatabaseMetaData;
 import java.sql.PreparedStatement;
@@ -197,23 +196,15 @@ final class ChxaConnection extends ConnectionImpl {
         throws SQLException {
         super.createStatement(type, concurrency, holdability).close();
         ParsedPreparedStatement parsed = getSqlParser().parsePreparedStatement(sql);
-        if (parsed.isInsert() && config.isBetaFeatureEnabled(DriverProperties.BETA_ROW_BINARY_WRITER)
-            && !ValuesInsert.hasOwnSettings(sql)) { // that writer drops SETTINGS, so an overwrite would append
-            // The official driver decides whether the statement suits its writer.
-            try (PreparedStatement chosen = atHome(Repeat.ALWAYS, () -> officialStatement(sql))) {
-                if (chosen instanceof WriterStatementImpl) {
-                    return new BinaryStatement(this, sql, parsed,
-                        atHome(Repeat.ALWAYS, () -> getClient().getTableSchema(parsed.getTable(), getSchema())));
-                }
-            }
+        ValuesInsert insert = config.isBetaFeatureEnabled(DriverProperties.BETA_ROW_BINARY_WRITER)
+            ? ValuesInsert.parse(sql) : null;
+        BinaryColumns columns = insert == null ? null
+            : atHome(Repeat.ALWAYS, () -> BinaryColumns.of(getClient(), insert, getSchema()));
+        if (columns == null) {
+            return new BoundStatement(this, sql, parsed);
         }
-        return new BoundStatement(this, sql, parsed);
-    }
-
-    private PreparedStatement officialStatement(String sql) throws SQLException {
-        ConnectionImpl link = links.home();
-        link.setSchema(getSchema());
-        return link.prepareStatement(sql);
+        parsed.setInsertColumns(null);
+        return new BinaryStatement(this, sql, parsed, columns);
     }
 
     @Override

@@ -95,9 +95,9 @@ final class Evaluation {
         }
     }
 
-    /** RowBinary names no types, so it is misread if an ALTER has come between the two steps. */
-    boolean tableIsUnchanged() throws SQLException {
-        return columns().toString().equals(columns.toString());
+    /** Why ClickHouse may have misread the rows; null: no ALTER has come between the two steps. */
+    String change() throws SQLException {
+        return columns().toString().equals(columns.toString()) ? null : "the columns of " + insert.table + " changed";
     }
 
     // ---- columns ----
@@ -125,13 +125,8 @@ final class Evaluation {
         if (insert.columnList == null || all.isEmpty()) {
             return ordinary;
         }
-        List<String> names = new ArrayList<>();
-        Tokens tokens = new Tokens(insert.columnList, 0);
-        do {
-            String name = tokens.takeUnquoted();
-            names.add(tokens.skip(".") ? name + "." + tokens.takeUnquoted() : name);
-        } while (tokens.skip(","));
-        if (tokens.atEnd() && !names.contains("*")) {
+        List<String> names = insert.columnNames();
+        if (names != null) {
             return names;
         }
         // A list such as (* EXCEPT id)

@@ -146,14 +146,7 @@ final class Router {
         Evaluation evaluation = new Evaluation(client, settings, values);
         evaluation.evaluate();
         long rows = write(work, settings, evaluation::write);
-        try {
-            if (!evaluation.tableIsUnchanged()) {
-                throw new SQLException("the table " + values.table + " was altered during an INSERT", "40001");
-            }
-        } catch (SQLException e) {
-            work.fail(e.getMessage());
-            throw e;
-        }
+        work.requireUnaltered(evaluation::change);
         if (evaluatedTargets.size() >= TARGETS_REMEMBERED) {
             evaluatedTargets.clear();
         }

@@ -16,7 +16,8 @@ final class ValuesInsert {
     String columnList;
     /** ClickHouse's. */
     final Map<String, String> settings = new LinkedHashMap<>();
-    private boolean hasOwnSettings;
+    /** The whole clause, also with the node's settings; empty: there is none. */
+    String settingsText;
     private final String sql;
     private int rowsBegin;
 
@@ -45,21 +46,28 @@ final class ValuesInsert {
             List<String> columns = insert.elements(tokens);
             insert.columnList = columns == null ? null : String.join(", ", columns);
         }
+        int settingsBegin = tokens.begin();
         for (boolean more = tokens.skip("SETTINGS"); more; more = tokens.skip(",")) {
             String name = tokens.takeUnquoted();
             insert.settings.put(name, tokens.skip("=") ? settingValue(tokens) : "1");
         }
-        insert.hasOwnSettings = insert.settings.keySet().removeIf(name -> name.startsWith("chxa_"));
+        insert.settings.keySet().removeIf(name -> name.startsWith("chxa_"));
+        insert.settingsText = sql.substring(settingsBegin, tokens.begin());
         insert.target = sql.substring(targetBegin, tokens.begin());
         tokens.skip("FORMAT");
         insert.rowsBegin = tokens.end();
         return tokens.is("VALUES") ? insert : null;
     }
 
-    /** Whether it has a setting for the node, such as chxa_overwrite. */
-    static boolean hasOwnSettings(String sql) {
-        ValuesInsert insert = parse(sql);
-        return insert != null && insert.hasOwnSettings;
+    /** Those of the {@link #columnList}; null if that has more than names. */
+    List<String> columnNames() {
+        List<String> names = new ArrayList<>();
+        Tokens tokens = new Tokens(columnList, 0);
+        do {
+            String name = tokens.takeUnquoted();
+            names.add(tokens.skip(".") ? name + "." + tokens.takeUnquoted() : name);
+        } while (tokens.skip(","));
+        return tokens.atEnd() && !names.contains("*") ? names : null;
     }
 
     private static String settingValue(Tokens tokens) {

@@ -136,6 +136,23 @@ final class Work {
         }
     }
 
+    /**
+     * After a write in RowBinary, which names no types. Unless the table is known to be unchanged, it must not commit.
+     *
+     * @param change says what has changed, or null
+     */
+    void requireUnaltered(ChxaConnection.Call<String> change) throws SQLException {
+        try {
+            String what = change.run();
+            if (what != null) {
+                throw new SQLException("a table was altered during an INSERT: " + what, "40001");
+            }
+        } catch (SQLException | RuntimeException e) {
+            fail(String.valueOf(e.getMessage()));
+            throw e;
+        }
+    }
+
     synchronized void fail(String why) {
         failure = failure == null ? why : failure;
     }
