@@ -2,43 +2,51 @@
 package chxa.connect;
 
 import chxa.client.ClickHouseType;
-import chxa.client.Route;
 import chxa.client.TableSchema;
 import java.math.BigInteger;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Supplier;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
 import org.apache.kafka.connect.errors.ConnectException;
 import org.apache.kafka.connect.errors.DataException;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
 /** The columns of a table that say which row a change event replaces, and whether it deletes it. Thread-safe. */
 final class ChangeColumns {
+    private static final Logger LOG = LoggerFactory.getLogger(ChangeColumns.class);
     private static final String VERSION = "_version";
     private static final String DELETED = "is_deleted";
-    private static final String LITERAL = "'(?:[^'\\\\]|\\\\.)*'";
     private static final String NAME = "(`[^`]+`|[\\w.]+)";
-    private static final Pattern ENGINE =
-        Pattern.compile("\\w*ReplacingMergeTree\\((?:" + LITERAL + ", )*" + NAME + "(?:, " + NAME + ")?\\)");
+    private static final Pattern ENGINE = Pattern.compile(
+        "\\w*ReplacingMergeTree\\((?:" + Destinations.LITERAL + ", )*" + NAME + "(?:, " + NAME + ")?\\)");
 
     private final String table;
     private final List<String> versions = new ArrayList<>(); // these get the position in the log
     private final String engineVersion; // the column that ClickHouse compares; null: the table has none
     private final boolean engineVersionHasDefault;
     private final String deleted; // null: the table has none
-    private final SortingKey key;
-    private final boolean isPartitioned;
+    private final boolean isLog; // it stores a delete as one more row
+    private final Set<String> required = new HashSet<>(); // fields of the source whose null becomes a zero
+    private final List<SortingKey> keys = new ArrayList<>(); // of the tables that replace rows and get the deletes
+    private final Set<String> unchecked; // why there may be more of them
+    private final Set<String> warnings = ConcurrentHashMap.newKeySet();
+    private volatile SortingKey.OldRows oldRows = SortingKey.OldRows.UNKNOWN;
 
-    /** route: of a Distributed table, whose shards have the engine and the key; else null. */
-    ChangeColumns(TableSchema schema, Route route) {
+    ChangeColumns(TableSchema schema, Destinations destinations) {
         table = schema.name();
         Map<String, ClickHouseType> columns = schema.columns();
-        String clauses = route == null ? schema.engineFull() : route.engineFull();
-        isPartitioned = clauses.contains(" PARTITION BY ");
-        Matcher engine = ENGINE.matcher(clauses);
+        Destination.Definition stored = destinations.all.get(schema.isDistributed() ? 1 : 0).table;
+        isLog = !stored.engine.matches(".*ReplacingMergeTree|Null");
+        Matcher engine = ENGINE.matcher(stored.engineFull);
         engineVersion = engine.lookingAt() ? unquoted(engine.group(1)) : null;
         engineVersionHasDefault = schema.hasDefault(engineVersion);
         boolean hasBoth = engineVersion != null && engine.group(2) != null;
@@ -51,11 +59,32 @@ final class ChangeColumns {
         }
         deleted = hasBoth && columns.containsKey(unquoted(engine.group(2))) ? unquoted(engine.group(2))
             : columns.containsKey(DELETED) ? DELETED : null;
-        key = new SortingKey(schema, route);
+        columns.forEach((name, type) -> {
+            if (!type.name().equals("Nullable") && !schema.hasDefault(name) && !versions.contains(name)
+                && !name.equals(deleted)) {
+                required.add(name);
+            }
+        });
+        for (Destination one : destinations.all) {
+            if (one.table.engine.endsWith("ReplacingMergeTree")
+                && (!one.isBehindView || deleted != null && one.gets(deleted))) {
+                Matcher its = ENGINE.matcher(one.table.engineFull);
+                keys.add(new SortingKey(one, its.lookingAt() && its.group(2) != null, this::warn));
+            }
+        }
+        unchecked = destinations.unknown;
     }
 
     List<Object> names() {
-        return Arrays.asList(versions, engineVersion, deleted, isPartitioned, key.names());
+        return Arrays.asList(versions, engineVersion, deleted, isLog, unchecked,
+            keys.stream().map(SortingKey::names).collect(Collectors.toList()));
+    }
+
+    /** Once, of a loss that the events do not prove. */
+    private void warn(String text) {
+        if (warnings.add(text)) {
+            LOG.warn("{}", text);
+        }
     }
 
     private static String unquoted(String name) {
@@ -63,32 +92,73 @@ final class ChangeColumns {
     }
 
     /**
-     * The delete of the row that an update leaves behind under another sorting key; null if there is none.
+     * Checks that the event reaches its row in each table that is a copy of the source. Returns the delete of the row
+     * that an update leaves behind under another sorting key; null if there is none.
      *
      * @param fields of the event's row, before {@link #fill}
      * @param before makes the fields of the old row
      */
-    Map<String, Object> oldRow(Map<String, Object> fields, ChangeEvent event, Supplier<Map<String, Object>> before) {
-        // A table that is sorted by its version is meant to keep every version.
-        if (!event.isUpdate() || key.columns().contains(engineVersion) || key.columns().contains(VERSION)) {
+    Map<String, Object> reach(Map<String, Object> fields, ChangeEvent event, Supplier<Map<String, Object>> before,
+        LiveRows live) {
+        for (SortingKey key : keys) {
+            if (!key.destination.isBehindView && key.lacksPrimaryKey(fields, event) && key.engineDeletes
+                && !live.add(event, key.values(fields))) {
+                throw new ConnectException("two rows of the source have the same ORDER BY in " + table + ", so one "
+                    + "would replace the other. Add the primary key " + event.primaryKey() + " to it. To keep only the "
+                    + "latest row of each group, leave " + deleted + " out of the engine's arguments");
+            }
+        }
+        if (!event.isUpdate() && !event.isDelete()) {
             return null;
         }
-        SortingKey.Move move = key.move(fields, event);
-        if (move == SortingKey.Move.NO) {
+        unchecked.forEach(why -> warn(table + ": updates and deletes may miss their rows in other tables: " + why));
+        List<SortingKey> copies = new ArrayList<>(keys);
+        copies.removeIf(key -> key.destination.isBehindView && !key.isCopy(fields, event, versionFields()));
+        if (event.isDelete()) {
+            if (deleted != null) {
+                copies.forEach(key -> key.checkDelete(fields, event, required, oldRows));
+            }
             return null;
         }
-        if (deleted == null && move == SortingKey.Move.YES) {
-            throw new ConnectException("an update changes a column in the ORDER BY of " + table + ", which cannot "
-                + "store the delete of the old row: add the column is_deleted UInt8");
+        oldRows = event.before() == null ? SortingKey.OldRows.NOT_LOGGED : SortingKey.OldRows.LOGGED;
+        return oldRow(fields, event, before, copies);
+    }
+
+    /** A table that is sorted by one of these is meant to keep every version. */
+    private List<String> versionFields() {
+        return Arrays.asList(engineVersion, VERSION);
+    }
+
+    private Map<String, Object> oldRow(Map<String, Object> fields, ChangeEvent update,
+        Supplier<Map<String, Object>> before, List<SortingKey> copies) {
+        SortingKey moved = null;
+        boolean isCertain = false;
+        boolean keepsAll = isLog;
+        boolean mayTie = false;
+        for (SortingKey key : copies) {
+            SortingKey.Move move = key.move(fields, update, versionFields());
+            if (move == SortingKey.Move.YES || move == SortingKey.Move.PERHAPS && !isCertain) {
+                moved = key;
+                isCertain = move == SortingKey.Move.YES;
+            }
+            keepsAll |= move == SortingKey.Move.KEPT;
+            mayTie |= move != SortingKey.Move.YES && key.isPartitioned();
         }
-        if (deleted == null) {
-            key.warn("an update may have changed the ORDER BY of its row, and the old row then stays. Add the column "
-                + "is_deleted UInt8");
+        if (moved == null) {
+            return null;
+        }
+        if (deleted == null || keepsAll) {
+            String why = " the ORDER BY of its row in " + moved.destination.table.name + ", and " + table + " cannot "
+                + "store the delete of the old row: " + (keepsAll ? "it keeps every event. Order the view's target by "
+                + "the primary key only" : "add the column is_deleted UInt8");
+            if (isCertain) {
+                throw new ConnectException("an update changes" + why);
+            }
+            warn("an update may have changed" + why);
             return null;
         }
         // If the key is the same, the delete must lose against the new row. Between partitions, a tie is not enough.
-        BigInteger version = move == SortingKey.Move.YES || !isPartitioned ? event.version()
-            : event.version().subtract(BigInteger.ONE).max(BigInteger.ZERO);
+        BigInteger version = mayTie ? update.version().subtract(BigInteger.ONE).max(BigInteger.ZERO) : update.version();
         Map<String, Object> old = before.get();
         versions.stream().filter(name -> !fields.containsKey(name)).forEach(name -> old.put(name, version));
         old.put(deleted, 1);
@@ -102,11 +172,6 @@ final class ChangeColumns {
                 + "overwrite. Mark deletes in another column: ReplacingMergeTree(_version, _deleted)");
         }
         boolean sourceHasVersion = fields.containsKey(engineVersion);
-        if (!event.isDelete()) {
-            key.checkRow(fields, event);
-        } else if (deleted != null) {
-            key.checkDelete(fields, event, column -> versions.contains(column) || column.equals(deleted));
-        }
         for (String version : versions) {
             // The source may have a version of its own. Its null must stay below the numbers that follow it.
             if (!fields.containsKey(version) || event.isDelete()) {
@@ -119,7 +184,7 @@ final class ChangeColumns {
             throw new ConnectException(table + " cannot store a delete: add the column is_deleted UInt8");
         }
         if (event.isDelete() && sourceHasVersion && isOldest(fields.get(engineVersion))
-            && event.hasValuesOnlyIn(key.columns())) {
+            && event.hasValuesOnlyIn(keys.get(0).fields())) {
             throw new DataException("the delete lacks " + engineVersion + ", which is the version in the table's "
                 + "engine, so the row would stay. In PostgreSQL, set REPLICA IDENTITY FULL on the table, or use "
                 + "ReplacingMergeTree(_version, is_deleted)");

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.connect;
 
+import chxa.client.Json;
 import java.math.BigInteger;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
@@ -13,6 +14,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
 import org.apache.kafka.connect.data.Field;
 import org.apache.kafka.connect.data.Struct;
 import org.apache.kafka.connect.errors.DataException;
@@ -25,13 +27,18 @@ final class ChangeEvent {
     /** As text: a number, a UUID or a time of zeros, an empty JSON object, a zero in Base64, or the epoch. */
     private static final Pattern ZERO = Pattern.compile("[-0.:Z]*|\\{}|AA==|1970-01-01[-+0.:TZ ]*");
 
+    /** A field in the text that StringConverter writes for a structure: {@code Struct{shop=1,id=2}}. */
+    private static final Pattern FIELD_AS_TEXT = Pattern.compile("[{,]([^,=]+)=");
+
     private final Object envelope;
     private final Object key;
     private final String operation;
+    private Set<String> primaryKey; // null: not yet needed
 
     ChangeEvent(Object key, Object envelope) {
         this.envelope = envelope;
-        this.key = key;
+        boolean isBytes = key instanceof byte[] || key instanceof ByteBuffer;
+        this.key = isBytes ? new String(Values.bytes(key), StandardCharsets.UTF_8) : key;
         operation = String.valueOf(get(envelope, "op"));
     }
 
@@ -79,10 +86,37 @@ final class ChangeEvent {
         return !Objects.deepEquals(old, exact(row(), name)) && !(isZero(old) && primaryKey().contains(name));
     }
 
-    /** The fields of the record's key; none if that has no fields, or others than the row. */
+    /** The record's key. It is equal for the events of one row. */
+    Object key() {
+        return key;
+    }
+
+    /** The fields of the record's key, also if it came as text; none if it has no fields, or others than the row. */
     Set<String> primaryKey() {
-        Set<String> names = names(key);
-        return names.isEmpty() || names(row()).containsAll(names) ? names : Set.of();
+        if (primaryKey == null) {
+            Set<String> names = key instanceof String && ((String) key).startsWith("Struct{")
+                ? FIELD_AS_TEXT.matcher((String) key).results().map(field -> field.group(1)).collect(Collectors.toSet())
+                : names(parsedKey());
+            primaryKey = names.isEmpty() || names(row()).containsAll(names) ? names : Set.of();
+        }
+        return primaryKey;
+    }
+
+    /** The primary key. If the record's key is a single value, the fields that have it. */
+    Set<String> fieldsOfKey() {
+        Object value = primaryKey().isEmpty() ? parsedKey() : null;
+        return isZero(value) ? primaryKey() : names(row()).stream()
+            .filter(name -> value.toString().equals(String.valueOf(exact(row(), name)))).collect(Collectors.toSet());
+    }
+
+    /** Text may be what JsonConverter has written, with or without a schema. */
+    private Object parsedKey() {
+        try {
+            Object value = key instanceof String ? Json.parse("{\"key\":" + key + "}").get("key") : key;
+            return names(value).equals(Set.of("schema", "payload")) ? get(value, "payload") : value;
+        } catch (IllegalArgumentException e) {
+            return key;
+        }
     }
 
     /** By default, it logs only the primary key of a deleted row. */
@@ -90,19 +124,23 @@ final class ChangeEvent {
         return get(get(envelope, "source"), "lsn") instanceof Number;
     }
 
+    boolean hasSchema() {
+        return envelope instanceof Struct;
+    }
+
     /**
-     * Whether the row's other fields have only what Debezium sends for a column that the database has not logged: a
-     * null, a zero, or the column's default.
+     * Whether a field of the row has what Debezium sends for a column that the database has not logged: a null, a zero,
+     * or the column's default. Only a schema tells the default.
      */
+    boolean isPlaceholder(String name) {
+        Object value = get(row(), name);
+        return isZero(value) || row() instanceof Struct
+            && Objects.deepEquals(value, ((Struct) row()).schema().field(name).schema().defaultValue());
+    }
+
+    /** Whether the row's other fields have only placeholders. */
     boolean hasValuesOnlyIn(Set<String> names) {
-        Object row = row();
-        if (row instanceof Map) {
-            return ((Map<?, ?>) row).entrySet().stream()
-                .allMatch(field -> names.contains(field.getKey()) || isZero(field.getValue()));
-        }
-        Struct struct = (Struct) row;
-        return struct.schema().fields().stream().allMatch(field -> names.contains(field.name())
-            || isZero(struct.get(field)) || Objects.deepEquals(struct.get(field), field.schema().defaultValue()));
+        return names(row()).stream().allMatch(name -> names.contains(name) || isPlaceholder(name));
     }
 
     /** Null, or the empty value of its type. */

@@ -118,6 +118,7 @@ final class Loader {
         private final boolean goesOn = reporter != null || options.skipsBadRecords; // after a bad record
         private final Map<String, Table> byTopic = new HashMap<>();
         private final Map<Table, JsonRow> encoders = new HashMap<>();
+        private final Map<String, LiveRows> live = new HashMap<>(); // by topic
         private final Map<Insert, Batch<Integer>> batches = new LinkedHashMap<>(); // a row's tag is its record's index
         private final SortedMap<Integer, Exception> bad = new TreeMap<>(); // by index
         private int skipped;
@@ -156,7 +157,7 @@ final class Loader {
             JsonRow json = encoders.computeIfAbsent(table, key -> new JsonRow(key.schema));
             Batch<Integer> batch = batches.computeIfAbsent(table.insert(record), Batch::new);
             try {
-                byte[] row = table.row(record, json);
+                byte[] row = table.row(record, json, live.computeIfAbsent(record.topic(), topic -> new LiveRows()));
                 if (row == null) {
                     skipped++;
                 } else {

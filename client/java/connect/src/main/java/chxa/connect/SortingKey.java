@@ -1,93 +1,111 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.connect;
 
-import chxa.client.Route;
 import chxa.client.SqlText;
-import chxa.client.TableSchema;
-import java.util.HashMap;
+import java.util.ArrayList;
+import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
-import java.util.function.Predicate;
+import java.util.function.Consumer;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
-import java.util.stream.Stream;
 import org.apache.kafka.connect.errors.DataException;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
- * Whether a change event reaches the row that it changes. ClickHouse finds that row by the table's ORDER BY, and the
- * source by its primary key, and the two may differ. Thread-safe.
+ * Whether a change event reaches the row that it changes, in one ReplacingMergeTree. ClickHouse finds that row by the
+ * table's ORDER BY, and the source by its primary key, and the two may differ. Thread-safe.
  */
 final class SortingKey {
-    private static final Logger LOG = LoggerFactory.getLogger(SortingKey.class);
-    private static final Pattern LITERAL = Pattern.compile("'(?:[^'\\\\]|\\\\.)*+'");
+    static final String ADVICE = ". In PostgreSQL, set REPLICA IDENTITY FULL on the table";
     private static final Pattern TTL = Pattern.compile(" TTL (.*?)(?: SETTINGS |$)");
     /** These rules do not remove every row that has expired. */
     private static final Pattern KEEPS_ROWS = Pattern.compile(" (TO DISK|TO VOLUME|RECOMPRESS|WHERE) ");
-    private static final String ADVICE = ". In PostgreSQL, set REPLICA IDENTITY FULL on the table";
 
-    private final TableSchema schema;
-    private final boolean replaces;
-    private final boolean feedsOnlyViews;
-    private final List<String> elements; // the expressions of ORDER BY
-    private final Set<String> columns; // that they name
+    final Destination destination;
+    /** Whether the engine names the mark of a delete, as that of a copy of the source does. */
+    final boolean engineDeletes;
+    private final Consumer<String> warn;
+    private final List<Set<String>> elements = new ArrayList<>(); // of ORDER BY: the columns that each one names
+    private final Set<String> columns = new LinkedHashSet<>(); // all of these
+    private final Set<String> bare; // the fields that are elements themselves
     private final Set<String> expiring = new LinkedHashSet<>(); // the columns by which a TTL removes rows
-    private final Map<String, Set<String>> inputs = new HashMap<>(); // by column: those that its expression names
-    private final Set<String> warnings = ConcurrentHashMap.newKeySet();
 
-    /** Whether an update gives its row another key. */
-    enum Move { NO, PERHAPS, YES }
+    /** Whether an update gives its row another key. KEPT: the table is a history, and keeps the old row. */
+    enum Move { NO, KEPT, PERHAPS, YES }
 
-    /** route: of a Distributed table, whose shards have the engine and the key; else null. */
-    SortingKey(TableSchema schema, Route route) {
-        this.schema = schema;
-        String engine = route == null ? schema.engine() : route.engine();
-        replaces = engine.endsWith("ReplacingMergeTree");
-        feedsOnlyViews = engine.equals("Null");
-        String key = !replaces ? "" : route == null ? schema.sortingKey() : route.sortingKey();
-        elements = SqlText.elements(key);
-        columns = namedIn(key);
-        schema.expressions().forEach((column, expression) -> inputs.put(column, namedIn(expression)));
-        String clauses = route == null ? schema.engineFull() : route.engineFull();
-        Matcher ttl = TTL.matcher(LITERAL.matcher(clauses).replaceAll("''"));
-        if (replaces && ttl.find() && !ttl.group(1).contains(" GROUP BY ")) {
-            SqlText.elements(ttl.group(1)).stream().filter(rule -> !KEEPS_ROWS.matcher(rule).find())
-                .forEach(rule -> expiring.addAll(namedIn(rule)));
+    /** What the last update has shown of the old rows in PostgreSQL's log. */
+    enum OldRows { UNKNOWN, LOGGED, NOT_LOGGED }
+
+    SortingKey(Destination destination, boolean engineDeletes, Consumer<String> warn) {
+        this.engineDeletes = engineDeletes;
+        this.destination = destination;
+        this.warn = text -> warn.accept(destination.table.name + ": " + text);
+        Destination.Definition table = destination.table;
+        SqlText.split(table.sortingKey).forEach(element -> elements.add(table.namedIn(element)));
+        elements.forEach(columns::addAll);
+        bare = fields(new HashSet<>(SqlText.elements(table.sortingKey)));
+        Matcher ttl = TTL.matcher(Destinations.LITERAL.matcher(table.engineFull).replaceAll("''"));
+        if (ttl.find() && !ttl.group(1).contains(" GROUP BY ")) {
+            SqlText.split(ttl.group(1)).stream().filter(rule -> !KEEPS_ROWS.matcher(rule).find())
+                .forEach(rule -> expiring.addAll(table.namedIn(rule)));
         }
     }
 
-    private Set<String> namedIn(String expression) {
-        return Stream.concat(schema.columns().keySet().stream(), schema.expressions().keySet().stream())
-            .filter(column -> SqlText.names(expression, column)).collect(Collectors.toCollection(LinkedHashSet::new));
+    private Set<String> fields(Set<String> of) {
+        return of.stream().map(destination::field).filter(Objects::nonNull)
+            .collect(Collectors.toCollection(LinkedHashSet::new));
     }
 
-    /** The columns that ORDER BY names; none if the table does not replace rows. */
-    Set<String> columns() {
-        return columns;
+    /** The fields that ORDER BY names, perhaps by other names. */
+    Set<String> fields() {
+        return fields(columns);
+    }
+
+    /** The row's values of those; null if the key may have another value for the same ones. */
+    List<Object> values(Map<String, Object> fields) {
+        List<Object> values = new ArrayList<>();
+        columns.forEach(column -> values.add(fields.get(destination.field(column))));
+        return values.contains(null) ? null : values;
+    }
+
+    boolean isPartitioned() {
+        return destination.table.engineFull.contains(" PARTITION BY ");
     }
 
     /** Equal for two tables that treat events alike. */
     List<Object> names() {
-        return List.of(elements, columns, expiring, inputs);
+        return List.of(destination.names(), elements, bare, expiring, isPartitioned(), engineDeletes);
     }
 
-    /** The fields of an event from which these columns get their values, also through defaults and expressions. */
-    private Set<String> sources(Set<String> of, Map<String, Object> fields) {
-        Set<String> found = new LinkedHashSet<>();
-        of.forEach(column -> follow(column, fields, found));
-        found.retainAll(fields.keySet());
-        return found;
-    }
-
-    private void follow(String column, Map<String, Object> fields, Set<String> found) {
-        if (found.add(column) && fields.get(column) == null) {
-            inputs.getOrDefault(column, Set.of()).forEach(input -> follow(input, fields, found));
+    /** Other columns may be unique as well, so this alone proves no loss. */
+    boolean lacksPrimaryKey(Map<String, Object> fields, ChangeEvent event) {
+        boolean lacks = !destination.sources(columns, fields).containsAll(event.primaryKey());
+        if (lacks) {
+            warn.accept("its ORDER BY lacks a column of the source's primary key. Rows that differ only there replace "
+                + "each other");
         }
+        return lacks;
+    }
+
+    /** A view's target may also be a history, or have the latest row of each group. Then events go in as they are. */
+    boolean isCopy(Map<String, Object> fields, ChangeEvent event, List<String> versions) {
+        Set<String> primary = event.primaryKey();
+        Set<String> sources = destination.sources(columns, fields);
+        if (fields().stream().anyMatch(versions::contains)) {
+            return false;
+        }
+        if (!primary.isEmpty() && sources.containsAll(primary)
+            && (primary.containsAll(sources) || engineDeletes && behind(primary).isEmpty())) {
+            return true;
+        }
+        warn.accept("updates and deletes may miss their rows in this target of a view. If it is meant as a copy of the "
+            + "source, end its ORDER BY with the primary key, name the mark of a delete in its engine, and keep the "
+            + "records' keys");
+        return false;
     }
 
     /**
@@ -97,82 +115,74 @@ final class SortingKey {
     private Set<String> behind(Set<String> primary) {
         Set<String> before = new LinkedHashSet<>();
         for (int i = 0; i < elements.size(); i++) {
-            if (primary.isEmpty() ? i == elements.size() - 1 : before.containsAll(primary)) {
+            if (primary.isEmpty() ? i == elements.size() - 1 : fields(before).containsAll(primary)) {
                 break;
             }
-            before.addAll(namedIn(elements.get(i)));
+            before.addAll(elements.get(i));
         }
         return columns.stream().filter(column -> !before.contains(column)).collect(Collectors.toSet());
     }
 
-    Move move(Map<String, Object> fields, ChangeEvent update) {
-        Set<String> sources = sources(columns, fields);
+    Move move(Map<String, Object> fields, ChangeEvent update, List<String> versions) {
+        if (fields().stream().anyMatch(versions::contains)) {
+            return Move.KEPT;
+        }
+        Set<String> sources = destination.sources(columns, fields);
+        Set<String> primary = update.primaryKey();
         if (update.before() == null) {
-            Set<String> primary = update.primaryKey();
             if (!primary.isEmpty() && !primary.containsAll(sources)) {
-                warn("its ORDER BY has more than the source's primary key, and updates come without the old row. If "
-                    + "one changes such a column, the old row stays" + ADVICE);
+                warn.accept("its ORDER BY has more than the source's primary key, and updates come without the old "
+                    + "row. If one changes such a column, the old row stays" + ADVICE);
             }
             return Move.NO;
         }
-        sources.removeIf(column -> !update.changes(column));
-        if (!sources.isEmpty() && sources(behind(update.primaryKey()), fields).stream().anyMatch(sources::contains)) {
-            warn("an update has changed a column behind the source's primary key in its ORDER BY. The old row stays, "
-                + "for such a table may be meant to keep every version. If it is not, order by the primary key only");
+        sources.removeIf(field -> !update.changes(field));
+        if (sources.isEmpty()) {
             return Move.NO;
         }
-        return sources.isEmpty() ? Move.NO : sources.stream().anyMatch(elements::contains) ? Move.YES : Move.PERHAPS;
-    }
-
-    /** Other columns may be unique as well, so this cannot be refused. */
-    void checkRow(Map<String, Object> fields, ChangeEvent event) {
-        if (replaces && !sources(columns, fields).containsAll(event.primaryKey())) {
-            warn("its ORDER BY lacks a column of the source's primary key. Rows that differ only there replace each "
-                + "other");
+        if (destination.sources(behind(primary), fields).stream().anyMatch(sources::contains)) {
+            warn.accept("an update has changed a column behind the source's primary key in its ORDER BY. The old row "
+                + "stays, for such a table may be meant to keep every version. If it is not, order by the primary key "
+                + "only");
+            return Move.KEPT;
         }
+        return sources.stream().anyMatch(bare::contains) ? Move.YES : Move.PERHAPS;
     }
 
     /**
-     * @param filled the columns that the connector fills itself
+     * @param required the fields whose null becomes a zero
      * @throws DataException if the delete would hit another row, or expire before its own
      */
-    void checkDelete(Map<String, Object> fields, ChangeEvent delete, Predicate<String> filled) {
-        for (String column : columns) {
-            if (fields.get(column) == null && needsValue(column) && !filled.test(column)) {
-                throw new DataException("the delete lacks " + column + ", which is in the table's ORDER BY" + ADVICE);
+    void checkDelete(Map<String, Object> fields, ChangeEvent delete, Set<String> required, OldRows oldRows) {
+        String owner = destination.isBehindView ? destination.table.name + "'s " : "the table's ";
+        for (String field : fields()) {
+            if (fields.get(field) == null && required.contains(field)) {
+                throw new DataException("the delete lacks " + field + ", which is in " + owner + "ORDER BY" + ADVICE);
             }
         }
-        Set<String> logged = delete.primaryKey().isEmpty() ? columns : delete.primaryKey();
-        if (!delete.isOfPostgres() || !delete.hasValuesOnlyIn(logged)) {
+        if (!delete.isOfPostgres()) {
             return;
         }
-        for (String column : sources(columns, fields)) {
-            if (!logged.contains(column)) {
-                throw new DataException("the delete lacks " + column + ", on which the table's ORDER BY depends, so "
-                    + "the row would stay" + ADVICE + ", or order by the primary key only");
+        Set<String> sorting = destination.sources(columns, fields);
+        Set<String> needed = destination.sources(expiring, fields);
+        needed.removeIf(field -> fields.get(field) == null && !required.contains(field));
+        needed.addAll(sorting);
+        Set<String> primary = delete.fieldsOfKey();
+        Set<String> logged = primary.isEmpty() ? fields() : primary;
+        for (String field : needed) {
+            boolean isLeftOut = !primary.isEmpty() && oldRows == OldRows.NOT_LOGGED && delete.isPlaceholder(field);
+            if (!logged.contains(field) && (isLeftOut || delete.hasValuesOnlyIn(logged))) {
+                throw new DataException("the delete lacks " + field + ", on which " + owner + (sorting.contains(field)
+                    ? "ORDER BY depends, so the row would stay" + ADVICE + ", or order by the primary key only"
+                    : "TTL depends, so the delete would expire and the row would come back" + ADVICE));
             }
         }
-        for (String column : sources(expiring, fields)) {
-            if (!logged.contains(column) && (fields.get(column) != null || needsValue(column))) {
-                throw new DataException("the delete lacks " + column + ", on which the table's TTL depends, so the "
-                    + "delete would expire and the row would come back" + ADVICE);
-            }
-        }
-        if (feedsOnlyViews) {
-            warn("deletes have only the primary key. They miss their rows in a view's target that is ordered by other "
-                + "columns" + ADVICE);
-        }
-    }
-
-    private boolean needsValue(String column) {
-        return schema.columns().containsKey(column) && !schema.columns().get(column).name().equals("Nullable")
-            && !schema.hasDefault(column);
-    }
-
-    /** Once, of a loss that the events do not prove. */
-    void warn(String text) {
-        if (warnings.add(text)) {
-            LOG.warn("{}: {}", schema.name(), text);
+        // Without a schema, any value may be the column's default. A single field is taken to be the primary key.
+        boolean mayBeDefault = !delete.hasSchema() && (!primary.isEmpty() || needed.size() > 1);
+        if (oldRows != OldRows.LOGGED && needed.stream().anyMatch(field -> !primary.contains(field)
+            && (mayBeDefault || primary.isEmpty() && delete.isPlaceholder(field)))) {
+            warn.accept("deletes may have only the primary key, and then miss their rows. The connector can tell that "
+                + "only if the events have schemas, and the records have keys" + ADVICE);
         }
     }
 }

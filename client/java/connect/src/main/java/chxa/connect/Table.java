@@ -4,7 +4,6 @@ package chxa.connect;
 import chxa.client.ClickHouseType;
 import chxa.client.Insert;
 import chxa.client.JsonRow;
-import chxa.client.Route;
 import chxa.client.TableSchema;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
@@ -38,6 +37,8 @@ final class Table {
     final Insert wholeTable;
     /** Those that are known to suit its change events. Nodes may differ. */
     final Set<String> checkedLayouts = ConcurrentHashMap.newKeySet();
+    /** See {@link Destinations#definitionsQuery}; null: the records are no change events. */
+    final String definitionsQuery;
     private final Options options;
     private final Map<String, ClickHouseType> columns;
     private final Insert fieldsInsert;
@@ -45,8 +46,8 @@ final class Table {
     private final Values values;
     private final ChangeColumns changeColumns; // null: the records are no change events
 
-    /** route: of a Distributed table that takes change events; else null. */
-    Table(TableSchema schema, Route route, Options options) {
+    /** destinations: null if the records are no change events. */
+    Table(TableSchema schema, Destinations destinations, Options options) {
         this.schema = schema;
         this.options = options;
         columns = schema.columns();
@@ -60,7 +61,8 @@ final class Table {
         textInsert = options.textFormat == TextFormat.JSON ? fieldsInsert
             : Insert.of(schema, List.of(), options.textFormat.format, parameters);
         values = new Values(options.exactNumbers);
-        changeColumns = options.debezium ? new ChangeColumns(schema, route) : null;
+        changeColumns = options.debezium ? new ChangeColumns(schema, destinations) : null;
+        definitionsQuery = options.debezium ? destinations.definitionsQuery() : null;
     }
 
     /** Whether both have the same columns for a change event's version, its delete and its key. */
@@ -78,14 +80,15 @@ final class Table {
      *
      * @throws DataException if it does not fit
      */
-    byte[] row(SinkRecord record, JsonRow json) {
+    byte[] row(SinkRecord record, JsonRow json, LiveRows live) {
         Object value = record.value();
         try {
             if (isText(value)) {
                 return options.textFormat.lines(
                     value instanceof String ? ((String) value).getBytes(StandardCharsets.UTF_8) : Values.bytes(value));
             }
-            return options.debezium && ChangeEvent.is(value) ? change(new ChangeEvent(record.key(), value), json)
+            return options.debezium && ChangeEvent.is(value)
+                ? change(new ChangeEvent(record.key(), value), json, live)
                 : json.encode(fields(record.valueSchema(), value));
         } catch (IllegalArgumentException e) {
             throw new DataException(e.getMessage(), e);
@@ -96,14 +99,14 @@ final class Table {
         return value instanceof String || value instanceof byte[] || value instanceof ByteBuffer;
     }
 
-    private byte[] change(ChangeEvent event, JsonRow json) {
+    private byte[] change(ChangeEvent event, JsonRow json, LiveRows live) {
         Object row = event.row();
         if (row == null) {
             return null;
         }
         Map<String, Object> fields = fields(null, row);
         ChangeEvent.requireAvailable(fields);
-        Map<String, Object> old = changeColumns.oldRow(fields, event, () -> fields(null, event.before()));
+        Map<String, Object> old = changeColumns.reach(fields, event, () -> fields(null, event.before()), live);
         changeColumns.fill(fields, event);
         byte[] line = json.encode(fields);
         if (old == null) {

@@ -67,22 +67,24 @@ final class Tables {
         } else if (options.debezium && options.hasSeveralNodes) {
             requireReplicas(schema);
         }
-        return new Table(schema, route, options);
+        boolean followsViews = !"skip".equals(options.parameters.get("views"));
+        return new Table(schema, options.debezium ? new Destinations(client, name, schema, route, followsViews) : null,
+            options);
     }
 
     /**
-     * After change events were staged: a table that has got another engine, key or route must pass the checks again.
+     * After change events were staged: a table that has got another engine, key, route or view is checked again.
      *
      * @throws IOException if the rows must be made again
      */
     void checkLayout(String topic, Table table, BatchWriter writer) throws IOException {
-        String layout = writer.layout(table.schema);
+        String layout = writer.layout(table.schema) + writer.query(table.definitionsQuery);
         if (table.checkedLayouts.contains(layout)) {
             return;
         }
         if (!read(name(topic)).marksChangesAs(table)) {
             forget(table);
-            throw new IOException("the engine or the key of " + table.schema.name() + " has changed");
+            throw new IOException("the engine, the key or a view of " + table.schema.name() + " has changed");
         }
         table.checkedLayouts.add(layout);
     }

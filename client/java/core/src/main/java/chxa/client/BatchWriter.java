@@ -172,6 +172,11 @@ public final class BatchWriter implements Closeable {
         return table.layout(client.within(transaction), transaction == null ? null : transaction.ownerUrl());
     }
 
+    /** As {@link ChxaClient#query}, at the node of the open transaction. */
+    public String query(String statement) throws ChxaException {
+        return client.within(transaction).query(transaction == null ? null : transaction.ownerUrl(), statement).body;
+    }
+
     /** Rows that are too much for one INSERT go in halves. */
     private void stage(Batch<?> batch, int from, int to) throws ChxaException {
         if (from == to) {

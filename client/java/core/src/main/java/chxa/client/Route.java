@@ -71,6 +71,11 @@ public final class Route {
         return placement;
     }
 
+    /** The database and the name of the shards' table. */
+    public List<String> table() {
+        return List.of(route.text("database"), route.text("table"));
+    }
+
     /** Of the shards' table, without its arguments: {@code ReplacingMergeTree}. */
     public String engine() {
         return route.object("local").text("engine");

@@ -21,12 +21,17 @@ public final class SqlText {
     }
 
     /** The text without the quotes of its names. */
-    static String bare(String text) {
+    public static String bare(String text) {
         return text.replaceAll("\\\\(.)|`", "$1").trim();
     }
 
     /** The expressions of a list, without the quotes of their names. */
     public static List<String> elements(String list) {
+        return split(list).stream().map(SqlText::bare).collect(Collectors.toList());
+    }
+
+    /** The expressions of a list, as they are written. */
+    public static List<String> split(String list) {
         List<String> elements = new ArrayList<>();
         int depth = 0;
         int begin = 0;
@@ -36,11 +41,11 @@ public final class SqlText {
             } else if (token.group().matches("[)\\]]")) {
                 depth--;
             } else if (depth == 0 && token.group().equals(",")) {
-                elements.add(bare(list.substring(begin, token.start())));
+                elements.add(list.substring(begin, token.start()).trim());
                 begin = token.end();
             }
         }
-        elements.add(bare(list.substring(begin)));
+        elements.add(list.substring(begin).trim());
         return elements;
     }
 

@@ -107,7 +107,8 @@ public final class TableSchema {
             null, cause);
     }
 
-    static String literal(String text) {
+    /** The text as a string of SQL, in quotes. */
+    public static String literal(String text) {
         return "'" + text.replace("\\", "\\\\").replace("'", "\\'") + "'";
     }
 

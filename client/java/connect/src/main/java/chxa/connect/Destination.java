@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.connect;
+
+import chxa.client.SqlText;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.stream.Collectors;
+
+/** A table that the rows of an INSERT reach, and the fields of which it makes its columns. Immutable. */
+final class Destination {
+    final Definition table;
+    final boolean isBehindView;
+    private final Destination from; // null: the INSERT names this table
+    private final Map<String, Set<String>> inputs = new HashMap<>(); // by column: those that its expression names
+    private final Map<String, Set<String>> fed = new HashMap<>(); // by column: those of from that fill it
+    private final Map<String, String> copied = new HashMap<>(); // likewise, if the value stays as it is
+    private final Set<String> filtered; // the columns of from by which a view selects rows
+
+    /** What ClickHouse shows of a table. */
+    static final class Definition {
+        String name;
+        String engine;
+        String engineFull;
+        String sortingKey;
+        /** Those that {@code SELECT *} has. */
+        final Set<String> ordinary = new LinkedHashSet<>();
+        /** Of the columns that have a default or are computed. */
+        final Map<String, String> expressions = new HashMap<>();
+
+        Set<String> columns() {
+            Set<String> all = new LinkedHashSet<>(ordinary);
+            all.addAll(expressions.keySet());
+            return all;
+        }
+
+        Set<String> namedIn(String expression) {
+            return columns().stream().filter(column -> SqlText.names(expression, column))
+                .collect(Collectors.toCollection(LinkedHashSet::new));
+        }
+    }
+
+    /**
+     * @param feed by column: an expression of the columns of from, and of the other names in this map
+     * @param filter a view's condition, or empty; null: there is no view between the two
+     */
+    Destination(Definition table, Destination from, Map<String, String> feed, String filter) {
+        this.table = table;
+        this.from = from;
+        isBehindView = filter != null || from != null && from.isBehindView;
+        table.expressions.forEach((column, expression) -> inputs.put(column, table.namedIn(expression)));
+        for (String column : table.ordinary) {
+            String expression = feed.get(column);
+            if (expression != null) {
+                fed.put(column, readBy(expression, feed, new HashSet<>(Set.of(column))));
+                fed.get(column).stream().filter(SqlText.bare(expression)::equals)
+                    .forEach(same -> copied.put(column, same));
+            }
+        }
+        filtered = filter == null ? Set.of() : readBy(filter, feed, new HashSet<>());
+    }
+
+    /** In a SELECT, an alias hides the column of its name, except in its own expression. */
+    private Set<String> readBy(String expression, Map<String, String> feed, Set<String> within) {
+        Set<String> found = from.table.namedIn(expression);
+        for (Map.Entry<String, String> alias : feed.entrySet()) {
+            if (SqlText.names(expression, alias.getKey()) && within.add(alias.getKey())) {
+                found.remove(alias.getKey());
+                found.addAll(readBy(alias.getValue(), feed, within));
+                within.remove(alias.getKey());
+            }
+        }
+        return found;
+    }
+
+    /** Equal for two that make their columns alike. */
+    List<Object> names() {
+        return List.of(table.name, inputs, fed, copied, filtered);
+    }
+
+    /** The field whose value this column stores as it is; null: there is none. */
+    String field(String column) {
+        return from == null ? column : copied.containsKey(column) ? from.field(copied.get(column)) : null;
+    }
+
+    /** The fields of a row from which these columns get their values, also through defaults and expressions. */
+    Set<String> sources(Set<String> columns, Map<String, Object> fields) {
+        Set<String> found = new LinkedHashSet<>();
+        Set<String> seen = new HashSet<>();
+        columns.forEach(column -> follow(column, fields, seen, found));
+        return found;
+    }
+
+    private void follow(String column, Map<String, Object> fields, Set<String> seen, Set<String> found) {
+        if (!seen.add(column)) {
+            return;
+        }
+        if (fed.containsKey(column)) {
+            found.addAll(from.sources(fed.get(column), fields));
+            return;
+        }
+        if (from == null && fields.containsKey(column)) {
+            found.add(column);
+        }
+        if (from != null || fields.get(column) == null) {
+            inputs.getOrDefault(column, Set.of()).forEach(input -> follow(input, fields, seen, found));
+        }
+    }
+
+    /** Whether rows arrive with this field, whatever its value is. */
+    boolean gets(String field) {
+        Map<String, Object> row = Map.of(field, 1);
+        return !sources(table.columns(), row).isEmpty()
+            && (from == null || from.gets(field) && from.sources(filtered, row).isEmpty());
+    }
+}
