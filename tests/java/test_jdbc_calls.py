@@ -119,7 +119,7 @@ class Altering(Relay):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("case", ["binaryDuringAlter", "binaryForms"])
+@pytest.mark.parametrize("case", ["binaryDuringAlter", "binaryForms", "binarySetters"])
 def test_row_binary_writer(calls, engine, secured_node, case):
     def alter():
         engine.query(f"ALTER TABLE {engine.table('money')} MODIFY COLUMN d Decimal(9, 4)")

@@ -6,7 +6,9 @@ import com.clickhouse.jdbc.ConnectionImpl;
 import com.clickhouse.jdbc.StatementImpl;
 import com.clickhouse.jdbc.WriterStatementImpl;
 import java.io.ByteArrayInputStream;
+import java.io.StringReader;
 import java.math.BigDecimal;
+import java.net.URI;
 import java.net.URLEncoder;
 import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
@@ -299,6 +301,32 @@ public final class Local {
             }
         }
         Setup.expect(stored.subList(0, 2), stored.subList(2, 4));
+    }
+
+    /** The official RowBinary writer ignores these setters, and clearBatch. */
+    static void binarySetters() throws Exception {
+        Setup.run(administrator, "CREATE OR REPLACE TABLE texts (bytes Nullable(String), "
+            + "fixed Nullable(FixedString(3)), stream Nullable(String), reader Nullable(String), "
+            + "url Nullable(String)) ENGINE = MergeTree ORDER BY ()");
+        try (Connection connection = manual(BINARY)) {
+            PreparedStatement insert = connection.prepareStatement("INSERT INTO texts VALUES (?, ?, ?, ?, ?)");
+            Setup.expect(true, insert instanceof WriterStatementImpl);
+            for (boolean isKept : new boolean[] {false, true}) {
+                insert.setBytes(1, new byte[] {0, -1});
+                insert.setBytes(2, new byte[] {-2, 1});
+                insert.setBinaryStream(3, new ByteArrayInputStream(new byte[] {-3, 1}), 1);
+                insert.setCharacterStream(4, new StringReader("\u00e9ab"), 2);
+                insert.setURL(5, URI.create("http://a").toURL());
+                insert.addBatch();
+                if (!isKept) {
+                    insert.clearBatch();
+                }
+            }
+            insert.executeBatch();
+            connection.commit();
+        }
+        Setup.expect(List.of("('00FF','FE0100','FD','C3A961','http://a')"), Setup.column(administrator,
+            "SELECT toString((hex(bytes), hex(fixed), hex(stream), hex(reader), url)) FROM texts"));
     }
 
     /** Beside an expression, a time is stored as with autocommit, or refused. */

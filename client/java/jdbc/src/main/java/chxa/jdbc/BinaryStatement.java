@@ -2,7 +2,6 @@
 package chxa.jdbc;
 
 import com.clickhouse.client.api.Client;
-import com.clickhouse.jdbc.WriterStatementImpl;
 import com.clickhouse.jdbc.internal.ParsedPreparedStatement;
 import java.sql.SQLException;
 
@@ -12,7 +11,7 @@ import java.sql.SQLException;
  * <p>These bytes name no types, and the format that does cannot ask for a column's default. So we read the types before
  * the first row is encoded, and a write succeeds only if the table has the same types before and after it.
  */
-final class BinaryStatement extends WriterStatementImpl {
+final class BinaryStatement extends BinarySetters {
     private final ChxaConnection owner;
     private final BinaryColumns columns;
     private long addedRows;
@@ -94,6 +93,15 @@ final class BinaryStatement extends WriterStatementImpl {
             return super.executeLargeUpdate();
         } finally {
             addedRows = lastQueryId == null ? addedRows : 0; // the rows stay if the last one could not be encoded
+        }
+    }
+
+    /** The superclass would keep the rows that it has encoded. */
+    @Override
+    public void clearBatch() throws SQLException {
+        super.clearBatch();
+        if (addedRows > 0) {
+            cancel();
         }
     }
 
