@@ -67,3 +67,21 @@ def test_a_part_that_is_attached_on_a_full_disk(full, start_node, kind, fsync):
     engine.server.stop()
     engine.server.start()
     assert engine.value(f"SELECT k FROM {table}") == "1"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name", ["18.16"])
+@pytest.mark.parametrize("place", ["metadata", "data"], ids=["scratch table", "rows"])
+def test_a_write_on_a_full_disk_may_be_repeated(full, start_node, place):
+    """This server reports a failed write, which the builds of chDB overlook."""
+    engine, disk = full
+    table = engine.make("t", "k UInt64", "ENGINE = MergeTree ORDER BY k")
+    client, insert = Client(start_node(engine, "sqlite").url), f"INSERT INTO {table} FORMAT TSV"
+    assert client.begin("open").status == 201
+    disk.fill(engine.server.folder / "data" / place)
+    refusal = client.write("open", insert, b"1\n", write_id="w")
+    assert refusal.error["retryable"] and "No space left" in refusal.error["message"], refusal
+    disk.free()
+    client.write("open", insert, b"1\n", write_id="w").ok()
+    client.commit("open").ok()
+    assert engine.value(f"SELECT k FROM {table}") == "1"
