@@ -242,8 +242,8 @@ def test_stolen_while_the_journal_cannot_be_written(engine, start_node, xid):
         client.wait_for_more(COMMIT_STEPS, 3)  # it tries again
         assert client.get(xid).ok()["state"] == "Committing"
     until(lambda: "no longer known" in client.commit(xid).fails("BLOCKED").error["message"], node.log_tail)
-    proxy.close()
     answer = post(client, xid, "resolve", {"action": "discard", "reason": "stolen"}).ok()
+    proxy.close()
     assert answer["discarded_parts"] == 1 and engine.count(engine.table("a")) == answer["rows"] - answer["discarded_rows"]
     engine.clean_staged()
 
