@@ -34,6 +34,19 @@ static int check_columns(int dir, const char *name)
     return number;
 }
 
+/* The usual case, which is known without opening a file. */
+static bool has_staged_size(int staged, const char *table_path, const struct attached_part *part)
+{
+    char *original = mem_printf("%s/%s", staged_part_name(part->number).text, COLUMNS_FILE);
+    char *attached = mem_printf("%s/%s/%s", table_path, part->name, COLUMNS_FILE);
+    struct stat before, now;
+    bool same = staged >= 0 && fstatat(staged, original, &before, AT_SYMLINK_NOFOLLOW) == 0 &&
+                lstat(attached, &now) == 0 && now.st_size == before.st_size;
+    free(original);
+    free(attached);
+    return same;
+}
+
 static int link_columns(int staged, uint64_t part_number, int dir)
 {
     static const char temporary[] = COLUMNS_FILE ".tmp";
@@ -56,6 +69,8 @@ int attached_mend(const char *root, const char *xid, const char *table_path,
     int staged = -1;
     int code = dirs_open_staged(root, xid, false, &staged, error);
     for (size_t i = 0; code == 0 && i < n; i++) {
+        if (has_staged_size(staged, table_path, &parts[i]))
+            continue;
         int dir = dirs_open_below(table_path, parts[i].name);
         int number = dir < 0 ? dir : check_columns(dir, COLUMNS_FILE);
         if (number == -ENODATA)

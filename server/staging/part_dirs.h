@@ -100,8 +100,8 @@ int dirs_each(int dir, dirs_visit *visit, void *arg);
 int dirs_remove_tree(int dir, const char *name);
 
 /* Creates or replaces the directory `name`, with hard links to the files and projections of the
- * part `from`, and closes `from`. *ret_bytes is their size. Returns the new directory's descriptor,
- * or negative errno. In part_files.c. */
+ * part `from`, and closes `from`. *ret_bytes is their size; NULL saves a system call for each file.
+ * Returns the new directory's descriptor, or negative errno. In part_files.c. */
 int dirs_link_part(int from, int dir, const char *name, uint64_t *ret_bytes);
 
 /* Writes all the data. 0 or negative errno. */

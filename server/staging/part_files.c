@@ -170,11 +170,13 @@ static int link_visit(void *arg, int from, const struct dirent64 *entry)
 {
     const struct linking *linking = arg;
     const char *name = entry->d_name;
-    struct stat status;
-    if (fstatat(from, name, &status, AT_SYMLINK_NOFOLLOW) != 0)
+    struct stat status = {.st_mode = S_IFREG};
+    if ((linking->bytes || entry->d_type != DT_REG) &&
+        fstatat(from, name, &status, AT_SYMLINK_NOFOLLOW) != 0)
         return -errno;
     if (S_ISREG(status.st_mode)) {
-        *linking->bytes += (uint64_t)status.st_size;
+        if (linking->bytes)
+            *linking->bytes += (uint64_t)status.st_size;
         return linkat(from, name, linking->to, name, 0) == 0 ? 0 : -errno;
     }
     if (!S_ISDIR(status.st_mode))
@@ -192,7 +194,8 @@ static int link_visit(void *arg, int from, const struct dirent64 *entry)
 
 int dirs_link_part(int from, int dir, const char *name, uint64_t *ret_bytes)
 {
-    *ret_bytes = 0;
+    if (ret_bytes)
+        *ret_bytes = 0;
     /* Remove any leftover of an earlier attempt. */
     int result = faccessat(dir, name, F_OK, 0) == 0 ? dirs_remove_tree(dir, name) : 0;
     if (result == 0)

@@ -219,7 +219,6 @@ int staged_move_out(const char *root, const char *xid, const struct chxa_part *p
 
 static int link_out(int staged, int detached, const struct chxa_part *part)
 {
-    uint64_t bytes;
     int from = dirs_open_at(staged, staged_part_name(part->number).text);
     if (from < 0)
         return from;
@@ -228,7 +227,7 @@ static int link_out(int staged, int detached, const struct chxa_part *part)
         dirs_close(&from);
         return number;
     }
-    int to = dirs_link_part(from, detached, part->name, &bytes);
+    int to = dirs_link_part(from, detached, part->name, NULL);
     if (to < 0)
         return to;
     dirs_close(&to);
@@ -319,9 +318,8 @@ static int clone_make(int staged, const struct chxa_part *part, struct staged_no
                       bool durable)
 {
     struct staged_entry_name name = staged_out_name(part->number);
-    uint64_t bytes;
     int from = dirs_open_at(staged, staged_part_name(part->number).text);
-    int to = from < 0 ? from : dirs_link_part(from, staged, name.text, &bytes);
+    int to = from < 0 ? from : dirs_link_part(from, staged, name.text, NULL);
     if (to < 0)
         return to;
     int result = note->anew ? clone_mark(to, part, note->anew, durable) : 0;

@@ -98,9 +98,8 @@ static int withdraw(int staged, int detached, const struct chxa_part *part)
 static int offer(int staged, int detached, const struct chxa_part *part, int64_t version)
 {
     struct staged_entry_name out = staged_out_name(part->number);
-    uint64_t bytes;
     int from = staged < 0 ? -ENOENT : dirs_open_at(staged, staged_part_name(part->number).text);
-    int clone = from < 0 ? from : dirs_link_part(from, staged, out.text, &bytes);
+    int clone = from < 0 ? from : dirs_link_part(from, staged, out.text, NULL);
     int number = clone < 0 ? clone : part_mark_staged(clone, NULL, version);
     dirs_close(&clone);
     return number ? number : dirs_rename(staged, out.text, detached, part->name);

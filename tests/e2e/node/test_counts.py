@@ -175,9 +175,9 @@ KINDS = {
     "open": (("open", "openat"), 116, 27.5),
     # A file is looked at for its size; of the scratch table's parts the new one and one other; and the table's definition
     # at each later write, before the decision, before the parts are moved, right before the ATTACH and behind it.
-    "stat": (("stat", "lstat", "fstat", "newfstatat", "statx"), 58, 36.5),
+    "stat": (("stat", "lstat", "fstat", "newfstatat", "statx"), 50, 28.5),
     # Among them the reads that tell which parts have come into the scratch table, before and after the INSERT.
-    "all": (None, 610, 187),
+    "all": (None, 602, 179),
 }
 # Not among all: how often a thread waits, or asks in vain whether something has come, is up to the machine's load.
 WAITS = ("futex", "epoll_wait", "epoll_pwait", "epoll_ctl", "poll", "recvfrom", "sched_yield", "restart_syscall")
@@ -258,8 +258,8 @@ COMMIT_KINDS = {
     "unlink": (16, 12, 1),
     "list": (18, 4.1, 10),
     "open": (64, 3.1, 40),
-    "stat": (35, 19.1, 10),
-    "all": (310, 57, 145),
+    "stat": (27, 11.1, 10),
+    "all": (307, 49, 145),
 }
 COMMIT_PARTS = 60
 
