@@ -170,6 +170,8 @@ def test_every_type_survives_the_copy(only_26, engine, node):
     for place in range(type_samples.N_VALUES):
         values = ", ".join(sample.cast(place) for sample in samples)
         engine.query(f"INSERT INTO {source} SELECT {place}, {values}", settings=settings)
+    # The part that is read first gets a JSON's dynamic paths, and RowBinary lists those first.
+    engine.query(f"OPTIMIZE TABLE {source} FINAL")
     for number, (column, value) in enumerate(
         [("UInt8", "1"), (SUM_MAP, "initializeAggregation('sumMapState', [1], [200])")]
     ):
