@@ -9,6 +9,7 @@ import http.server
 import os
 import pathlib
 import re
+import shutil
 import tempfile
 import urllib.parse
 
@@ -81,6 +82,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
 def serve(engine):
     port = int(re.search(r"<http_port>(\d+)", pathlib.Path("config.xml").read_text()).group(1))
     os.makedirs("data/metadata", exist_ok=True)  # or else the engine never drops a table
+    # As a server does. chxad reads these, because the only user here may not look at row policies.
+    os.makedirs("data/preprocessed_configs", exist_ok=True)
+    for name in ("config.xml", "users.xml"):
+        shutil.copy(name, "data/preprocessed_configs")
     server = http.server.ThreadingHTTPServer(("127.0.0.1", port), Handler, bind_and_activate=False)
     server.connect = lambda: engine.connect(f"{os.getcwd()}/data?config-file={os.getcwd()}/config.xml")
     server.first = server.connect()  # the engine ends with its last connection
