@@ -149,6 +149,28 @@ def test_attached_and_altered_since(engine, store, home):
         half.ends_well()
 
 
+@pytest.mark.parametrize("engine_name,store_name", [("25.8", "zookeeper")])
+def test_altered_just_before_and_merged_since(engine, store, home):
+    """Only ZooKeeper still has the parts' names, which show that the ALTER has missed them."""
+    definition = f"ENGINE = ReplicatedMergeTree('/tables/{home.name}', '{{replica}}') ORDER BY a"
+    table = engine.make("t", "a UInt64, b UInt64", definition + forgets_soon(engine))
+    engine.query(f"INSERT INTO {table} VALUES (1, 1)")
+    life = Life(home / "chxad", store, engine)
+    life.client.prepared("x", table, b"2\t7\n")
+    life.arm("commit.attach:before:delay=5000,commit.attach:after")
+    life.client.commit("x", wait_ms=0).ok(202)
+    until(lambda: life.visits()["commit.attach:before"])
+    engine.query(f"ALTER TABLE {table} RENAME COLUMN b TO c")
+    life.dead()
+    engine.query(f"OPTIMIZE TABLE {table} FINAL")
+    until(lambda: engine.value(f"SELECT count() FROM system.parts WHERE database = '{engine.database}'") == "1")
+    life.start()
+    until(lambda: life.client.get("x").ok()["state"] == "Committed")
+    assert engine.rows(f"SELECT a, c FROM {table} ORDER BY a") == [["1", "1"], ["2", "0"]]
+    assert life.client.get("x").ok()["heuristic"] == "hazard"
+    life.stop()
+
+
 @pytest.mark.versions
 @pytest.mark.parametrize("engine_name,store_name", [("26.7", "sqlite")])
 @pytest.mark.parametrize("before", [5, 0])

@@ -26,8 +26,8 @@ struct commit_part {
     struct part_place place;
     enum part_todo todo;
     enum part_fate fate;
-    struct replica_trace trace; /* kept until the lists are read, which must happen after it */
-    enum replica_proof proof;   /* the same, for a published part that is not in its place */
+    struct replica_trace trace; /* read before the lists; kept if the part is attached */
+    enum replica_proof proof;   /* also read before them, for a published part not in its place */
     struct part_room room;      /* where a plain table may have it by now */
     bool shared;                /* after a reboot: its files have other links */
     bool is_from_backup;        /* it was restored from files; part.inode is the new one */

@@ -25,7 +25,7 @@
 /* A row for each mutation and partition. A plain table has the one partition "". */
 enum { ALTER, PARTITION, BLOCK, CREATED_S, IS_RENAME };
 
-/* For a part whose folder is gone, only the time can tell. */
+/* For a part whose name is not known, only the time can tell. */
 static bool may_be_later(const struct commit *commit, const struct commit_part *part,
                          uint64_t time_s)
 {
@@ -39,6 +39,8 @@ static bool has_got(const struct commit *commit, const struct commit_part *part,
     const struct commit_table *table = commit->renamed;
     const char *folder = part->place.active ? part->place.active : part->place.note.seen;
     struct part_name name;
+    if (folder == NULL && part->trace.listed && *part->trace.name) /* ZooKeeper remembers it */
+        folder = part->trace.name;
     for (size_t i = 0; i < ch_row_count(rows); i++) {
         if (strcmp(ch_text(rows, i, ALTER), alter) != 0 ||
             (table->now.replicated &&

@@ -30,6 +30,8 @@ void commit_give_verdict(struct commit_part *part, enum verdict verdict, struct 
                  : verdict == VERDICT_ANEW   ? FATE_ANEW
                                              : FATE_OPEN;
     part->hopeless = verdict == VERDICT_UNKNOWN;
+    if (verdict != VERDICT_ATTACHED) /* another clone gets another name */
+        part->trace = (struct replica_trace){0};
     if (tallies[verdict].n++ == 0)
         tallies[verdict].first = part;
 }
