@@ -46,6 +46,7 @@ void api_doctor_table(struct api_call *call)
     } else if (api_param_number(call, "hop", 0, COORD_HOPS_MAX, &hop)) {
         request.hop = (unsigned)hop;
         request.share_user = name_param(call, "share_user");
+        request.is_remote = hop > 0;
         doctor_table(&request);
     }
 }

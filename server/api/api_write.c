@@ -61,7 +61,8 @@ static int read_share(const struct http_request *request, struct coord_share *sh
                                   .types = fingerprint,
                                   .view = view,
                                   .user = http_request_param(request, "share_user"),
-                                  .batched = http_request_param(request, "share_batched") != NULL};
+                                  .batched = http_request_param(request, "share_batched") != NULL,
+                                  .is_remote = true};
     return 0;
 }
 

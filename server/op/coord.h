@@ -295,7 +295,8 @@ struct coord_share {
     const char *view;  /* the materialized view that made the rows, or NULL */
     const char *user;  /* the cluster's own, as whom a direct INSERT runs here; or NULL */
     bool batched;      /* the client has its answer already */
-    bool is_looped;    /* it is this node's own, but ClickHouse would send it over a connection */
+    bool is_remote;    /* ClickHouse would send the rows over a connection, on any of the hops */
+    bool is_tried;     /* the doctor's write stands for a share; hop is 0 */
 };
 
 /* A caller that fills the inbox on a connection of its own. Only a batched write has none. */

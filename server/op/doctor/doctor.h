@@ -21,6 +21,8 @@ struct doctor_request {
     const char *database, *table; /* NULL: all */
     unsigned hop;                 /* the Distributed tables that lead to this table */
     const char *share_user;       /* as in struct coord_share; it must live as long */
+    bool is_remote;               /* as there */
+    bool avoids_local;            /* the writer has prefer_localhost_replica = 0 */
     doctor_cb *done;
     void *arg;
 };

@@ -62,6 +62,16 @@ static enum doctor_status shard_status(const struct shard *shard, struct error *
     return n_failed || n_warned ? DOCTOR_WARNING : DOCTOR_OK;
 }
 
+/* A member's table may have shards of its own, and only their messages have the cause. */
+static void put_causes(struct buf *text, const json_t *finding)
+{
+    const json_t *shard;
+    size_t i;
+    json_array_foreach (json_object_get(finding, "shards"), i, shard)
+        if (finding_status(shard) != DOCTOR_OK)
+            buf_printf(text, "\n%s", member_text(shard, "message"));
+}
+
 static void shard_end(struct shard *shard)
 {
     struct error error = {0};
@@ -75,6 +85,7 @@ static void shard_end(struct shard *shard)
         buf_printf(&text, "%s%s.%s at %s%s%s: %s", text.len ? "\n" : "", shard->route->database,
                    shard->route->table, member->address, member->node ? ", node " : "",
                    member->node ? member->node : "", member_text(member->finding, "message"));
+        put_causes(&text, member->finding);
         for (size_t j = 0; j < json_array_size(grants); j++)
             finding_grant(shard->finding, "%s", member_at(grants, j));
         json_decref(member->finding);
@@ -138,6 +149,10 @@ static void ask_member(struct member *member, bool is_local)
         request.done = member_checked;
         request.arg = member;
         member->node = mem_strdup(coord->config->node);
+        if (request.avoids_local) {
+            request.share_user = member_user(coord, member->shard->shard, member->node);
+            request.is_remote = true;
+        }
         doctor_table(&request);
     } else if (peers_choose(coord->peers, &member->address, 1, &member->node, &error)) {
         ch_call_refused(coord->client, &error, member_missing, member);

@@ -9,11 +9,15 @@
 #include "op/doctor/doctor_private.h"
 
 #include "base/mem.h"
+#include "callers/caller_profile.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "op/copies/copy_place.h"
+#include "op/shards/share.h"
 #include "op/shards/views/cluster_rules.h"
+#include "scratch/outbox.h"
 #include "scratch/view_readers.h"
+#include "sql/setting.h"
 #include "sql/table_engine.h"
 #include "tables/replica.h"
 #include "tables/table_room.h"
@@ -43,7 +47,7 @@ struct exam {
 
 typedef void exam_step(struct exam *exam);
 static exam_step check_seen, check_table, check_views, check_select, check_write, check_grant,
-    check_readers, check_replica, check_size, check_room, check_copies, check_shards;
+    check_readers, check_replica, check_size, check_room, check_copies, check_route, check_shards;
 
 static const struct {
     exam_step *run;
@@ -61,6 +65,7 @@ static const struct {
     {check_size, true, false},     /* the table is not over a size limit */
     {check_room, true, false},     /* nor over a limit on parts */
     {check_copies, false, false},  /* another node could hold a copy */
+    {check_route, false, false},   /* the own shard may count as another server */
     {check_shards, false, true},   /* the same on each shard */
 };
 #define N_STEPS (sizeof steps / sizeof steps[0])
@@ -406,6 +411,26 @@ static void check_copies(struct exam *exam)
 }
 
 /* ---- shards ---- */
+
+static void profile_told(void *arg, int code, struct error *error,
+                         const struct caller_profile *profile)
+{
+    struct exam *exam = arg;
+    if (code == 0)
+        exam->request.avoids_local = setting_is_off(
+            ch_params_find(profile->settings.items, profile->settings.n, SHARE_PREFERS_LOCAL));
+    exam_next(exam, code ? error : NULL);
+}
+
+static void check_route(struct exam *exam)
+{
+    const struct caller_profile_key key = {.caller = exam->request.caller};
+    const struct caller_profile *profile;
+    if (!outbox_in(exam->graph) || (exam->request.hop && doctor_is_node(&exam->request)))
+        exam_next(exam, NULL);
+    else if ((profile = caller_profile_get(exam->coord->profiles, &key, profile_told, exam)))
+        profile_told(exam, 0, NULL, profile);
+}
 
 static void shards_checked(void *arg)
 {

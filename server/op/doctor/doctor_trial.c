@@ -189,7 +189,9 @@ static void begun(void *arg, const struct coord_reply *reply)
         .xid = trial->xid,
         .query = buf_str(&sql),
         .caller = request->caller,
-        .share.user = request->share_user,
+        .share = {.user = request->share_user,
+                  .is_remote = request->is_remote,
+                  .is_tried = request->hop > 0},
         .is_trial = true,
         .flow = send_rows,
     };

@@ -584,7 +584,7 @@ static void share_send(struct op *op)
                               ? origin->as_share.user
                               : member_user(op->coord, share->rows->shard, share->attempt.node),
                   .batched = origin->as_share.batched,
-                  .is_looped = is_own(share) && (!is_direct || origin->as_share.is_looped)},
+                  .is_remote = !is_direct || origin->as_share.is_remote},
         .flow = member_wants,
     };
     if (is_own(share))

@@ -3,7 +3,7 @@
 
 import pytest
 
-from callers import PLAIN, insert, refused, taken, user
+from callers import PLAIN, insert, post, refused, taken, user
 from shards import cluster_xml
 from tenants import BOSS, engine_name  # noqa: F401
 
@@ -33,11 +33,32 @@ WRITERS = (
 )
 
 
+def cluster_of(name, engine, cluster_user):
+    return cluster_xml(name, [[engine.server]]).replace("</port>", f"</port><user>{cluster_user}</user>")
+
+
+def diagnosis(shards, writer):
+    parameters = {"database": shards.database, "table": "spread", "user": writer}
+    return post(shards.nodes[0].url, "/v1/doctor/table", b"", parameters).ok().body.decode()
+
+
+def limit_view(engine, *more):
+    """t has a view into `seen`, which stores 1 for the user link, and 3 for the others."""
+    for statement in (
+        f"CREATE TABLE t (k UInt8) {PLAIN}",
+        "CREATE TABLE seen AS t",
+        f"CREATE TABLE allowed {PLAIN} AS SELECT arrayJoin([1, 2]) AS k",
+        "CREATE MATERIALIZED VIEW v TO seen AS SELECT k * (SELECT sum(k) FROM allowed) AS k FROM t",
+        "CREATE ROW POLICY p ON allowed USING k = 1 TO link",
+        *more,
+    ):
+        engine.query(statement, settings={"user": "boss", "database": engine.database})
+
+
 def compare(shards, cluster_user, table, local, far, *words):
     """A write stores `local` in the table, or is refused with the words where a direct INSERT stores `far`."""
     here = shards.engines[0]
-    own = cluster_xml("own", [[here.server]]).replace("</port>", f"</port><user>{cluster_user}</user>")
-    shards.clickhouses.define(own)
+    shards.clickhouses.define(cluster_of("own", here, cluster_user))
     spread = here.make("spread", "k UInt8", f"ENGINE = Distributed(own, {shards.database}, t)")
     for writer, clause, settings, connects in WRITERS:
         for way in "direct", "writes", "batch":
@@ -48,6 +69,10 @@ def compare(shards, cluster_user, table, local, far, *words):
             if way != "direct" and connects:
                 refused(reply, *words)
             assert taken(here, table) == (local if not connects else far if way == "direct" else []), case
+        if not clause and not settings:
+            found = diagnosis(shards, writer)
+            assert ('"failed"' in found) == connects, (writer, found)
+            assert not connects or all(word in found for word in words), (writer, found)
 
 
 @pytest.mark.parametrize("account", ["default", "staging"])
@@ -61,17 +86,43 @@ def test_that_users_settings(start_shards, account):
 def test_that_users_policies(start_shards, account):
     shards = start_shards(users=USERS, profiles=PROFILES, clickhouse_user=account)
     here, db = shards.engines[0], shards.database
-    for statement in (
-        f"CREATE TABLE t (k UInt8) {PLAIN}",
-        "CREATE TABLE seen AS t",
-        f"CREATE TABLE allowed {PLAIN} AS SELECT arrayJoin([1, 2]) AS k",
-        "CREATE MATERIALIZED VIEW v TO seen AS SELECT k * (SELECT sum(k) FROM allowed) AS k FROM t",
-        "CREATE ROW POLICY p ON allowed USING k = 1 TO link",
-    ):
-        here.query(statement, settings={"user": "boss", "database": db})
+    limit_view(here)
     compare(shards, "link", shards.table("seen"), [b"3"], [b"1"], "the row policy p ON")
     here.query(f"DROP ROW POLICY p ON {db}.allowed", settings={"user": "boss"})
     for way in "direct", "writes", "batch":
         statement = f"INSERT INTO {shards.table('spread')} FORMAT TSV"
         insert(way, here, shards.nodes[0], statement, b"1\n", user="fay", insert_distributed_sync=1).ok()
         assert taken(here, shards.table("seen")) == [b"3"], way
+
+
+@pytest.mark.parametrize("entry", ["t", "viewed", "onward"])
+def test_the_user_stays_behind_another_server(start_shards, entry):
+    """Rows that came over a connection go on to that server's own shard as the same user."""
+    shards = start_shards(users=USERS, profiles=PROFILES, shard_access="node")
+    (here, there), db = shards.engines, shards.database
+    shards.clickhouses.define(cluster_of("far", there, "link") + cluster_of("own", there, "default"))
+    limit_view(
+        there,
+        f"CREATE TABLE onward AS t ENGINE = Distributed(own, {db}, t)",
+        "CREATE TABLE viewed AS t",
+        "CREATE MATERIALIZED VIEW w TO onward AS SELECT k FROM viewed",
+    )
+    spread = here.make("spread", "k UInt8", f"ENGINE = Distributed(far, {db}, {entry})")
+
+    def send(way):
+        statement = f"INSERT INTO {spread} FORMAT TSV"
+        return insert(way, here, shards.nodes[0], statement, b"1\n", user="ann", insert_distributed_sync=1)
+
+    send("direct").ok()
+    assert taken(there, shards.table("seen")) == [b"1"]
+    for way in "writes", "batch":
+        refused(send(way), "the row policy p ON")
+        assert taken(there, shards.table("seen")) == [], way
+    found = diagnosis(shards, "ann")
+    assert '"failed"' in found and "the row policy p ON" in found, found
+
+    there.query(f"DROP ROW POLICY p ON {db}.allowed", settings={"user": "boss"})
+    assert '"failed"' not in diagnosis(shards, "ann")
+    for way in "direct", "writes", "batch":
+        send(way).ok()
+        assert taken(there, shards.table("seen")) == [b"3"], way
