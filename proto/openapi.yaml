@@ -213,6 +213,14 @@ paths:
           in: query
           description: The cluster's own user, as whom a direct INSERT runs on this shard.
           schema: {type: string}
+        - name: share_secret
+          in: query
+          description: A direct INSERT would reach this shard through a cluster with a secret.
+          schema: {type: integer, enum: [1]}
+        - name: share_definers
+          in: query
+          description: The definers of the views that made a share's rows. Each name ends with a line break.
+          schema: {type: string}
         - name: share_batched
           in: query
           description: The share comes from a batch, so `parts_per_partition_max` does not refuse it.
@@ -833,6 +841,18 @@ paths:
         - name: share_user
           in: query
           description: For nodes only. As for a write.
+          schema: {type: string}
+        - name: share_secret
+          in: query
+          description: For nodes only. As for a write.
+          schema: {type: integer, enum: [1]}
+        - name: share_definers
+          in: query
+          description: For nodes only. As for a write.
+          schema: {type: string}
+        - name: share_writer
+          in: query
+          description: For nodes only. The user whose row policies count, if a node asks in that user's place.
           schema: {type: string}
       responses:
         "200":

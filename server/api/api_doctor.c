@@ -45,8 +45,10 @@ void api_doctor_table(struct api_call *call)
         api_answer_error(call, CHXA_E_INVALID_REQUEST, "give the parameters database and table");
     } else if (api_param_number(call, "hop", 0, COORD_HOPS_MAX, &hop)) {
         request.hop = (unsigned)hop;
-        request.share_user = name_param(call, "share_user");
-        request.is_remote = hop > 0;
+        request.share.user = name_param(call, "share_user");
+        request.share.is_foreign = hop > 0 && !name_param(call, "share_secret");
+        request.share.tried_as = name_param(call, "share_writer");
+        request.share.definers = name_param(call, "share_definers");
         doctor_table(&request);
     }
 }

@@ -62,7 +62,8 @@ static int read_share(const struct http_request *request, struct coord_share *sh
                                   .view = view,
                                   .user = http_request_param(request, "share_user"),
                                   .batched = http_request_param(request, "share_batched") != NULL,
-                                  .is_remote = true};
+                                  .is_foreign = !http_request_param(request, "share_secret"),
+                                  .definers = http_request_param(request, "share_definers")};
     return 0;
 }
 
@@ -82,7 +83,8 @@ static void session_known(void *arg, int code, struct error *error)
 void api_write(struct api_call *call)
 {
     static const char own[] = "write_id views overwrite sink epoch share_hop share_copies "
-                              "share_types share_view share_user share_batched";
+                              "share_types share_view share_user share_batched share_secret "
+                              "share_definers";
     struct http_request *request = call->request;
     const char *query = http_request_param(request, "query");
     const char *xid = http_request_header(request, "X-Chxa-Transaction");

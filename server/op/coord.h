@@ -289,14 +289,15 @@ struct coord_writer {
 
 /* Marks a write as a share: rows that an outbox sends to their shard (op/shards/share.h). */
 struct coord_share {
-    unsigned hop;      /* the Distributed tables that the rows have passed; 0: it is no share */
-    size_t n_replicas; /* cluster_shard_n_replicas of the shard */
-    uint64_t types;    /* outbox_types of the last of them */
-    const char *view;  /* the materialized view that made the rows, or NULL */
-    const char *user;  /* the cluster's own, as whom a direct INSERT runs here; or NULL */
-    bool batched;      /* the client has its answer already */
-    bool is_remote;    /* ClickHouse would send the rows over a connection, on any of the hops */
-    bool is_tried;     /* the doctor's write stands for a share; hop is 0 */
+    unsigned hop;         /* the Distributed tables that the rows have passed; 0: it is no share */
+    size_t n_replicas;    /* cluster_shard_n_replicas of the shard */
+    uint64_t types;       /* outbox_types of the last of them */
+    const char *view;     /* the materialized view that made the rows, or NULL */
+    const char *user;     /* the cluster's own, as whom a direct INSERT runs here; or NULL */
+    bool batched;         /* the client has its answer already */
+    bool is_foreign;      /* the rows' last connection would have no secret that we know of */
+    const char *definers; /* as whom views may read here too: view_readers_definers */
+    const char *tried_as; /* the doctor's write stands for a share of this user; hop is 0 */
 };
 
 /* A caller that fills the inbox on a connection of its own. Only a batched write has none. */

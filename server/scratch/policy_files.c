@@ -139,3 +139,11 @@ void policy_files_clear(struct policy_files *files)
     free(files->secretive);
     *files = (struct policy_files){0};
 }
+
+bool policy_files_has_secret(const struct policy_files *files, const char *cluster)
+{
+    char *line = mem_printf("\n%s\n", cluster);
+    bool has = files->secretive && strstr(files->secretive, line);
+    free(line);
+    return has;
+}

@@ -24,4 +24,7 @@ struct policy_files {
 struct policy_files policy_files_read(const char *server_path, bool wants_text);
 void policy_files_clear(struct policy_files *files);
 
+/* False also if the files do not tell. */
+bool policy_files_has_secret(const struct policy_files *files, const char *cluster);
+
 #endif

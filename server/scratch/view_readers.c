@@ -8,6 +8,7 @@
 #include "proto/member.h"
 #include "scratch/view_definer.h"
 #include "scratch/view_policies.h"
+#include "sql/setting.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
@@ -44,6 +45,27 @@ struct view_chain view_readers_chain(const struct view_graph *graph, const struc
     return chain;
 }
 
+static bool reaches(const struct view_graph *graph, const struct view *first, size_t table)
+{
+    struct view_chain chain = view_readers_chain(graph, first, false);
+    size_t i = 0;
+    while (i < chain.n && chain.views[i]->target != table)
+        i++;
+    free(chain.views);
+    return i < chain.n;
+}
+
+char *view_readers_definers(const struct view_graph *graph, size_t table, const char *earlier)
+{
+    struct buf names = {0};
+    if (earlier && (table == 0 || reaches(graph, NULL, table)))
+        buf_puts(&names, earlier);
+    for (const struct view *view = graph->views; view < graph->views + graph->n_views; view++)
+        if (view->definer && reaches(graph, view, table))
+            buf_printf(&names, "%s\n", view->definer);
+    return names.len ? buf_take(&names) : NULL;
+}
+
 static bool is_user(const struct view_user *user, const char *name)
 {
     return user->n_roles == 0 && strcmp(user->name, name) == 0;
@@ -57,6 +79,23 @@ static bool is_about(const struct view_writer *writer, const struct view *view,
     return member_number(server, "view") == view - writer->graph->views && read->cluster &&
            strcmp(member_text(server, "cluster"), read->cluster) == 0 &&
            member_true(server, "has_addresses") == read->has_addresses;
+}
+
+/* A definer's value of the setting needs no look: check_settings refuses another than the write's. */
+static bool avoids_local(const struct view_writer *writer, const struct view *view)
+{
+    return (writer->setting && setting_is_off(writer->setting(writer->arg, PREFERS_LOCAL))) ||
+           strstr(view->definition, PREFERS_LOCAL) || strstr(view->reached, PREFERS_LOCAL);
+}
+
+/* True if this read goes over a connection to a server that may have policies. */
+static bool meets_policies(const struct view_writer *writer, const struct view *view,
+                           const struct view_read *read, const json_t *server)
+{
+    return is_about(writer, view, read, server) &&
+           (json_object_get(server, "policies") ||
+            (json_object_get(server, "is_own") &&
+             (!member_true(server, "is_local") || avoids_local(writer, view))));
 }
 
 /* Returns the entry of RULES_FAR for this read that has the key, or NULL. */
@@ -120,6 +159,12 @@ static json_t *rules_at(const struct view_writer *writer, const json_t *server)
     json_t *rules = mem_made(json_array());
     for (size_t part = 0; part < RULES_PARTS; part++)
         json_array_append(rules, json_array_get(writer->rules, part));
+    json_array_set_new(rules, RULES_CLUSTER_USERS,
+                       member_true(server, "has_secret")
+                           ? json_array()
+                           : json_pack("[[s]]", member_text(server, "user")));
+    if (json_object_get(server, "is_own"))
+        return rules;
     json_array_set(rules, RULES_POLICIES, json_object_get(server, "policies"));
     json_array_set(rules, RULES_ROLES, json_object_get(server, "roles"));
     json_array_set(rules, RULES_FUNCTIONS, json_object_get(server, "functions"));
@@ -155,8 +200,7 @@ static const char *policy_of_view(const struct view_writer *writer, const struct
             continue;
         policy = policy_of_read(writer, writer->rules, read, reader);
         json_array_foreach (json_array_get(writer->rules, RULES_FAR), j, server)
-            if (policy == NULL && is_about(writer, view, read, server) &&
-                json_object_get(server, "policies"))
+            if (policy == NULL && meets_policies(writer, view, read, server))
                 policy = policy_at(writer, server, read, reader);
     }
     return policy;
@@ -194,29 +238,32 @@ static const char *check_policies(const struct view_writer *writer, const struct
         if (error)
             check_untold(writer, view, reader, error);
         policy = policy_of_view(writer, view, reader);
-        /* The shards check their views for the caller, and do not learn of this definer. */
-        if (policy == NULL && first && writer->graph->tables[view->target].route)
-            policy = view_policies_differ(&(struct view_sight){
-                writer->rules, &(struct view_read){0}, reader, &writer->user, true});
         if (policy && error)
             error_set(
                 error, CHXA_E_TARGET_HAS_VIEWS,
                 "the materialized view %s.%s could get other rows than in a direct INSERT, because "
-                "of the row policy %s. There it reads %s%s, and in a transaction as chxad's "
+                "of the row policy %s. There it reads %s%s%s%s, and in a transaction as chxad's "
                 "account %s. A policy on the view's source must not limit the first: give the view "
                 "a DEFINER who is exempt. On a table that the view joins, both need the same "
                 "filter, or none. It must not ask who the user is, nor read a Distributed or Merge "
                 "table. Or write with views=skip",
                 view->database, view->name, policy,
                 *reader->name ? "as user " : "with SQL SECURITY NONE", reader->name,
-                writer->account);
+                reader->n_roles ? " with the role " : "",
+                reader->n_roles ? reader->roles[0].value : "", writer->account);
     }
     free(chain.views);
     return policy;
 }
 
-/* A shard's views may read with any role of the user. On another server they read as the cluster's
- * user, unless the cluster has a secret, which ClickHouse does not show. */
+static void check_reader(const struct view_writer *writer, const char *name, struct error *error)
+{
+    if (error->code == 0)
+        check_policies(writer, NULL, &(struct view_user){.name = name}, error);
+}
+
+/* A shard's views may read with any role of the user, as a definer before them, or as the cluster's
+ * user. A node of 0.3.0 does not name that one, so the users of this server's clusters count too. */
 static void check_share(const struct view_writer *writer, struct error *error)
 {
     const json_t *row;
@@ -226,9 +273,17 @@ static void check_share(const struct view_writer *writer, struct error *error)
         if (error->code == 0 && strcmp(member_at(row, ROLE_OF_USER), writer->user.name) == 0)
             check_policies(writer, NULL, &(struct view_user){writer->user.name, &role, 1}, error);
     }
+    for (const char *at = writer->definers, *end; at && (end = strchr(at, '\n')); at = end + 1) {
+        char *definer = mem_strndup(at, (size_t)(end - at));
+        check_reader(writer, definer, error);
+        free(definer);
+    }
+    if (!writer->is_foreign)
+        return;
+    check_reader(writer, writer->cluster_user ? writer->cluster_user : "default", error);
     json_array_foreach (json_array_get(writer->rules, RULES_CLUSTER_USERS), i, row)
-        if (error->code == 0 && writer->is_remote && *member_at(row, 0))
-            check_policies(writer, NULL, &(struct view_user){.name = member_at(row, 0)}, error);
+        if (*member_at(row, 0))
+            check_reader(writer, member_at(row, 0), error);
 }
 
 /* ---- the caller's policies, in spite of a definer ---- */
@@ -264,11 +319,6 @@ static const char *callers_policy_at(const struct view_writer *writer, const jso
 static const char *callers_policy_here(const struct view_writer *writer,
                                        const struct view_read *read)
 {
-    const json_t *entry;
-    size_t i;
-    json_array_foreach (json_array_get(writer->rules, RULES_FAR), i, entry)
-        if (member_true(entry, "enters_by_secret"))
-            return NULL;
     const char *policy = policy_of_caller(writer, writer->rules, read, VIEW_NOBODY);
     if (policy == NULL || read->is_source)
         return policy;
@@ -287,11 +337,10 @@ static void check_caller(const struct view_writer *writer, const struct view *vi
         if (!view_read_gets_rows(read, writer->current) ||
             far_with(writer, view, read, "is_elsewhere"))
             continue;
-        if (writer->is_remote)
+        if (writer->is_foreign)
             policy = callers_policy_here(writer, read);
         json_array_foreach (json_array_get(writer->rules, RULES_FAR), j, server)
-            if (policy == NULL && is_about(writer, view, read, server) &&
-                json_object_get(server, "policies"))
+            if (policy == NULL && meets_policies(writer, view, read, server))
                 policy = callers_policy_at(writer, server, read);
     }
     if (policy)
@@ -299,8 +348,9 @@ static void check_caller(const struct view_writer *writer, const struct view *vi
             error, CHXA_E_TARGET_HAS_VIEWS,
             "the materialized view %s.%s could get other rows than in a direct INSERT, because "
             "of the row policy %s. On another server than that of the INSERT, the policies of "
-            "user %s hold in spite of a DEFINER. Give that user and chxad's account %s the "
-            "same policies. Or let the view join a local table, and give a secret to the "
+            "user %s hold in spite of a DEFINER. A policy on the view's source must not limit "
+            "that user. On a joined table, that user, the DEFINER and chxad's account %s need the "
+            "same filter, or none. Or let the view join a local table, and give a secret to the "
             "cluster that you write to. Or write with views=skip",
             view->database, view->name, policy, writer->user.name, writer->account);
 }

@@ -13,6 +13,9 @@
 
 #include "scratch/view_rules.h"
 
+/* If this setting is off, ClickHouse treats its own shard like any other. */
+#define PREFERS_LOCAL "prefer_localhost_replica"
+
 /* All of it is borrowed. */
 struct view_writer {
     const struct view_graph *graph;
@@ -21,7 +24,8 @@ struct view_writer {
     struct view_user user;
     const char *current;      /* the INSERT's database; NULL: any */
     bool is_share;            /* or a batch: the roles that the user chose are not known */
-    bool is_remote;           /* … and a direct INSERT would have sent it from another server */
+    bool is_foreign;          /* … and a direct INSERT would log in here as the cluster's user */
+    const char *definers;     /* of a share: see view_readers_definers */
     const char *cluster_user; /* the cluster's own, with whose settings it would run; or NULL */
     bool checks_join_get;     /* the server demands SELECT on the table of a joinGet */
     /* Returns the value that the write or its caller's profile gives a setting, or NULL. */
@@ -38,6 +42,11 @@ struct view_chain {
  * definers, they all have one reader. Free its array. */
 struct view_chain view_readers_chain(const struct view_graph *graph, const struct view *first,
                                      bool passes_definers);
+
+/* Returns the definers of the views through which rows reach a table of the graph. The views behind
+ * a Distributed table may read as these. Each name ends with a line break (malloc'd); NULL: none.
+ * earlier: the same for the graph's first table. */
+char *view_readers_definers(const struct view_graph *graph, size_t table, const char *earlier);
 
 /* 0, or TARGET_HAS_VIEWS with the view, the cause and the way out. MEMBER_UNAVAILABLE: a view reads
  * from a server whose policies matter, and no node tells them. SETTING_REFUSED: there is no view,

@@ -20,8 +20,7 @@ struct doctor_request {
     struct access_caller *caller; /* NULL: the node. These three must live until the callback */
     const char *database, *table; /* NULL: all */
     unsigned hop;                 /* the Distributed tables that lead to this table */
-    const char *share_user;       /* as in struct coord_share; it must live as long */
-    bool is_remote;               /* as there */
+    struct coord_share share;     /* who reads after those hops; its texts must live as long */
     bool avoids_local;            /* the writer has prefer_localhost_replica = 0 */
     doctor_cb *done;
     void *arg;

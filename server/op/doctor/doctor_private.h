@@ -7,6 +7,7 @@
 
 #include "op/doctor/doctor.h"
 #include "op/txn/txn.h"
+#include "scratch/policy_files.h"
 
 /* ---- findings (doctor_finding.c) ---- */
 
@@ -81,6 +82,7 @@ void doctor_copies(struct coord *coord, const struct view_graph *graph, json_t *
 /* Appends a finding for each shard of the graph's Distributed tables. All arguments must live until
  * the callback. Returns false, without calling done, if there is none. */
 bool doctor_shards(const struct doctor_request *request, const struct view_graph *graph,
-                   json_t *shards, void (*done)(void *arg), void *arg);
+                   const struct policy_files *files, json_t *shards, void (*done)(void *arg),
+                   void *arg);
 
 #endif

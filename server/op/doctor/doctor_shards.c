@@ -10,6 +10,7 @@
 #include "op/shards/peers.h"
 #include "op/shards/share_member.h"
 #include "proto/member.h"
+#include "scratch/view_readers.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,6 +22,8 @@ struct round {
     const struct doctor_request *request;
     void (*done)(void *arg);
     void *arg;
+    const struct view_graph *graph;
+    const struct policy_files *files;
     size_t n_open; /* shards */
 };
 
@@ -35,7 +38,8 @@ struct shard {
     struct round *round;
     const struct cluster_route *route;
     const struct cluster_shard *shard;
-    bool of_view; /* a view writes to the Distributed table, so the caller needs no grant */
+    bool of_view;   /* a view writes to the Distributed table, so the caller needs no grant */
+    char *definers; /* as in struct coord_share */
     json_t *finding;
     struct member *members; /* one for each replica */
     size_t n_open;
@@ -96,6 +100,7 @@ static void shard_end(struct shard *shard)
     error_clear(&error);
 
     struct round *round = shard->round;
+    free(shard->definers);
     free(shard->members);
     free(shard);
     if (--round->n_open == 0) {
@@ -132,59 +137,86 @@ static void member_missing(void *arg, const struct ch_answer *answer)
     member_answered(arg, &(struct peer_answer){.code = answer->code, .error = answer->error});
 }
 
+/* As in share_send of op/shards/share.c. */
+static void choose_reader(const struct member *member, struct doctor_request *request)
+{
+    const struct shard *shard = member->shard;
+    if (!request->avoids_local && member_is_local(request->coord, shard->shard, member->node))
+        return;
+    request->share.is_foreign =
+        !policy_files_has_secret(shard->round->files, shard->route->cluster);
+    request->share.user =
+        request->share.is_foreign ? member_user(request->coord, shard->shard, member->node) : NULL;
+}
+
+static void ask_node(struct member *member, const struct doctor_request *request)
+{
+    const struct cluster_route *route = member->shard->route;
+    const struct coord_share *share = &request->share;
+    struct ch_params params = {0};
+    char hop[16];
+    snprintf(hop, sizeof hop, "%u", request->hop);
+    const struct ch_param place[] = {
+        {"database", route->database}, {"table", route->table}, {"hop", hop}};
+    const struct ch_param readers[] = {{"share_user", share->user},
+                                       {"share_secret", share->is_foreign ? NULL : "1"},
+                                       {"share_definers", share->definers},
+                                       {"share_writer", share->tried_as}};
+    ch_params_add_all(&params, place, sizeof place / sizeof *place);
+    if (member_checks_readers(request->coord, member->node))
+        ch_params_add_all(&params, readers, sizeof readers / sizeof *readers);
+    const struct peer_request asked = {
+        .node = member->node,
+        .method = "POST",
+        .path = "/v1/doctor/table",
+        .params = params.items,
+        .n_params = params.n,
+        .caller = request->caller,
+        .timeout_ms = MEMBER_MS,
+    };
+    peers_ask(request->coord->peers, &asked, member_answered, member);
+    ch_params_clear(&params);
+}
+
 static void ask_member(struct member *member, bool is_local)
 {
     const struct cluster_route *route = member->shard->route;
     struct doctor_request request = *member->shard->round->request;
     struct coord *coord = request.coord;
     struct error error = {0};
+    request.hop++;
+    request.share.definers = member->shard->definers;
+    if (request.share.tried_as == NULL)
+        request.share.tried_as = doctor_user(&request);
     if (member->shard->of_view || doctor_is_node(&request) ||
         (!is_local && coord->config->shard_access == CONFIG_SHARD_ACCESS_NODE))
         request.caller = NULL;
-    char hop[16];
-    snprintf(hop, sizeof hop, "%u", ++request.hop);
     if (is_local) {
         request.database = route->database;
         request.table = route->table;
         request.done = member_checked;
         request.arg = member;
         member->node = mem_strdup(coord->config->node);
-        if (request.avoids_local) {
-            request.share_user = member_user(coord, member->shard->shard, member->node);
-            request.is_remote = true;
-        }
+        choose_reader(member, &request);
         doctor_table(&request);
     } else if (peers_choose(coord->peers, &member->address, 1, &member->node, &error)) {
         ch_call_refused(coord->client, &error, member_missing, member);
     } else {
-        const char *user = member_user(coord, member->shard->shard, member->node);
-        const struct ch_param params[] = {{"database", route->database},
-                                          {"table", route->table},
-                                          {"hop", hop},
-                                          {"share_user", user}};
-        const struct peer_request asked = {
-            .node = member->node,
-            .method = "POST",
-            .path = "/v1/doctor/table",
-            .params = params,
-            .n_params = sizeof params / sizeof params[0] - (user == NULL),
-            .caller = request.caller,
-            .timeout_ms = MEMBER_MS,
-        };
-        peers_ask(coord->peers, &asked, member_answered, member);
+        choose_reader(member, &request);
+        ask_node(member, &request);
     }
 }
 
-static json_t *ask_shard(struct round *round, const struct cluster_route *route,
-                         const struct cluster_shard *of, bool of_view)
+static json_t *ask_shard(struct round *round, size_t table, const struct cluster_shard *of)
 {
     struct shard *shard = mem_alloc(sizeof *shard);
     char *name = mem_printf("shard %u", of->number);
     *shard = (struct shard){
         .round = round,
-        .route = route,
+        .route = round->graph->tables[table].route,
         .shard = of,
-        .of_view = of_view,
+        .of_view = table > 0,
+        .definers = view_readers_definers(round->graph, table, round->request->share.definers),
         .finding = finding_new(name),
         .members = mem_array(of->n_replicas, sizeof *shard->members),
         .n_open = of->n_replicas,
@@ -200,15 +232,17 @@ static json_t *ask_shard(struct round *round, const struct cluster_route *route,
 }
 
 bool doctor_shards(const struct doctor_request *request, const struct view_graph *graph,
-                   json_t *shards, void (*done)(void *arg), void *arg)
+                   const struct policy_files *files, json_t *shards, void (*done)(void *arg),
+                   void *arg)
 {
     struct round *round = mem_alloc(sizeof *round);
-    *round = (struct round){.request = request, .done = done, .arg = arg};
+    *round = (struct round){
+        .request = request, .done = done, .arg = arg, .graph = graph, .files = files};
     for (size_t i = 0; i < graph->n_tables; i++) {
         const struct cluster_route *route = graph->tables[i].route;
         for (size_t j = 0; route && j < route->n_shards; j++)
             if (route->shards[j].weight || route->n_shards == 1) /* or else it gets no rows */
-                json_array_append_new(shards, ask_shard(round, route, &route->shards[j], i > 0));
+                json_array_append_new(shards, ask_shard(round, i, &route->shards[j]));
     }
     if (round->n_open)
         return true;

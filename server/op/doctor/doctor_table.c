@@ -13,9 +13,9 @@
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "op/copies/copy_place.h"
-#include "op/shards/share.h"
 #include "op/shards/views/cluster_rules.h"
 #include "scratch/outbox.h"
+#include "scratch/policy_files.h"
 #include "scratch/view_readers.h"
 #include "sql/setting.h"
 #include "sql/table_engine.h"
@@ -43,11 +43,14 @@ struct exam {
     bool view_is_broken; /* check_select has said so */
     char *xid;
     json_t *replicas; /* for doctor_copies */
+    uv_work_t work;
+    struct policy_files files; /* for doctor_shards */
 };
 
 typedef void exam_step(struct exam *exam);
 static exam_step check_seen, check_table, check_views, check_select, check_write, check_grant,
-    check_readers, check_replica, check_size, check_room, check_copies, check_route, check_shards;
+    check_readers, check_replica, check_size, check_room, check_copies, check_route, check_secrets,
+    check_shards;
 
 static const struct {
     exam_step *run;
@@ -66,6 +69,7 @@ static const struct {
     {check_room, true, false},     /* nor over a limit on parts */
     {check_copies, false, false},  /* another node could hold a copy */
     {check_route, false, false},   /* the own shard may count as another server */
+    {check_secrets, false, true},  /* as whom the shards read */
     {check_shards, false, true},   /* the same on each shard */
 };
 #define N_STEPS (sizeof steps / sizeof steps[0])
@@ -80,6 +84,7 @@ static void exam_end(struct exam *exam)
     free(exam->table);
     free(exam->xid);
     json_decref(exam->replicas);
+    policy_files_clear(&exam->files);
     free(exam);
 }
 
@@ -418,7 +423,7 @@ static void profile_told(void *arg, int code, struct error *error,
     struct exam *exam = arg;
     if (code == 0)
         exam->request.avoids_local = setting_is_off(
-            ch_params_find(profile->settings.items, profile->settings.n, SHARE_PREFERS_LOCAL));
+            ch_params_find(profile->settings.items, profile->settings.n, PREFERS_LOCAL));
     exam_next(exam, code ? error : NULL);
 }
 
@@ -430,6 +435,28 @@ static void check_route(struct exam *exam)
         exam_next(exam, NULL);
     else if ((profile = caller_profile_get(exam->coord->profiles, &key, profile_told, exam)))
         profile_told(exam, 0, NULL, profile);
+}
+
+static void read_files(uv_work_t *work)
+{
+    struct exam *exam = work->data;
+    exam->files = policy_files_read(exam->graph->tables[0].server_path, false);
+}
+
+/* Only a node that stops cancels the work, and exam_end reports that. */
+static void files_read(uv_work_t *work, int status)
+{
+    (void)status;
+    exam_next(work->data, NULL);
+}
+
+static void check_secrets(struct exam *exam)
+{
+    exam->work.data = exam;
+    if (outbox_in(exam->graph))
+        uv_queue_work(ch_client_loop(exam->coord->client), &exam->work, read_files, files_read);
+    else
+        exam_next(exam, NULL);
 }
 
 static void shards_checked(void *arg)
@@ -453,7 +480,7 @@ static void check_shards(struct exam *exam)
 {
     json_t *shards = json_array();
     if (exam->request.hop < HOPS_MAX &&
-        doctor_shards(&exam->request, exam->graph, shards, shards_checked, exam)) {
+        doctor_shards(&exam->request, exam->graph, &exam->files, shards, shards_checked, exam)) {
         json_object_set_new(exam->finding, "shards", shards);
         return;
     }

@@ -185,13 +185,14 @@ static void begun(void *arg, const struct coord_reply *reply)
     }
     struct buf sql = {0};
     sql_put(&sql, "INSERT INTO %t FORMAT TSV", request->database, request->table);
+    struct coord_share share = request->share;
+    if (request->hop && share.tried_as == NULL)
+        share.tried_as = doctor_user(request);
     const struct coord_write_params params = {
         .xid = trial->xid,
         .query = buf_str(&sql),
         .caller = request->caller,
-        .share = {.user = request->share_user,
-                  .is_remote = request->is_remote,
-                  .is_tried = request->hop > 0},
+        .share = share,
         .is_trial = true,
         .flow = send_rows,
     };

@@ -16,6 +16,7 @@
 #include "op/txn/upward.h"
 #include "proto/member.h"
 #include "scratch/outbox.h"
+#include "scratch/view_readers.h"
 #include "sql/setting.h"
 
 #include <stdio.h>
@@ -514,6 +515,7 @@ static void write_there(struct share *share, const struct coord_write_params *wr
     snprintf(hop, sizeof hop, "%u", write->share.hop);
     snprintf(types, sizeof types, "%llu", (unsigned long long)write->share.types);
     snprintf(copies, sizeof copies, "%zu", write->share.n_replicas);
+    const bool checks = member_checks_readers(share->op.coord, share->attempt.node);
     const struct ch_param own[] = {
         {"query", write->query},
         {"write_id", write->write_id},
@@ -523,7 +525,9 @@ static void write_there(struct share *share, const struct coord_write_params *wr
         {"share_copies", copies},
         {"share_types", types},
         {"share_view", write->share.view},
-        {"share_user", write->share.user},
+        {"share_user", checks ? write->share.user : NULL},
+        {"share_secret", checks && !write->share.is_foreign ? "1" : NULL},
+        {"share_definers", checks ? write->share.definers : NULL},
         {"share_batched", write->share.batched ? "1" : NULL},
     };
     struct ch_params params = {0};
@@ -566,8 +570,12 @@ static void share_send(struct op *op)
     struct buf insert = {0};
     outbox_put_insert(share->rows->table, &insert);
     share->attempt.write_id = new_write_id(op->coord, op->txn->record.token);
-    const char *prefers = ch_params_find(origin->settings, origin->n_settings, SHARE_PREFERS_LOCAL);
-    bool is_direct = is_own(share) && !setting_is_off(prefers);
+    const char *prefers = ch_params_find(origin->settings, origin->n_settings, PREFERS_LOCAL);
+    bool is_direct = member_is_local(op->coord, share->rows->shard, share->attempt.node) &&
+                     !setting_is_off(prefers);
+    bool is_foreign = is_direct ? origin->as_share.is_foreign : !share->rows->has_secret;
+    const char *user = is_direct ? origin->as_share.user
+                                 : member_user(op->coord, share->rows->shard, share->attempt.node);
     const struct coord_write_params write = {
         .xid = op->xid,
         .query = buf_str(&insert),
@@ -580,11 +588,10 @@ static void share_send(struct op *op)
                   .n_replicas = cluster_shard_n_replicas(share->rows->shard),
                   .types = outbox_types(share->rows->table),
                   .view = share->rows->view,
-                  .user = is_direct
-                              ? origin->as_share.user
-                              : member_user(op->coord, share->rows->shard, share->attempt.node),
+                  .user = is_foreign ? user : NULL,
                   .batched = origin->as_share.batched,
-                  .is_remote = !is_direct || origin->as_share.is_remote},
+                  .is_foreign = is_foreign,
+                  .definers = share->rows->definers},
         .flow = member_wants,
     };
     if (is_own(share))

@@ -37,9 +37,6 @@
 /* The causes of a member's error that its write passes on. The others would seem to be the owner's. */
 #define CAUSES_OF_SHARES CAUSE_REPLICAS_LACKING
 
-/* If this setting is off, ClickHouse treats its own shard like any other. */
-#define SHARE_PREFERS_LOCAL "prefer_localhost_replica"
-
 /* The write that has filled the outbox. It is in flight until all its shares have ended. */
 struct share_origin {
     struct txn *txn;
@@ -56,8 +53,10 @@ struct share_rows {
     const struct ch_table *table; /* the Distributed table */
     const struct scratch *outbox;
     const struct cluster_shard *shard;
-    char *view;   /* the view that made the rows, here or at an earlier hop; or NULL */
-    char **parts; /* the outbox's, in the order of the INSERT */
+    char *view;      /* the view that made the rows, here or at an earlier hop; or NULL */
+    char *definers;  /* as in struct coord_share */
+    bool has_secret; /* their cluster has one */
+    char **parts;    /* the outbox's, in the order of the INSERT */
     size_t n_parts;
     uint64_t rows;
 };

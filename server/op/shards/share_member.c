@@ -77,12 +77,23 @@ int member_at_replica(struct coord *coord, const struct cluster_replica *replica
     return peers_choose(coord->peers, &address, 1, ret_node, error);
 }
 
-const char *member_user(struct coord *coord, const struct cluster_shard *shard, const char *node)
+bool member_checks_readers(struct coord *coord, const char *node)
 {
     const struct store_node *known = peers_find(coord->peers, node);
-    bool is_own = strcmp(node, coord->config->node) == 0;
-    if (!is_own && (known == NULL || known->record_format < CHXA_RECORD_FORMAT_CAUSES))
-        return NULL;
+    return known && known->record_format >= CHXA_RECORD_FORMAT_CAUSES;
+}
+
+bool member_is_local(struct coord *coord, const struct cluster_shard *shard, const char *node)
+{
+    bool has_local = false;
+    for (size_t i = 0; i < shard->n_replicas; i++)
+        has_local |= shard->replicas[i].is_local;
+    return has_local &&
+           (shard->replication == CLUSTER_INTERNAL || strcmp(node, coord->config->node) == 0);
+}
+
+const char *member_user(struct coord *coord, const struct cluster_shard *shard, const char *node)
+{
     for (size_t i = 0; i < shard->n_replicas; i++)
         if (peers_stands_at(coord->peers, node, shard->replicas[i].address))
             return shard->replicas[i].user;

@@ -24,8 +24,12 @@ int member_choose(struct txn *txn, const struct cluster_route *route,
 /* The node of one replica. */
 int member_at_replica(struct coord *coord, const struct cluster_replica *replica, char **ret_node,
                       struct error *error);
-/* Returns the cluster's own user for a node's replica. NULL if there is none, or if that node runs
- * a release that would refuse the parameter. */
+/* False if the node runs a release that refuses share_user, share_secret and share_definers. */
+bool member_checks_readers(struct coord *coord, const char *node);
+/* True if a direct INSERT that prefers the local replica needs no connection for the rows that this
+ * node gets. ClickHouse may not know that an address is its own. */
+bool member_is_local(struct coord *coord, const struct cluster_shard *shard, const char *node);
+/* Returns the cluster's own user for a node's replica, or NULL if there is none. */
 const char *member_user(struct coord *coord, const struct cluster_shard *shard, const char *node);
 /* The node has staged a share. Makes it the shard's member; false if another node is that. */
 bool member_keep(struct txn *txn, const struct cluster_route *route,

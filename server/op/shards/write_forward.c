@@ -18,6 +18,8 @@
 #include "record/record_overwrite.h"
 #include "scratch/clock_keys.h"
 #include "scratch/outbox.h"
+#include "scratch/policy_files.h"
+#include "scratch/view_readers.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -115,6 +117,7 @@ void forward_free(struct forward *forward)
     for (size_t i = 0; i < forward->n_rows; i++) {
         mem_free_texts(forward->rows[i].parts, forward->rows[i].n_parts);
         free(forward->rows[i].view);
+        free(forward->rows[i].definers);
     }
     free(forward->rows);
     free(forward->running);
@@ -269,7 +272,7 @@ json_t *forward_key_sources(const struct forward *forward)
 
 /* ---- the rows ---- */
 
-/* `like` has the table, the outbox and the shard. */
+/* `like` has all but the view and the parts. */
 static struct share_rows *rows_for(struct forward *forward, const struct share_rows *like,
                                    const char *view)
 {
@@ -281,6 +284,7 @@ static struct share_rows *rows_for(struct forward *forward, const struct share_r
     struct share_rows *rows = &forward->rows[forward->n_rows++];
     *rows = *like;
     rows->view = mem_strdup(view);
+    rows->definers = mem_strdup(like->definers);
     return rows;
 }
 
@@ -292,6 +296,9 @@ int forward_list(struct forward *forward, size_t i, struct scratch *outbox, cons
     uint64_t total = 0, n;
     int code = scratch_list(outbox, &fresh, error);
     const struct cluster_route *route = like.table->route;
+    struct policy_files files = policy_files_read(like.table->server_path, false);
+    like.has_secret = policy_files_has_secret(&files, route->cluster);
+    like.definers = view_readers_definers(forward->graph, i, forward->origin.as_share.definers);
     for (size_t j = 0; i == 0 && forward->origin.overwrite.value && j < route->n_shards; j++) {
         like.shard = &route->shards[j]; /* it loses its partitions, even if it gets no rows */
         rows_for(forward, &like, view);
@@ -313,6 +320,8 @@ int forward_list(struct forward *forward, size_t i, struct scratch *outbox, cons
         total += n;
     }
     part_list_clear(&fresh);
+    policy_files_clear(&files);
+    free(like.definers);
     if (code == 0)
         *ret_rows = total;
     return code;

@@ -177,6 +177,8 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->share = params->share;
     write->share.view = mem_strdup(params->share.view);
     write->share.user = mem_strdup(params->share.user);
+    write->share.definers = mem_strdup(params->share.definers);
+    write->share.tried_as = mem_strdup(params->share.tried_as);
     write->is_trial = params->is_trial;
     write->parts = params->is_parts ? write_parts_new() : NULL;
     ch_params_add_all(&write->settings, params->settings, params->n_settings);
@@ -379,6 +381,8 @@ static void write_release(struct op *op)
     write_values_free(write->values);
     mem_free_text(write->share.view);
     mem_free_text(write->share.user);
+    mem_free_text(write->share.definers);
+    mem_free_text(write->share.tried_as);
     write_overwrite_clear(write);
     write_drop_kept(write);
     for (size_t i = 1; i < n_filled(write); i++)

@@ -329,6 +329,7 @@ static int check_readers(struct coord_write *write, const struct caller_profile 
 {
     const char *account = write->op.coord->config->clickhouse_user;
     const struct access_caller *caller = write->caller;
+    user = write->share.tried_as ? write->share.tried_as : user;
     const struct view_writer writer = {
         .graph = write->graph,
         .rules = write->rules,
@@ -336,8 +337,9 @@ static int check_readers(struct coord_write *write, const struct caller_profile 
         .current = write_current_database(write),
         .user = {user ? user : account, caller ? caller->roles.items : NULL,
                  caller ? caller->roles.n : 0},
-        .is_share = write->share.hop > 0 || write->share.is_tried || write->batches,
-        .is_remote = write->share.is_remote,
+        .is_share = write->share.hop > 0 || write->share.tried_as || write->batches,
+        .is_foreign = write->share.is_foreign,
+        .definers = write->share.definers,
         .cluster_user = write->share.user,
         .setting = setting_of,
         .arg = &(struct profiled_insert){insert_of(write), profile},
@@ -379,9 +381,10 @@ bool write_reloads_rules(struct coord_write *write)
 static void pass_on_preference(struct coord_write *write, const struct caller_profile *profile)
 {
     const struct write_insert insert = insert_of(write);
-    if (outbox_in(write->graph) && write_setting(&insert, NULL, SHARE_PREFERS_LOCAL) == NULL &&
-        setting_is_off(write_setting(&insert, profile, SHARE_PREFERS_LOCAL)))
-        ch_params_add(&write->settings, SHARE_PREFERS_LOCAL, "0");
+    if ((outbox_in(write->graph) || write->graph->n_views) &&
+        write_setting(&insert, NULL, PREFERS_LOCAL) == NULL &&
+        setting_is_off(write_setting(&insert, profile, PREFERS_LOCAL)))
+        ch_params_add(&write->settings, PREFERS_LOCAL, "0");
 }
 
 /* profile: NULL if nothing needs it. */

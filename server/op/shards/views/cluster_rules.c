@@ -30,7 +30,6 @@ struct inquiry {
     size_t n_running;
     json_t *told; /* the shards of which a replica has, as keys */
     json_t *found;
-    json_t *rules;
     view_rules_cb *done;
     void *arg;
 };
@@ -51,41 +50,6 @@ static void inquiry_end(void *arg, int code, struct error *error, json_t *result
     free(inquiry);
 }
 
-static void entrances_known(void *arg, int code, struct error *error, bool have_secrets)
-{
-    struct inquiry *inquiry = arg;
-    if (code) {
-        json_decref(inquiry->rules);
-        inquiry->rules = NULL;
-    } else if (have_secrets) {
-        json_array_append_new(inquiry->found, json_pack("{s:b}", "enters_by_secret", true));
-        json_array_set(inquiry->rules, RULES_FAR, inquiry->found);
-    }
-    inquiry_end(inquiry, code, error, inquiry->rules);
-}
-
-static bool has_definer(const struct view_graph *graph)
-{
-    bool has = false;
-    for (const struct view *view = graph->views; view < graph->views + graph->n_views; view++) {
-        has = has || view->definer;
-        for (size_t i = 0; i < view->reads.n; i++)
-            has = has || view->reads.items[i].definer;
-    }
-    return has;
-}
-
-/* Whether a definer frees a shard's views from the caller's policies depends on the secret. */
-static void rules_loaded(void *arg, int code, struct error *error, json_t *rules)
-{
-    struct inquiry *inquiry = arg;
-    inquiry->rules = rules;
-    if (json_array_size(json_array_get(rules, RULES_POLICIES)) && has_definer(inquiry->graph))
-        cluster_visits_entrances(inquiry->coord->client, inquiry->graph, entrances_known, inquiry);
-    else
-        inquiry_end(inquiry, code, error, rules);
-}
-
 /* ---- what is found ---- */
 
 static bool has_our_reader(const json_t *visit)
@@ -102,11 +66,18 @@ static void copy_origin(json_t *to, const json_t *visit)
         json_object_set(to, "definer", json_object_get(visit, "definer"));
 }
 
-static void note(struct inquiry *inquiry, const json_t *visit, const char *key)
+static void copy_login(json_t *to, const json_t *visit)
+{
+    json_object_set(to, "has_secret", json_object_get(visit, "has_secret"));
+    json_object_set(to, "user", json_object_get(visit, "user"));
+}
+
+static json_t *note(struct inquiry *inquiry, const json_t *visit, const char *key)
 {
     json_t *entry = mem_made(json_pack("{s:s}", key, member_text(visit, "address")));
     copy_origin(entry, visit);
     json_array_append_new(inquiry->found, entry);
+    return entry;
 }
 
 /* A refusal would stop the views whenever one replica is down. */
@@ -127,6 +98,16 @@ static void note_told(struct inquiry *inquiry, const json_t *visit)
     json_object_set_new(inquiry->told, member_text(visit, "shard"), json_true());
 }
 
+static void note_own(struct inquiry *inquiry, const json_t *visit)
+{
+    note_told(inquiry, visit);
+    if (member_true(visit, "is_call"))
+        return;
+    json_t *entry = note(inquiry, visit, "is_own");
+    copy_login(entry, visit);
+    json_object_set(entry, "is_local", json_object_get(visit, "is_local"));
+}
+
 static void one_ended(struct inquiry *inquiry)
 {
     const char *text;
@@ -137,7 +118,7 @@ static void one_ended(struct inquiry *inquiry)
         if (has_our_reader(visit) && !member_true(inquiry->told, member_text(visit, "shard")))
             note(inquiry, visit, "untold");
     view_rules_load(inquiry->coord->client, inquiry->graph, inquiry->found, inquiry->wants_settings,
-                    rules_loaded, inquiry);
+                    inquiry_end, inquiry);
 }
 
 /* ---- the answers ---- */
@@ -165,7 +146,7 @@ static void take_policies(struct inquiry *inquiry, const json_t *visit, json_t *
         note_told(inquiry, visit);
     if (json_array_size(policies)) {
         copy_origin(answer, visit);
-        json_object_set(answer, "has_secret", json_object_get(visit, "has_secret"));
+        copy_login(answer, visit);
         json_array_append(inquiry->found, answer);
     }
 }
@@ -250,7 +231,7 @@ static void find_node(struct inquiry *inquiry, const json_t *visit)
     char *node = NULL;
     int code = peers_choose(inquiry->coord->peers, &address, 1, &node, &error);
     if (code == 0 && is_known(inquiry, visit, node))
-        note_told(inquiry, visit);
+        note_own(inquiry, visit);
     else if (code == 0)
         ask_node(inquiry, visit, node);
     else if (member_true(visit, "is_call"))

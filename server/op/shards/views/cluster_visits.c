@@ -14,7 +14,7 @@
 #include <string.h>
 
 /* NAMED: as the view has it. A row without an ADDRESS is for a remote(). */
-enum { NAMED, ADDRESS, CLUSTER, SHARD, IS_ELSEWHERE, SERVER_PATH };
+enum { NAMED, ADDRESS, CLUSTER, SHARD, IS_ELSEWHERE, USER, IS_LOCAL, SERVER_PATH };
 
 #define EXPANDED                                                                                   \
     "arrayFold((text, m) -> replaceAll(text, concat('{', m.1, '}'), m.2),"                         \
@@ -23,7 +23,8 @@ enum { NAMED, ADDRESS, CLUSTER, SHARD, IS_ELSEWHERE, SERVER_PATH };
 /* The lists are of strings. */
 #define SERVERS_OF_CLUSTERS                                                                        \
     "SELECT DISTINCT named, concat(host_name, ':', toString(port)) AS address, cluster,"           \
-    " concat(toString(shard_num), ' ', cluster) AS shard, '' AS elsewhere"                         \
+    " concat(toString(shard_num), ' ', cluster) AS shard, '' AS elsewhere,"                        \
+    " user, if(is_local, 'yes', '') AS own"                                                        \
     " FROM system.clusters ARRAY JOIN [%s] AS named WHERE named = '' OR cluster = " EXPANDED       \
     " ORDER BY named, address"
 /* An address is surely not ours if it has another port, or if a cluster says so. */
@@ -32,7 +33,7 @@ enum { NAMED, ADDRESS, CLUSTER, SHARD, IS_ELSEWHERE, SERVER_PATH };
     " if(arrayAll(a -> toUInt16OrZero(extract(a, ':([0-9]+)$')) NOT IN (0, tcpPort()) OR"          \
     " has((SELECT groupArray(host_name) FROM system.clusters WHERE NOT is_local AND"               \
     " port = tcpPort()), replaceRegexpOne(a, ':[0-9]+$', '')), splitByRegexp('[,|]', named)),"     \
-    " 'yes', '') AS elsewhere"
+    " 'yes', '') AS elsewhere, '' AS user, '' AS own"
 
 struct listing {
     struct ch_client *client;
@@ -41,7 +42,6 @@ struct listing {
     uv_work_t work;
     struct policy_files files;
     cluster_visits_cb *done;
-    cluster_entrances_cb *entrances_done; /* in its place, without a graph */
     void *arg;
 };
 
@@ -101,14 +101,6 @@ static void put_reads(struct buf *out, const struct view *view, const struct vie
 
 /* ---- the visits ---- */
 
-static bool has_secret(const struct listing *listing, size_t row)
-{
-    char *line = mem_printf("\n%s\n", ch_text(listing->servers, row, CLUSTER));
-    bool has = listing->files.secretive && strstr(listing->files.secretive, line);
-    free(line);
-    return has;
-}
-
 static void add_visits(json_t *visits, const struct listing *listing, size_t view,
                        const struct view_read *read)
 {
@@ -120,14 +112,17 @@ static void add_visits(json_t *visits, const struct listing *listing, size_t vie
         if (strcmp(ch_text(servers, i, NAMED), read->cluster) != 0 ||
             is_call != read->has_addresses)
             continue;
+        bool has_secret = policy_files_has_secret(&listing->files, ch_text(servers, i, CLUSTER));
         json_array_append_new(
-            visits, json_pack("{s:i, s:s, s:b, s:o*, s:s, s:s, s:o*, s:b, s:b, s:b}", "view",
-                              (int)view, "cluster", read->cluster, "has_addresses", is_call,
+            visits, json_pack("{s:i, s:s, s:b, s:o*, s:s, s:s, s:o*, s:b, s:b, s:b, s:o*, s:b}",
+                              "view", (int)view, "cluster", read->cluster, "has_addresses", is_call,
                               "definer", json_string(read->definer), "address",
                               ch_text(servers, i, is_call ? NAMED : ADDRESS), "shard",
                               ch_text(servers, i, SHARD), "reads", json_string(buf_str(&reads)),
-                              "has_secret", !is_call && has_secret(listing, i), "is_call", is_call,
-                              "is_elsewhere", *ch_text(servers, i, IS_ELSEWHERE) != '\0'));
+                              "has_secret", !is_call && has_secret, "is_call", is_call,
+                              "is_elsewhere", *ch_text(servers, i, IS_ELSEWHERE) != '\0', "user",
+                              json_string(ch_text(servers, i, USER)), "is_local",
+                              *ch_text(servers, i, IS_LOCAL) != '\0'));
     }
     buf_clear(&reads);
 }
@@ -153,20 +148,9 @@ static void tell_visits(const struct listing *listing, struct error *error)
     json_decref(visits);
 }
 
-static void tell_entrances(const struct listing *listing, struct error *error)
-{
-    bool have_secrets = ch_row_count(listing->servers) > 0;
-    for (size_t i = 0; i < ch_row_count(listing->servers); i++)
-        have_secrets = have_secrets && has_secret(listing, i);
-    listing->entrances_done(listing->arg, error->code, error, have_secrets);
-}
-
 static void listing_end(struct listing *listing, struct error *error)
 {
-    if (listing->graph)
-        tell_visits(listing, error);
-    else
-        tell_entrances(listing, error);
+    tell_visits(listing, error);
     json_decref(listing->servers);
     policy_files_clear(&listing->files);
     free(listing);
@@ -217,23 +201,10 @@ void cluster_visits_list(struct ch_client *client, const struct view_graph *grap
     if (addresses.len)
         buf_printf(&sql, "%s(" CALLS ")", sql.len ? " UNION ALL " : "", buf_str(&addresses));
     if (sql.len)
-        ch_select_tables(client, CH_JSON_ROWS("tttttt"), servers_listed, listing,
+        ch_select_tables(client, CH_JSON_ROWS("tttttttt"), servers_listed, listing,
                          "SELECT *, " DATA_PATH " FROM (%b)", &sql);
     else
         listing_end(listing, &(struct error){0});
     buf_clear(&clusters);
     buf_clear(&addresses);
-}
-
-void cluster_visits_entrances(struct ch_client *client, const struct view_graph *graph,
-                              cluster_entrances_cb *done, void *arg)
-{
-    struct listing *listing = mem_alloc(sizeof *listing);
-    *listing = (struct listing){.client = client, .entrances_done = done, .arg = arg};
-    ch_select_tables(client, CH_JSON_ROWS("tttttt"), servers_listed, listing,
-                     "WITH splitByChar(char(39), engine_full) AS pieces SELECT pieces[2] AS named,"
-                     " '' AS address, " EXPANDED ", '' AS shard, '' AS elsewhere, " DATA_PATH
-                     " FROM system.tables WHERE engine = 'Distributed' AND pieces[4] = %q AND"
-                     " pieces[6] = %q",
-                     graph->tables[0].database, graph->tables[0].table);
 }

@@ -9,6 +9,8 @@
  *   shard                   the same for the replicas of one shard
  *   reads                   the tables, as in a FROM, and then the names that may be their columns
  *   has_secret              that server reads as the same user as this one
+ *   user                    or else as this one
+ *   is_local                this server knows that the address is its own
  *   is_call                 it reads as the user of remote()
  *   is_elsewhere            none of that call's addresses is this server's
  *
@@ -23,11 +25,5 @@ typedef void cluster_visits_cb(void *arg, int code, struct error *error, json_t 
 /* The graph must live until the callback. */
 void cluster_visits_list(struct ch_client *client, const struct view_graph *graph,
                          cluster_visits_cb *done, void *arg);
-
-/* Tells whether this server has Distributed tables over the graph's first table, and all their
- * clusters have a secret. */
-typedef void cluster_entrances_cb(void *arg, int code, struct error *error, bool have_secrets);
-void cluster_visits_entrances(struct ch_client *client, const struct view_graph *graph,
-                              cluster_entrances_cb *done, void *arg);
 
 #endif
