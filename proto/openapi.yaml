@@ -838,6 +838,10 @@ paths:
           in: query
           description: For nodes only. The number of Distributed tables that lead to this one.
           schema: {type: integer, minimum: 0, maximum: 5, default: 0}
+        - name: share_copies
+          in: query
+          description: For nodes only. As for a write.
+          schema: {type: integer, minimum: 1}
         - name: share_user
           in: query
           description: For nodes only. As for a write.

@@ -81,11 +81,25 @@ static bool is_about(const struct view_writer *writer, const struct view *view,
            member_true(server, "has_addresses") == read->has_addresses;
 }
 
-/* A definer's value of the setting needs no look: check_settings refuses another than the write's. */
-static bool avoids_local(const struct view_writer *writer, const struct view *view)
+static bool somebody_avoids_local(const json_t *rules)
+{
+    const json_t *row;
+    size_t i;
+    json_array_foreach (json_array_get(rules, RULES_SETTINGS), i, row)
+        if (strcmp(member_at(row, SETTING_NAME), PREFERS_LOCAL) == 0 &&
+            setting_is_off(member_at(row, SETTING_VALUE)))
+            return true;
+    return false;
+}
+
+/* The view's own definer has the write's value, or check_settings refuses. Plain views have the
+ * settings of theirs, of whom a read knows only the last. */
+static bool avoids_local(const struct view_writer *writer, const struct view *view,
+                         const struct view_read *read)
 {
     return (writer->setting && setting_is_off(writer->setting(writer->arg, PREFERS_LOCAL))) ||
-           strstr(view->definition, PREFERS_LOCAL) || strstr(view->reached, PREFERS_LOCAL);
+           strstr(view->definition, PREFERS_LOCAL) || strstr(view->reached, PREFERS_LOCAL) ||
+           (read->definer && somebody_avoids_local(writer->rules));
 }
 
 /* True if this read goes over a connection to a server that may have policies. */
@@ -95,7 +109,7 @@ static bool meets_policies(const struct view_writer *writer, const struct view *
     return is_about(writer, view, read, server) &&
            (json_object_get(server, "policies") ||
             (json_object_get(server, "is_own") &&
-             (!member_true(server, "is_local") || avoids_local(writer, view))));
+             (!member_true(server, "is_local") || avoids_local(writer, view, read))));
 }
 
 /* Returns the entry of RULES_FAR for this read that has the key, or NULL. */
@@ -242,7 +256,7 @@ static const char *check_policies(const struct view_writer *writer, const struct
             error_set(
                 error, CHXA_E_TARGET_HAS_VIEWS,
                 "the materialized view %s.%s could get other rows than in a direct INSERT, because "
-                "of the row policy %s. There it reads %s%s%s%s, and in a transaction as chxad's "
+                "of the row policy %s. There it may read %s%s%s%s, and in a transaction as chxad's "
                 "account %s. A policy on the view's source must not limit the first: give the view "
                 "a DEFINER who is exempt. On a table that the view joins, both need the same "
                 "filter, or none. It must not ask who the user is, nor read a Distributed or Merge "

@@ -123,11 +123,20 @@ static bool has_any_filter(const struct rules_load *load)
     return has_filter(load, "");
 }
 
+static bool reads_cluster_as_definer(const struct view *view)
+{
+    for (size_t i = 0; i < view->reads.n; i++)
+        if (view->reads.items[i].cluster && view->reads.items[i].definer)
+            return true;
+    return false;
+}
+
 static bool is_needed(const struct rules_load *load)
 {
     bool needs_settings = load->wants_settings;
     for (size_t i = 0; i < load->graph->n_views; i++)
-        needs_settings = needs_settings || load->graph->views[i].definer;
+        needs_settings = needs_settings || load->graph->views[i].definer ||
+                         (reads_cluster_as_definer(&load->graph->views[i]) && has_any_filter(load));
     switch (load->part) {
     case RULES_POLICIES:
         return load->graph->n_views != 0;

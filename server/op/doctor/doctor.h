@@ -20,7 +20,7 @@ struct doctor_request {
     struct access_caller *caller; /* NULL: the node. These three must live until the callback */
     const char *database, *table; /* NULL: all */
     unsigned hop;                 /* the Distributed tables that lead to this table */
-    struct coord_share share;     /* who reads after those hops; its texts must live as long */
+    struct coord_share share;     /* what those hops would tell; its texts must live as long */
     bool avoids_local;            /* the writer has prefer_localhost_replica = 0 */
     doctor_cb *done;
     void *arg;

@@ -154,17 +154,19 @@ static void ask_node(struct member *member, const struct doctor_request *request
     const struct cluster_route *route = member->shard->route;
     const struct coord_share *share = &request->share;
     struct ch_params params = {0};
-    char hop[16];
+    char hop[16], copies[24];
     snprintf(hop, sizeof hop, "%u", request->hop);
+    snprintf(copies, sizeof copies, "%zu", share->n_replicas);
     const struct ch_param place[] = {
         {"database", route->database}, {"table", route->table}, {"hop", hop}};
-    const struct ch_param readers[] = {{"share_user", share->user},
-                                       {"share_secret", share->is_foreign ? NULL : "1"},
-                                       {"share_definers", share->definers},
-                                       {"share_writer", share->tried_as}};
+    const struct ch_param newer[] = {{"share_copies", copies},
+                                     {"share_user", share->user},
+                                     {"share_secret", share->is_foreign ? NULL : "1"},
+                                     {"share_definers", share->definers},
+                                     {"share_writer", share->tried_as}};
     ch_params_add_all(&params, place, sizeof place / sizeof *place);
     if (member_checks_readers(request->coord, member->node))
-        ch_params_add_all(&params, readers, sizeof readers / sizeof *readers);
+        ch_params_add_all(&params, newer, sizeof newer / sizeof *newer);
     const struct peer_request asked = {
         .node = member->node,
         .method = "POST",
@@ -185,6 +187,7 @@ static void ask_member(struct member *member, bool is_local)
     struct coord *coord = request.coord;
     struct error error = {0};
     request.hop++;
+    request.share.n_replicas = cluster_shard_n_replicas(member->shard->shard);
     request.share.definers = member->shard->definers;
     if (request.share.tried_as == NULL)
         request.share.tried_as = doctor_user(&request);

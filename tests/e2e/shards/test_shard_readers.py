@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Whose row policies hold on a shard depends on the way of the rows, which only their sender knows."""
 
+import json
+
 import pytest
 
 from callers import PLAIN, insert, post, refused, taken, user
@@ -161,3 +163,27 @@ def test_a_join_whose_second_hop_has_a_user_of_its_own(lab):
     lab.compare("t", lab.here, ALL, True)
     lab.limit(lab.here, "link", condition="k = 1 OR currentUser() != 'ann'")
     lab.compare("t", lab.here, LIMITED, False)
+
+
+def test_a_join_through_a_plain_view_whose_definer_avoids_the_own_server(lab):
+    lab.spread(lab.here, "joined", "own_secret", "allowed")
+    lab.run(lab.here, "CREATE USER OR REPLACE fay", "GRANT SELECT ON *.* TO fay")
+    lab.run(lab.here, "CREATE VIEW shown DEFINER = fay AS SELECT k FROM joined")
+    lab.view(lab.here, joined="shown")
+    lab.limit(lab.here, "ann")
+    lab.compare("t", lab.here, ALL, True)
+    lab.run(lab.here, "ALTER USER fay SETTINGS prefer_localhost_replica = 0")
+    lab.compare("t", lab.here, LIMITED, False)
+    lab.run(lab.here, "DROP VIEW v", "DROP VIEW shown", "DROP USER fay")
+
+
+def test_the_doctor_knows_that_each_replica_gets_the_rows(lab):
+    for engine in lab.here, lab.there:
+        lab.spread(engine, "onward", "far_plain", "seen")
+        lab.run(engine, "CREATE MATERIALIZED VIEW v TO onward AS SELECT k FROM t")
+    node, asked = lab.shards.nodes[0], {"database": lab.db, "table": "spread", "user": "ann"}
+    lab.spread(lab.here, "spread", "copies")
+    cause = "each replica would pass the same rows on"
+    refused(insert("writes", lab.here, node, f"INSERT INTO {lab.db}.spread FORMAT TSV", b"1\n", user="ann"), cause)
+    (shard,) = json.loads(post(node.url, "/v1/doctor/table", b"", asked).ok().body)["shards"]
+    assert shard["status"] == "failed" and shard["message"].count(cause) == 2, shard
