@@ -65,7 +65,7 @@ def test_the_three_values(engine, client, kind):
     assert_clean(engine, client)
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_reader_sees_a_partition_old_or_new(engine, client, kind):
     table = make(engine, "t", kind, days=(1, 2))
@@ -92,7 +92,6 @@ def test_a_reader_sees_a_partition_old_or_new(engine, client, kind):
     assert seen == {((run, 3),) for run in range(7)}
 
 
-@pytest.mark.slow
 def test_views(engine, client):
     table, copy = make(engine, "t"), make(engine, "copy")
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {copy} AS SELECT * FROM {table} WHERE day != 2")
@@ -148,7 +147,6 @@ def test_it_is_never_taken_for_an_append(engine, client):
     assert_clean(engine, client)
 
 
-@pytest.mark.slow
 def test_clickhouses_interface(engine, store_name, start_node):
     table = make(engine, "t")
 
@@ -222,7 +220,6 @@ def test_a_session_names_it_in_sql(engine, node):
     assert held(engine, table) == {(1, 1): 1, (3, 1): 1}
 
 
-@pytest.mark.slow
 def test_the_order_of_the_writes_and_an_added_column(engine, client):
     table = make(engine, "t", "ReplacingMergeTree", days=(1,))
     xid = staged(client, table, "1")
@@ -241,7 +238,6 @@ def test_more_partitions_than_one_alter_takes(engine, client):
     assert held(engine, table) == {(day, 1): 1 for day in range(60, 130)}
 
 
-@pytest.mark.slow
 def test_a_blocked_overwrite_is_neither_converted_nor_discarded(engine, client):
     table = make(engine, "t")
     xid = staged(client, table, "1", rows(1, 1))
@@ -320,7 +316,6 @@ def test_an_old_part_that_a_reader_holds(engine, client):
     assert not list(engine.paths("t")[0].glob("2_*"))
 
 
-@pytest.mark.slow
 def test_it_waits_for_a_commit_that_is_decided(engine, client):
     table = make(engine, "t")
     first = begin(client)
@@ -383,7 +378,6 @@ def test_replaced_rows_need_no_quorum(engine, client):
     assert held(engine, here) == held(engine, there) == {(2, 2): 3, **old(1, 3)}
 
 
-@pytest.mark.slow
 def test_an_insert_of_the_old_rows_after_it(engine, client):
     """The table still knows their block, as after a direct REPLACE PARTITION. A token lets them in."""
     table = make(engine, "t", layout=f"{LAYOUT} SETTINGS non_replicated_deduplication_window = 100")
@@ -392,7 +386,6 @@ def test_an_insert_of_the_old_rows_after_it(engine, client):
     assert held(engine, table) == {(1, 0): 1, **old(2, 3)}
 
 
-@pytest.mark.slow
 def test_a_replica_that_lags(engine, client):
     here = make(engine, "t", "ReplicatedMergeTree")
     path = f"/days/{engine.name}/{engine.database}/t"

@@ -89,7 +89,6 @@ def test_an_id_must_be_one_that_the_key_can_give(engine, client, key):
     assert engine.count(table) == 0
 
 
-@pytest.mark.slow
 def test_an_odd_partition_can_be_named_if_it_exists(engine, client):
     table = engine.make("t", "day Date32", "ENGINE = MergeTree PARTITION BY toStartOfMonth(day) ORDER BY day")
     engine.query(f"INSERT INTO {table} VALUES ('2250-03-03')")
@@ -216,7 +215,6 @@ def test_a_view_that_does_not(engine, client, case):
     assert (sums(engine, table), sums(engine, behind)) == before
 
 
-@pytest.mark.slow
 def test_chains_of_views_behind_a_null_table(engine, client):
     """It has no key, so the tables behind it must agree with each other."""
     void = engine.make("void", "s String, n UInt64", "ENGINE = Null")
@@ -241,7 +239,6 @@ def test_chains_of_views_behind_a_null_table(engine, client):
     assert_refused(client, void, "20261201")
 
 
-@pytest.mark.slow
 def test_two_sources_of_one_table_are_overwritten_together(engine, client):
     layout = "ENGINE = MergeTree PARTITION BY day ORDER BY n"
     both, xid = engine.make("both", "day UInt8, n UInt64", layout), begin(client)
@@ -254,7 +251,6 @@ def test_two_sources_of_one_table_are_overwritten_together(engine, client):
     assert sums(engine, both) == {"1": "20", "2": "2"}
 
 
-@pytest.mark.slow
 @pytest.mark.versions
 @pytest.mark.both_pairs
 @pytest.mark.own_account  # the only one that may overwrite on 24.8

@@ -69,7 +69,6 @@ def test_clickhouse_removes_mutated_parts_when_they_are_due(engine, node):
 
 
 @on_25_8
-@pytest.mark.slow
 def test_only_commits_into_its_partitions_wait(engine, client):
     table = make(engine, "t")
     engine.query(CHANGES["deletes"][0].format(table))

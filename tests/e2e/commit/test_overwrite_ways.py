@@ -14,7 +14,7 @@ from xa_manager import Tm, no_tm_left, text_id  # noqa: F401
 USERS = user("eve", ["SELECT, INSERT, ALTER DELETE ON db*.*", "INSERT ON chxa_s_by_eve.*"])
 USERS += user("blind", ["INSERT, ALTER DELETE ON db*.*"])
 
-pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name", ["25.8"])]
+pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 
 
 @pytest.fixture
@@ -80,6 +80,7 @@ def test_a_table_corrects_itself(pair):
     assert (both(), both(copy)) == ({(1, 2): 2, (2, 2): 1}, {(1, 2): 2, (2, 2): 1, **old(3)})
 
 
+@pytest.mark.slow
 def test_xa(pair):
     table = make(pair, "t", "key UInt64", "PARTITION BY intDiv(key, 10) ORDER BY key")
     pair.engines[0].query(f"INSERT INTO {table} VALUES (1), (11), (21)")

@@ -63,7 +63,7 @@ def test_a_wrong_sign_is_refused_as_in_a_direct_insert(engine, client, kind, beh
     assert stored(engine, signed) == stored(engine, table) == old
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("fields", [{}, {"batch": True}, {"compact": True}], ids=str)
 def test_later_writes_and_views(engine, client, fields):
     table, behind = make(engine), make(engine, "behind", "ReplacingMergeTree")
@@ -78,7 +78,6 @@ def test_later_writes_and_views(engine, client, fields):
     assert stored(engine, behind) == [(1, 1, -1), (2, 1, 1), (3, 1, 0)]
 
 
-@pytest.mark.slow
 def test_in_sql_and_on_the_native_port(engine, start_native):  # noqa: F811
     node = start_native(implicit_transactions="true")
     tables = [make(engine, name) for name in ("a", "b", "c")]
@@ -90,7 +89,6 @@ def test_in_sql_and_on_the_native_port(engine, start_native):  # noqa: F811
     assert [stored(engine, table) for table in tables] == [REPLACED] * 3
 
 
-@pytest.mark.slow
 def test_rows_that_were_combined_before_are_refused(engine, store_name, start_node):
     node = start_node(engine, store_name)
     client, table = deleter(node.url), make(engine)

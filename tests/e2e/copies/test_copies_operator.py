@@ -8,13 +8,14 @@ from rest import until
 from tool import Tool
 from two_replicas import ROWS, Replicas, pair, rows  # noqa: F401
 
-pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name", ["25.8"])]
+pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 
 
 def findings(machine):
     return machine.client.request("GET", "/v1/fsck").ok()["findings"]
 
 
+@pytest.mark.slow
 def test_a_node_without_its_clickhouse_steps_aside(start_machines):
     replicas = Replicas(start_machines(1, 2, commit_retry_ms=100, metrics_open="true"))
     owner, other = replicas[0], replicas[1]
@@ -34,6 +35,7 @@ def test_a_node_without_its_clickhouse_steps_aside(start_machines):
     replicas.is_clean(0, 1)
 
 
+@pytest.mark.slow
 def test_a_node_that_cannot_read_its_disk_steps_aside(pair):  # noqa: F811
     owner, other = pair[0], pair[1]
     pair.prepared("x")
@@ -115,6 +117,7 @@ def test_the_copy_of_a_lost_owner_can_be_converted_after_an_alter(pair):  # noqa
     assert pair.seen(1) == (ROWS,) * 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cure", ["the change is undone", "the owner returns"])
 def test_a_commit_that_is_blocked_at_a_stand_in_continues_by_itself(pair, cure):  # noqa: F811
     other, away = pair[1], pair.shards.table("away")

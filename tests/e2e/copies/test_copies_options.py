@@ -9,7 +9,7 @@ from sql_session import Session
 from tool import Tool
 from two_replicas import pair  # noqa: F401
 
-pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name", ["25.8"])]
+pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 
 
 def restart(machine, **options):

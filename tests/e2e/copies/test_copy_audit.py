@@ -8,7 +8,7 @@ from rest import until
 from tool import Tool
 from two_replicas import ROWS, Replicas, pair  # noqa: F401
 
-pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name", ["25.8"])]
+pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 
 
 def says_single(machine, count):
@@ -35,6 +35,7 @@ def commits_without_its_owner(replicas, place=1):
     replicas.is_clean(place)
 
 
+@pytest.mark.slow
 def test_a_copy_on_a_new_volume_does_not_count_until_it_is_made_again(pair):  # noqa: F811
     owner, other = pair[0], pair[1]
     old = pair.prepared("x")["copy"]["id"]
@@ -70,6 +71,7 @@ def test_rows_that_were_prepared_with_one_copy_get_their_second(pair):  # noqa: 
     commits_without_its_owner(pair)
 
 
+@pytest.mark.slow
 def test_a_third_replica_takes_the_place_of_a_lost_copy(start_machines):
     replicas = Replicas(start_machines(1, 3, commit_retry_ms=100))
     old = replicas.prepared("x")["copy"]
@@ -90,6 +92,7 @@ def test_a_restart_keeps_the_copy(pair):  # noqa: F811
     assert pair[1].client.get("x")["copy"] == {"id": old, "node": "n2", "files": "present"}
 
 
+@pytest.mark.slow
 def test_volumes_that_are_replaced_one_by_one(pair):  # noqa: F811
     owner, other = pair[0], pair[1]
     chxa = Tool(owner.node.url)
@@ -109,6 +112,7 @@ def test_volumes_that_are_replaced_one_by_one(pair):  # noqa: F811
     pair.is_clean(0, 1)
 
 
+@pytest.mark.slow
 def test_an_owner_never_shows_an_earlier_state_than_its_stand_in(pair):  # noqa: F811
     owner, other = pair[0], pair[1]
     pair.prepared("x")

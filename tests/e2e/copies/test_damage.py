@@ -7,7 +7,7 @@ from rest import until
 from tool import Tool
 from two_replicas import ROWS, pair, rows  # noqa: F401
 
-pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name", ["25.8"])]
+pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 
 
 def part_of(machine, xid):
@@ -34,6 +34,7 @@ def refuses(client, xid):
     assert "damaged on the disk of node n2" in until(message)
 
 
+@pytest.mark.slow
 def test_a_stand_in_finds_damage_in_each_file(pair):  # noqa: F811
     owner, other = pair[0], pair[1]
     for change in ("PROJECTION p (SELECT * ORDER BY v)", "INDEX i v TYPE text(tokenizer = 'default')"):
@@ -73,6 +74,7 @@ def test_a_restored_copy_gives_only_its_sound_parts(pair):  # noqa: F811
     until(lambda: f"lost/t-{xid}/{part.name}/data.bin" in other.engine.staged())
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("fate", ["returns", "is dropped"])
 def test_a_damaged_part_is_not_offered(pair, fate):  # noqa: F811
     owner, other = pair[0], pair[1]

@@ -65,7 +65,6 @@ def test_a_transaction_without_writes_moves(pair, sickness):  # noqa: F811
     until(lambda: begin(first, f"well-{next(names)}", "next").status == 201)
 
 
-@pytest.mark.slow
 def test_one_with_writes_is_rolled_back(pair):  # noqa: F811
     """Also if the read-only table is behind a view."""
     table, first, second = pair.make(), pair.gone.client, pair.survivor.client
@@ -98,7 +97,6 @@ def test_prepared_rows_leave_a_server_without_zookeeper(pair):  # noqa: F811
     until(lambda: pair.gone.engine.count(table) == 1)
 
 
-@pytest.mark.slow
 def test_an_owner_without_its_lock(pair):  # noqa: F811
     """Without copies. Prepared rows are never given up."""
     table, first, second = pair.make(), pair.gone.client, pair.survivor.client
@@ -121,7 +119,6 @@ def test_an_owner_without_its_lock(pair):  # noqa: F811
     pair.has_once(2)
 
 
-@pytest.mark.slow
 def test_many_writers_move_it_at_once(pair):  # noqa: F811
     """Each starts a stand-in. The later ones find that the transaction has moved, and must leave it alone."""
     table, second, xids = pair.make(), pair.survivor.client, [f"x{n}" for n in range(10)]

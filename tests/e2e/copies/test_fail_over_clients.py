@@ -21,7 +21,6 @@ from takeover import engine_name, pair  # noqa: F401
 from tool import Tool
 from xa_manager import Tm, no_tm_left, work  # noqa: F401
 
-pytestmark = pytest.mark.slow
 COPIES = {"copies": 2, "copies_min": 1}
 CASES = [(sickness, False) for sickness in SICKNESSES] + [("read-only", True), ("dead", True)]
 
@@ -36,6 +35,7 @@ def is_clean(pair):  # noqa: F811
     Tool(*pair.urls)("fsck")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("sickness", "forward"), CASES)
 def test_python(pair, sickness, forward):  # noqa: F811
     """Each has a Node of its own, as in a process of its own."""
@@ -69,6 +69,7 @@ def test_python(pair, sickness, forward):  # noqa: F811
     pair.has_once(50)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("sickness", "forward"), CASES)
 def test_xa_and_a_sink(pair, start_writer, sickness, forward):  # noqa: F811
     """The manager has no copies. The sink has a prepared checkpoint."""
@@ -97,6 +98,7 @@ def test_xa_and_a_sink(pair, start_writer, sickness, forward):  # noqa: F811
     pair.has_once(40, "key")
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("sickness", [*SICKNESSES, "without ZooKeeper"])
 def test_a_load_keeps_its_id(pair, sickness):  # noqa: F811
     table, tool = pair.make(), Tool(*pair.urls)
@@ -110,6 +112,7 @@ def test_a_load_keeps_its_id(pair, sickness):  # noqa: F811
     pair.has_once(10)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sickness", SICKNESSES)
 def test_a_load_with_writes_begins_again(pair, sickness, tmp_path):  # noqa: F811
     table, files = pair.make(), [tmp_path / f"{n}.tsv" for n in range(100)]
@@ -130,6 +133,7 @@ def test_a_load_with_writes_begins_again(pair, sickness, tmp_path):  # noqa: F81
     pair.has_once(100)
 
 
+@pytest.mark.slow
 def test_a_commit_that_waits_for_a_frozen_server(pair):  # noqa: F811
     """Its owner has answered 202, and must drop that promise with the rows."""
     table = pair.make()

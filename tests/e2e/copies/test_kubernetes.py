@@ -17,8 +17,6 @@ from pods import HANG_SECONDS, PASSWORD, Kubernetes, Service
 from python_package import chxa
 from rest import Client, until
 
-pytestmark = pytest.mark.slow
-
 LOGIN = {"X-ClickHouse-User": "chxa", "X-ClickHouse-Key": PASSWORD}
 TABLE = "default.events"
 
@@ -122,6 +120,7 @@ def test_the_grace_period_outlasts_chxad(home):
     assert spec["terminationGracePeriodSeconds"] >= int(hook_seconds) + int(stop_ms) / 1000 + 30
 
 
+@pytest.mark.slow
 def test_a_rolling_update(cluster, writers):
     pods = cluster.sets["clickhouse"]
     meanwhile, afterwards = ({pod: writers.prepare_at(pod) for pod in pods} for _ in range(2))
@@ -137,6 +136,7 @@ def test_a_rolling_update(cluster, writers):
     writers.has_all(*pods)
 
 
+@pytest.mark.slow
 def test_a_pod_loses_its_clickhouse_and_then_its_machine(cluster, writers):
     pod, other = cluster.sets["clickhouse"]
     clickhouse, chxad = pod.containers.values()

@@ -9,7 +9,7 @@ from proxy import Proxy
 from rest import until
 from two_replicas import ROWS, Replicas, rows
 
-pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name", ["25.8"])]
+pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 
 OLD, NEW = "127.0.0.2", "127.0.0.3"
 SOON_SECONDS = 40  # libcurl by itself keeps an address for 60, and a busy connection for ever
@@ -39,6 +39,7 @@ def message(answer, code="MEMBER_UNAVAILABLE"):
     return answer.fails(code).error["message"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("old_address", ["closed", "taken by another node"])
 def test_a_peer_moves(start_machines, names, start_proxy, old_address):
     port = servers.free_port()
@@ -67,6 +68,7 @@ def test_a_peer_moves(start_machines, names, start_proxy, old_address):
     pair.has(2 * ROWS, 1)
 
 
+@pytest.mark.slow
 def test_clickhouse_moves_while_its_old_address_answers(start_machines, names, start_proxy):
     machine = start_machines(kind=names.chxad)[0]
     port = servers.free_port()
@@ -93,6 +95,7 @@ def test_clickhouse_moves_while_its_old_address_answers(start_machines, names, s
     assert reader.value("SELECT 1") == "1"
 
 
+@pytest.mark.slow
 def test_a_request_to_a_lost_process_ends_when_the_next_has_its_lock(start_machines, start_proxy):
     port = servers.free_port()
     front = start_proxy(port)

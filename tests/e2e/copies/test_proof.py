@@ -12,7 +12,7 @@ from rest import until
 from tool import Tool
 from two_replicas import COLUMNS, ROWS, Replicas, pair, rows  # noqa: F401
 
-pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name", ["25.8"])]
+pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 PARTS = 3  # two in the table, and one of its view
 
 
@@ -70,6 +70,7 @@ def str_of(listed):
     return "\n".join(record["why"] for record in listed)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("empty_part", ["stays", "is dropped", "is merged"])
 @pytest.mark.parametrize("n_replicas", [2, 3])
 def test_an_offer_that_comes_after_the_empty_part_proves_nothing(start_machines, n_replicas, empty_part):
@@ -107,6 +108,7 @@ def test_an_offer_that_comes_after_the_empty_part_proves_nothing(start_machines,
     replicas.is_clean(keeper.place)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("fate", ["restored", "restored alone", "queue emptied", "detached"])
 def test_an_empty_queue_proves_nothing(pair, fate):  # noqa: F811
     other = pair[1]
@@ -137,6 +139,7 @@ def test_an_empty_queue_proves_nothing(pair, fate):  # noqa: F811
         assert other.client.get("x")["reason"] is None
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("fate", ["restored at the owner", "truncated", "renamed", "created again", "forgotten"])
 def test_a_copy_ends_by_itself_on_proof(pair, fate):  # noqa: F811
     owner, other = pair[0], pair[1]
@@ -173,6 +176,7 @@ def test_a_copy_ends_by_itself_on_proof(pair, fate):  # noqa: F811
     assert other.client.get(copy)["state"] == "Committed"
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("owner_is_lost", [False, True])
 def test_rows_that_were_moved_keep_their_copy_until_they_arrive(pair, owner_is_lost):  # noqa: F811
     owner, other = pair[0], pair[1]
@@ -202,6 +206,7 @@ DELETES = {
 }
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("way", DELETES)
 def test_deleted_rows_do_not_come_back_unasked(pair, way):  # noqa: F811
     owner, other = pair[0], pair[1]
@@ -221,6 +226,7 @@ def test_deleted_rows_do_not_come_back_unasked(pair, way):  # noqa: F811
     assert other.engine.count(pair.table) == 0
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("engine", "final"), [("Replacing", "1\t-1"), ("Collapsing", "")])
 def test_lost_rows_do_not_overtake_newer_ones_unasked(start_machines, engine, final):
     owner, other = machines = start_machines(1, 2, commit_retry_ms=100)
@@ -273,6 +279,7 @@ def test_a_copy_that_its_commit_has_given_up_stays_until_that_has_ended(pair):  
     until(lambda: f"lost/t-{copy}" in other.engine.staged(), other.engine.staged)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", ["the owner", "the other"])
 def test_a_commit_without_copies_notices_a_restore_while_it_waits(pair, first):  # noqa: F811
     owner, other = pair[0], pair[1]

@@ -73,7 +73,6 @@ def test_prepared_rows_outlive_their_machine(pair):  # noqa: F811
     assert pair.seen(1) == (3 * ROWS,) * 3
 
 
-@pytest.mark.slow
 def test_committed_rows_that_were_not_fetched_come_from_the_copy(pair):  # noqa: F811
     owner = pair[0]
     owner.engine.query("SYSTEM STOP REPLICATED SENDS")
@@ -102,7 +101,6 @@ def test_a_replica_that_is_dropped_before_the_offer_costs_no_row(pair):  # noqa:
     pair.is_clean(1)
 
 
-@pytest.mark.slow
 def test_parts_that_arrive_merged_release_the_copy(pair):  # noqa: F811
     owner, other = pair[0], pair[1]
     other.engine.query("SYSTEM STOP FETCHES")
@@ -118,7 +116,7 @@ def test_parts_that_arrive_merged_release_the_copy(pair):  # noqa: F811
     pair.is_clean(1)
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("fate", ["lost", "wakes after the drop", "returns"])
 def test_an_owner_that_dies_while_it_attaches(start_machines, fate):
     replicas = Replicas(start_machines(1, 2, commit_retry_ms=100, attach_parts_max=1))
@@ -145,7 +143,6 @@ def test_an_owner_that_dies_while_it_attaches(start_machines, fate):
     replicas.has(ROWS, 1)
 
 
-@pytest.mark.slow
 def test_an_owner_that_wakes_up_keeps_its_parts_until_its_replica_has_the_rows(pair):  # noqa: F811
     owner, other = pair[0], pair[1]
     pair.prepared("x")
@@ -165,7 +162,7 @@ def test_an_owner_that_wakes_up_keeps_its_parts_until_its_replica_has_the_rows(p
     pair.is_clean(0)
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("trouble", ["ClickHouse is down", "the disk is empty"])
 def test_an_owner_that_cannot_attach_picks_its_copy(start_machines, trouble):
     replicas = Replicas(start_machines(1, 2, commit_retry_ms=100, session_timeout_ms=6000))
@@ -204,7 +201,6 @@ def test_an_idle_transaction_of_a_lost_node_times_out(start_machines):
     assert replicas.seen(1) == (ROWS,) * 3
 
 
-@pytest.mark.slow
 def test_a_commit_after_an_alter_waits_for_a_quorum_instead(pair):  # noqa: F811
     owner, other = pair[0], pair[1]
     pair.prepared("x")
@@ -252,7 +248,6 @@ def test_each_shard_outlives_a_machine(start_machines, lost):
     replicas.is_clean(*(place for place in range(4) if place not in places))
 
 
-@pytest.mark.slow
 def test_the_nodes_setting_gives_copies_to_every_kind_of_commit(start_machines):
     replicas = Replicas(start_machines(1, 2, copies=2, commit_retry_ms=100))
     owner, other = replicas[0], replicas[1]
@@ -333,7 +328,6 @@ def test_the_wait_for_a_quorum_is_shown_while_its_owner_is_away(start_machines):
     assert machines.shards.counts("t_local") == [2, 2, 2]
 
 
-@pytest.mark.slow
 def test_rows_that_an_operator_abandons_stay_in_the_copy(pair):  # noqa: F811
     other = pair[1]
     copy = pair.prepared("x")["copy"]["id"]
@@ -344,7 +338,6 @@ def test_rows_that_an_operator_abandons_stay_in_the_copy(pair):  # noqa: F811
     assert pair.seen(1) == (0, 0, 0)
 
 
-@pytest.mark.slow
 def test_a_copy_whose_table_is_dropped_moves_to_lost(pair):  # noqa: F811
     owner, other = pair[0], pair[1]
     other.engine.query("SYSTEM STOP FETCHES")

@@ -9,8 +9,6 @@ from native_clients import PLAIN, driver, keys, node, port_of, refusal, run_scri
 from rest import Client
 from sql_session import Session
 
-pytestmark = pytest.mark.slow
-
 
 def test_a_script_replaces_days(engine, node, home):
     """clickhouse-client also sends a clause's settings beside the statement. They must not outlast it."""
@@ -57,6 +55,7 @@ def test_an_overwrite_that_only_the_begin_has_is_refused(engine, node):
         assert held(engine, table) == {(1, 1): 1}
 
 
+@pytest.mark.slow
 def test_views_and_empty_writes(engine, start_native):
     node = start_native(implicit_transactions="true")
     table, behind = days.make(engine, "t"), days.make(engine, "behind")
@@ -96,6 +95,7 @@ def test_refusals_change_nothing(engine, node):
     assert held(engine, table) == old(1, 2, 3)
 
 
+@pytest.mark.slow
 def test_compact(engine, start_native, home):
     node, table = start_native(implicit_transactions="true"), engine.make("t", "k UInt32", PLAIN)
     engine.query(f"SYSTEM STOP MERGES {table}")
@@ -114,6 +114,7 @@ def test_compact(engine, start_native, home):
     )
 
 
+@pytest.mark.slow
 def test_a_clause_names_the_transaction_and_the_write(engine, node, home):
     table, client = engine.make("t", "k UInt32", PLAIN), Client(node.url)
     client.begin("named").ok(201)

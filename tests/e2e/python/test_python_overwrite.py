@@ -50,7 +50,7 @@ def test_the_daily_job_of_the_page(engine, node):
     assert amounts() == []
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("way", ["setting", "parameter", "header"])
 def test_an_overwriting_insert_without_rows_empties_the_day(engine, node, way):
     table = engine.make("t", "day UInt8", "ENGINE = MergeTree PARTITION BY day ORDER BY day")

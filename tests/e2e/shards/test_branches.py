@@ -137,7 +137,6 @@ def test_a_root_and_its_branch(shards):
     assert shards.counts("t_local") == [3, 5]
 
 
-@pytest.mark.slow
 def test_only_operators_may_speak_for_a_root(start_shards):
     ann = (
         "<ann><password>a</password><networks><ip>::/0</ip></networks><profile>default</profile><quota>default</quota>"
@@ -170,7 +169,7 @@ def test_every_shard_is_checked_before_the_decision(shards):
     assert shards.counts("t_local") == [6, 4]
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("rows,outcome,counts", [(BOTH, "mixed", [3, 0]), (SECOND, "rolled_back", [0, 0])])
 def test_a_discard_at_the_root_reaches_the_branch(shards, rows, outcome, counts):
     owner = shards.client
@@ -186,7 +185,7 @@ def test_a_discard_at_the_root_reaches_the_branch(shards, rows, outcome, counts)
     assert shards.counts("t_local") == counts
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("altered", [(0, 1), (0,), (1,)])
 def test_a_conversion_at_the_root_reaches_the_branch(shards, altered):
     owner = shards.client
@@ -201,7 +200,7 @@ def test_a_conversion_at_the_root_reaches_the_branch(shards, altered):
     assert owner.list(unfinished=1, branches=1).ok()["transactions"] == []
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "change", ["ALTER TABLE {} MODIFY COLUMN s UInt8", "RENAME TABLE {} TO {}"]
 )
@@ -255,7 +254,6 @@ def test_a_member_that_is_down(shards):
     owner.forget("undone").ok()
 
 
-@pytest.mark.slow
 def test_an_id_is_freed_right_after_its_rollback(shards):
     for _ in range(10):
         shards.client.written("x", shards.table("t"), BOTH)
@@ -263,7 +261,6 @@ def test_an_id_is_freed_right_after_its_rollback(shards):
         shards.client.forget("x").ok()
 
 
-@pytest.mark.slow
 def test_a_rollback_does_not_wait_for_a_frozen_member(shards):
     owner = shards.client
     owner.written("x", shards.table("t"), BOTH)
@@ -275,7 +272,6 @@ def test_a_rollback_does_not_wait_for_a_frozen_member(shards):
     assert not shards.staged()
 
 
-@pytest.mark.slow
 def test_a_member_that_is_gone_for_good(shards):
     owner = shards.client
     undecided = branch_of(owner.prepared("y", shards.table("t"), BOTH))
@@ -382,7 +378,6 @@ def test_the_quorum_holds_on_each_shard(shards):
     until(lambda: shards.counts("twin") == [15, 10])
 
 
-@pytest.mark.slow
 def test_a_full_shard_holds_the_prepare_back(shards):
     owner = shards.client
     table = shards.make(
@@ -399,7 +394,6 @@ def test_a_full_shard_holds_the_prepare_back(shards):
     assert shards.counts("full_local") == [3, 4]
 
 
-@pytest.mark.slow
 def test_root_and_branch_are_restored_after_a_lost_store(shards):
     owner, member = shards.clients
     branch = branch_of(owner.prepared("x", shards.table("t"), BOTH))

@@ -70,13 +70,11 @@ def test_the_only_shard_is_this_server(engine, client):
 # ---- keys and weights ----
 
 
-@pytest.mark.slow
 def test_keys_of_every_integer_type(twins):
     for kind in INTEGERS:
         assert all(twins(columns=f"k {kind}, s String").load(body=numbers_of(kind, 1)).same())
 
 
-@pytest.mark.slow
 def test_key_expressions(shards, twins):
     keys = [
         "toInt16(k)",
@@ -132,7 +130,6 @@ def test_keys_that_read_more_than_the_row(only_26, twins):
     looked_up.run("DROP TABLE @by_dictionary", "DROP DICTIONARY @places")  # no idle outbox depends on it
 
 
-@pytest.mark.slow
 def test_a_setting_moves_no_row(only_26, twins):
     columns = f"{KS}, t DateTime DEFAULT k, z DateTime('Asia/Tokyo') DEFAULT k"
     body = "".join(f"{1700000000 + 10000 * i}\tv,{i},w\n" for i in range(50)).encode()
@@ -170,7 +167,6 @@ def test_each_table_has_its_own_defaults(twins):
     ).load().same("SELECT *, m FROM @t")
 
 
-@pytest.mark.slow
 def test_columns_that_differ(twins):
     twins(
         columns=f"{KS}, a Array(String) DEFAULT [s], t DateTime('Asia/Tokyo') DEFAULT toDateTime(k + 100000), "
@@ -237,13 +233,11 @@ def test_columns_of_newer_servers(only_26, twins):
     twins(local=f"{KS}, CONSTRAINT small CHECK k < 100").both_refuse("CLICKHOUSE_REJECTED", "small")
 
 
-@pytest.mark.slow
 def test_the_last_row_of_a_key_wins(twins):
     rows = "".join(f"{i % 1000}\t{i}\n" for i in range(1_200_000)).encode()  # more than a block
     twins(engine="ReplacingMergeTree ORDER BY k").load(body=rows).same("SELECT * FROM @t FINAL")
 
 
-@pytest.mark.slow
 def test_insert_select(twins):
     twins().load("INSERT INTO @d SELECT toInt64(number), toString(number) FROM numbers(100)", b"").same()
 
@@ -264,7 +258,6 @@ def test_views(twins, into, source, to):
     loaded.same(MERGED)
 
 
-@pytest.mark.slow
 def test_a_null_table_feeds_the_shards(twins):
     source = f"CREATE TABLE @source ({KS}) ENGINE = Null"
     views = [
@@ -302,7 +295,6 @@ def test_views_can_be_skipped_on_the_shards(shards, twins):
     assert sum(map(len, loaded.read("SELECT * FROM @t"))) == 240 and loaded.read(MERGED) == [[], []]
 
 
-@pytest.mark.slow
 def test_aliases(only_26, twins):
     loaded = twins()
     allowed = " SETTINGS allow_experimental_alias_table_engine = 1"
@@ -389,7 +381,6 @@ def test_tables_that_are_refused(shards, twins):
         odd.refuses("TARGET_UNSUPPORTED", "with plain names", "INSERT INTO @computed FORMAT TSV")
 
 
-@pytest.mark.slow
 def test_settings_that_are_refused(only_26, twins):
     loaded = twins()
     for name in ("insert_shard_id", "insert_distributed_one_random_shard", "insert_allow_materialized_columns"):
@@ -411,7 +402,6 @@ def cached(twins):
         twins.load(statement)
 
 
-@pytest.mark.slow
 def test_a_cached_table_is_altered(shards, twins):
     def selects():
         return sum(shards.client.metrics('clickhouse_statements_total\\{kind="(?:select|other)"'))

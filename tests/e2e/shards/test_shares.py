@@ -128,7 +128,6 @@ def test_members_forward_what_their_views_make_under_the_same_root(start_shards,
     assert_settled(shards)
 
 
-@pytest.mark.slow
 def test_a_loop_of_views_ends_at_the_hop_limit(shards, xid):
     table = shards.make("t", COLUMNS)
     add_view(shards, "t_local", "t", "SELECT k + 1 AS k, v")
@@ -293,7 +292,6 @@ def test_a_write_that_waits_for_a_member_is_cancelled(start_shards, xid, end, co
     assert_settled(shards)
 
 
-@pytest.mark.slow
 def test_a_prepare_waits_for_a_stream_and_its_shares(shards, xid):
     table = shards.make("t", COLUMNS)
     shards.make("by_v", COLUMNS, key="v")

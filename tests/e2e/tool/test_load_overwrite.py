@@ -63,7 +63,6 @@ def test_an_option_that_is_repeated_empty_or_unknown(engine, node):
     assert held(engine, table) == {(1, 1): 3, (1, 2): 3, **old(2, 3)}
 
 
-@pytest.mark.slow
 def test_the_table_is_in_the_database_of_the_settings(engine, node):
     name = f"{engine.database}_namesake"
     table = make(engine, name)

@@ -69,7 +69,7 @@ def test_a_retry_is_stored_once_only_with_the_option(engine, start_native):  # n
         node.stop()
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", [PLAIN, WINDOW, REPLICATED], ids=["none", "window", "replicated"])
 def test_as_often_as_directly(engine, node, definition):
@@ -86,7 +86,7 @@ def test_as_often_as_directly(engine, node, definition):
             assert counts(engine, send, definition, steps, **settings) == expected, (steps, settings)
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", [f"{WINDOW}00,", f"{REPLICATED} SETTINGS"], ids=["window", "replicated"])
 def test_deleted_rows_are_stored_again(engine, node, definition):
@@ -110,7 +110,7 @@ def is_refused(node, statement):
     return reply.status == 422 and b"looks like a repeat" in reply.body
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize(
     "definition",
@@ -134,7 +134,7 @@ def test_rows_that_a_delete_has_spared_are_not_doubled(engine, node, definition)
             assert engine.value(f"SELECT arraySort(groupArray(k)) FROM {table}") == left, (delete, key)
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", [WINDOW, WIDE], ids=["window", "wide"])
 def test_a_part_that_another_insert_has_left_is_not_doubled(engine, node, definition):
@@ -167,7 +167,7 @@ def forget_old_parts(engine, table):
     until(lambda: engine.value(old) == "0", seconds=60)
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", [f"{WINDOW}0", WIDE], ids=["window", "wide"])
 def test_long_after_a_direct_first_try(engine, node, definition):
@@ -192,7 +192,7 @@ def test_long_after_a_direct_first_try(engine, node, definition):
     assert not Client(node.url).list(unfinished=1).ok()["transactions"]
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", [WINDOW, REPLICATED], ids=["window", "replicated"])
 def test_a_token_whose_first_try_went_directly(engine, start_native, definition):  # noqa: F811
@@ -253,7 +253,6 @@ def test_an_overlap_that_has_left_the_window(engine, node):
     assert engine.count(table) == 8
 
 
-@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_equal_parts_within_one_insert(engine, node):
     table = engine.make("t", "k UInt32", REPLICATED)
@@ -261,7 +260,7 @@ def test_equal_parts_within_one_insert(engine, node):
     assert (refused, engine.count(table)) == ((False, 3400000) if hashes_blocks(engine) else (True, 0))
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("source", ["ENGINE = Null", PLAIN], ids=["null", "plain"])
 def test_a_direct_token_that_only_a_view_knows(engine, start_native, source):  # noqa: F811
@@ -327,7 +326,6 @@ def test_an_overlap_with_a_part_that_this_replica_lacks(engine, node):
     assert engine.count(replicas.there) == 3
 
 
-@pytest.mark.slow
 def test_a_spared_row_that_was_updated(engine, node):
     table = engine.make("t", "k UInt32, v UInt8", REPLICATED)
     over_http(node.url)(table, [2, 4])
@@ -342,7 +340,7 @@ def drop_part_of(engine, table, key):
     engine.query(f"ALTER TABLE {table} DROP PART '{part}'")
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", UNMERGED, ids=["window", "replicated"])
 def test_a_dropped_part_is_never_missed(engine, node, definition):
@@ -374,7 +372,7 @@ def test_a_dropped_part_is_never_missed(engine, node, definition):
     assert not Client(node.url).list(unfinished=1).ok()["transactions"]
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", UNMERGED, ids=["window", "replicated"])
 def test_changes_that_keep_the_rows(engine, node, definition):
@@ -393,7 +391,6 @@ def test_changes_that_keep_the_rows(engine, node, definition):
             assert engine.value(f"SELECT count() FROM {table} WHERE k < 4") == "3", (url, change)
 
 
-@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_a_select_as_often_as_directly(engine, node):
     ways = engine.query, lambda text: ask(node.url, body=text).ok(), driver(port_of(node), engine).execute
@@ -408,7 +405,6 @@ def test_a_select_as_often_as_directly(engine, node):
     assert found[0] == 6
 
 
-@pytest.mark.slow
 def test_a_repeat_into_a_distributed_table_is_refused(start_shards):
     shards = start_shards(2, 1, **ONCE)
     shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
@@ -434,7 +430,6 @@ def test_a_distributed_table_takes_a_batch_again_when_its_rows_are_gone(start_sh
     assert is_refused(shards.nodes[0], insert)
 
 
-@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_views_defaults_and_twins(engine, node):
     send, seen = over_http(node.url), engine.make("seen", "k UInt32", REPLICATED)
@@ -468,7 +463,7 @@ def test_at_another_replica_and_another_shard(start_shards):
     assert shards.counts("t_local") == [5, 5, 7, 7]
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", [WINDOW, REPLICATED], ids=["window", "replicated"])
 def test_the_window_follows_a_renamed_table(engine, node, definition):
@@ -484,7 +479,6 @@ def test_the_window_follows_a_renamed_table(engine, node, definition):
             assert engine.count(table) == len(A)
 
 
-@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_other_rows_that_collapse_into_the_same_part(engine, node):
     for send in senders(engine, node):
@@ -566,7 +560,7 @@ def test_an_equal_select_of_other_rows_into_a_distributed_table(start_shards):
     assert (shards.counts("steady_local"), sum(shards.counts("random_local"))) == ([1000, 1000], 2000)
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", [WINDOW, REPLICATED], ids=["window", "replicated"])
 def test_rows_that_a_merge_has_cancelled_do_not_come_back(engine, node, definition):
@@ -615,7 +609,6 @@ def test_equal_inserts_that_do_not_wait_for_their_flush(engine, node):
     assert found == found[:1] * 3
 
 
-@pytest.mark.slow
 def test_a_token_is_known_in_each_partition_after_a_rename(engine, node):
     table = engine.make("t", "k UInt32", REPLICATED.format(database=engine.database, table="t"))
     renamed = engine.table("u")
@@ -689,7 +682,7 @@ def test_a_repeat_that_only_a_view_knows_at_another_replica(start_shards, source
         assert shards.counts("t_local") == [stored] * 2
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("token", ["", "a"], ids=["rows", "token"])
 def test_a_repeat_whose_view_lacks_the_rows(engine, node, token):
     for change in ("TRUNCATE TABLE {seen}", "CREATE MATERIALIZED VIEW {later} TO {seen} AS SELECT k FROM {table}"):
@@ -703,7 +696,7 @@ def test_a_repeat_whose_view_lacks_the_rows(engine, node, token):
         assert (reply.status, engine.count(names["table"])) == (409 if token else 422, 1)
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize(
     ("target", "token"),
@@ -744,7 +737,7 @@ def test_a_repeat_at_a_busy_replica_of_a_truncated_target(start_shards):
     assert second.count(seen) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("token", ["", "a"], ids=["rows", "token"])
 @pytest.mark.parametrize(("first", "extended"), [("ENGINE = Null", "table"), (REPLICATED, "seen")])
 def test_a_repeat_that_a_new_view_has_missed(engine, node, token, first, extended):
@@ -786,7 +779,7 @@ def test_a_failed_try_is_retried_at_another_node(start_shards, name):
     assert shards.counts("t_local") == [0, 1]
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("token", ["", "a"], ids=["rows", "token"])
 def test_a_repeat_does_not_double_the_rows_of_a_target_without_a_window(engine, node, token):
