@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """How fast the Connect sink is, beside a plain consumer that inserts 500 records at a time. On a quiet machine:
 
-CHXA_RATE_ROUNDS=5 tests/run build java-full -- -k connect_rate
+CHXA_RATE_ROUNDS=5 tests/run java-full -- -k connect_rate
 
 Both JVMs live through all rounds, and the first round only warms them up.
 """

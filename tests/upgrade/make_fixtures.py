@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Stores what each release leaves, for tests/e2e/releases/test_old_data.py. A release's files are made once:
 
-tests/run build upgrade -- -o python_files=make_fixtures.py -k REVISION
+tests/run upgrade -- -o python_files=make_fixtures.py -k REVISION
 """
 
 import json
