@@ -151,3 +151,10 @@ const struct load_reading *load_reading_earlier(const struct load_reading *readi
     }
     return earlier;
 }
+
+const struct load_reading *load_reading_without_months(const struct load_reading *reading)
+{
+    struct load_reading *earlier = memcpy(tool_alloc(sizeof *earlier), reading, sizeof *earlier);
+    earlier->notation.leaves_months = true;
+    return earlier;
+}

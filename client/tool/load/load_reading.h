@@ -59,6 +59,8 @@ void load_reading_settle(struct load_reading *reading);
  * rule must look at notation.is_earlier. The copy is kept (tool.h).
  */
 const struct load_reading *load_reading_earlier(const struct load_reading *reading);
+/* Likewise for 0.3.0 and 0.4.0, which left the names of months to best_effort. */
+const struct load_reading *load_reading_without_months(const struct load_reading *reading);
 
 static inline bool load_reading_allows_errors(const struct load_reading *reading)
 {

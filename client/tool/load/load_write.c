@@ -310,6 +310,18 @@ static int check_staged(struct body *body, const struct chxa_written *written)
                           was_as_is ? " (--as-is accepts that)" : ""));
 }
 
+/* Sends the body as an earlier version of the tool read it. */
+static int send_as(struct body *body, const struct load_reading *reading,
+                   struct chxa_written *ret_written, struct chxa_error *error)
+{
+    body->reading = reading;
+    int code = send_body(body, ret_written, error);
+    if (body->fault.code != CHXA_ERR_CLICKHOUSE_REJECTED)
+        return code;
+    body->fault = (struct load_fault){0}; /* that version would not have staged it */
+    return error->code = CHXA_ERR_WRITE_ID_REUSED;
+}
+
 /* Has the node compare a staged write with what earlier versions of the tool would send. It refuses
  * another statement before it reads the body, so this costs little. */
 static int send_as_earlier(struct body *body, struct chxa_written *ret_written,
@@ -324,12 +336,7 @@ static int send_as_earlier(struct body *body, struct chxa_written *ret_written,
     if (code != CHXA_ERR_WRITE_ID_REUSED && code != CHXA_ERR_UNSUPPORTED_ENCODING)
         return code;
     body->as_is = false;
-    body->reading = load_reading_earlier(body->reading);
-    code = send_body(body, ret_written, error);
-    if (body->fault.code != CHXA_ERR_CLICKHOUSE_REJECTED)
-        return code;
-    body->fault = (struct load_fault){0}; /* that version would not have staged it */
-    return error->code = CHXA_ERR_WRITE_ID_REUSED;
+    return send_as(body, load_reading_earlier(body->reading), ret_written, error);
 }
 
 static int write_body(struct body *body)
@@ -342,6 +349,8 @@ static int write_body(struct body *body)
         body->reading = &body->load->reading;
         code = send_body(body, &written, &error);
     }
+    if (code == CHXA_ERR_WRITE_ID_REUSED && body->reading->notation.reads_freely)
+        code = send_as(body, load_reading_without_months(body->reading), &written, &error);
     progress_end(&body->load->progress);
     if (code != CHXA_OK)
         return report_failure(body, &error);

@@ -4,6 +4,7 @@
  */
 #include "load_date.h"
 
+#include "load_month.h"
 #include "load_time.h"
 
 #include <ctype.h>
@@ -215,7 +216,29 @@ static enum load_verdict check_count(struct check *check, struct part part, bool
                : LOAD_VALUE_GOOD;
 }
 
-/* "31 Jan 2024 10:00". Without a year, ClickHouse would take this year. */
+static enum load_verdict lacks_century(struct check *check)
+{
+    return bad(check, "has no year of four digits", "write it as 2024-01-31");
+}
+
+/* Judges a date with the name of its month. False if it is none, or as for check_time. It is always
+ * spelled anew, because best_effort reads Mar-05-2026 as the 2nd of March. */
+static bool check_named(struct check check, const char *begin, enum load_verdict *ret_verdict)
+{
+    struct load_named_day named;
+    if (check.notation->is_earlier || check.notation->leaves_months ||
+        !load_month_read(begin, check.end, &named))
+        return false;
+    if (named.has_short_year) {
+        *ret_verdict = lacks_century(&check);
+        return true;
+    }
+    check.at = named.clock;
+    check.end = named.clock + strlen(named.clock);
+    return check_time(&check, day_of(named.year, named.month, named.day, true), ret_verdict);
+}
+
+/* Another spelling, which best_effort may know. Without a year, ClickHouse would take this year. */
 static enum load_verdict check_words(struct check *check, const char *begin)
 {
     bool has_letters = false;
@@ -251,13 +274,15 @@ enum load_verdict load_date_check(const struct load_notation *notation,
         parts[i] = read_part(&check);
     if (parts[2].digits == 0 || parts[1].digits > 2) {
         struct load_time time = {0};
+        if (check_named(check, at, &verdict))
+            return verdict;
         check.at = load_time_read_day(at, check.end, &time);
         return check.at && check_time(&check, time, &verdict) ? verdict : check_words(&check, at);
     }
     if (parts[0].digits <= 2 && parts[2].digits == 4)
         return check_year_last(&check, parts);
     if (parts[0].digits != 4 || parts[2].digits > 2)
-        return bad(&check, "has no year of four digits", "write it as 2024-01-31");
+        return lacks_century(&check);
     bool is_padded = parts[1].digits == 2 && parts[2].digits == 2;
     bool is_exotic = (column->kind == LOAD_TIME && !is_padded) || at[4] == '\\';
     if (check_time(&check, day_of(parts[0].number, parts[1].number, parts[2].number, is_exotic),

@@ -29,6 +29,7 @@ struct load_notation {
     bool is_old;            /* as in struct load_table */
     bool is_earlier;        /* likewise */
     bool mirrors_fractions; /* likewise */
+    bool leaves_months;     /* see load_reading_without_months */
     bool reads_freely;      /* date_time_input_format is best_effort or best_effort_us */
     bool may_overflow;   /* the user's setting says what becomes of a date that is out of range */
     bool counts_seconds; /* ClickHouse takes a token for seconds, not for a DateTime64's ticks */
